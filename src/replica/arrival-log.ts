@@ -100,9 +100,9 @@ export class ArrivalLog {
   /** Finds the latest row that starts with the words in `needle`. */
   #find(needle: Uint32Array): Arrival | undefined {
     const words = this.#words;
-    const rows = words.length / rowWords;
-    for (let age = 1; age <= rows; age++) {
-      const offset = ((this.#nextOffset / rowWords - age + rows) % rows) * rowWords;
+    const rowCount = words.length / rowWords;
+    for (let age = 1; age <= rowCount; age++) {
+      const offset = ((this.#nextOffset / rowWords - age + rowCount) % rowCount) * rowWords;
       if (needle.every((word, index) => words[offset + index] === word)) return this.#readArrival(offset);
     }
     return undefined;

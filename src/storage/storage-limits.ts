@@ -97,7 +97,7 @@ export const storageLimits = {
    * The maximum number of index slots that are visited without yielding, to compute a partition's Merkle hash up to a given timestamp. That
    * takes three milliseconds. If more slots would be needed, the partition is hashed over several event-loop ticks.
    */
-  recentSlotsMax: 65_536,
+  hashSlotsMax: 65_536,
   /** In a sweep, reading a record from the log costs as much as reading this many slots. */
   sweepSlotsPerRead: 256,
   /**

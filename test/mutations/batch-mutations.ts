@@ -33,8 +33,8 @@ export const batchMutations: readonly Mutation[] = [
     name: 'together-all-durable',
     guarantee: 'records that are merged together are reported as durable only when all of them are',
     file: 'src/storage/write/merge-waiter.ts',
-    find: 'if (this.#pendingCount === 0) this.#resolve(this.#outcomes);',
-    replace: 'this.#resolve(this.#outcomes);',
+    find: 'if (this.#pendingCount === 0) this.#resolve(this.#results);',
+    replace: 'this.#resolve(this.#results);',
     tests: ['src/storage/log-store-contract.test.ts'],
   },
   {

@@ -104,7 +104,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-hint-is-not-replaced',
     guarantee: 'the hint of a consensus version never replaces that of a plain write',
     file: appender,
-    find: 'if (record.isConsensus) return this.#unchanged({ changed: false, stored: record.version });',
+    find: 'if (record.isConsensus) return this.#countUnchanged({ changed: false, stored: record.version });',
     replace: '',
     tests: ofReplay,
   },

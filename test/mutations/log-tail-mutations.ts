@@ -23,7 +23,7 @@ export const logTailMutations: readonly Mutation[] = [
     name: 'damage-is-judged-by-the-disk',
     guarantee: 'a copy in memory does not hide corruption that was found on disk',
     file: 'src/storage/read/log-reader.ts',
-    find: 'if (this.#hasCorruption || table.isCorruptAt(slot)) return undefined;',
+    find: 'if (this.#hasSeenCorruption || table.isCorruptAt(slot)) return undefined;',
     replace: '',
     tests: ['src/storage/log/log-tail.test.ts'],
   },

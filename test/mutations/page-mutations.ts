@@ -12,8 +12,8 @@ export const pageMutations: readonly Mutation[] = [
     name: 'pages-before-versions',
     guarantee: 'a version is on the disk with its pages or not at all',
     file: 'src/storage/log/group-commit.ts',
-    find: 'if (run.pages === undefined && this.#firstOvertakable() < this.#queue.length) return false;',
-    replace: 'if (this.#firstOvertakable() < this.#queue.length) return false;',
+    find: 'if (run.pages === undefined && this.#firstOvertakableIndex() < this.#queue.length) return false;',
+    replace: 'if (this.#firstOvertakableIndex() < this.#queue.length) return false;',
     tests: [contract],
   },
   {

@@ -276,7 +276,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'next-life-is-a-new-actor',
     guarantee: 'a node whose disk was set back never mints a dot again that exists already',
     file: 'src/replica/peers/identity/node-identity.ts',
-    find: '      generation: newGeneration(this.#random),\n',
+    find: '      generation: randomGeneration(this.#random),\n',
     replace: '',
     tests: ['src/replica/peers/identity/node-identity.test.ts'],
   },

@@ -7,7 +7,7 @@ export const spareFileMutations: readonly Mutation[] = [
     name: 'preallocated-piece-awaited',
     guarantee: 'preallocated zeros never overwrite a batch',
     file: 'src/storage/log/preallocator.ts',
-    find: 'const overlappingWrite = end > this.#inFlightOffset ? this.#inFlight : undefined;',
+    find: 'const overlappingWrite = end > this.#inFlightOffset ? this.#inFlightWrite : undefined;',
     replace: 'const overlappingWrite = undefined;',
     tests: ['src/storage/log/preallocator.test.ts'],
   },

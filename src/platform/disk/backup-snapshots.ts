@@ -17,7 +17,7 @@ import { networkLimits } from '../network-limits.ts';
 import { diskError } from './disk-error.ts';
 
 export const snapshotsFolder = 'copies-for-backup';
-const lastBackupName = 'last-backup';
+const lastBackupFileName = 'last-backup';
 
 export interface BackupSnapshot {
   readonly name: string;
@@ -46,7 +46,7 @@ export class BackupSnapshots {
 
   /** Records the completion time of a backup. The file is not fsynced, since losing it can at worst cause a false alert. */
   async recordBackup(wallMs: number): Promise<void> {
-    const path = join(this.#dataDirectory, lastBackupName);
+    const path = join(this.#dataDirectory, lastBackupFileName);
     try {
       await writeFile(`${path}.tmp`, `${new Date(wallMs).toISOString()}\n`);
       await rename(`${path}.tmp`, path);
@@ -57,7 +57,7 @@ export class BackupSnapshots {
 
   /** The time most recently passed to `recordBackup`, even before a restart; undefined if the file is missing or unreadable. */
   async lastBackupWallMs(): Promise<number | undefined> {
-    const text = await readFile(join(this.#dataDirectory, lastBackupName), 'utf8').catch(() => '');
+    const text = await readFile(join(this.#dataDirectory, lastBackupFileName), 'utf8').catch(() => '');
     const wallMs = Date.parse(text.trim());
     return Number.isNaN(wallMs) ? undefined : wallMs;
   }

@@ -189,7 +189,7 @@ test('a holder is notified when its lock file is removed', async () => {
   await withDirectory(async (directory) => {
     const own = currentProcessIdentity();
     const lost = createDeferred<string>();
-    const release = await lockDirectory(directory, { touchMs: 5, onLost: lost.resolve });
+    const release = await lockDirectory(directory, { heartbeatMs: 5, onLost: lost.resolve });
     // Keeps this process alive, since the lock's own timer doesn't.
     const keepAlive = setInterval(() => {}, 1_000);
     await rm(join(directory, `lock-${own.pid}-${own.startTime}-${own.realm}`));

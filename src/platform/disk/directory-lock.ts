@@ -25,7 +25,7 @@ export interface DirectoryLockOptions {
   /** Called if this process's lock file disappears while the lock is held. */
   readonly onLost?: (message: string) => void;
   /** Interval at which the holder rewrites its lock file as a heartbeat; `networkLimits.lockTouchMs` by default. */
-  readonly touchMs?: number;
+  readonly heartbeatMs?: number;
   /**
    * A holder in another container or on another machine is presumed dead after this long without a heartbeat;
    * `networkLimits.lockStaleAfterMs` by default.
@@ -161,7 +161,7 @@ function startHeartbeat(path: string, content: string, options: DirectoryLockOpt
           'data directory. Stop this node, and find out what deleted the file',
       );
     });
-  }, options.touchMs ?? networkLimits.lockTouchMs);
+  }, options.heartbeatMs ?? networkLimits.lockTouchMs);
   timer.unref();
   return () => {
     isStopped = true;

@@ -197,7 +197,7 @@ export class FsyncTracker {
   /** The numbers of the fsyncs in flight, in ascending order. */
   readonly #inFlightIds: number[] = [];
   /** The fsyncs that have returned, each with the number of the last one that was started before then. */
-  readonly #unsettled: { readonly lastOverlappingId: number; readonly settle: () => void }[] = [];
+  readonly #unsettledSyncs: { readonly lastOverlappingId: number; readonly settle: () => void }[] = [];
 
   /** `start` must start an fsync, and later call `done` with its error, if any. */
   run(start: (done: (failure: StoreError | undefined) => void) => void): Promise<void> {
@@ -209,10 +209,10 @@ export class FsyncTracker {
         this.#failure ??= failure;
         this.#inFlightIds.splice(this.#inFlightIds.indexOf(id), 1);
         const settle = (): void => (this.#failure === undefined ? resolve() : reject(this.#failure));
-        this.#unsettled.push({ lastOverlappingId: this.#lastId, settle });
+        this.#unsettledSyncs.push({ lastOverlappingId: this.#lastId, settle });
         const oldestInFlightId = this.#inFlightIds[0] ?? Infinity;
-        while ((this.#unsettled[0]?.lastOverlappingId ?? Infinity) < oldestInFlightId)
-          this.#unsettled.shift()?.settle();
+        while ((this.#unsettledSyncs[0]?.lastOverlappingId ?? Infinity) < oldestInFlightId)
+          this.#unsettledSyncs.shift()?.settle();
       });
     });
   }

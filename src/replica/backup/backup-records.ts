@@ -50,7 +50,7 @@ export interface BackupOptions {
 }
 
 export class BackupRecords implements AsyncDisposable {
-  readonly partitions: number;
+  readonly partitionCount: number;
   readonly #stores: readonly Store[];
   /** The stores that have lost no acknowledged write. */
   readonly #intactStores: ReadonlyMap<NodeId, Store>;
@@ -74,7 +74,7 @@ export class BackupRecords implements AsyncDisposable {
     this.#cutoffs = cutoffs;
     this.#checksum = options.checksum;
     this.#partitioner = stores[0]?.partitioner ?? murmur3;
-    this.partitions = options.replicaTable.length;
+    this.partitionCount = options.replicaTable.length;
   }
 
   /** Opens the store of each node. Recovery may write to `disks`, so pass copies or read-only views. */
@@ -83,22 +83,28 @@ export class BackupRecords implements AsyncDisposable {
     const cutoffs: CacheCutoffs[] = [];
     const [firstDisk] = disks.values();
     const partitioner = firstDisk && (await readPartitioner(firstDisk));
-    const partitions = options.replicaTable.length;
+    const partitionCount = options.replicaTable.length;
     for (const [id, disk] of disks) {
       await refuseNewerFormats(disk);
-      const ports = { ...options, partitions, partitioner, disk, observer: silentObserver };
-      const caches = new StoreCaches(ports);
+      const storeOptions = {
+        ...options,
+        partitions: partitionCount,
+        partitioner,
+        disk,
+        observer: silentObserver,
+      };
+      const caches = new StoreCaches(storeOptions);
       const problem = await caches.load();
       if (problem !== undefined) throw new StoreError('RECORD_CORRUPT', `the backup is corrupt: ${problem}`);
       cutoffs.push(caches.cuts);
-      stores.set(id, await openLogStore({ ...ports, durability: { mode: 'never' } }));
+      stores.set(id, await openLogStore({ ...storeOptions, durability: { mode: 'never' } }));
     }
     return new BackupRecords(stores, cutoffs, options);
   }
 
   /** Yields the records of a partition in batches, including tombstones. */
   async *readBatches(partition: number): AsyncGenerator<readonly StoredRecord[]> {
-    const range = merkleRange(merkleRoot(partition), this.partitions);
+    const range = merkleRange(merkleRoot(partition), this.partitionCount);
     for (let startToken: Token | undefined = range.first; startToken !== undefined;) {
       const batch = await this.#readBatch({ first: startToken, last: range.last });
       const resolved = await Promise.all(
@@ -157,7 +163,7 @@ export class BackupRecords implements AsyncDisposable {
   }> {
     const batches = await Promise.all(
       this.#stores.flatMap((store) => [
-        store.readRange(range, batchBytes).then((batch) => ({ ...batch, holder: store })),
+        store.readRange(range, batchBytes).then((batch) => ({ ...batch, replicaStore: store })),
         ...store.hints().map(({ target }) => readHintBatch(store, target, range)),
       ]),
     );
@@ -191,16 +197,16 @@ export class BackupRecords implements AsyncDisposable {
    * partition moved to it.
    */
   #isStray(record: StoredRecord, keyCopies: readonly Copy[]): boolean {
-    const holders = keyCopies.flatMap((copy) =>
-      compareDots(copy.record, record) > 0 ? [] : (copy.holder ?? []),
+    const replicaStores = keyCopies.flatMap((copy) =>
+      compareDots(copy.record, record) > 0 ? [] : (copy.replicaStore ?? []),
     );
-    const partition = partitionOf(record.token, this.partitions);
+    const partition = partitionOf(record.token, this.partitionCount);
     const replicaIds = this.#replicaTable[partition] ?? outOfRange();
     const majority = Math.floor(replicaIds.length / 2) + 1;
-    if (holders.length >= majority) return false;
+    if (replicaStores.length >= majority) return false;
     const replicasWithoutKey = replicaIds.filter((id) => {
       const store = this.#intactStores.get(id);
-      if (store === undefined || holders.includes(store)) return false;
+      if (store === undefined || replicaStores.includes(store)) return false;
       const floorMs = store.partitionFloor(partition);
       return floorMs !== noFloorMs && record.wallMs <= floorMs;
     });
@@ -261,16 +267,16 @@ interface StoreBatch {
   readonly records: readonly StoredRecord[];
   readonly next: Token | undefined;
   /** The store that holds the records as a replica; absent for hints. */
-  readonly holder?: Store;
+  readonly replicaStore?: Store;
 }
 
 interface Copy {
   readonly record: StoredRecord;
-  readonly holder: Store | undefined;
+  readonly replicaStore: Store | undefined;
 }
 
-function listCopies({ records, holder }: StoreBatch): Copy[] {
-  return records.map((record) => ({ record, holder }));
+function listCopies({ records, replicaStore }: StoreBatch): Copy[] {
+  return records.map((record) => ({ record, replicaStore }));
 }
 
 /**

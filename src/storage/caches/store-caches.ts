@@ -451,7 +451,7 @@ export class StoreCaches {
     const { replicaSpace, branches, partitioner } = this.#recoveredIndex.index;
     const filter = { branches: branches.buildSelection({ prefixes, hasTags: false }) };
     // A slot whose top-level prefix is unknown may be assigned an ordinal during the walk. Select all ordinals, so that it is not missed.
-    if (branches.unknownSlots > 0) filter.branches.fill(1);
+    if (branches.unknownSlotCount > 0) filter.branches.fill(1);
     for (const token of prefixes.map((prefix) => partitioner.tokenOf(prefix))) {
       const table = replicaSpace.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) visit(table, slot);

@@ -67,7 +67,7 @@ export class TombstoneCollector {
   async start(): Promise<void> {
     const { replicaSpace, branches } = this.#options.index;
     await this.#sweeper.sweepFromIndex();
-    if (branches.unknownSlots === 0) return;
+    if (branches.unknownSlotCount === 0) return;
     this.#queue = this.#sweeper
       .sweep(replicaSpace.tables.keys(), this.#abortController.signal)
       .catch(() => undefined);

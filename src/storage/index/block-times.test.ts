@@ -6,7 +6,7 @@ import { createSlotEntry } from '../../../test/support/storage/slot-entry.ts';
 import { allTokens, murmurHash } from '../../core/ring/token.ts';
 import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { RunningHash } from '../../core/merkle/range-hash.ts';
-import { blockSlots, BlockTimes } from './block-times.ts';
+import { slotsPerBlock, BlockTimes } from './block-times.ts';
 import { slotWords, type SlotEntry } from './index-slot.ts';
 import { PartitionIndex } from './partition-index.ts';
 
@@ -38,7 +38,7 @@ function oldKeys(count: number): PartitionIndex {
 
 function checkAt(table: PartitionIndex, atMs: number): void {
   const sum = new RunningHash();
-  table.addRangeTo(sum, 0, { last: allTokens.last, upToMs: atMs, budget: { slots: Infinity } });
+  table.hashRange(sum, 0, { last: allTokens.last, upToMs: atMs, budget: { slots: Infinity } });
   assert.deepEqual(table.hashUpTo(atMs, Infinity)?.hash, sum.snapshot());
   let from = 0;
   for (let slot = table.firstSlot(); slot >= 0; slot = table.slotAfter(slot)) {
@@ -89,7 +89,7 @@ test('among 50,000 keys, a hash up to a time and a search for collectable versio
   const blocks = new BlockTimes(table.words);
   for (let key = 0; key < 10; key++)
     blocks.widen(table.words, put(table, key, { wallMs: 9, tombstone: true }));
-  assert.ok((table.hashUpTo(5, Infinity)?.slotsVisited ?? Infinity) <= 10 * blockSlots);
+  assert.ok((table.hashUpTo(5, Infinity)?.slotsVisited ?? Infinity) <= 10 * slotsPerBlock);
   assert.equal(table.hashUpTo(9, 0)?.hash.count, 50_000);
   assert.equal(table.hashUpTo(0, 10_000), undefined, 'too many to visit without yielding');
 
@@ -108,7 +108,7 @@ test('among 50,000 keys, a hash up to a time and a search for collectable versio
     return count;
   };
   assert.deepEqual([collectable(8), visited.size], [0, 0]);
-  assert.deepEqual([collectable(9), visited.size <= 10 * blockSlots], [10, true]);
+  assert.deepEqual([collectable(9), visited.size <= 10 * slotsPerBlock], [10, true]);
   for (let key = 0; key < 10; key++) put(table, key, { wallMs: 10 });
   collectable(9);
   assert.deepEqual([collectable(9), visited.size], [0, 0], 'a search tightens the bounds');

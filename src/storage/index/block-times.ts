@@ -12,7 +12,7 @@
 import { outOfRange } from '../../core/errors.ts';
 import { minPurgeFloorMs, slotWords, readWallMs } from './index-slot.ts';
 
-export const blockSlots = 64;
+export const slotsPerBlock = 64;
 
 /**
  * The bounds for one index table. In all methods, `words` is the table's array of 32-bit words, and positions are slot numbers rather than
@@ -20,27 +20,31 @@ export const blockSlots = 64;
  */
 export class BlockTimes {
   /** Two numbers per block: the latest timestamp, and the lowest floor at which a version can be purged. */
-  readonly #times: Float64Array;
+  readonly #bounds: Float64Array;
 
   constructor(words: Uint32Array) {
-    const blocks = Math.ceil(words.length / slotWords / blockSlots);
-    this.#times = new Float64Array(2 * blocks);
-    for (let block = 0; block < blocks; block++) this.#recompute(words, block);
+    const blockCount = Math.ceil(words.length / slotWords / slotsPerBlock);
+    this.#bounds = new Float64Array(2 * blockCount);
+    for (let block = 0; block < blockCount; block++) this.#recompute(words, block);
   }
 
   /** Widens a block's bounds to cover a slot that was just written. */
   widen(words: Uint32Array, slot: number): void {
-    const times = this.#times;
-    const index = 2 * Math.floor(slot / blockSlots);
+    const bounds = this.#bounds;
+    const index = 2 * Math.floor(slot / slotsPerBlock);
     const wallMs = readWallMs(words, slot * slotWords);
     const purgeFloorMs = minPurgeFloorMs(words, slot * slotWords);
-    if (wallMs > (times[index] ?? outOfRange())) times[index] = wallMs;
-    if (purgeFloorMs < (times[index + 1] ?? outOfRange())) times[index + 1] = purgeFloorMs;
+    if (wallMs > (bounds[index] ?? outOfRange())) bounds[index] = wallMs;
+    if (purgeFloorMs < (bounds[index + 1] ?? outOfRange())) bounds[index + 1] = purgeFloorMs;
   }
 
   /** Widens the bounds after the slots from `first` to `last` have each moved by one place, in either direction. */
   widenAfterShift(words: Uint32Array, first: number, last: number): void {
-    for (let boundary = first - (first % blockSlots) + blockSlots; boundary <= last; boundary += blockSlots) {
+    for (
+      let boundary = first - (first % slotsPerBlock) + slotsPerBlock;
+      boundary <= last;
+      boundary += slotsPerBlock
+    ) {
       this.widen(words, boundary - 1);
       this.widen(words, boundary);
     }
@@ -48,20 +52,20 @@ export class BlockTimes {
 
   /** Returns the first slot number of each block that may contain a version later than `afterMs`. */
   blocksAfter(afterMs: number): readonly number[] {
-    const times = this.#times;
+    const bounds = this.#bounds;
     const firstSlots: number[] = [];
-    for (let index = 0; index < times.length; index += 2) {
-      if ((times[index] ?? outOfRange()) > afterMs) firstSlots.push((index / 2) * blockSlots);
+    for (let index = 0; index < bounds.length; index += 2) {
+      if ((bounds[index] ?? outOfRange()) > afterMs) firstSlots.push((index / 2) * slotsPerBlock);
     }
     return firstSlots;
   }
 
   /** The first slot in [`from`, `to`) whose version may be purgeable at the floor `floorMs`; `to` if there is none. */
   findCollectable(words: Uint32Array, from: number, to: number, floorMs: number): number {
-    for (let block = Math.floor(from / blockSlots); block * blockSlots < to; block++) {
-      if ((this.#times[2 * block + 1] ?? outOfRange()) > floorMs) continue;
-      const end = Math.min(to, (block + 1) * blockSlots);
-      for (let slot = Math.max(from, block * blockSlots); slot < end; slot++) {
+    for (let block = Math.floor(from / slotsPerBlock); block * slotsPerBlock < to; block++) {
+      if ((this.#bounds[2 * block + 1] ?? outOfRange()) > floorMs) continue;
+      const end = Math.min(to, (block + 1) * slotsPerBlock);
+      for (let slot = Math.max(from, block * slotsPerBlock); slot < end; slot++) {
         if (minPurgeFloorMs(words, slot * slotWords) <= floorMs) return slot;
       }
       this.#recompute(words, block);
@@ -70,13 +74,13 @@ export class BlockTimes {
   }
 
   #recompute(words: Uint32Array, block: number): void {
-    const end = Math.min(words.length, (block + 1) * blockSlots * slotWords);
+    const end = Math.min(words.length, (block + 1) * slotsPerBlock * slotWords);
     let [latestMs, purgeFloorMs] = [0, Infinity];
-    for (let slotStart = block * blockSlots * slotWords; slotStart < end; slotStart += slotWords) {
+    for (let slotStart = block * slotsPerBlock * slotWords; slotStart < end; slotStart += slotWords) {
       latestMs = Math.max(latestMs, readWallMs(words, slotStart));
       purgeFloorMs = Math.min(purgeFloorMs, minPurgeFloorMs(words, slotStart));
     }
-    this.#times[2 * block] = latestMs;
-    this.#times[2 * block + 1] = purgeFloorMs;
+    this.#bounds[2 * block] = latestMs;
+    this.#bounds[2 * block + 1] = purgeFloorMs;
   }
 }

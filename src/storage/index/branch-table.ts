@@ -40,9 +40,9 @@ class Branch {
   readonly ordinal: number;
   name = noName;
   slotCount = 0;
-  /** `values` is the number of slots that are not tombstones. `persistentValues` is how many of those have no expiry. */
-  values = 0;
-  persistentValues = 0;
+  /** `valueCount` is the number of slots that are not tombstones. `persistentCount` is how many of those have no expiry. */
+  valueCount = 0;
+  persistentCount = 0;
   /** An upper bound on the expiry times of the branch's values. */
   latestExpiryMs = 0;
 
@@ -51,7 +51,7 @@ class Branch {
   }
 
   hasLiveKeys(nowMs: number): boolean {
-    return this.persistentValues > 0 || (this.values > 0 && this.latestExpiryMs > nowMs);
+    return this.persistentCount > 0 || (this.valueCount > 0 && this.latestExpiryMs > nowMs);
   }
 }
 
@@ -65,10 +65,10 @@ export class BranchTable implements SlotListener {
   readonly #overflowBranch = new Branch(firstHashedOrdinal);
   readonly #byHash = new Map<number, Branch[]>();
   /** Entries that no slot refers to. Once the dictionary is full, their ordinals are reused for new branches. */
-  readonly #unused = new Set<Branch>();
+  readonly #unusedBranches = new Set<Branch>();
 
   /** Number of slots whose branch is unknown. */
-  get unknownSlots(): number {
+  get unknownSlotCount(): number {
     return this.#getOrCreate(unknownBranch).slotCount;
   }
 
@@ -96,33 +96,33 @@ export class BranchTable implements SlotListener {
     for (const { name, ordinal } of this.#byHash.get(hash) ?? []) {
       if (name.length === length && equalRanges(name, 0, source, keyStart, length)) return ordinal;
     }
-    const branch = length <= limits.branchBytesMax ? this.#allocateEntry() : undefined;
+    const branch = length <= limits.branchBytesMax ? this.#allocateBranch() : undefined;
     if (branch === undefined) return hashedOrdinal(hash);
     this.#assignName(branch, copyKey(keyView({ source, keyStart, keyLength: length })));
     return branch.ordinal;
   }
 
-  /** Like `intern`, for a key whose slot already has the ordinal `current`. Usually `current` can be returned without parsing the key. */
-  reintern(key: KeyBytes, current: number): number {
-    return current === unknownBranch || current >= firstHashedOrdinal ? this.intern(key) : current;
+  /** Like `intern`, for a key whose slot already has the ordinal `ordinal`. Usually `ordinal` can be returned without parsing the key. */
+  reintern(key: KeyBytes, ordinal: number): number {
+    return ordinal === unknownBranch || ordinal >= firstHashedOrdinal ? this.intern(key) : ordinal;
   }
 
   add(words: Uint32Array, slotStart: number): void {
     const branch = this.#getOrCreate(readBranch(words, slotStart));
-    if (branch.slotCount++ === 0) this.#unused.delete(branch);
+    if (branch.slotCount++ === 0) this.#unusedBranches.delete(branch);
     if (isTombstoneSlot(words[slotStart + 7] ?? outOfRange())) return;
     const expiresAtMs = readExpiry(words, slotStart);
-    branch.values++;
-    if (expiresAtMs === 0) branch.persistentValues++;
+    branch.valueCount++;
+    if (expiresAtMs === 0) branch.persistentCount++;
     else if (expiresAtMs > branch.latestExpiryMs) branch.latestExpiryMs = expiresAtMs;
   }
 
   remove(words: Uint32Array, slotStart: number): void {
     const branch = this.#getOrCreate(readBranch(words, slotStart));
-    if (--branch.slotCount === 0 && branch.name !== noName) this.#unused.add(branch);
+    if (--branch.slotCount === 0 && branch.name !== noName) this.#unusedBranches.add(branch);
     if (isTombstoneSlot(words[slotStart + 7] ?? outOfRange())) return;
-    if (readExpiry(words, slotStart) === 0) branch.persistentValues--;
-    if (--branch.values === branch.persistentValues) branch.latestExpiryMs = 0;
+    if (readExpiry(words, slotStart) === 0) branch.persistentCount--;
+    if (--branch.valueCount === branch.persistentCount) branch.latestExpiryMs = 0;
   }
 
   /** The branches that have unexpired keys at `nowMs`. */
@@ -131,7 +131,7 @@ export class BranchTable implements SlotListener {
       .slice(firstNamedOrdinal)
       .filter((branch) => branch.hasLiveKeys(nowMs));
     return {
-      branches: namedBranches.map(({ name, values }) => ({ name, keys: values })),
+      branches: namedBranches.map(({ name, valueCount }) => ({ name, keys: valueCount })),
       isComplete:
         !this.#overflowBranch.hasLiveKeys(nowMs) && !this.#getOrCreate(unknownBranch).hasLiveKeys(nowMs),
     };
@@ -142,22 +142,22 @@ export class BranchTable implements SlotListener {
    * write. The caller must separately look up the filter's `tokens`, and any key that is exactly equal to one of its prefixes.
    */
   buildSelection({ prefixes, hasTags }: Pick<KeyFilter, 'prefixes' | 'hasTags'>): Uint8Array {
-    const selected = new Uint8Array(2 * firstHashedOrdinal);
-    selected[unknownBranch] = 1;
-    if (hasTags) selected[tagBranch] = 1;
-    for (const prefix of prefixes) this.#select(prefix, selected);
-    return selected;
+    const selection = new Uint8Array(2 * firstHashedOrdinal);
+    selection[unknownBranch] = 1;
+    if (hasTags) selection[tagBranch] = 1;
+    for (const prefix of prefixes) this.#selectPrefix(prefix, selection);
+    return selection;
   }
 
-  #select(prefix: Uint8Array, selected: Uint8Array): void {
+  #selectPrefix(prefix: Uint8Array, selection: Uint8Array): void {
     const prefixKey = keyBytes(prefix);
-    if (prefix.length === 0 || isHashTagPrefix(prefixKey)) selected[tagBranch] = 1;
+    if (prefix.length === 0 || isHashTagPrefix(prefixKey)) selection[tagBranch] = 1;
     const length = branchLengthOfPrefix(prefixKey);
-    if (length > 0) selected[hashedOrdinal(hashPrefix(prefixKey, length))] = 1;
-    else selected.fill(1, firstHashedOrdinal).fill(1, noBranch, noBranch + 1);
+    if (length > 0) selection[hashedOrdinal(hashPrefix(prefixKey, length))] = 1;
+    else selection.fill(1, firstHashedOrdinal).fill(1, noBranch, noBranch + 1);
     for (const { name, ordinal } of this.#byOrdinal.slice(firstNamedOrdinal)) {
       const isPrefixInBranch = startsWith(prefixKey, name) && (length === 0 || name.length === length);
-      if (isPrefixInBranch || startsWith(keyBytes(name), prefix)) selected[ordinal] = 1;
+      if (isPrefixInBranch || startsWith(keyBytes(name), prefix)) selection[ordinal] = 1;
     }
   }
 
@@ -171,11 +171,11 @@ export class BranchTable implements SlotListener {
     }
   }
 
-  #allocateEntry(): Branch | undefined {
+  #allocateBranch(): Branch | undefined {
     const { length } = this.#byOrdinal;
     if (length < firstNamedOrdinal + limits.branchesMax) return this.#getOrCreate(length);
-    if (this.isReuseBlocked || this.#unused.size === 0) return undefined;
-    const [branch] = this.#unused;
+    if (this.isReuseBlocked || this.#unusedBranches.size === 0) return undefined;
+    const [branch] = this.#unusedBranches;
     if (branch === undefined) return undefined;
     const hash = hashPrefix(keyBytes(branch.name), branch.name.length);
     const others = this.#byHash.get(hash)?.filter((other) => other !== branch) ?? [];
@@ -188,7 +188,7 @@ export class BranchTable implements SlotListener {
     const hash = hashPrefix(keyBytes(name), name.length);
     branch.name = name;
     this.#byHash.set(hash, [...(this.#byHash.get(hash) ?? []), branch]);
-    if (branch.slotCount === 0) this.#unused.add(branch);
+    if (branch.slotCount === 0) this.#unusedBranches.add(branch);
   }
 }
 

@@ -103,10 +103,10 @@ export function writeExpiryAndBranch(
   words: Uint32Array,
   slotStart: number,
   expiresAtMs: number,
-  branch: number,
+  branchOrdinal: number,
 ): void {
   words[slotStart + 8] = Math.floor(expiresAtMs / 0x1_0000);
-  words[slotStart + 9] = ((expiresAtMs & 0xffff) << 16) | branch;
+  words[slotStart + 9] = ((expiresAtMs & 0xffff) << 16) | branchOrdinal;
 }
 
 export function readWallMs(words: Uint32Array, slotStart: number): number {
@@ -177,11 +177,11 @@ export function homeOffset(high: number, low: number, partitionBits: number, cap
 const linearProbeSlots = 16;
 
 /**
- * The position of the first slot at or after `home` that is empty, or whose token is at least the given token. In a valid table, `precedes`
+ * The position of the first slot at or after `homeStart` that is empty, or whose token is at least the given token. In a valid table, `precedes`
  * is true for all slots before that position and false from there on, so a distant slot can be found by binary search.
  */
-export function lowerBound(words: Uint32Array, home: number, high: number, low: number): number {
-  let start = home;
+export function lowerBound(words: Uint32Array, homeStart: number, high: number, low: number): number {
+  let start = homeStart;
   const linearEnd = Math.min(start + linearProbeSlots * slotWords, words.length);
   for (; start < linearEnd; start += slotWords) {
     if (words[start + 7] === 0) return start;
@@ -212,18 +212,18 @@ function precedes(words: Uint32Array, slotStart: number, high: number, low: numb
   );
 }
 
-/** Whether the version in `stored` at `storedStart` is intact, and older than the version in `other` at `slotStart`. */
+/** Whether the version in `stored` at `storedStart` is intact, and older than the version in `other` at `otherStart`. */
 export function isIntactAndOlder(
   stored: Uint32Array,
   storedStart: number,
   other: Uint32Array,
-  slotStart: number,
+  otherStart: number,
 ): boolean {
-  const [storedTime, time] = [stored[storedStart + 2] ?? outOfRange(), other[slotStart + 2] ?? outOfRange()];
+  const [storedTime, time] = [stored[storedStart + 2] ?? outOfRange(), other[otherStart + 2] ?? outOfRange()];
   const isEarlier =
     storedTime < time ||
     (storedTime === time &&
-      (stored[storedStart + 3] ?? outOfRange()) < (other[slotStart + 3] ?? outOfRange()));
+      (stored[storedStart + 3] ?? outOfRange()) < (other[otherStart + 3] ?? outOfRange()));
   return isEarlier && ((stored[storedStart + 7] ?? outOfRange()) & corruptFlag) === 0;
 }
 

@@ -34,15 +34,15 @@ export class KeyCache {
   /** The cache slots. `#bytes` is a byte view of the same memory. */
   #words: Uint32Array;
   #bytes: Uint8Array;
-  #usedSlots = 0;
+  #usedSlotCount = 0;
   #nextVictim = 0;
 
   /** `slotsMax` must be a power of two. */
   constructor(slotsMax: number = storageLimits.keyCacheSlots) {
-    const slots = Math.min(slotsMin, slotsMax);
+    const slotCount = Math.min(slotsMin, slotsMax);
     this.#slotsMax = slotsMax;
-    this.#mask = slots - 1;
-    this.#words = new Uint32Array(slots * slotWords);
+    this.#mask = slotCount - 1;
+    this.#words = new Uint32Array(slotCount * slotWords);
     this.#bytes = new Uint8Array(this.#words.buffer);
   }
 
@@ -50,17 +50,17 @@ export class KeyCache {
   put(key: KeyBytes, slots: Uint32Array, slotStart: number): void {
     const { source, keyStart, keyLength } = key;
     if (keyLength > keyBytesMax) return;
-    if (2 * this.#usedSlots > this.#mask && this.#mask + 1 < this.#slotsMax) this.#grow();
+    if (2 * this.#usedSlotCount > this.#mask && this.#mask + 1 < this.#slotsMax) this.#grow();
     const cacheStart =
       this.#chooseSlot(slots[slotStart] ?? outOfRange(), slots[slotStart + 1] ?? outOfRange()) * slotWords;
-    if (this.#words[cacheStart + 5] === 0) this.#usedSlots++;
+    if (this.#words[cacheStart + 5] === 0) this.#usedSlotCount++;
     this.#setVersion(cacheStart, slots, slotStart, keyLength);
     copyShort(source, keyStart, keyLength, this.#bytes, 4 * cacheStart + keyOffset);
   }
 
   /** Whether `key` is cached as the key of the index slot that starts at `slots[slotStart]`. False does not prove that the keys differ. */
   matches(slots: Uint32Array, slotStart: number, key: KeyBytes): boolean {
-    return this.#find(slots, slotStart, key) >= 0;
+    return this.#findOffset(slots, slotStart, key) >= 0;
   }
 
   /**
@@ -74,13 +74,13 @@ export class KeyCache {
     newSlots: Uint32Array,
     newSlotStart: number,
   ): boolean {
-    const cacheStart = this.#find(slots, slotStart, key);
+    const cacheStart = this.#findOffset(slots, slotStart, key);
     if (cacheStart >= 0) this.#setVersion(cacheStart, newSlots, newSlotStart, key.keyLength);
     return cacheStart >= 0;
   }
 
   /** The word offset of the cache slot that holds this version and key, or -1. */
-  #find(slots: Uint32Array, slotStart: number, { source, keyStart, keyLength }: KeyBytes): number {
+  #findOffset(slots: Uint32Array, slotStart: number, { source, keyStart, keyLength }: KeyBytes): number {
     if (keyLength > keyBytesMax) return -1;
     const cacheStart =
       this.#findSlot(slots[slotStart] ?? outOfRange(), slots[slotStart + 1] ?? outOfRange()) * slotWords;
@@ -116,9 +116,9 @@ export class KeyCache {
   /** The slot that holds a token, or -1. */
   #findSlot(high: number, low: number): number {
     const words = this.#words;
-    const first = low & this.#mask & -associativity;
+    const setStart = low & this.#mask & -associativity;
     for (let way = 0; way < associativity; way++) {
-      const slot = first + ((high + way) & (associativity - 1));
+      const slot = setStart + ((high + way) & (associativity - 1));
       const cacheStart = slot * slotWords;
       if (words[cacheStart + 1] === low && words[cacheStart] === high && words[cacheStart + 5] !== 0)
         return slot;
@@ -133,21 +133,21 @@ export class KeyCache {
   #chooseSlot(high: number, low: number): number {
     const existing = this.#findSlot(high, low);
     if (existing >= 0) return existing;
-    const first = low & this.#mask & -associativity;
+    const setStart = low & this.#mask & -associativity;
     for (let way = 0; way < associativity; way++) {
-      const slot = first + ((high + way) & (associativity - 1));
+      const slot = setStart + ((high + way) & (associativity - 1));
       if (this.#words[slot * slotWords + 5] === 0) return slot;
     }
     this.#nextVictim = (this.#nextVictim + 1) & (associativity - 1);
-    return first + this.#nextVictim;
+    return setStart + this.#nextVictim;
   }
 
   /** Doubles the number of slots. Every set splits in two, so no key is evicted. */
   #grow(): void {
     const words = this.#words;
-    const slots = 2 * (this.#mask + 1);
-    this.#mask = slots - 1;
-    this.#words = new Uint32Array(slots * slotWords);
+    const slotCount = 2 * (this.#mask + 1);
+    this.#mask = slotCount - 1;
+    this.#words = new Uint32Array(slotCount * slotWords);
     this.#bytes = new Uint8Array(this.#words.buffer);
     for (let cacheStart = 0; cacheStart < words.length; cacheStart += slotWords) {
       if (words[cacheStart + 5] === 0) continue;

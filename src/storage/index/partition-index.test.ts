@@ -406,7 +406,7 @@ test('a loaded or recounted table has the sum of its slots', () => {
   const last = { high: 0xffff_ffff, low: 0xffff_ffff };
   const upToMs = 1_790_000_000_456;
   for (let slot = index.firstSlot(); slot >= 0;) {
-    slot = index.addRangeTo(ofSlots, slot, { last, upToMs, budget: { slots: 7 } });
+    slot = index.hashRange(ofSlots, slot, { last, upToMs, budget: { slots: 7 } });
   }
   for (const each of [index, loaded]) {
     assert.equal(each.hash.count, 100, 'the corrupt one is left out');

@@ -23,7 +23,7 @@ import { freeBytes } from '../../core/bytes/byte-pool.ts';
 import { assert, outOfRange, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { equalHashes, RunningHash, subtractHashes, type RangeHash } from '../../core/merkle/range-hash.ts';
-import { blockSlots, BlockTimes } from './block-times.ts';
+import { slotsPerBlock, BlockTimes } from './block-times.ts';
 import {
   hashSlotRange,
   consensusFlag,
@@ -90,7 +90,7 @@ export class PartitionIndex {
   #emptyPrefixSlots = 0;
   readonly #hash = new RunningHash();
   /** The time bounds of each block of slots; undefined while the table has only one block. */
-  #blocks: BlockTimes | undefined;
+  #blockTimes: BlockTimes | undefined;
   #corruptCount = 0;
 
   /**
@@ -194,8 +194,8 @@ export class PartitionIndex {
     this.#listener?.add(slots, sourceStart);
     this.#count++;
     const slot = slotStart / slotWords;
-    this.#blocks?.widen(this.#words, slot);
-    this.#blocks?.widenAfterShift(this.#words, slot, freeStart / slotWords);
+    this.#blockTimes?.widen(this.#words, slot);
+    this.#blockTimes?.widenAfterShift(this.#words, slot, freeStart / slotWords);
     if (slot < this.#emptyPrefixSlots) this.#emptyPrefixSlots = slot;
     return slot;
   }
@@ -217,7 +217,7 @@ export class PartitionIndex {
     this.#removeFromHash(slotStart);
     copySlot(slots, sourceStart, this.#words, slotStart);
     this.#addToHash(slotStart);
-    this.#blocks?.widen(this.#words, slot);
+    this.#blockTimes?.widen(this.#words, slot);
   }
 
   /** Changes only the location of an entry, after compaction has moved it. An entry that has become a stub is shorter than before. */
@@ -255,7 +255,7 @@ export class PartitionIndex {
     }
     this.#words.copyWithin(slotStart, slotStart + slotWords, end);
     this.#words.fill(0, end - slotWords, end);
-    this.#blocks?.widenAfterShift(this.#words, slot, end / slotWords - 1);
+    this.#blockTimes?.widenAfterShift(this.#words, slot, end / slotWords - 1);
     this.#count--;
     if (this.#count === 0) this.#rebuild(0, noWords);
   }
@@ -317,12 +317,12 @@ export class PartitionIndex {
     slotsMax: number,
   ): { readonly hash: RangeHash; readonly slotsVisited: number } | undefined {
     const words = this.#words;
-    const firstSlots = this.#blocks?.blocksAfter(upToMs) ?? [0];
-    const slotsVisited = firstSlots.length * Math.min(blockSlots, this.#count);
+    const firstSlots = this.#blockTimes?.blocksAfter(upToMs) ?? [0];
+    const slotsVisited = firstSlots.length * Math.min(slotsPerBlock, this.#count);
     if (slotsVisited > slotsMax) return undefined;
     const laterHash = new RunningHash();
     for (const first of firstSlots) {
-      const end = Math.min(words.length, (first + blockSlots) * slotWords);
+      const end = Math.min(words.length, (first + slotsPerBlock) * slotWords);
       for (let slotStart = first * slotWords; slotStart < end; slotStart += slotWords) {
         if (readWallMs(words, slotStart) > upToMs && (this.#word(slotStart + 7) & corruptFlag) === 0)
           laterHash.addWords(words, slotStart);
@@ -333,11 +333,11 @@ export class PartitionIndex {
 
   /** The first slot in [`from`, `to`) that may be purgeable at the floor `floorMs`; `to` if there is none. */
   findCollectable(from: number, to: number, floorMs: number): number {
-    return this.#blocks?.findCollectable(this.#words, from, to, floorMs) ?? from;
+    return this.#blockTimes?.findCollectable(this.#words, from, to, floorMs) ?? from;
   }
 
   /** Like `hashSlotRange`, but with slot numbers instead of word offsets. */
-  addRangeTo(hash: RunningHash, slot: number, range: SlotRange): number {
+  hashRange(hash: RunningHash, slot: number, range: SlotRange): number {
     const slotStart = hashSlotRange(this.#words, slot * slotWords, hash, range);
     return slotStart < 0 ? -1 : slotStart / slotWords;
   }
@@ -433,8 +433,8 @@ export class PartitionIndex {
   }
 
   /** A word of the array. Past the end it is zero, which reads as an empty slot. */
-  #word(slotStart: number): number {
-    return this.#words[slotStart] ?? 0;
+  #word(offset: number): number {
+    return this.#words[offset] ?? 0;
   }
 
   /** A word of a slot that must exist. */
@@ -508,14 +508,14 @@ export class PartitionIndex {
 
   /** Appends overflow slots when a run of occupied slots reaches the end of the array. Home slots do not change. */
   #extendOverflow(): void {
-    const slots = this.#words.length / slotWords;
-    const words = new Uint32Array((slots + 8 + ((slots - this.#capacity) >>> 1)) * slotWords);
+    const slotCount = this.#words.length / slotWords;
+    const words = new Uint32Array((slotCount + 8 + ((slotCount - this.#capacity) >>> 1)) * slotWords);
     words.set(this.#words);
     this.#setWords(words);
   }
 
   #setWords(words: Uint32Array): void {
     this.#words = words;
-    this.#blocks = this.slotCount > blockSlots ? new BlockTimes(words) : undefined;
+    this.#blockTimes = this.slotCount > slotsPerBlock ? new BlockTimes(words) : undefined;
   }
 }

@@ -40,11 +40,11 @@ export class SlotIterator {
         slot = table.seek(token);
         continue;
       }
-      const next =
+      const nextSlot =
         findNext?.(slot, Math.min(table.slotCount, slot + storageLimits.sweepSlotsPerTick)) ?? slot;
-      this.#slotsThisTick += next - slot;
+      this.#slotsThisTick += nextSlot - slot;
       // Removing a slot shifts the following entries back by one, so the same slot is examined again.
-      slot = table.slotAfter(next > slot || visit(slot) ? next - 1 : slot);
+      slot = table.slotAfter(nextSlot > slot || visit(slot) ? nextSlot - 1 : slot);
     }
   }
 }

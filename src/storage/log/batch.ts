@@ -57,7 +57,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   #externalBytes = 0;
   #count = 0;
   #arrivalCount = 0;
-  #lastArrival: number | undefined;
+  #lastArrivalNumber: number | undefined;
   /** How many batches of small entries have been queued ahead of this batch since it was created. */
   overtakenCount = 0;
   /** An earlier batch that holds B+tree pages to which this batch's records refer. If the earlier batch fails, this batch must fail too. */
@@ -147,15 +147,15 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   /** Notes the arrival to which the last appended entry belongs. Arrival numbers must never decrease. */
-  recordArrival(arrival: number): void {
-    if (arrival === this.#lastArrival) return;
-    this.#lastArrival = arrival;
+  recordArrival(arrivalNumber: number): void {
+    if (arrivalNumber === this.#lastArrivalNumber) return;
+    this.#lastArrivalNumber = arrivalNumber;
     this.#arrivalCount++;
   }
 
-  /** Returns the bytes to write, followed by `padding` zeros. The result is valid until another batch reuses the buffer. */
-  seal(batchMark: number, sequence: number, padding = 0): Uint8Array[] {
-    this.#reserve(padding);
+  /** Returns the bytes to write, followed by `paddingBytes` zeros. The result is valid until another batch reuses the buffer. */
+  seal(batchMark: number, sequence: number, paddingBytes = 0): Uint8Array[] {
+    this.#reserve(paddingBytes);
     const buffer = this.#buffer;
     const payloadBytes = this.bytes - batchHeaderBytes;
     writeBatchHeader(buffer, 0, { batchMark, payloadBytes, entryCount: this.#count, sequence });
@@ -174,7 +174,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
         chunkStart = offset;
       }
     }
-    const end = this.#usedBytes + padding;
+    const end = this.#usedBytes + paddingBytes;
     buffer.fill(0, this.#usedBytes, end);
     if (chunkStart < end) chunks.push(buffer.subarray(chunkStart, end));
     writeUint32(buffer, 20, this.#checksum(buffer, checksum, checksummedEnd, this.#usedBytes));
@@ -221,7 +221,7 @@ export class RunCopier<Entry = unknown, Rows = unknown> {
   /** The byte range of the entries that have been selected but not yet copied. */
   #start = 0;
   #end = 0;
-  #count = 0;
+  #selectedCount = 0;
 
   constructor(batch: Batch<Entry, Rows>, run: EntryRun, overflow: RunOverflow<Entry, Rows>) {
     this.batch = batch;
@@ -231,9 +231,9 @@ export class RunCopier<Entry = unknown, Rows = unknown> {
 
   /** Switches to a new batch if the record does not fit into the current batch. Must be called before `select`. */
   ensureCapacity(record: StoredRecord, nameLength = 0): void {
-    const selectedBytes = this.#count === 0 ? 0 : this.#end - this.#start;
+    const selectedBytes = this.#selectedCount === 0 ? 0 : this.#end - this.#start;
     const bytes = this.batch.bytes + selectedBytes + entryHeaderBytes + nameLength + record.length;
-    if (bytes <= this.#overflow.bytesMax || this.batch.count + this.#count === 0) return;
+    if (bytes <= this.#overflow.bytesMax || this.batch.count + this.#selectedCount === 0) return;
     this.flush();
     this.batch = this.#overflow.nextBatch(this.batch);
   }
@@ -244,22 +244,22 @@ export class RunCopier<Entry = unknown, Rows = unknown> {
    */
   select(record: StoredRecord, nameLength = 0): number {
     const start = record.start - entryHeaderBytes - nameLength;
-    if (this.#count === 0) this.#start = start;
+    if (this.#selectedCount === 0) this.#start = start;
     this.#end = record.end;
-    this.#count++;
+    this.#selectedCount++;
     return this.batch.bytes + start - this.#start;
   }
 
   /** Copies the entries selected so far. Must be called before a record is skipped, and after the last record. */
   flush(): void {
-    if (this.#count === 0) return;
+    if (this.#selectedCount === 0) return;
     const { source, start, end, checksum } = this.#run;
     const isFullRun = this.#start === start && this.#end === end;
     this.batch.appendRun(
       { source, start: this.#start, end: this.#end },
-      this.#count,
+      this.#selectedCount,
       isFullRun ? checksum : undefined,
     );
-    this.#count = 0;
+    this.#selectedCount = 0;
   }
 }

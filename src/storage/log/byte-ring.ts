@@ -23,10 +23,10 @@ export class ByteRing {
   #ring = new Uint8Array(0);
   /** A view of `#ring` as 32-bit words. */
   #words = new Int32Array(0);
-  /** The slab from which copies are currently allocated. `#slabUsed` is the number of its words in use. */
+  /** The slab from which copies are currently allocated. `#slabUsedWords` is the number of its words in use. */
   #slab = new Int32Array(0);
   #slabBytes = new Uint8Array(0);
-  #slabUsed = 0;
+  #slabUsedWords = 0;
   #end = 0;
 
   constructor(capacity: number) {
@@ -58,27 +58,27 @@ export class ByteRing {
     const offset = position % this.capacity;
     // Copying whole words needs a quarter of the iterations, and allocates no typed-array views.
     const misalignment = offset & 3;
-    const count = alignToWord(misalignment + length) / 4;
-    const target = this.#allocate(count);
+    const wordCount = alignToWord(misalignment + length) / 4;
+    const slabStart = this.#allocate(wordCount);
     const [ring, slab] = [this.#words, this.#slab];
     const firstWord = offset >>> 2;
-    const lengthBeforeWrap = Math.min(count, this.capacity / 4 - firstWord);
+    const lengthBeforeWrap = Math.min(wordCount, this.capacity / 4 - firstWord);
     for (let index = 0; index < lengthBeforeWrap; index++)
-      slab[target + index] = ring[firstWord + index] ?? outOfRange();
-    for (let index = lengthBeforeWrap; index < count; index++)
-      slab[target + index] = ring[index - lengthBeforeWrap] ?? outOfRange();
-    return { bytes: this.#slabBytes, start: 4 * target + misalignment };
+      slab[slabStart + index] = ring[firstWord + index] ?? outOfRange();
+    for (let index = lengthBeforeWrap; index < wordCount; index++)
+      slab[slabStart + index] = ring[index - lengthBeforeWrap] ?? outOfRange();
+    return { bytes: this.#slabBytes, start: 4 * slabStart + misalignment };
   }
 
   /** Reserves `count` words in `#slab`, and returns the index of the first. */
   #allocate(count: number): number {
-    if (this.#slabUsed + count > this.#slab.length || count > sharedWordsMax) {
+    if (this.#slabUsedWords + count > this.#slab.length || count > sharedWordsMax) {
       this.#slab = new Int32Array(count > sharedWordsMax ? count : slabWords);
       this.#slabBytes = new Uint8Array(this.#slab.buffer);
-      this.#slabUsed = 0;
+      this.#slabUsedWords = 0;
     }
-    const start = this.#slabUsed;
-    this.#slabUsed += count;
+    const start = this.#slabUsedWords;
+    this.#slabUsedWords += count;
     return start;
   }
 

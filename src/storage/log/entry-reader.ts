@@ -67,7 +67,7 @@ export class EntryReader {
         if (
           bytesRead === keyEnd &&
           readUint16(head, keyStart - 6) === key.length &&
-          startsWith(head, keyStart, key)
+          hasKeyAt(head, keyStart, key)
         ) {
           return 'same';
         }
@@ -114,12 +114,12 @@ export class EntryReader {
       return bytes === undefined ? undefined : this.#decode(bytes, nameLength).version.expiresAtMs;
     }
     const head = new Uint8Array(recordStart + recordKeyOffset);
-    const expiry = new Uint8Array(6);
+    const expiryBytes = new Uint8Array(6);
     try {
       segment.file.readSync(head, offset);
       const keyLength = readUint16(head, recordStart + recordKeyOffset - 6);
-      segment.file.readSync(expiry, offset + recordStart + recordExpiryOffset(keyLength));
-      return readUint48(expiry, 0);
+      segment.file.readSync(expiryBytes, offset + recordStart + recordExpiryOffset(keyLength));
+      return readUint48(expiryBytes, 0);
     } catch (error) {
       this.#onCorruption(location, errorMessageOf(error));
       return undefined;
@@ -213,6 +213,6 @@ export function corruptError(location: EntryLocation): StoreError {
   );
 }
 
-function startsWith(bytes: Uint8Array, offset: number, key: Uint8Array): boolean {
+function hasKeyAt(bytes: Uint8Array, offset: number, key: Uint8Array): boolean {
   return equalBytes(bytes.subarray(offset, offset + key.length), key);
 }

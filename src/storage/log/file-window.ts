@@ -16,13 +16,13 @@ export class FileWindow {
   #filledBytes = 0;
 
   /**
-   * `readBytes` is the minimum size of a read. Processing the bytes of one read blocks the event loop, so background tasks pass a smaller
+   * `readBytesMin` is the minimum size of a read. Processing the bytes of one read blocks the event loop, so background tasks pass a smaller
    * size.
    */
-  constructor(file: DiskFile, size: number, readBytes: number = storageLimits.segmentReadBytes) {
+  constructor(file: DiskFile, size: number, readBytesMin: number = storageLimits.segmentReadBytes) {
     this.file = file;
     this.size = size;
-    this.#readBytesMin = readBytes;
+    this.#readBytesMin = readBytesMin;
   }
 
   /** The buffered bytes: file offset `x` is at index `x - start`. Valid until the next `load`. */

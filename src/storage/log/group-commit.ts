@@ -53,13 +53,13 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   readonly #options: GroupCommitOptions<Entry, Rows>;
   /** The number of bytes available for batches in an empty segment. */
   readonly #segmentCapacity: number;
-  readonly #buffers = new BufferPool();
+  readonly #bufferPool = new BufferPool();
   /** Batches that are waiting to be written, and tasks to run between them. */
   readonly #queue: (Batch<Entry, Rows> | (() => Promise<void>))[] = [];
   #queueBytes = 0;
   #isRunning = false;
   #arrivalNumber = 0;
-  readonly #slowDisk = new SlowDiskDetector();
+  readonly #slowDiskDetector = new SlowDiskDetector();
   /** The moving average of the duration of a batch write. */
   #meanWriteMs = 0;
   readonly #drainWaiters: (() => void)[] = [];
@@ -103,9 +103,9 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   appendRun(run: EntryRun, select: (copier: RunCopier<Entry, Rows>) => void): boolean {
     const bytes = run.end - run.start;
     this.#checkCapacity(bytes);
-    if (run.pages === undefined && this.#firstOvertakable() < this.#queue.length) return false;
-    const first = this.#batchFor(bytes, 'in-order');
-    let startBytes = first.bytes;
+    if (run.pages === undefined && this.#firstOvertakableIndex() < this.#queue.length) return false;
+    const firstBatch = this.#batchFor(bytes, 'in-order');
+    let startBytes = firstBatch.bytes;
     const nextBatch = (fullBatch: Batch<Entry, Rows>): Batch<Entry, Rows> => {
       this.#onAppended(fullBatch, startBytes);
       const next = this.#insertBatch(this.#queue.length);
@@ -113,7 +113,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
       startBytes = next.bytes;
       return next;
     };
-    const copier = new RunCopier(first, run, { bytesMax: this.#segmentCapacity, nextBatch });
+    const copier = new RunCopier(firstBatch, run, { bytesMax: this.#segmentCapacity, nextBatch });
     select(copier);
     copier.flush();
     const { batch } = copier;
@@ -122,7 +122,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     } else {
       // No entry was selected, so discard the empty batch.
       this.#queue.pop();
-      this.#buffers.release(batch.buffer);
+      this.#bufferPool.release(batch.buffer);
     }
     return true;
   }
@@ -145,8 +145,8 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /** The current write latency if the disk is slow; otherwise undefined. */
-  get slowMs(): number | undefined {
-    return this.#slowDisk.slowWriteMs(this.#options.clock.monotonicNow());
+  get slowWriteMs(): number | undefined {
+    return this.#slowDiskDetector.slowWriteMs(this.#options.clock.monotonicNow());
   }
 
   /** The total size of the entries that are not durable yet. */
@@ -171,7 +171,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   #batchFor(length: number, ordering: 'in-order' | 'may-overtake'): Batch<Entry, Rows> {
     const index =
       ordering === 'may-overtake' && length <= storageLimits.batchCopyBytesMax
-        ? this.#firstOvertakable()
+        ? this.#firstOvertakableIndex()
         : this.#queue.length;
     const bytesMax = Math.min(limits.batchBytesMax, this.#segmentCapacity);
     const previous = index === 0 ? undefined : this.#queue[index - 1];
@@ -182,7 +182,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   #insertBatch(index: number): Batch<Entry, Rows> {
     const batch = new Batch<Entry, Rows>({
       checksum: this.#options.checksum,
-      buffer: this.#buffers.acquire(),
+      buffer: this.#bufferPool.acquire(),
     });
     for (const queuedItem of this.#queue.slice(index))
       if (queuedItem instanceof Batch) queuedItem.overtakenCount++;
@@ -191,7 +191,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /** The queue position of the first large batch that a small entry may still overtake; the queue's length if there is none. */
-  #firstOvertakable(): number {
+  #firstOvertakableIndex(): number {
     let index = this.#queue.length;
     for (; index > 0; index--) {
       const batch = this.#queue[index - 1];
@@ -207,14 +207,14 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   #schedule(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#runLater();
+    this.#runNextLater();
   }
 
   /**
    * Processes the next item in the queue. This method and the methods it calls avoid `async`: a batch often holds only a few writes, so the
    * promises would cost more than the writes.
    */
-  #run(): void {
+  #runNext(): void {
     const next = this.#queue.shift();
     if (next === undefined) {
       this.#isRunning = false;
@@ -222,16 +222,16 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     } else if (next instanceof Batch) {
       this.#commit(next);
     } else {
-      void next().then(() => this.#runLater());
+      void next().then(() => this.#runNextLater());
     }
   }
 
-  #runLater(): void {
-    this.#options.clock.setImmediate(() => this.#run());
+  #runNextLater(): void {
+    this.#options.clock.setImmediate(() => this.#runNext());
   }
 
   #commit(batch: Batch<Entry, Rows>): void {
-    this.#slowDisk.begin(this.#options.clock.monotonicNow());
+    this.#slowDiskDetector.begin(this.#options.clock.monotonicNow());
     const failure = batch.dependency?.failure;
     if (failure !== undefined) return this.#onFailed(batch, failure);
     this.#options.write(batch).then(
@@ -241,7 +241,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   #onWritten(batch: Batch<Entry, Rows>, location: BatchLocation): void {
-    const durationMs = this.#slowDisk.end(this.#options.clock.monotonicNow());
+    const durationMs = this.#slowDiskDetector.end(this.#options.clock.monotonicNow());
     this.#meanWriteMs += (durationMs - this.#meanWriteMs) * latestWriteWeight;
     this.durations.add(durationMs);
     try {
@@ -255,7 +255,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   #onFailed(batch: Batch<Entry, Rows>, error: unknown): void {
-    this.#slowDisk.end(this.#options.clock.monotonicNow());
+    this.#slowDiskDetector.end(this.#options.clock.monotonicNow());
     const failure = error instanceof StoreError ? error : unexpectedError(error);
     this.#options.onFailed(batch, failure);
     batch.settle(failure);
@@ -264,21 +264,21 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
 
   #onSettled(batch: Batch<Entry, Rows>): void {
     this.#queueBytes -= batch.bytes - batchHeaderBytes;
-    this.#buffers.release(batch.buffer);
+    this.#bufferPool.release(batch.buffer);
     // Clients that just received a reply may write again in this tick. Waiting lets those writes share the next fsync.
     const isSlow = this.#options.syncsEachBatch && this.#meanWriteMs >= storageLimits.commitDelayWriteMsMin;
     if (isSlow && this.#hasConcurrentWriters(batch)) {
-      this.#options.clock.startTimer(storageLimits.commitDelayMs, () => this.#run());
+      this.#options.clock.startTimer(storageLimits.commitDelayMs, () => this.#runNext());
     } else {
-      this.#runLater();
+      this.#runNextLater();
     }
   }
 
   /** Whether enough clients are writing that more writes are likely to arrive soon. False if two or more batches are already queued. */
-  #hasConcurrentWriters(last: Batch<Entry, Rows>): boolean {
+  #hasConcurrentWriters(lastBatch: Batch<Entry, Rows>): boolean {
     const nextItem = this.#queue[0];
-    const arrivals = last.arrivalCount + (nextItem instanceof Batch ? nextItem.arrivalCount : 0);
-    return this.#queue.length < 2 && arrivals >= storageLimits.commitDelayArrivalsMin;
+    const arrivalCount = lastBatch.arrivalCount + (nextItem instanceof Batch ? nextItem.arrivalCount : 0);
+    return this.#queue.length < 2 && arrivalCount >= storageLimits.commitDelayArrivalsMin;
   }
 }
 

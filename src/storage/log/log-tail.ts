@@ -21,15 +21,15 @@ export class LogTail {
 
   /** Caches `chunks`, which have just been written consecutively to `segment` at `position`. */
   append(segment: Segment, position: number, chunks: readonly Uint8Array[]): void {
-    let bytes = 0;
-    for (const chunk of chunks) bytes += chunk.length;
-    if (bytes > Math.min(this.#ring.capacity, limits.batchBytesMax)) return;
+    let length = 0;
+    for (const chunk of chunks) length += chunk.length;
+    if (length > Math.min(this.#ring.capacity, limits.batchBytesMax)) return;
     const base = this.#ring.end - position;
     if (segment.tailEnd !== position || segment.tailBase !== base) {
       segment.tailBase = base;
       segment.tailStart = position;
     }
-    segment.tailEnd = position + bytes;
+    segment.tailEnd = position + length;
     for (const chunk of chunks) this.#ring.append(chunk);
   }
 

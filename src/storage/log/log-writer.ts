@@ -50,11 +50,11 @@ export interface LogWriterOptions {
   readonly reserve: LogReserve;
   readonly tail: LogTail;
   /**
-   * `active` is the last segment, if it can accept more batches. `lastId` is the id of the last segment, or 0 in an empty log. `sequence`
+   * `activeSegment` is the last segment, if it can accept more batches. `lastSegmentId` is the id of the last segment, or 0 in an empty log. `sequence`
    * is the number of entries ever appended to the log.
    */
-  readonly active: Segment | undefined;
-  readonly lastId: number;
+  readonly activeSegment: Segment | undefined;
+  readonly lastSegmentId: number;
   readonly sequence: number;
   /** Called when a segment is sealed. */
   readonly onSealed: () => void;
@@ -64,13 +64,13 @@ export interface LogWriterOptions {
 
 export class LogWriter {
   readonly #options: LogWriterOptions;
-  #active: Segment | undefined;
+  #activeSegment: Segment | undefined;
   /** Preallocates the active segment's file by writing zeros ahead of the last batch. */
   #preallocator: Preallocator | undefined;
   readonly #zeros: Uint8Array;
   /** Segments that were abandoned after a failed write and still need an fsync. */
   readonly #unsyncedSegments = new Set<Segment>();
-  #lastId: number;
+  #lastSegmentId: number;
   #sequence: number;
   #state: 'open' | 'full' | 'read-only' | 'failed' = 'open';
   #reason = '';
@@ -83,11 +83,11 @@ export class LogWriter {
 
   constructor(options: LogWriterOptions) {
     this.#options = options;
-    this.#active = options.active;
+    this.#activeSegment = options.activeSegment;
     const { preallocatedBytes = storageLimits.preallocatedBytes, durability } = options;
     this.#zeros = new Uint8Array(durability.mode === 'always' ? preallocatedBytes : 0);
     this.#preallocate();
-    this.#lastId = options.lastId;
+    this.#lastSegmentId = options.lastSegmentId;
     this.#sequence = options.sequence;
   }
 
@@ -116,7 +116,7 @@ export class LogWriter {
     if (this.#state === 'failed') throw this.failedError();
     let segment: Segment;
     try {
-      segment = this.#segmentWithSpace(batch.bytes) ?? (await this.#nextSegment());
+      segment = this.#segmentWithCapacity(batch.bytes) ?? (await this.#rotateSegment());
     } catch (error) {
       return await this.#writeWithReserve(batch, freesSpace, error);
     }
@@ -141,8 +141,8 @@ export class LogWriter {
     else this.#syncLater();
     segment.end = offset + batch.bytes;
     this.#sequence += batch.count;
-    const last = chunks.pop();
-    if (last !== undefined) chunks.push(last.subarray(0, last.length - padding));
+    const lastChunk = chunks.pop();
+    if (lastChunk !== undefined) chunks.push(lastChunk.subarray(0, lastChunk.length - padding));
     this.#options.tail.append(segment, isFirstBatch ? 0 : offset, chunks);
     return { segment, offset };
   }
@@ -159,7 +159,7 @@ export class LogWriter {
   /** Makes everything written so far durable. Rejects with `DISK_SYNC_FAILED`. */
   async sync(): Promise<void> {
     if (this.#state === 'failed') throw this.failedError();
-    for (const segment of [...this.#unsyncedSegments, this.#active]) {
+    for (const segment of [...this.#unsyncedSegments, this.#activeSegment]) {
       if (segment !== undefined && segment.syncedEnd < segment.end) await this.#sync(segment, segment.end);
     }
   }
@@ -179,9 +179,12 @@ export class LogWriter {
       if (!isReserveRestored) throw new StoreError('DISK_FULL', this.#reason);
       const file = await disk.open(path, 'create');
       try {
-        const margin = Math.max(storageLimits.diskMarginFraction * segmentBytesMax, 2 * this.#refusedBytes);
-        const zeros = new Uint8Array(Math.min(storageLimits.diskProbeBytes, margin));
-        for (let offset = 0; offset < margin; offset += zeros.length) await file.write([zeros], offset);
+        const marginBytes = Math.max(
+          storageLimits.diskMarginFraction * segmentBytesMax,
+          2 * this.#refusedBytes,
+        );
+        const zeros = new Uint8Array(Math.min(storageLimits.diskProbeBytes, marginBytes));
+        for (let offset = 0; offset < marginBytes; offset += zeros.length) await file.write([zeros], offset);
         await file.sync();
       } finally {
         await file.close();
@@ -201,11 +204,11 @@ export class LogWriter {
 
   /** Seals the active segment; the next batch starts a new segment. */
   async seal(): Promise<void> {
-    const segment = this.#active;
+    const segment = this.#activeSegment;
     if (segment === undefined || segment.end === 0) return;
     await this.sync();
     await this.#truncateExcess(segment);
-    this.#active = undefined;
+    this.#activeSegment = undefined;
     segment.sealed = true;
     this.#options.onSealed();
   }
@@ -229,27 +232,27 @@ export class LogWriter {
     return new StoreError('DISK_SYNC_FAILED', this.#reason);
   }
 
-  #segmentWithSpace(bytes: number): Segment | undefined {
-    const active = this.#active;
+  #segmentWithCapacity(bytes: number): Segment | undefined {
+    const active = this.#activeSegment;
     if (active === undefined || active.end === 0) return active;
     return active.end + bytes <= this.#options.segmentBytesMax ? active : undefined;
   }
 
-  async #nextSegment(): Promise<Segment> {
-    if (this.#active !== undefined) await this.seal();
-    return await this.#newSegment();
+  async #rotateSegment(): Promise<Segment> {
+    if (this.#activeSegment !== undefined) await this.seal();
+    return await this.#createSegment();
   }
 
-  async #newSegment(): Promise<Segment> {
+  async #createSegment(): Promise<Segment> {
     const { disk, random, segments, spares, checksum } = this.#options;
-    const id = this.#lastId + 1;
+    const id = this.#lastSegmentId + 1;
     assert(id <= 0xffff_ffff, 'the segment ids of this log are used up');
     const name = { firstId: id, lastId: id, generation: firstGeneration };
     const path = segmentPath(name);
     const header = { ...name, batchMark: random.below(2 ** 32), sequence: this.#sequence };
     let segment: Segment;
     try {
-      const reusedFile = await spares.take(
+      const reusedFile = await spares.reuseAs(
         path,
         encodeSegmentHeader({ ...header, isReused: true }, checksum),
       );
@@ -257,19 +260,19 @@ export class LogWriter {
       segment = new Segment({ ...header, isReused: reusedFile !== undefined, file, end: 0 });
       segments.add(segment);
     } catch (error) {
-      throw this.#refuse(error);
+      throw this.#refuseWrites(error);
     }
-    this.#lastId = id;
+    this.#lastSegmentId = id;
     try {
       await disk.syncDirectory(logDirectory);
     } catch (error) {
       if (errorCodeOf(error) === 'DISK_SYNC_FAILED') {
-        throw this.#fail(`the new segment ${path} cannot be made durable`, error);
+        throw this.#enterFailedState(`the new segment ${path} cannot be made durable`, error);
       }
       this.#abandon(segment);
-      throw this.#refuse(error);
+      throw this.#refuseWrites(error);
     }
-    this.#active = segment;
+    this.#activeSegment = segment;
     if (segment.isReused === true) this.#preallocator = undefined;
     else this.#preallocate();
     return segment;
@@ -277,7 +280,7 @@ export class LogWriter {
 
   /** Starts preallocation at the end of the active segment, which is also the end of its file. */
   #preallocate(): void {
-    const segment = this.#active;
+    const segment = this.#activeSegment;
     const zeros = this.#zeros;
     if (segment === undefined || zeros.length === 0) return;
     this.#preallocator = new Preallocator({
@@ -316,7 +319,7 @@ export class LogWriter {
         this.#lastSyncWallMs = this.#options.clock.wallNow();
       },
       (error: unknown) => {
-        throw this.#fail(`${segment.path} cannot be fsynced`, error);
+        throw this.#enterFailedState(`${segment.path} cannot be fsynced`, error);
       },
     );
   }
@@ -337,7 +340,7 @@ export class LogWriter {
 
   /** Truncates the partial data of a failed write. Returns the error for the batch. */
   async #afterFailedWrite(segment: Segment, error: unknown): Promise<StoreError> {
-    const refusal = this.#refuse(error);
+    const refusal = this.#refuseWrites(error);
     if (refusal.code === 'DISK_FULL') await this.#options.spares.removeAll();
     let isTruncated = false;
     await this.#preallocator?.extendsPast(0);
@@ -358,7 +361,7 @@ export class LogWriter {
   }
 
   #abandon(segment: Segment): void {
-    this.#active = undefined;
+    this.#activeSegment = undefined;
     if (segment.end > 0) {
       segment.sealed = true;
       if (segment.syncedEnd < segment.end) this.#unsyncedSegments.add(segment);
@@ -371,7 +374,7 @@ export class LogWriter {
     this.#options.disk.remove(segment.path).catch(() => undefined);
   }
 
-  #refuse(error: unknown): StoreError {
+  #refuseWrites(error: unknown): StoreError {
     const isFull = errorCodeOf(error) === 'DISK_FULL';
     const reason = errorMessageOf(error);
     this.#refusedAtMs = this.#options.clock.monotonicNow();
@@ -382,7 +385,7 @@ export class LogWriter {
     });
   }
 
-  #fail(problem: string, error: unknown): StoreError {
+  #enterFailedState(problem: string, error: unknown): StoreError {
     const reason = `${problem}: ${errorMessageOf(error)}. Data written since the last fsync may not be on disk; restart the node.`;
     if (this.#state !== 'failed') {
       this.#setState('failed', reason);

@@ -16,7 +16,7 @@ export class Preallocator {
   /** The offset at which the preallocated range ends, including the chunk that is being written. */
   #end: number;
   /** The in-flight write of a chunk of zeros. `#inFlightOffset` is the offset of that chunk. */
-  #inFlight: Promise<void> | undefined;
+  #inFlightWrite: Promise<void> | undefined;
   #inFlightOffset = 0;
 
   /** `end` is the current length of the file. Each chunk is as large as `zeros`, and no chunk extends past `endMax`. */
@@ -38,14 +38,14 @@ export class Preallocator {
    */
   beforeWrite(start: number, end: number): Promise<void> | undefined {
     const { length } = this.#zeros;
-    const overlappingWrite = end > this.#inFlightOffset ? this.#inFlight : undefined;
-    if (this.#inFlight !== undefined || end - start > storageLimits.preallocationBatchBytesMax)
+    const overlappingWrite = end > this.#inFlightOffset ? this.#inFlightWrite : undefined;
+    if (this.#inFlightWrite !== undefined || end - start > storageLimits.preallocationBatchBytesMax)
       return overlappingWrite;
     if (end + length / 2 <= this.#end || end + length > this.#endMax) return undefined;
     this.#inFlightOffset = Math.max(this.#end, end);
     this.#end = this.#inFlightOffset + length;
     // Errors are ignored here. If the disk is full, the write of the next batch fails too.
-    this.#inFlight = this.#file.write([this.#zeros], this.#inFlightOffset).then(
+    this.#inFlightWrite = this.#file.write([this.#zeros], this.#inFlightOffset).then(
       () => this.#onWriteDone(),
       () => this.#onWriteDone(),
     );
@@ -54,11 +54,11 @@ export class Preallocator {
 
   /** Waits for the in-flight write of zeros, then returns whether the file may extend past `end`. */
   async extendsPast(end: number): Promise<boolean> {
-    await this.#inFlight;
+    await this.#inFlightWrite;
     return this.#end > end;
   }
 
   #onWriteDone(): void {
-    this.#inFlight = undefined;
+    this.#inFlightWrite = undefined;
   }
 }

@@ -43,7 +43,7 @@ export interface SegmentReadOptions {
  * if the segment is corrupt.
  */
 export function readEntryChunks(segment: Segment, options: SegmentReadOptions): AsyncGenerator<EntryChunk> {
-  return markIfCorrupt(segment, scanAllEntries(segment, options));
+  return withCorruptionFlag(segment, scanAllEntries(segment, options));
 }
 
 /**
@@ -55,10 +55,10 @@ export function readEntryChunksAt(
   offsets: Uint32Array,
   options: SegmentReadOptions,
 ): AsyncGenerator<EntryChunk> {
-  return markIfCorrupt(segment, scanEntriesAt(segment, offsets, options));
+  return withCorruptionFlag(segment, scanEntriesAt(segment, offsets, options));
 }
 
-async function* markIfCorrupt(
+async function* withCorruptionFlag(
   segment: Segment,
   chunks: AsyncGenerator<EntryChunk>,
 ): AsyncGenerator<EntryChunk> {

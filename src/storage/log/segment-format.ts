@@ -196,7 +196,7 @@ export function writeEntryHeader(
 }
 
 /** Builds an entry with the kind and key space of another entry, whose bytes up to its payload are `header`. */
-export function withPayload(header: Uint8Array, payload: Uint8Array, checksum: Checksum): Uint8Array {
+export function replacePayload(header: Uint8Array, payload: Uint8Array, checksum: Checksum): Uint8Array {
   const bytes = new Uint8Array(header.length + payload.length);
   bytes.set(header);
   bytes.set(payload, header.length);

@@ -97,7 +97,7 @@ class SegmentScanner {
   async run(): Promise<SegmentScanResult> {
     const { size } = this.#window;
     while (this.#offset < size) {
-      const header = await this.#batchAt(this.#offset);
+      const header = await this.#loadBatchAt(this.#offset);
       if (header !== undefined) {
         await this.#consumeBatch({ offset: this.#offset, header });
         continue;
@@ -146,7 +146,7 @@ class SegmentScanner {
   }
 
   /** Loads the batch at `offset` into the window and returns its header; undefined if no valid batch starts there. */
-  async #batchAt(offset: number): Promise<BatchHeader | undefined> {
+  async #loadBatchAt(offset: number): Promise<BatchHeader | undefined> {
     const window = this.#window;
     if (offset + batchHeaderBytes > window.size) return undefined;
     if (!window.has(offset, batchHeaderBytes)) await window.load(offset, batchHeaderBytes);
@@ -190,7 +190,7 @@ class SegmentScanner {
         offset = candidateOffset;
         if (offset + batchHeaderBytes > window.size) return undefined;
       }
-      const header = await this.#batchAt(offset);
+      const header = await this.#loadBatchAt(offset);
       if (header !== undefined) return { offset, header };
       offset++;
     }
@@ -206,14 +206,14 @@ class SegmentScanner {
       this.#offset = size;
       return;
     }
-    const bytes = isReused === true ? await this.#tornBatchBytes() : size - this.#offset;
-    if (bytes === 0) return;
+    const tornBytes = isReused === true ? await this.#tornBatchBytes() : size - this.#offset;
+    if (tornBytes === 0) return;
     const reason = isLast
       ? 'torn tail: the last batch was not completely written'
       : 'leftover bytes from a failed write that was never acknowledged';
     await this.#options.onCorruption({
       offset: this.#offset,
-      bytes,
+      bytes: tornBytes,
       reason,
       isTornTail: true,
     });

@@ -74,8 +74,8 @@ export class Segment implements SegmentName {
    * this value.
    */
   unreadableLiveBytes = Infinity;
-  #readers = 0;
-  #retired = false;
+  #readerCount = 0;
+  #isRetired = false;
 
   constructor(options: SegmentOptions) {
     this.firstId = options.firstId;
@@ -119,28 +119,28 @@ export class Segment implements SegmentName {
   }
 
   get isBeingRead(): boolean {
-    return this.#readers > 0;
+    return this.#readerCount > 0;
   }
 
   /** Keeps the file open until the matching `unpin`. */
   pin(): void {
-    this.#readers++;
+    this.#readerCount++;
   }
 
   unpin(): void {
-    this.#readers--;
+    this.#readerCount--;
     this.#closeWhenUnused();
   }
 
   /** Closes the file after its last reader is done. */
   retire(): void {
-    this.#retired = true;
+    this.#isRetired = true;
     this.#closeWhenUnused();
   }
 
   #closeWhenUnused(): void {
     // A failed close loses nothing: the content was fsynced, and the OS releases the descriptor anyway.
-    if (this.#retired && this.#readers === 0) this.file.close().catch(() => undefined);
+    if (this.#isRetired && this.#readerCount === 0) this.file.close().catch(() => undefined);
   }
 }
 
@@ -156,10 +156,10 @@ export interface SegmentPosition {
   readonly offset: number;
 }
 
-/** Whether `point` comes after `other` in the log. */
-export function isLater(point: SegmentPosition, other: SegmentPosition): boolean {
-  const segmentOrder = point.segment.firstId - other.segment.firstId;
-  return segmentOrder === 0 ? point.offset > other.offset : segmentOrder > 0;
+/** Whether `position` comes after `other` in the log. */
+export function isLaterInLog(position: SegmentPosition, other: SegmentPosition): boolean {
+  const segmentOrder = position.segment.firstId - other.segment.firstId;
+  return segmentOrder === 0 ? position.offset > other.offset : segmentOrder > 0;
 }
 
 /** Maps ordinals to segments. Ordinals are reused, so an ordinal in the index is valid only while its segment is in this table. */
@@ -177,7 +177,7 @@ export class SegmentTable {
   }
 
   /** Adds a segment under the lowest free ordinal. Recovery passes `ordinal` to restore the ordinal from a checkpoint. */
-  add(segment: Segment, ordinal: number = this.#freeOrdinal()): void {
+  add(segment: Segment, ordinal: number = this.#findFreeOrdinal()): void {
     if (ordinal >= storageLimits.segmentsMax) {
       throw new StoreError(
         'LIMIT_EXCEEDED',
@@ -212,7 +212,7 @@ export class SegmentTable {
     return segments.sort((left, right) => left.firstId - right.firstId || left.generation - right.generation);
   }
 
-  #freeOrdinal(): number {
+  #findFreeOrdinal(): number {
     const free = this.#byOrdinal.indexOf(undefined);
     return free < 0 ? this.#byOrdinal.length : free;
   }

@@ -18,7 +18,7 @@ import type { LogStore } from '../log-store.ts';
 import { batchHeaderBytes, readBatchHeader, segmentHeaderBytes } from './segment-format.ts';
 import { segmentPath } from './segment-name.ts';
 import { Segment } from './segment.ts';
-import { findSpares } from './spare-files.ts';
+import { findSpareFiles } from './spare-files.ts';
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 /** Segments of several pages, so that older bytes remain after the new bytes. */
@@ -174,7 +174,7 @@ describe('the file of a dead segment', () => {
     const file = await session.open(segmentPath(name), 'create');
     await file.write([new Uint8Array(1_000)], 0);
     const segment = new Segment({ ...name, batchMark: 1, sequence: 0, file, end: 1_000 });
-    const spares = await findSpares({
+    const spares = await findSpareFiles({
       disk: session,
       observer: silentObserver,
       durability: { mode: 'always' },
@@ -183,7 +183,7 @@ describe('the file of a dead segment', () => {
     const operations: string[] = [];
     disk.beforeOperation = (operation) => void operations.push(operation);
     await spares.recycle([segment]);
-    assert.ok((await spares.take('log/new', new Uint8Array(36))) !== undefined);
+    assert.ok((await spares.reuseAs('log/new', new Uint8Array(36))) !== undefined);
     const order = operations.filter((operation) =>
       ['rename', 'syncDirectory', 'write', 'sync'].includes(operation),
     );

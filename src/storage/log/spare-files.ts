@@ -21,7 +21,7 @@ import type { Segment } from './segment.ts';
 const suffix = '.spare';
 
 /** Adopts the spare files left by a previous run. */
-export async function findSpares(options: {
+export async function findSpareFiles(options: {
   readonly disk: Disk;
   readonly observer: Observer;
   readonly durability: Durability;
@@ -60,45 +60,46 @@ export class SpareFiles {
    */
   async recycle(segments: readonly Segment[]): Promise<void> {
     const { disk, bytesMin, countMax } = this.#options;
-    const recycled: string[] = [];
+    const recycledPaths: string[] = [];
     for (const segment of segments) {
-      const hasCapacity = this.#paths.length + recycled.length < countMax && !this.#isDisabled;
+      const hasCapacity = this.#paths.length + recycledPaths.length < countMax && !this.#isDisabled;
       const shouldRecycle = hasCapacity && segment.end >= bytesMin && !segment.isBeingRead;
       segment.retire();
-      if (shouldRecycle && (await this.#renameToSpare(segment.path))) recycled.push(segment.path + suffix);
+      if (shouldRecycle && (await this.#renameToSpare(segment.path)))
+        recycledPaths.push(segment.path + suffix);
       else await disk.remove(segment.path);
     }
     // The rename must be durable before the file is overwritten. Otherwise, after a power loss, the file could have its old name but the
     // new content.
     if (segments.length > 0) await disk.syncDirectory(logDirectory);
-    this.#paths.push(...recycled);
+    this.#paths.push(...recycledPaths);
   }
 
   /**
    * Turns a spare file into the new segment `path`, with `header` durably written at its start. Returns undefined if no spare file is
    * usable. The new name is durable only once the caller has fsynced the directory.
    */
-  async take(path: string, header: Uint8Array): Promise<DiskFile | undefined> {
+  async reuseAs(path: string, header: Uint8Array): Promise<DiskFile | undefined> {
     const { disk, observer } = this.#options;
-    for (let spare = this.#paths.shift(); spare !== undefined; spare = this.#paths.shift()) {
+    for (let sparePath = this.#paths.shift(); sparePath !== undefined; sparePath = this.#paths.shift()) {
       try {
-        if (await this.#tryWriteHeader(spare, header)) {
-          await disk.rename(spare, path);
+        if (await this.#tryWriteHeader(sparePath, header)) {
+          await disk.rename(sparePath, path);
           const file = await disk.open(path, 'readwrite');
           observer.count('log.file-reused');
           return file;
         }
       } catch (error) {
-        const fields = { file: spare, error: errorMessageOf(error) };
+        const fields = { file: sparePath, error: errorMessageOf(error) };
         observer.log(
           'warn',
           'log.spare-failed',
-          `cannot reuse the spare log file ${spare}; deleting it`,
+          `cannot reuse the spare log file ${sparePath}; deleting it`,
           fields,
         );
       }
       // If the removal fails, the file is found again at the next startup.
-      await disk.remove(spare).catch(() => undefined);
+      await disk.remove(sparePath).catch(() => undefined);
     }
     return undefined;
   }

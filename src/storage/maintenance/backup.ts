@@ -9,7 +9,7 @@
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
-import { partitionerMarkerPath, writeSlotsMarker } from '../node-files/partitioner-marker.ts';
+import { partitionerMarkerPath, writePartitionerMarker } from '../node-files/partitioner-marker.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
@@ -28,7 +28,7 @@ export interface BackupOptions {
   /** The destination folder, which must be absent or empty. */
   readonly path: string;
   /** Returns all segments in log order, including the segments that the checkpoint lists. */
-  readonly segments: () => readonly Segment[];
+  readonly listSegments: () => readonly Segment[];
   readonly beforeFinish: Parameters<Store['backup']>[1];
   readonly checkpointNumber: number;
   readonly floors: TombstoneFloors;
@@ -39,14 +39,15 @@ export interface BackupOptions {
 
 /** Writes the backup, which is durable once the call resolves. No segment or checkpoint may be deleted until then. */
 export async function copyStore(options: BackupOptions): Promise<void> {
-  const { disk, path, segments, checkpointNumber, checksum, beforeFinish } = options;
+  const { disk, path, listSegments, checkpointNumber, checksum, beforeFinish } = options;
   await checkTarget(disk, path);
   // Capture the tombstone floors first. Later values might exceed the timestamps of records that the backup lacks.
-  const floors = options.floors.range.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
+  const floorBytes = options.floors.range.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
   const cuts = options.cutoffs.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);
   await disk.makeDirectory(`${path}/${snapshotDirectory}`);
-  if (options.partitioner === 'redis-slots') await writeSlotsMarker(disk, `${path}/${partitionerMarkerPath}`);
+  if (options.partitioner === 'redis-slots')
+    await writePartitionerMarker(disk, `${path}/${partitionerMarkerPath}`);
   const linkedSegments = new Set<Segment>();
   const linkSegments = async (sealedSegments: readonly Segment[]): Promise<void> => {
     for (const segment of sealedSegments) {
@@ -55,20 +56,21 @@ export async function copyStore(options: BackupOptions): Promise<void> {
       await disk.link(segment.path, `${path}/${segment.path}`);
     }
   };
-  let capturedSegments = segments();
+  let capturedSegments = listSegments();
   let end = capturedSegments.at(-1)?.end ?? 0;
   await linkSegments(capturedSegments.slice(0, -1));
   await beforeFinish?.(() => {
-    capturedSegments = segments();
+    capturedSegments = listSegments();
     end = capturedSegments.at(-1)?.end ?? 0;
   });
   await linkSegments(capturedSegments.slice(0, -1));
-  const last = capturedSegments.at(-1);
-  if (last !== undefined) await copySegment(disk, last, { to: `${path}/${last.path}`, end });
-  const checkpoint = checkpointPath(checkpointNumber);
-  await disk.link(checkpoint, `${path}/${checkpoint}`);
-  if (floors !== undefined)
-    await writeAtomically(disk, `${path}/${floorFileName}`, (file) => file.write([floors], 0));
+  const lastSegment = capturedSegments.at(-1);
+  if (lastSegment !== undefined)
+    await copySegment(disk, lastSegment, { to: `${path}/${lastSegment.path}`, end });
+  const checkpointFile = checkpointPath(checkpointNumber);
+  await disk.link(checkpointFile, `${path}/${checkpointFile}`);
+  if (floorBytes !== undefined)
+    await writeAtomically(disk, `${path}/${floorFileName}`, (file) => file.write([floorBytes], 0));
   if (cuts.length > 0) {
     await writeChecksummed(
       disk,

@@ -55,6 +55,9 @@ export function isCheckpointDue(sizes: CheckpointSizes, intervalBytesMin: number
 /**
  * Whether another compaction that frees little space may run now. If false, it must wait until a checkpoint has deleted the replaced files.
  */
-export function canRewriteMore({ indexBytes, replacedBytes }: CheckpointSizes, logBytes: number): boolean {
+export function canReplaceMoreFiles(
+  { indexBytes, replacedBytes }: CheckpointSizes,
+  logBytes: number,
+): boolean {
   return replacedBytes <= Math.max(freedFactor * indexBytes, replacedFractionMax * logBytes);
 }

@@ -54,20 +54,20 @@ export class Checkpointer {
   /** The format of the next checkpoint. */
   format: number;
   readonly #options: CheckpointerOptions;
-  #number: number;
+  #lastNumber: number;
   #bytes: number;
   #lastWallMs: number | undefined;
 
   constructor(options: CheckpointerOptions) {
     this.#options = options;
     this.format = options.format;
-    this.#number = options.lastNumber;
+    this.#lastNumber = options.lastNumber;
     this.#bytes = options.loadedBytes;
   }
 
   /** Number of the newest checkpoint. */
-  get number(): number {
-    return this.#number;
+  get lastNumber(): number {
+    return this.#lastNumber;
   }
 
   get bytes(): number {
@@ -95,21 +95,21 @@ export class Checkpointer {
     const { branches } = this.#options.index;
     branches.isReuseBlocked = true;
     try {
-      await this.#write();
+      await this.#writeCheckpoint();
     } finally {
       branches.isReuseBlocked = false;
     }
   }
 
-  async #write(): Promise<void> {
+  async #writeCheckpoint(): Promise<void> {
     const { disk, clock, checksum, index, position, quarantine, syncLog } = this.#options;
-    const number = this.#number + 1;
+    const lastNumber = this.#lastNumber + 1;
     const { segmentId, offset, sequence } = position();
     this.#bytes = await writeCheckpoint(disk, {
       checksum,
       format: this.format,
       head: {
-        number,
+        number: lastNumber,
         partitions: index.replicaSpace.tables.length,
         position: { segmentId, offset },
         sequence,
@@ -120,12 +120,12 @@ export class Checkpointer {
         return {
           actors: index.actors.names,
           branches: index.branches.names,
-          segments: this.#segments(),
+          segments: this.#describeSegments(),
           hasDataLoss: quarantine.hasDataLoss,
         };
       },
     });
-    this.#number = number;
+    this.#lastNumber = lastNumber;
     this.#lastWallMs = clock.wallNow();
     // Keep the previous checkpoint too, in case the new checkpoint is corrupt.
     await this.retainNewest(2);
@@ -135,10 +135,10 @@ export class Checkpointer {
   async *#copyTables(): AsyncGenerator<CheckpointTable> {
     let copiedBytes = 0;
     for (const space of [...this.#options.index.spaces()]) {
-      for (const [number, table] of space.tables.entries()) {
+      for (const [lastNumber, table] of space.tables.entries()) {
         if (table.count === 0) continue;
         const words = table.dump();
-        yield { spaceName: space.name, tableIndex: number, words };
+        yield { spaceName: space.name, tableIndex: lastNumber, words };
         copiedBytes += words.byteLength;
         // The consumer has written the copy, so its memory can be freed.
         freeBytes(words);
@@ -149,7 +149,7 @@ export class Checkpointer {
     }
   }
 
-  #segments(): CheckpointSegment[] {
+  #describeSegments(): CheckpointSegment[] {
     const segments: CheckpointSegment[] = [];
     for (const segment of this.#options.index.segments.inOrder()) {
       // Skip a segment that has no batches yet, since it may still be deleted.
@@ -181,10 +181,10 @@ export class Checkpointer {
   /** Removes all but the newest `count` checkpoints. Returns whether any were removed. */
   async retainNewest(count: number): Promise<boolean> {
     const { disk } = this.#options;
-    const names = await disk.list(snapshotDirectory);
-    const numbers = names.flatMap(({ name }) => parseCheckpointName(name) ?? []);
+    const entries = await disk.list(snapshotDirectory);
+    const numbers = entries.flatMap(({ name }) => parseCheckpointName(name) ?? []);
     const obsoleteNumbers = numbers.toSorted((left, right) => right - left).slice(count);
-    for (const number of obsoleteNumbers) await disk.remove(checkpointPath(number));
+    for (const lastNumber of obsoleteNumbers) await disk.remove(checkpointPath(lastNumber));
     return obsoleteNumbers.length > 0;
   }
 }

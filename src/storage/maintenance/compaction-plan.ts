@@ -77,7 +77,7 @@ export function planCompaction(
   segments: readonly CompactionCandidate[],
   { segmentBytesMax, deadBytesMin, isLowOnSpace = false }: CompactionLimits,
 ): CompactionRun | undefined {
-  const isDueForDeadBytes = deadBytes(segments) >= deadBytesMin;
+  const isDueForDeadBytes = sumDeadBytes(segments) >= deadBytesMin;
   // Try the weighted gain first, so that runs that copy much and free little come last. If `deadBytesMin` is 0, rank by freed bytes only.
   const weights = deadBytesMin > 0 ? [retainedWeight, 0] : [0];
   const runs = weights.map((weight) =>
@@ -85,7 +85,7 @@ export function planCompaction(
   );
   return (
     (isDueForDeadBytes ? runs.find((run) => run !== undefined) : undefined) ??
-    findSmallRun(segments, segmentBytesMax / 2) ??
+    findSmallSegmentRun(segments, segmentBytesMax / 2) ??
     (isLowOnSpace ? undefined : findPurgeRun(segments))
   );
 }
@@ -118,7 +118,7 @@ export function compactionTimeFraction(
   const { maintenanceCpuFraction: fractionMin, maintenanceCpuFractionMax: fractionMax } = storageLimits;
   let normalBytes = Math.max(1, deadBytesMin);
   for (const segment of segments) normalBytes += bytesToCopy(segment);
-  const backlog = (deadBytes(segments) / normalBytes - 1.5) / 1.5;
+  const backlog = (sumDeadBytes(segments) / normalBytes - 1.5) / 1.5;
   return Math.min(fractionMax, Math.max(fractionMin, fractionMin + backlog * (fractionMax - fractionMin)));
 }
 
@@ -139,7 +139,7 @@ function findSparsestRun(
     cleanSequence = Math.min(cleanSequence, previous?.cleanSequence ?? cleanSequence);
     let bytes = 0;
     let retainedBytes = overheadBytes;
-    let expiredTotal = 0;
+    let expiredBytes = 0;
     for (let to = from; to < segments.length; to++) {
       const segment = segments[to];
       if (segment?.isEligible !== true) break;
@@ -152,8 +152,8 @@ function findSparsestRun(
       retainedBytes += segmentRetainedBytes;
       if (segmentRetainedBytes > segment.bytes * segmentRatioMax || retainedBytes > segmentBytesMax) break;
       // The estimate of expired bytes may be too high, so it must not let several segments exceed the size limit together.
-      expiredTotal += segment.liveBytes - bytesToCopy(segment);
-      if (to > from && retainedBytes + expiredTotal > segmentBytesMax) break;
+      expiredBytes += segment.liveBytes - bytesToCopy(segment);
+      if (to > from && retainedBytes + expiredBytes > segmentBytesMax) break;
       const gain = bytes - retainedBytes - weight * retainedBytes;
       if (retainedBytes < bytes * limits.retainedRatioMax && gain > bestGain) {
         best = { from, to, keepsDrops, cleanSequence };
@@ -164,7 +164,7 @@ function findSparsestRun(
   return best;
 }
 
-function deadBytes(segments: readonly CompactionCandidate[]): number {
+function sumDeadBytes(segments: readonly CompactionCandidate[]): number {
   let total = 0;
   for (const segment of segments) if (segment.isEligible) total += segment.bytes - bytesToCopy(segment);
   return total;
@@ -175,7 +175,10 @@ function bytesToCopy({ liveBytes, expiredBytes = 0 }: CompactionCandidate): numb
   return liveBytes - expiredBytes;
 }
 
-function findSmallRun(segments: readonly CompactionCandidate[], bytesMax: number): CompactionRun | undefined {
+function findSmallSegmentRun(
+  segments: readonly CompactionCandidate[],
+  bytesMax: number,
+): CompactionRun | undefined {
   for (const from of segments.keys()) {
     let bytes = 0;
     let to = from;
@@ -184,7 +187,7 @@ function findSmallRun(segments: readonly CompactionCandidate[], bytesMax: number
       to++;
     }
     if (to - from >= smallSegmentsMin) {
-      return createRun(segments, from, to - 1);
+      return createCompactionRun(segments, from, to - 1);
     }
   }
   return undefined;
@@ -199,24 +202,28 @@ function findPurgeRun(segments: readonly CompactionCandidate[]): CompactionRun |
   const collectedBytes = eligibleSegments.reduce((sum, segment) => sum + segment.collectedBytes, 0);
   const bytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
   if (collectedBytes <= bytes * collectedRatioMax) return undefined;
-  const last = eligibleSegments.findLastIndex((segment) => segment.collectedBytes > 0);
-  const endSequence = eligibleSegments[last]?.endSequence ?? 0;
+  const lastIndex = eligibleSegments.findLastIndex((segment) => segment.collectedBytes > 0);
+  const endSequence = eligibleSegments[lastIndex]?.endSequence ?? 0;
   // Collected entries after this sequence can't be removed until the next checkpoint.
   let cleanSequence = Number.MAX_SAFE_INTEGER;
-  for (const [position, segment] of eligibleSegments.slice(0, last + 1).entries()) {
+  for (const [position, segment] of eligibleSegments.slice(0, lastIndex + 1).entries()) {
     if (segment.awaitsCheckpoint) {
       cleanSequence = Math.min(cleanSequence, segment.cleanSequence);
       continue;
     }
     const freesSpace = segment.collectedBytes > 0 && segment.endSequence <= cleanSequence;
-    const isBlocking = position < last && segment.cleanSequence < endSequence;
-    if (isBlocking || freesSpace) return createRun(segments, position, position);
+    const blocksPurge = position < lastIndex && segment.cleanSequence < endSequence;
+    if (blocksPurge || freesSpace) return createCompactionRun(segments, position, position);
   }
   return undefined;
 }
 
 /** Builds a run. The segments before the run determine which drops and collected entries must be kept. */
-export function createRun(segments: readonly CompactionCandidate[], from: number, to: number): CompactionRun {
+export function createCompactionRun(
+  segments: readonly CompactionCandidate[],
+  from: number,
+  to: number,
+): CompactionRun {
   return {
     from,
     to,

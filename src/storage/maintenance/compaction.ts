@@ -27,7 +27,7 @@ import { isCollectable } from '../../core/floor/tombstone-floor.ts';
 import { findLiveOffsets } from './live-offsets.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import { readEntryChunks, readEntryChunksAt, type EntryChunk } from '../log/segment-entries.ts';
-import { decodeDrop, recordKind, withPayload, type EntryView } from '../log/segment-format.ts';
+import { decodeDrop, recordKind, replacePayload, type EntryView } from '../log/segment-format.ts';
 import { logDirectory, segmentPath } from '../log/segment-name.ts';
 import { Segment } from '../log/segment.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
@@ -46,7 +46,7 @@ export interface CompactionOptions {
   readonly checksum: Checksum;
   readonly index: LogIndex;
   /** The segments to compact, in log order. They must be adjacent and sealed. */
-  readonly run: readonly Segment[];
+  readonly inputs: readonly Segment[];
   readonly keepsDrops: boolean;
   /** Versions that expired at or before this time are replaced with stubs; 0 keeps all values. */
   readonly expiryHorizonMs: number;
@@ -75,7 +75,7 @@ interface InputChunk {
   readonly chunk: EntryChunk;
   readonly segment: Segment;
   /** Position of the segment in the run. */
-  readonly runIndex: number;
+  readonly inputIndex: number;
   readonly isNeededForReplay: boolean;
 }
 
@@ -90,7 +90,7 @@ class Compaction {
   readonly #moves = new MoveList();
   readonly #spaces: KeySpace[] = [];
   readonly #spaceIndexes = new Map<KeySpace, number>();
-  readonly #startedMs: number;
+  readonly #startedAtMs: number;
   #bytesRead = 0;
   #dropBytes = 0;
   #collectedBytes = 0;
@@ -100,19 +100,19 @@ class Compaction {
   constructor(options: CompactionOptions) {
     this.#options = options;
     this.#throttle = new CpuThrottle(options);
-    this.#startedMs = options.clock.monotonicNow();
+    this.#startedAtMs = options.clock.monotonicNow();
   }
 
   async run(): Promise<CompactionResult> {
-    const { disk, run, random, index } = this.#options;
-    const initialCollectedBytes = sumCollectedBytes(run);
-    const first = run[0];
-    const last = run.at(-1);
+    const { disk, inputs, random, index } = this.#options;
+    const initialCollectedBytes = sumCollectedBytes(inputs);
+    const first = inputs[0];
+    const last = inputs.at(-1);
     assert(first !== undefined && last !== undefined, 'expected at least one segment to compact');
     const name = {
       firstId: first.firstId,
       lastId: last.lastId,
-      generation: Math.max(...run.map((segment) => segment.generation)) + 1,
+      generation: Math.max(...inputs.map((segment) => segment.generation)) + 1,
     };
     const header = { ...name, batchMark: random.below(2 ** 32), sequence: first.sequence, isReused: false };
     const path = segmentPath(name);
@@ -127,9 +127,9 @@ class Compaction {
       file = await disk.open(path, 'read');
       const segment = new Segment({ ...header, file, end: output.end });
       index.segments.add(segment);
-      await this.#replaceRun(segment);
+      await this.#replaceInputs(segment);
       // Some entries were collected after they had been copied, so the output contains them too.
-      const purgedBytes = sumCollectedBytes(run) - initialCollectedBytes;
+      const purgedBytes = sumCollectedBytes(inputs) - initialCollectedBytes;
       const deadCopiedBytes = this.#movedBytes - segment.liveBytes;
       segment.collectedBytes += this.#collectedBytes + Math.min(purgedBytes, deadCopiedBytes);
       if (this.#dropBytes + this.#collectedBytes === 0) segment.fullyLiveBytes = this.#movedBytes;
@@ -144,21 +144,21 @@ class Compaction {
   }
 
   async #copy(output: CompactionFile): Promise<void> {
-    const { run, endSequence } = this.#options;
+    const { inputs, endSequence } = this.#options;
     await output.start();
     const liveOffsets = await this.#findLiveOffsets();
-    for (const [runIndex, segment] of run.entries()) {
-      const isNeededForReplay = this.#isNeededForReplay(runIndex);
+    for (const [inputIndex, segment] of inputs.entries()) {
+      const isNeededForReplay = this.#isNeededForReplay(inputIndex);
       // Check again that the segment is sparse. An entry that was collected during the index scan is missing from `liveOffsets`, but may have to
       // be kept.
-      const offsets = this.#isSparse(runIndex) ? liveOffsets.get(segment) : undefined;
+      const offsets = this.#isSparse(inputIndex) ? liveOffsets.get(segment) : undefined;
       const chunks =
         offsets === undefined
           ? readEntryChunks(segment, this.#options)
           : readEntryChunksAt(segment, offsets, this.#options);
       for await (const chunk of chunks) {
         await this.#throttle.runSlice(() =>
-          this.#copyChunk({ chunk, segment, runIndex, isNeededForReplay }, output),
+          this.#copyChunk({ chunk, segment, inputIndex, isNeededForReplay }, output),
         );
         if (output.isFull) await output.flush();
         await this.#limitRate();
@@ -171,12 +171,12 @@ class Compaction {
    * Whether the segment has few live entries and no dead entries that must be kept. For a corrupt segment, the number of live entries is
    * ignored.
    */
-  #isSparse(runIndex: number): boolean {
-    const segment = this.#options.run[runIndex];
+  #isSparse(inputIndex: number): boolean {
+    const segment = this.#options.inputs[inputIndex];
     if (segment === undefined) return false;
     if (!segment.isCorrupt && segment.liveBytes > segment.end * sparseRatioMax) return false;
     if (this.#options.keepsDrops && segment.dropBytes > 0) return false;
-    return !(this.#isNeededForReplay(runIndex) && segment.collectedBytes > 0);
+    return !(this.#isNeededForReplay(inputIndex) && segment.collectedBytes > 0);
   }
 
   /**
@@ -184,36 +184,36 @@ class Compaction {
    * full and look up each entry.
    */
   async #findLiveOffsets(): Promise<ReadonlyMap<Segment, Uint32Array>> {
-    const { run, index, clock } = this.#options;
+    const { inputs, index, clock } = this.#options;
     let entryCount = 0;
     let slotCount = 0;
-    const sparseSegments = run.filter((_, runIndex) => this.#isSparse(runIndex));
+    const sparseSegments = inputs.filter((_, inputIndex) => this.#isSparse(inputIndex));
     for (const segment of sparseSegments)
-      entryCount += this.#endSequenceAt(run.indexOf(segment)) - segment.sequence;
+      entryCount += this.#endSequenceAt(inputs.indexOf(segment)) - segment.sequence;
     for (const space of index.spaces()) slotCount += space.keyCount;
     const isCheap = slotCount <= slotsPerEntryMax * entryCount;
     if (!isCheap && !sparseSegments.some(({ isCorrupt }) => isCorrupt)) return new Map();
     return await findLiveOffsets(index, sparseSegments, { throttle: this.#throttle, clock });
   }
 
-  #endSequenceAt(runIndex: number): number {
-    return this.#options.run[runIndex + 1]?.sequence ?? this.#options.endSequence;
+  #endSequenceAt(inputIndex: number): number {
+    return this.#options.inputs[inputIndex + 1]?.sequence ?? this.#options.endSequence;
   }
 
   /** Whether an older segment may hold versions that entries of this segment superseded. */
-  #isNeededForReplay(runIndex: number): boolean {
-    return this.#endSequenceAt(runIndex) > this.#options.cleanSequence;
+  #isNeededForReplay(inputIndex: number): boolean {
+    return this.#endSequenceAt(inputIndex) > this.#options.cleanSequence;
   }
 
   #copyChunk(input: InputChunk, output: CompactionFile): void {
-    const { chunk, segment, runIndex } = input;
+    const { chunk, segment, inputIndex } = input;
     for (const [index, entry] of chunk.entries.entries()) {
       this.#bytesRead += entry.length;
       const location = { segment, offset: chunk.fileOffset + entry.start, length: entry.length };
       const token = this.#tokenIfRetained(entry, chunk.bytes, location);
       if (token === undefined && !(input.isNeededForReplay && this.#preventsResurrection(entry, chunk.bytes)))
         continue;
-      const stub = token === undefined ? undefined : this.#stubEntry(entry, chunk.bytes);
+      const stub = token === undefined ? undefined : this.#buildStub(entry, chunk.bytes);
       const bytes = stub ?? chunk.bytes.subarray(entry.start, entry.start + entry.length);
       const outputOffset = output.add(bytes, chunk.sequence + index);
       if (token === undefined) {
@@ -222,10 +222,10 @@ class Compaction {
       }
       if (entry.kind !== recordKind) continue;
       this.#movedBytes += bytes.length;
-      const spaceIndex = this.#spaceIndex(entry.spaceName);
+      const spaceIndex = this.#internSpace(entry.spaceName);
       this.#moves.add({
         token,
-        runIndex,
+        inputIndex,
         spaceIndex,
         length: bytes.length,
         sourceOffset: location.offset,
@@ -235,13 +235,13 @@ class Compaction {
   }
 
   /** The log entry that replaces a live entry if its version expired before the horizon; undefined if the entry is to be copied. */
-  #stubEntry(entry: EntryView, bytes: Uint8Array): Uint8Array | undefined {
+  #buildStub(entry: EntryView, bytes: Uint8Array): Uint8Array | undefined {
     const { expiryHorizonMs, checksum, index } = this.#options;
     if (entry.kind !== recordKind) return undefined;
     const expiresAtMs = encodedExpiry(bytes, entry.payloadStart);
     if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
     const stub = createStub(decodeRecord(entryPayload(entry, bytes), index.partitioner), checksum);
-    return stub && withPayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
+    return stub && replacePayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
   }
 
   /** Returns the entry's token if the entry is a live record or a drop that must be kept; otherwise undefined. */
@@ -283,21 +283,21 @@ class Compaction {
     return slot < 0 || index.replicaSpace.table(token).isCorruptAt(slot);
   }
 
-  #spaceIndex(name: string): number {
+  #internSpace(name: string): number {
     const space = this.#options.index.space(name);
-    let number = this.#spaceIndexes.get(space);
-    if (number === undefined) {
-      number = this.#spaces.push(space) - 1;
-      this.#spaceIndexes.set(space, number);
+    let spaceIndex = this.#spaceIndexes.get(space);
+    if (spaceIndex === undefined) {
+      spaceIndex = this.#spaces.push(space) - 1;
+      this.#spaceIndexes.set(space, spaceIndex);
     }
-    return number;
+    return spaceIndex;
   }
 
   /** Sleeps as needed to stay within the rate limit. Throws if the store is closing. */
   async #limitRate(): Promise<void> {
     const { clock, bytesPerSecond, signal } = this.#options;
     throwIfStopped(signal);
-    const dueMs = this.#startedMs + (this.#bytesRead / bytesPerSecond) * 1_000;
+    const dueMs = this.#startedAtMs + (this.#bytesRead / bytesPerSecond) * 1_000;
     const waitMs = dueMs - clock.monotonicNow();
     // Timers are coarse, so many short sleeps would take much longer than requested.
     if (waitMs < 10) return;
@@ -306,8 +306,8 @@ class Compaction {
   }
 
   /** Points the index to the copies, and removes the run from the segment table. */
-  async #replaceRun(segment: Segment): Promise<void> {
-    const { index, run, clock } = this.#options;
+  async #replaceInputs(segment: Segment): Promise<void> {
+    const { index, inputs, clock } = this.#options;
     segment.sealed = true;
     segment.dropBytes = this.#dropBytes;
     segment.mayHoldHints = this.#mayHoldHints;
@@ -321,16 +321,16 @@ class Compaction {
       await yieldToEventLoop(clock);
     }
     this.#moves.clear();
-    for (const source of run) index.segments.remove(source);
+    for (const source of inputs) index.segments.remove(source);
   }
 
   /** Points one batch of index slots to the output segment, starting at `firstMove`. */
   #relocateSlots(firstMove: number, segment: Segment): void {
-    const { index, run } = this.#options;
+    const { index, inputs } = this.#options;
     const end = Math.min(firstMove + storageLimits.compactionSlotsPerTick, this.#moves.count);
     for (let moveIndex = firstMove; moveIndex < end; moveIndex++) {
       const move = this.#moves.at(moveIndex);
-      const source = run[move.runIndex];
+      const source = inputs[move.inputIndex];
       const space = this.#spaces[move.spaceIndex];
       assert(
         source !== undefined && space !== undefined,
@@ -357,15 +357,15 @@ function entryPayload(entry: EntryView, bytes: Uint8Array): Uint8Array {
   return bytes.subarray(entry.payloadStart, entry.start + entry.length);
 }
 
-function sumCollectedBytes(run: readonly Segment[]): number {
-  return run.reduce((sum, segment) => sum + segment.collectedBytes, 0);
+function sumCollectedBytes(segments: readonly Segment[]): number {
+  return segments.reduce((sum, segment) => sum + segment.collectedBytes, 0);
 }
 
 /** An entry that was copied from `sourceOffset` of an input segment to `outputOffset` of the output. */
 interface Move {
   readonly token: Token;
   /** Position of the input segment in the run. The next field, `spaceIndex`, is the position of the key space in `Compaction.#spaces`. */
-  readonly runIndex: number;
+  readonly inputIndex: number;
   readonly spaceIndex: number;
   /** The entry's length in the output. A stub is shorter than its original. */
   readonly length: number;
@@ -402,7 +402,7 @@ class MoveList {
     words[start + 2] = move.sourceOffset;
     words[start + 3] = move.outputOffset;
     words[start + 4] = move.length;
-    words[start + 5] = move.runIndex;
+    words[start + 5] = move.inputIndex;
     words[start + 6] = move.spaceIndex;
     this.#count++;
   }
@@ -415,14 +415,14 @@ class MoveList {
 
   at(index: number): Move {
     const words = this.#words;
-    const at = index * moveWords;
+    const start = index * moveWords;
     return {
-      token: { high: words[at] ?? outOfRange(), low: words[at + 1] ?? outOfRange() },
-      sourceOffset: words[at + 2] ?? outOfRange(),
-      outputOffset: words[at + 3] ?? outOfRange(),
-      length: words[at + 4] ?? outOfRange(),
-      runIndex: words[at + 5] ?? outOfRange(),
-      spaceIndex: words[at + 6] ?? outOfRange(),
+      token: { high: words[start] ?? outOfRange(), low: words[start + 1] ?? outOfRange() },
+      sourceOffset: words[start + 2] ?? outOfRange(),
+      outputOffset: words[start + 3] ?? outOfRange(),
+      length: words[start + 4] ?? outOfRange(),
+      inputIndex: words[start + 5] ?? outOfRange(),
+      spaceIndex: words[start + 6] ?? outOfRange(),
     };
   }
 }

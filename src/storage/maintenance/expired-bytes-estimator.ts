@@ -51,23 +51,23 @@ export class ExpiredBytesEstimator {
   async scan(signal: AbortSignal): Promise<void> {
     const { replicaSpace, hints, segments } = this.#index;
     const horizonMs = this.horizonMs();
-    const bytes = new WeakMap<Segment, number>();
+    const bytesBySegment = new WeakMap<Segment, number>();
     const countSlot = (table: PartitionIndex, slot: number): boolean => {
       const expiresAtMs = table.expiryAt(slot);
       const freedBytes = table.lengthAt(slot) - storageLimits.typicalStubEntryBytes;
       if (freedBytes <= 0 || !isExpiredBy({ expiresAtMs }, horizonMs)) return false;
       const segment = segments.at(table.segmentAt(slot));
       if (expiresAtMs > (this.#stubbedUpToMs.get(segment) ?? 0))
-        bytes.set(segment, (bytes.get(segment) ?? 0) + freedBytes);
+        bytesBySegment.set(segment, (bytesBySegment.get(segment) ?? 0) + freedBytes);
       return false;
     };
     const slotIterator = new SlotIterator(this.#clock);
     for (const table of horizonMs === 0
       ? []
       : [replicaSpace, ...hints.values()].flatMap(({ tables }) => tables)) {
-      const skip = (from: number, to: number): number => table.findCollectable(from, to, horizonMs);
-      await slotIterator.visit(table, signal, (slot) => countSlot(table, slot), skip);
+      const findNext = (from: number, to: number): number => table.findCollectable(from, to, horizonMs);
+      await slotIterator.visit(table, signal, (slot) => countSlot(table, slot), findNext);
     }
-    this.#bytesBySegment = bytes;
+    this.#bytesBySegment = bytesBySegment;
   }
 }

@@ -28,7 +28,7 @@ export interface IndexUpgradeOptions {
 
 export class IndexUpgrade {
   readonly #options: IndexUpgradeOptions;
-  readonly #stop = new AbortController();
+  readonly #abortController = new AbortController();
   /** The upgrade task, once it has started. It never rejects. */
   #task: Promise<void> | undefined;
 
@@ -38,7 +38,7 @@ export class IndexUpgrade {
 
   /** Starts the upgrade in the background. Does nothing if no slot needs it, or if it has already been started. */
   start(): void {
-    if (this.#options.index.branches.unknownSlots === 0) return;
+    if (this.#options.index.branches.unknownSlotCount === 0) return;
     this.#task ??= this.#run().catch((error: unknown) => {
       if (errorCodeOf(error) === 'STORE_CLOSED') return;
       const message = `the index upgrade failed, and may be repeated at the next start: ${errorMessageOf(error)}`;
@@ -47,17 +47,17 @@ export class IndexUpgrade {
   }
 
   async stop(): Promise<void> {
-    this.#stop.abort();
+    this.#abortController.abort();
     await this.#task;
   }
 
   async #run(): Promise<void> {
     const { index, clock, observer, checkpoint } = this.#options;
-    const keys = index.branches.unknownSlots;
+    const keys = index.branches.unknownSlotCount;
     observer.log('info', 'index.upgrading', `upgrading the index: reading ${keys} keys in the background`, {
       keys,
     });
-    const throttle = new CpuThrottle({ clock, signal: this.#stop.signal });
+    const throttle = new CpuThrottle({ clock, signal: this.#abortController.signal });
     for (const table of index.replicaSpace.tables) {
       let cursor = table.count === 0 ? undefined : table.tokenAt(table.firstSlot());
       while (cursor !== undefined) {
@@ -69,7 +69,7 @@ export class IndexUpgrade {
       }
     }
     // Skip the checkpoint if no slot was upgraded. This happens when all remaining slots have unreadable keys.
-    if (index.branches.unknownSlots < keys) await checkpoint();
+    if (index.branches.unknownSlotCount < keys) await checkpoint();
     observer.log('info', 'index.upgraded', 'the index upgrade is complete');
   }
 

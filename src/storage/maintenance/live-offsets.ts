@@ -21,7 +21,7 @@ export async function findLiveOffsets(
   { throttle, clock }: { readonly throttle: CpuThrottle; readonly clock: Pick<Clock, 'setImmediate'> },
 ): Promise<ReadonlyMap<Segment, Uint32Array>> {
   const collector = new OffsetCollector(segments);
-  if (segments.length === 0) return collector.sorted();
+  if (segments.length === 0) return collector.toSortedOffsets();
   for (const space of index.spaces()) {
     for (const table of space.tables) {
       // Slots move as keys are added and removed, so the scan resumes from a token instead of a slot number.
@@ -37,7 +37,7 @@ export async function findLiveOffsets(
       }
     }
   }
-  return collector.sorted();
+  return collector.toSortedOffsets();
 }
 
 class OffsetCollector {
@@ -68,11 +68,11 @@ class OffsetCollector {
     return slot < 0 ? undefined : table.tokenAt(slot);
   }
 
-  sorted(): ReadonlyMap<Segment, Uint32Array> {
+  toSortedOffsets(): ReadonlyMap<Segment, Uint32Array> {
     const sorted = new Map<Segment, Uint32Array>();
     for (const segment of this.#segments) {
       const offsets = this.#offsets[segment.ordinal];
-      if (offsets !== undefined) sorted.set(segment, offsets.sorted());
+      if (offsets !== undefined) sorted.set(segment, offsets.toSorted());
     }
     return sorted;
   }
@@ -91,7 +91,7 @@ class OffsetList {
     this.#words[this.#count++] = offset;
   }
 
-  sorted(): Uint32Array {
+  toSorted(): Uint32Array {
     return this.#words.subarray(0, this.#count).sort();
   }
 }

@@ -23,7 +23,7 @@ import type { Checkpointer } from './checkpointer.ts';
 import {
   checkpointIntervalBytes,
   isCheckpointDue,
-  canRewriteMore,
+  canReplaceMoreFiles,
   type CheckpointSizes,
 } from './checkpoint-schedule.ts';
 import { compact } from './compaction.ts';
@@ -31,7 +31,7 @@ import {
   compactionTimeFraction,
   planCompaction,
   planForFullDisk,
-  createRun,
+  createCompactionRun,
   type CompactionCandidate,
   type CompactionRun,
 } from './compaction-plan.ts';
@@ -77,7 +77,7 @@ interface PendingOutput {
 export class Maintenance {
   readonly expiryEstimator: ExpiredBytesEstimator;
   readonly #options: Required<MaintenanceOptions>;
-  readonly #stop = new AbortController();
+  readonly #abortController = new AbortController();
   /** The last queued task; never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
   /** Segments that compaction has replaced. They are deleted after the next checkpoint. */
@@ -93,8 +93,8 @@ export class Maintenance {
   #deadBytesLeft = 0;
   #isPassQueued = false;
   /** Whether a segment has been sealed since the last batch was appended. */
-  #hasNewlySealed = false;
-  #compactions = 0;
+  #hasNewSealedSegment = false;
+  #compactionCount = 0;
   #compactedBytes = 0;
 
   constructor(options: MaintenanceOptions) {
@@ -113,7 +113,7 @@ export class Maintenance {
   }
 
   get compactions(): number {
-    return this.#compactions;
+    return this.#compactionCount;
   }
 
   get compactedBytes(): number {
@@ -128,8 +128,8 @@ export class Maintenance {
       this.#bytesSinceReplenish = 0;
       this.#enqueue(async () => void (await this.#replenishReserve())).catch(() => undefined);
     }
-    if (!this.#hasNewlySealed && this.#bytesSinceCheckpoint < this.#checkpointIntervalBytes) return;
-    this.#hasNewlySealed = false;
+    if (!this.#hasNewSealedSegment && this.#bytesSinceCheckpoint < this.#checkpointIntervalBytes) return;
+    this.#hasNewSealedSegment = false;
     this.#queuePass();
   }
 
@@ -139,9 +139,10 @@ export class Maintenance {
    */
   checkDeadBytes(): void {
     const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
-    if (this.expiryEstimator.tryStartScan()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
-    const newBytes = this.#deadBytes - this.#deadBytesLeft;
-    if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
+    if (this.expiryEstimator.tryStartScan())
+      this.#enqueue(() => this.#scanExpiredBytes()).catch(() => undefined);
+    const newDeadBytes = this.#deadBytes - this.#deadBytesLeft;
+    if (newDeadBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
   }
 
   get #deadBytes(): number {
@@ -153,33 +154,33 @@ export class Maintenance {
       );
   }
 
-  #scanExpired(): Promise<void> {
-    return this.expiryEstimator.scan(this.#stop.signal);
+  #scanExpiredBytes(): Promise<void> {
+    return this.expiryEstimator.scan(this.#abortController.signal);
   }
 
   /** Notes that a segment was sealed, and may now be worth compacting. The next appended batch starts a maintenance pass. */
   onSealed(): void {
-    this.#hasNewlySealed = true;
+    this.#hasNewSealedSegment = true;
   }
 
   /** Writes a checkpoint once the queued tasks have finished. Rejects on an I/O error. */
   checkpoint(): Promise<void> {
-    return this.#enqueue(() => this.#checkpoint());
+    return this.#enqueue(() => this.#writeCheckpoint());
   }
 
   /** Copies the store to a new directory. Rejects with an I/O error or `BAD_REQUEST`. */
   backup(...[path, beforeFinish]: Parameters<Store['backup']>): Promise<void> {
     return this.#enqueue(async () => {
-      await this.#checkpoint();
+      await this.#writeCheckpoint();
       const { disk, index, checkpointer, floors, checksum } = this.#options;
-      const segments = (): readonly Segment[] => index.segments.inOrder().filter(({ end }) => end > 0);
-      const { number: checkpointNumber } = checkpointer;
+      const listSegments = (): readonly Segment[] => index.segments.inOrder().filter(({ end }) => end > 0);
+      const { lastNumber: checkpointNumber } = checkpointer;
       const { cutoffs } = index;
       const { name: partitioner } = index.partitioner;
       await copyStore({
         disk,
         path,
-        segments,
+        listSegments,
         beforeFinish,
         checkpointNumber,
         floors,
@@ -205,7 +206,10 @@ export class Maintenance {
   async reclaimSpace(seal: () => Promise<void>): Promise<boolean> {
     const { clock, spares, reserve } = this.#options;
     if (clock.monotonicNow() < this.#reclaimRetryAtMs) return false;
-    const [initialCompactions, hadReplacedSegments] = [this.#compactions, this.#replacedSegments.length > 0];
+    const [initialCompactions, hadReplacedSegments] = [
+      this.#compactionCount,
+      this.#replacedSegments.length > 0,
+    ];
     await this.#tryTask('compaction of a full disk', async () => {
       try {
         await this.#enqueue(() => spares.withoutSpares(() => this.#reclaimAll(seal)));
@@ -215,20 +219,24 @@ export class Maintenance {
       }
     });
     const hasFreedSpace =
-      this.#compactions > initialCompactions || (hadReplacedSegments && this.#replacedSegments.length === 0);
+      this.#compactionCount > initialCompactions ||
+      (hadReplacedSegments && this.#replacedSegments.length === 0);
     if (!hasFreedSpace && reserve.isInUse) reserve.shareWithDeletes();
     return hasFreedSpace;
   }
 
   async #reclaimAll(seal: () => Promise<void>): Promise<void> {
     const { index, reserve, segmentBytesMax } = this.#options;
-    await this.#deleteReplaced();
-    if (this.expiryEstimator.tryStartScan()) await this.#scanExpired();
-    const last = index.segments.inOrder().at(-1);
-    if (last?.sealed === false && last.liveBytes - this.expiryEstimator.expiredBytes(last) < last.end / 2)
+    await this.#deleteReplacedFiles();
+    if (this.expiryEstimator.tryStartScan()) await this.#scanExpiredBytes();
+    const lastSegment = index.segments.inOrder().at(-1);
+    if (
+      lastSegment?.sealed === false &&
+      lastSegment.liveBytes - this.expiryEstimator.expiredBytes(lastSegment) < lastSegment.end / 2
+    )
       await seal();
     for (;;) {
-      const candidates = this.#candidates();
+      const candidates = this.#listCandidates();
       // Compacting a run is sure to succeed if its output fits into the reserve. If there is no such run, try a run whose output fits into
       // one disk block, since that much space may still be free.
       const plan =
@@ -236,7 +244,7 @@ export class Maintenance {
         planForFullDisk(candidates, storageLimits.diskPageBytes);
       if (plan === undefined) return;
       await this.#compactRun(plan);
-      await this.#deleteReplaced();
+      await this.#deleteReplacedFiles();
     }
   }
 
@@ -247,14 +255,14 @@ export class Maintenance {
 
   async #compactAll(seal: () => Promise<void>): Promise<void> {
     await seal();
-    await this.#deleteReplaced();
-    await this.#scanExpired();
+    await this.#deleteReplacedFiles();
+    await this.#scanExpiredBytes();
     for (let lastCompactedId = 0; ;) {
       const plan = this.#nextFullCompactionRun(lastCompactedId);
       if (plan === undefined) return;
       lastCompactedId = this.#options.index.segments.inOrder()[plan.to]?.lastId ?? Number.MAX_SAFE_INTEGER;
       await this.#compactRun(plan);
-      await this.#deleteReplaced();
+      await this.#deleteReplacedFiles();
     }
   }
 
@@ -266,7 +274,7 @@ export class Maintenance {
       segment.isFullyLive && segment.cleanSequence > 0 && this.expiryEstimator.expiredBytes(segment) === 0;
     // All entries of a clean segment are live, so no entry up to the current sequence supersedes any of them.
     for (const segment of segments) if (isClean(segment)) segment.cleanSequence = position().sequence;
-    const candidates = this.#candidates();
+    const candidates = this.#listCandidates();
     let from = -1;
     let retainedBytes = 0;
     for (const [segmentIndex, segment] of segments.entries()) {
@@ -274,28 +282,28 @@ export class Maintenance {
       retainedBytes += segment.liveBytes;
       const shouldCompact = candidates[segmentIndex]?.isEligible === true && !isClean(segment);
       if (from >= 0 && (!shouldCompact || retainedBytes > segmentBytesMax))
-        return createRun(candidates, from, segmentIndex - 1);
+        return createCompactionRun(candidates, from, segmentIndex - 1);
       if (from >= 0 || !shouldCompact) continue;
       from = segmentIndex;
       retainedBytes = segment.liveBytes;
     }
-    return from < 0 ? undefined : createRun(candidates, from, segments.length - 1);
+    return from < 0 ? undefined : createCompactionRun(candidates, from, segments.length - 1);
   }
 
   /** Aborts the work that can be interrupted, and waits for the rest. */
   async stop(): Promise<void> {
-    this.#stop.abort();
+    this.#abortController.abort();
     await this.#queue;
   }
 
   /** Writes a final checkpoint, so that the next start has nothing to replay. Call it after `stop`. */
   async writeFinalCheckpoint(): Promise<void> {
-    if (this.#bytesSinceCheckpoint > 0 || this.#replacedSegments.length > 0) await this.#checkpoint();
+    if (this.#bytesSinceCheckpoint > 0 || this.#replacedSegments.length > 0) await this.#writeCheckpoint();
   }
 
   #enqueue(task: () => Promise<void>): Promise<void> {
     const result = this.#queue.then(() => {
-      throwIfStopped(this.#stop.signal);
+      throwIfStopped(this.#abortController.signal);
       return task();
     });
     this.#queue = result.catch(() => undefined);
@@ -303,7 +311,7 @@ export class Maintenance {
   }
 
   #queuePass(): void {
-    if (this.#isPassQueued || this.#stop.signal.aborted) return;
+    if (this.#isPassQueued || this.#abortController.signal.aborted) return;
     this.#isPassQueued = true;
     // A maintenance pass reports its own failures.
     this.#enqueue(() => this.#runPass()).catch(() => undefined);
@@ -312,7 +320,7 @@ export class Maintenance {
   async #runPass(): Promise<void> {
     this.#isPassQueued = false;
     await this.#tryTask('checkpoint', async () => {
-      if (this.#isCheckpointDue()) await this.#checkpoint();
+      if (this.#isCheckpointDue()) await this.#writeCheckpoint();
     });
     for (let didCompact = true; didCompact;) {
       didCompact = false;
@@ -346,16 +354,16 @@ export class Maintenance {
   }
 
   /** Deletes the files that compaction has replaced. This requires a new checkpoint that no longer refers to them. */
-  async #deleteReplaced(): Promise<void> {
+  async #deleteReplacedFiles(): Promise<void> {
     if (this.#replacedSegments.length === 0) return;
-    await this.#checkpoint().catch((error: unknown) => {
+    await this.#writeCheckpoint().catch((error: unknown) => {
       // On a full disk, the replaced files may have been deleted although the checkpoint failed. Ignore the error then, since the missing
       // checkpoint only slows the next start.
       if (errorCodeOf(error) !== 'DISK_FULL' || this.#replacedSegments.length > 0) throw error;
     });
   }
 
-  async #checkpoint(): Promise<void> {
+  async #writeCheckpoint(): Promise<void> {
     const bytes = this.#bytesSinceCheckpoint;
     // Reset the count even if the checkpoint fails. Otherwise, on a full disk, every batch would trigger another attempt.
     this.#bytesSinceCheckpoint = 0;
@@ -368,10 +376,10 @@ export class Maintenance {
     }
     await this.#retryOnFullDisk({ freesSpace: false }, () => checkpointer.write());
     observer.log('debug', 'checkpoint.written', 'wrote a checkpoint of the index', { logBytes: bytes });
-    await this.#recycleReplaced();
+    await this.#recycleReplacedFiles();
   }
 
-  async #recycleReplaced(): Promise<void> {
+  async #recycleReplacedFiles(): Promise<void> {
     await this.#options.spares.recycle(this.#replacedSegments);
     this.#replacedSegments = [];
     // Advance `cleanSequence` only now. Until this point, a crash could have brought back the replaced files and their superseded entries.
@@ -386,7 +394,7 @@ export class Maintenance {
   async #deleteReplacedAndCheckpoints(): Promise<boolean> {
     if (this.#replacedSegments.length === 0) return false;
     await this.#options.checkpointer.removeAll();
-    await this.#recycleReplaced();
+    await this.#recycleReplacedFiles();
     return true;
   }
 
@@ -426,15 +434,15 @@ export class Maintenance {
   /** Compacts the best run; returns false if none is worthwhile. */
   async #compactOnce(): Promise<boolean> {
     const { index, segmentBytesMax, compactionDeadBytesMin: deadBytesMin } = this.#options;
-    const isLowOnSpace = !canRewriteMore(this.#checkpointSizes(), index.segments.bytes);
-    const plan = planCompaction(this.#candidates(), { segmentBytesMax, deadBytesMin, isLowOnSpace });
+    const isLowOnSpace = !canReplaceMoreFiles(this.#checkpointSizes(), index.segments.bytes);
+    const plan = planCompaction(this.#listCandidates(), { segmentBytesMax, deadBytesMin, isLowOnSpace });
     if (plan === undefined) return false;
     await this.#compactRun(plan);
-    if (this.#isCheckpointDue()) await this.#deleteReplaced();
+    if (this.#isCheckpointDue()) await this.#deleteReplacedFiles();
     return true;
   }
 
-  #candidates(): CompactionCandidate[] {
+  #listCandidates(): CompactionCandidate[] {
     const segments = this.#options.index.segments.inOrder();
     return segments.map((segment, segmentIndex) => ({
       bytes: segment.end,
@@ -461,22 +469,22 @@ export class Maintenance {
 
   async #compactRun(plan: CompactionRun): Promise<void> {
     const { index, reserve, position, compactionBytesPerSecond, compactionDeadBytesMin } = this.#options;
-    const run = index.segments.inOrder().slice(plan.from, plan.to + 1);
-    const last = run.at(-1);
-    if (last === undefined) return;
+    const inputs = index.segments.inOrder().slice(plan.from, plan.to + 1);
+    const lastInput = inputs.at(-1);
+    if (lastInput === undefined) return;
     const { sequence } = position();
     const options = {
       ...this.#options,
-      run,
+      inputs,
       keepsDrops: plan.keepsDrops,
       expiryHorizonMs: this.expiryEstimator.horizonMs(),
       cleanSequence: plan.cleanSequence,
-      endSequence: this.#endSequence(last),
+      endSequence: this.#endSequence(lastInput),
       bytesPerSecond: compactionBytesPerSecond,
       cpuFraction: reserve.isInUse
         ? storageLimits.maintenanceCpuFractionMax
-        : compactionTimeFraction(this.#candidates(), { deadBytesMin: compactionDeadBytesMin }),
-      signal: this.#stop.signal,
+        : compactionTimeFraction(this.#listCandidates(), { deadBytesMin: compactionDeadBytesMin }),
+      signal: this.#abortController.signal,
     };
     const result = await this.#retryOnFullDisk({ freesSpace: true }, () => compact(options)).catch(
       (error: unknown) => {
@@ -491,15 +499,15 @@ export class Maintenance {
     if (result === undefined) return;
     const { segment, bytesRead } = result;
     assert(
-      run.every(({ liveBytes }) => liveBytes === 0),
+      inputs.every(({ liveBytes }) => liveBytes === 0),
       'expected compaction to move every live entry before its input is deleted',
     );
     this.expiryEstimator.onCompacted(segment, options.expiryHorizonMs);
-    segment.cleanSequence = Math.min(...run.map(({ cleanSequence }) => cleanSequence));
-    const replacesHints = run.some((input) => this.#mayHoldHints(input));
+    segment.cleanSequence = Math.min(...inputs.map(({ cleanSequence }) => cleanSequence));
+    const replacesHints = inputs.some((input) => this.#mayHoldHints(input));
     this.#pendingOutputs.set(segment, { cleanSequence: sequence, replacesHints });
-    this.#replacedSegments.push(...run);
-    this.#compactions++;
+    this.#replacedSegments.push(...inputs);
+    this.#compactionCount++;
     this.#compactedBytes += bytesRead;
   }
 
@@ -511,7 +519,7 @@ export class Maintenance {
   }
 
   async #tryTask(taskName: string, work: () => Promise<void>): Promise<void> {
-    if (this.#stop.signal.aborted) return;
+    if (this.#abortController.signal.aborted) return;
     try {
       await work();
     } catch (error) {

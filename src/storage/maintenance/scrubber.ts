@@ -33,7 +33,7 @@ export interface ScrubberOptions {
 
 export class Scrubber {
   readonly #options: ScrubberOptions;
-  readonly #stop = new AbortController();
+  readonly #abortController = new AbortController();
   #inFlight: Promise<ScrubReport> | undefined;
 
   constructor(options: ScrubberOptions) {
@@ -45,7 +45,7 @@ export class Scrubber {
     if (this.#inFlight !== undefined) {
       throw new StoreError('OVERLOADED', 'a scrub is already running', { retryable: true });
     }
-    const progress = new ScrubProgress(options, this.#options.clock, this.#stop.signal);
+    const progress = new ScrubProgress(options, this.#options.clock, this.#abortController.signal);
     this.#inFlight = this.#run(progress);
     try {
       return await this.#inFlight;
@@ -56,7 +56,7 @@ export class Scrubber {
 
   /** Stops a running scrub and waits for it. */
   async stop(): Promise<void> {
-    this.#stop.abort();
+    this.#abortController.abort();
     // The caller of `run` gets the error.
     await this.#inFlight?.catch(() => undefined);
   }
@@ -88,16 +88,16 @@ export class Scrubber {
   }
 
   /**
-   * Collects the next batch (page) of entries to verify, starting at slot `first`. Entries with the same token are never split across
+   * Collects the next batch (page) of entries to verify, starting at slot `firstSlot`. Entries with the same token are never split across
    * pages.
    */
-  #collectPage(table: PartitionIndex, first: number): readonly ScrubEntry[] {
+  #collectPage(table: PartitionIndex, firstSlot: number): readonly ScrubEntry[] {
     const page: ScrubEntry[] = [];
     let bytes = 0;
-    for (let slot = first; slot >= 0; slot = table.slotAfter(slot)) {
+    for (let slot = firstSlot; slot >= 0; slot = table.slotAfter(slot)) {
       const token = table.tokenAt(slot);
-      const last = page.at(-1)?.token;
-      const isSameToken = last?.high === token.high && last.low === token.low;
+      const lastToken = page.at(-1)?.token;
+      const isSameToken = lastToken?.high === token.high && lastToken.low === token.low;
       if (bytes >= storageLimits.scrubPageBytes && !isSameToken) break;
       const location = this.#options.index.locationAt(table, slot);
       page.push({ token, location, checksum: table.checksumAt(slot) });
@@ -129,10 +129,10 @@ export class Scrubber {
 
 /** Returns the first slot after a page of entries. Slots may have moved, so the search uses the page's last token. */
 function slotAfterPage(table: PartitionIndex, page: readonly ScrubEntry[]): number {
-  const last = page.at(-1)?.token;
-  if (last === undefined) return -1;
-  let slot = table.seek(last);
-  while (slot >= 0 && table.isTokenAt(slot, last)) slot = table.slotAfter(slot);
+  const lastToken = page.at(-1)?.token;
+  if (lastToken === undefined) return -1;
+  let slot = table.seek(lastToken);
+  while (slot >= 0 && table.isTokenAt(slot, lastToken)) slot = table.slotAfter(slot);
   return slot;
 }
 
@@ -145,14 +145,14 @@ class ScrubProgress {
   readonly #options: ScrubOptions;
   readonly #clock: Clock;
   readonly #stopSignal: AbortSignal;
-  readonly #startedMs: number;
+  readonly #startedAtMs: number;
 
   /** `stopSignal` is aborted when the store closes. */
   constructor(options: ScrubOptions, clock: Clock, stopSignal: AbortSignal) {
     this.#options = options;
     this.#clock = clock;
     this.#stopSignal = stopSignal;
-    this.#startedMs = clock.monotonicNow();
+    this.#startedAtMs = clock.monotonicNow();
   }
 
   get isStopped(): boolean {
@@ -162,7 +162,7 @@ class ScrubProgress {
   /** Reports progress, then sleeps as needed to stay within the rate limit. Returns early if the scrub is stopped. */
   async pause(): Promise<void> {
     this.#options.onProgress?.(this.report());
-    const dueMs = this.#startedMs + (this.bytes / this.#options.bytesPerSecond) * 1_000;
+    const dueMs = this.#startedAtMs + (this.bytes / this.#options.bytesPerSecond) * 1_000;
     const delayMs = dueMs - this.#clock.monotonicNow();
     if (delayMs < 1) return await yieldToEventLoop(this.#clock);
     const { signal } = this.#options;

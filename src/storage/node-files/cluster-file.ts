@@ -83,7 +83,7 @@ export class ClusterFile {
   static async open(disk: Disk): Promise<ClusterFile> {
     try {
       const content = await readChecksummed(disk, clusterFile);
-      const state = content === undefined ? await readLegacy(disk) : parse(content);
+      const state = content === undefined ? await readLegacyState(disk) : parseState(content);
       return new ClusterFile(disk, state, false);
     } catch (error) {
       if (!(error instanceof CorruptFileError)) throw error;
@@ -110,7 +110,7 @@ export class ClusterFile {
   update(transform: (state: ClusterState) => ClusterState): Promise<void> {
     const save = async (): Promise<void> => {
       const state = transform(this.#state ?? { vouched: new Set() });
-      const content = serialize(state);
+      const content = serializeState(state);
       if (content !== this.#savedContent) {
         await writeChecksummed(this.#disk, { ...clusterFile, format: requiredFormat(state) }, content);
       }
@@ -152,7 +152,7 @@ function requiredFormat({ record, head, vote }: ClusterState): number {
   return Math.max(...levels);
 }
 
-function serialize({
+function serializeState({
   vouched: authoritativePartitions,
   record,
   head,
@@ -176,8 +176,8 @@ function serialize({
   return `{${fields.join(',')}}`;
 }
 
-function parse(content: string): ClusterState {
-  // The checksum matches, so `serialize` produced this content and the cast is safe.
+function parseState(content: string): ClusterState {
+  // The checksum matches, so `serializeState` produced this content and the cast is safe.
   const { vouched, record, head, promised, ballot, accepted, gone } = JSON.parse(content) as {
     readonly vouched: string;
     readonly record?: unknown;
@@ -199,7 +199,7 @@ function parse(content: string): ClusterState {
   };
 }
 
-async function readLegacy(disk: Disk): Promise<ClusterState | undefined> {
+async function readLegacyState(disk: Disk): Promise<ClusterState | undefined> {
   const text = await readText(disk, legacyPath, clusterFile.bytesMax);
   if (text === undefined) return undefined;
   const match = /^\{"format":1,"crc":"([0-9a-f]{8})","partitions":"([0-9,-]*)"\}\n$/.exec(text);

@@ -132,17 +132,17 @@ export class KnownPeers {
    * Records the incarnation of a peer, unless a later incarnation is known. Returns undefined if it is already saved. Otherwise returns a
    * `Promise` that resolves once the save has succeeded or its failure has been logged.
    */
-  persist(peer: NodeId, incarnationId: IncarnationWithLog): Promise<void> | undefined {
+  persist(peer: NodeId, reported: IncarnationWithLog): Promise<void> | undefined {
     const newest = this.#latestIncarnations.get(peer);
-    if (newest === undefined || incarnationId.incarnation > newest.incarnation) {
+    if (newest === undefined || reported.incarnation > newest.incarnation) {
       this.#latestIncarnations.set(peer, {
-        incarnation: incarnationId.incarnation,
-        life: incarnationId.life,
-        log: incarnationId.log,
+        incarnation: reported.incarnation,
+        life: reported.life,
+        log: reported.log,
       });
     }
     const saved = this.#savedIncarnations.get(peer);
-    if (saved !== undefined && isSameIncarnation(saved, this.#latestIncarnations.get(peer) ?? incarnationId))
+    if (saved !== undefined && isSameIncarnation(saved, this.#latestIncarnations.get(peer) ?? reported))
       return undefined;
     return this.#scheduleSave();
   }
@@ -151,10 +151,10 @@ export class KnownPeers {
    * Records the length of a peer's log. Ignores a length that is shorter than the known one, or that comes from another incarnation of the
    * peer.
    */
-  recordLogLength(peer: PeerIdentity, entries: number, nowMs: number): void {
+  recordLogLength(peer: PeerIdentity, entryCount: number, nowMs: number): void {
     const newest = this.#latestIncarnations.get(peer.id);
     if (newest === undefined || !isSameIncarnation(newest, peer)) return;
-    const log = entries > newest.log.entries ? { ...newest.log, entries } : newest.log;
+    const log = entryCount > newest.log.entries ? { ...newest.log, entries: entryCount } : newest.log;
     if (log !== newest.log) this.#latestIncarnations.set(peer.id, { ...newest, log });
     const isDue = nowMs - this.#logLengthsSavedAtMs >= storageLimits.knownPeersSaveIntervalMs;
     if (!isDue || this.#savedIncarnations.get(peer.id)?.log.entries === log.entries) return;
@@ -167,7 +167,7 @@ export class KnownPeers {
     const isSaved = (peer: NodeId, { log }: IncarnationWithLog): boolean =>
       this.#savedIncarnations.get(peer)?.log.entries === log.entries;
     await this.#saveQueue;
-    if (![...this.#latestIncarnations].every(([peer, incarnationId]) => isSaved(peer, incarnationId)))
+    if (![...this.#latestIncarnations].every(([peer, latest]) => isSaved(peer, latest)))
       await this.#scheduleSave();
   }
 

@@ -73,7 +73,7 @@ export async function saveNodeState(disk: Disk, state: NodeState): Promise<void>
 }
 
 /** Returns a random generation id of six lower-case letters and digits. */
-export function newGeneration(random: Random): string {
+export function randomGeneration(random: Random): string {
   return Array.from({ length: 6 }, () =>
     generationAlphabet.charAt(random.below(generationAlphabet.length)),
   ).join('');
@@ -87,7 +87,7 @@ export async function beginGeneration(disk: Disk, random: Random): Promise<void>
   const state = await loadNodeState(disk);
   if (state === undefined) return;
   const generationSince = Math.min(state.incarnation + 1, incarnationMax);
-  await saveNodeState(disk, { ...state, generation: newGeneration(random), generationSince });
+  await saveNodeState(disk, { ...state, generation: randomGeneration(random), generationSince });
 }
 
 type OptionalField = 'generationSince' | 'promisedUntilWallMs';

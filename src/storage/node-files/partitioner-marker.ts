@@ -44,11 +44,11 @@ export async function markPartitioner(disk: Disk, configured: PartitionerName | 
   await checkPartitioner(disk, configured);
   if (configured === 'redis-slots' && (await readPartitioner(disk)) === undefined) {
     await disk.makeDirectory(logDirectory);
-    await writeSlotsMarker(disk, partitionerMarkerPath);
+    await writePartitionerMarker(disk, partitionerMarkerPath);
   }
 }
 
 /** Writes the marker of `redis-slots`, and resolves once it is durable. */
-export function writeSlotsMarker(disk: Disk, path: string): Promise<void> {
+export function writePartitionerMarker(disk: Disk, path: string): Promise<void> {
   return writeAtomically(disk, path, () => Promise.resolve());
 }

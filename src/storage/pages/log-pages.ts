@@ -21,10 +21,10 @@ import type { StoredTree, PageStore, RootListing } from './page-store.ts';
 export interface LogPagesOptions {
   readonly index: LogIndex;
   readonly reader: LogReader;
-  readonly merkle: Pick<MerkleReader, 'readTokens'>;
+  readonly merkleReader: Pick<MerkleReader, 'readTokens'>;
   readonly clock: Pick<Clock, 'setImmediate'>;
   /** Returns the log appender. Throws if the store no longer accepts writes. */
-  readonly appender: () => Pick<Appender, 'addPages'>;
+  readonly getAppender: () => Pick<Appender, 'addPages'>;
 }
 
 export class LogPages implements PageStore {
@@ -59,7 +59,7 @@ export class LogPages implements PageStore {
   }
 
   async put(run: EntryRun): Promise<void> {
-    const outcomes = await this.#options.appender().addPages(run);
+    const outcomes = await this.#options.getAppender().addPages(run);
     for (const outcome of outcomes) if (outcome instanceof StoreError) throw outcome;
   }
 
@@ -79,7 +79,10 @@ export class LogPages implements PageStore {
       // Only a version that was written through Paxos can be the root of a tree.
       if (table.isConsensusAt(slot) && !table.isTombstoneAt(slot)) tokens.push(token);
     }
-    const { records, rest } = await this.#options.merkle.readTokens(tokens, storageLimits.hintReadBytesMax);
+    const { records, rest } = await this.#options.merkleReader.readTokens(
+      tokens,
+      storageLimits.hintReadBytesMax,
+    );
     return {
       records: records.flatMap(possibleRecords).filter(({ isTree }) => isTree),
       next: rest[0] ?? next,

@@ -13,7 +13,7 @@ import type { Token } from '../../core/ring/token.ts';
 import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { EntryLocation, EntryReader } from '../log/entry-reader.ts';
 import type { LogReader } from './log-reader.ts';
-import { isLater } from '../log/segment.ts';
+import { isLaterInLog } from '../log/segment.ts';
 import type { KeySpace } from '../index/log-index.ts';
 
 /** The location of a log entry, and its token in the index. */
@@ -32,9 +32,13 @@ export class BatchReader {
   readonly #logReader: LogReader;
   readonly #clock: Clock;
 
-  constructor(options: { readonly entries: EntryReader; readonly reader: LogReader; readonly clock: Clock }) {
-    this.#entryReader = options.entries;
-    this.#logReader = options.reader;
+  constructor(options: {
+    readonly entryReader: EntryReader;
+    readonly logReader: LogReader;
+    readonly clock: Clock;
+  }) {
+    this.#entryReader = options.entryReader;
+    this.#logReader = options.logReader;
     this.#clock = options.clock;
   }
 
@@ -55,13 +59,13 @@ export class BatchReader {
     for (const { location } of locations) location.segment.pin();
     try {
       let recordsThisTick = 0;
-      for (const run of groupAdjacent(locations)) {
+      for (const group of groupAdjacent(locations)) {
         if (recordsThisTick >= storageLimits.rangeRecordsPerTick) {
           await yieldToEventLoop(this.#clock);
           recordsThisTick = 0;
         }
-        recordsThisTick += run.length;
-        await this.#readRun(space, run, records);
+        recordsThisTick += group.length;
+        await this.#readGroup(space, group, records);
       }
     } finally {
       for (const { location } of locations) location.segment.unpin();
@@ -69,14 +73,14 @@ export class BatchReader {
     return records;
   }
 
-  async #readRun(
+  async #readGroup(
     space: KeySpace,
-    run: readonly RequestedEntry[],
+    group: readonly RequestedEntry[],
     records: (StoredRecord | undefined)[],
   ): Promise<void> {
-    const bytes = run.length > 1 ? readRunBytes(run) : undefined;
-    const start = run[0]?.location.offset ?? 0;
-    for (const { index, token, location } of run) {
+    const bytes = group.length > 1 ? readGroupBytes(group) : undefined;
+    const start = group[0]?.location.offset ?? 0;
+    for (const { index, token, location } of group) {
       const entryStart = location.offset - start;
       const entry = bytes?.subarray(entryStart, entryStart + location.length);
       const record =
@@ -97,9 +101,9 @@ export class BatchReader {
 }
 
 /** Reads the whole byte range that a run of entries spans; undefined on an I/O error or a short read. */
-function readRunBytes(run: readonly RequestedEntry[]): Uint8Array | undefined {
-  const first = run[0];
-  const last = run.at(-1);
+function readGroupBytes(group: readonly RequestedEntry[]): Uint8Array | undefined {
+  const first = group[0];
+  const last = group.at(-1);
   if (first === undefined || last === undefined) return undefined;
   const { segment, offset } = first.location;
   const bytes = new Uint8Array(last.location.offset + last.location.length - offset);
@@ -115,11 +119,11 @@ function readRunBytes(run: readonly RequestedEntry[]): Uint8Array | undefined {
 function* groupAdjacent(locations: readonly LocatedToken[]): Generator<readonly RequestedEntry[]> {
   const sorted = locations
     .map((locatedToken, index) => ({ ...locatedToken, index }))
-    .sort((left, right) => (isLater(left.location, right.location) ? 1 : -1));
-  let run: RequestedEntry[] = [];
+    .sort((left, right) => (isLaterInLog(left.location, right.location) ? 1 : -1));
+  let group: RequestedEntry[] = [];
   for (const entry of sorted) {
-    const first = run[0]?.location;
-    const previous = run.at(-1)?.location;
+    const first = group[0]?.location;
+    const previous = group.at(-1)?.location;
     const { segment, offset, length } = entry.location;
     const isAdjacent =
       first !== undefined &&
@@ -127,11 +131,11 @@ function* groupAdjacent(locations: readonly LocatedToken[]): Generator<readonly 
       segment === previous.segment &&
       offset - (previous.offset + previous.length) <= storageLimits.readGapBytesMax &&
       offset + length - first.offset <= storageLimits.synchronousReadBytesMax;
-    if (!isAdjacent && run.length > 0) {
-      yield run;
-      run = [];
+    if (!isAdjacent && group.length > 0) {
+      yield group;
+      group = [];
     }
-    run.push(entry);
+    group.push(entry);
   }
-  if (run.length > 0) yield run;
+  if (group.length > 0) yield group;
 }

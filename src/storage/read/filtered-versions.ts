@@ -71,19 +71,19 @@ function scanSlice(
   range: TokenRange,
   query: { readonly slotFilter: SlotFilter; readonly tokens: readonly Token[]; readonly limit: number },
 ): SliceResult {
-  const start = table.seek(range.first);
-  if (start < 0) return { matchingTokens: [], next: undefined, slotsVisited: 0 };
-  let end = start + storageLimits.filteredSlotsPerTick;
+  const startSlot = table.seek(range.first);
+  if (startSlot < 0) return { matchingTokens: [], next: undefined, slotsVisited: 0 };
+  let endSlot = startSlot + storageLimits.filteredSlotsPerTick;
   // Slots with the same token are never split between two calls.
-  while (table.findNext(end - 1) >= 0) end++;
+  while (table.findNext(endSlot - 1) >= 0) endSlot++;
   const matches: Token[] = [];
-  let slot = findMatchingSlot(table.words, { from: start, to: end }, query.slotFilter);
+  let slot = findMatchingSlot(table.words, { from: startSlot, to: endSlot }, query.slotFilter);
   for (; slot >= 0 && matches.length <= query.limit;) {
     matches.push(table.tokenAt(slot));
     while (table.findNext(slot) >= 0) slot++;
-    slot = findMatchingSlot(table.words, { from: slot + 1, to: end }, query.slotFilter);
+    slot = findMatchingSlot(table.words, { from: slot + 1, to: endSlot }, query.slotFilter);
   }
-  const nextSlot = slot >= 0 ? slot : table.slotAfter(end - 1);
+  const nextSlot = slot >= 0 ? slot : table.slotAfter(endSlot - 1);
   const nextToken = nextSlot < 0 ? undefined : table.tokenAt(nextSlot);
   const matchingTokens = [...matches, ...query.tokens]
     .filter((token) => isInRange(token, range) && (!nextToken || compareTokens(token, nextToken) < 0))
@@ -93,6 +93,6 @@ function scanSlice(
   return {
     matchingTokens: matchingTokens.slice(0, query.limit),
     next: next !== undefined && compareTokens(next, range.last) <= 0 ? next : undefined,
-    slotsVisited: (nextSlot < 0 ? table.slotCount : nextSlot) - start,
+    slotsVisited: (nextSlot < 0 ? table.slotCount : nextSlot) - startSlot,
   };
 }

@@ -34,7 +34,7 @@ export class LogReader {
   readonly #checksum: Checksum;
   readonly #siblingKeys: SiblingKeys;
   /** Whether any entry was ever unreadable. While this is false, a successful read need not clear the corruption mark of its slot. */
-  #hasCorruption = false;
+  #hasSeenCorruption = false;
 
   constructor(options: {
     readonly index: LogIndex;
@@ -64,27 +64,27 @@ export class LogReader {
 
   #get(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<StoredRecord | undefined> {
     const table = space.table(token);
-    const first = this.#firstVisibleSlot(space, table, table.find(token));
-    if (first < 0) return undefined;
+    const firstSlot = this.#firstVisibleSlot(space, table, table.find(token));
+    if (firstSlot < 0) return undefined;
     // The usual case: one small entry, read synchronously.
-    if (table.lengthAt(first) <= synchronousReadBytesMax && table.findNext(first) < 0) {
-      const cached = this.#readFromTail(space, key, token, first);
+    if (table.lengthAt(firstSlot) <= synchronousReadBytesMax && table.findNext(firstSlot) < 0) {
+      const cached = this.#readFromTail(space, key, token, firstSlot);
       if (cached !== undefined) return cached;
-      const record = this.#readFromDisk(space, token, first);
+      const record = this.#readFromDisk(space, token, firstSlot);
       return record.hasKey(key) ? record : undefined;
     }
-    return this.#getFromCandidates(space, key, token, first);
+    return this.#getFromCandidates(space, key, token, firstSlot);
   }
 
   async #getFromCandidates(
     space: KeySpace,
     key: Uint8Array,
     token: Token,
-    first: number,
+    firstSlot: number,
   ): Promise<StoredRecord | undefined> {
     const table = space.table(token);
     const locations: EntryLocation[] = [];
-    for (let slot = first; slot >= 0; slot = this.#firstVisibleSlot(space, table, table.findNext(slot))) {
+    for (let slot = firstSlot; slot >= 0; slot = this.#firstVisibleSlot(space, table, table.findNext(slot))) {
       locations.push(this.#locationAt(table, slot));
     }
     let failure: unknown;
@@ -112,7 +112,7 @@ export class LogReader {
 
   /** Whether the entry at `location` fails its checksum. Returns false on an I/O error. */
   async failsChecksum(space: KeySpace, token: Token, location: EntryLocation): Promise<boolean> {
-    this.#hasCorruption = true;
+    this.#hasSeenCorruption = true;
     location.segment.pin();
     try {
       await this.readRecordAt(space, token, location);
@@ -156,11 +156,11 @@ export class LogReader {
   }
 
   /**
-   * Returns the first slot, from `first` onwards, that has the same token and whose version has not been evicted from a cache. Returns -1
+   * Returns the first slot, from `fromSlot` onwards, that has the same token and whose version has not been evicted from a cache. Returns -1
    * if there is none.
    */
-  #firstVisibleSlot(space: KeySpace, table: PartitionIndex, first: number): number {
-    let slot = first;
+  #firstVisibleSlot(space: KeySpace, table: PartitionIndex, fromSlot: number): number {
+    let slot = fromSlot;
     while (slot >= 0 && space.isReplicaSpace && this.#index.isEvictedAt(table, slot))
       slot = table.findNext(slot);
     return slot;
@@ -174,7 +174,7 @@ export class LogReader {
    * Reads up to `limit` hints for a target node, from the start of a token range. A corrupt hint is discarded, because it can't be
    * delivered and would block later hints. Anti-entropy repairs its key instead.
    */
-  async hints(
+  async readHints(
     target: NodeId,
     limit: number,
     range: TokenRange = allTokens,
@@ -183,7 +183,7 @@ export class LogReader {
     return space === undefined ? [] : await this.#readRange(space, limit, range);
   }
 
-  async storedPromises(limit: number): Promise<readonly StoredRecord[]> {
+  async readPromises(limit: number): Promise<readonly StoredRecord[]> {
     return await this.#readRange(this.#index.storedPromises, limit, allTokens);
   }
 
@@ -196,10 +196,10 @@ export class LogReader {
     const locations: { readonly token: Token; readonly location: EntryLocation }[] = [];
     let bytes = 0;
     const { tables } = space;
-    const first = partitionOf(range.first, tables.length);
-    for (let number = first; number <= partitionOf(range.last, tables.length); number++) {
-      const table = tables[number] ?? outOfRange();
-      const start = number === first ? table.seek(range.first) : table.firstSlot();
+    const firstPartition = partitionOf(range.first, tables.length);
+    for (let partition = firstPartition; partition <= partitionOf(range.last, tables.length); partition++) {
+      const table = tables[partition] ?? outOfRange();
+      const start = partition === firstPartition ? table.seek(range.first) : table.firstSlot();
       for (let slot = start; slot >= 0; slot = table.slotAfter(slot)) {
         const token = table.tokenAt(slot);
         if (locations.length >= limit || compareTokens(token, range.last) > 0) return locations;
@@ -270,7 +270,7 @@ export class LogReader {
 
   #locationAt(table: PartitionIndex, slot: number): EntryLocation {
     // A slot may also have been marked as corrupt by a merge, by a scrub, or before a restart.
-    if (table.isCorruptAt(slot)) this.#hasCorruption = true;
+    if (table.isCorruptAt(slot)) this.#hasSeenCorruption = true;
     return this.#index.locationAt(table, slot);
   }
 
@@ -278,7 +278,7 @@ export class LogReader {
   #readFromTail(space: KeySpace, key: Uint8Array, token: Token, slot: number): StoredRecord | undefined {
     const table = space.table(token);
     // After any corruption, reads bypass the in-memory tail.
-    if (this.#hasCorruption || table.isCorruptAt(slot)) return undefined;
+    if (this.#hasSeenCorruption || table.isCorruptAt(slot)) return undefined;
     const length = table.lengthAt(slot);
     const segment = this.#index.segments.at(table.segmentAt(slot));
     const copy = this.#tail.copy(segment, table.offsetAt(slot), length);
@@ -291,10 +291,10 @@ export class LogReader {
     const location = this.#locationAt(space.table(token), slot);
     try {
       const record = this.#entryReader.readRecordSync(location, space.nameBytes.length);
-      if (this.#hasCorruption) this.#index.markIntact(space, token, location);
+      if (this.#hasSeenCorruption) this.#index.markIntact(space, token, location);
       return record;
     } catch (error) {
-      this.#hasCorruption = true;
+      this.#hasSeenCorruption = true;
       this.#index.markCorrupt(space, token, location);
       throw error;
     }
@@ -307,10 +307,10 @@ export class LogReader {
   async readRecordAt(space: KeySpace, token: Token, location: EntryLocation): Promise<StoredRecord> {
     try {
       const record = await this.#entryReader.readRecord(location, space.nameBytes.length);
-      if (this.#hasCorruption) this.#index.markIntact(space, token, location);
+      if (this.#hasSeenCorruption) this.#index.markIntact(space, token, location);
       return record;
     } catch (error) {
-      this.#hasCorruption = true;
+      this.#hasSeenCorruption = true;
       this.#index.markCorrupt(space, token, location);
       throw error;
     }

@@ -22,7 +22,7 @@ import type { LocatedToken, BatchReader } from './batch-reader.ts';
 import type { CorruptVersion, ListedVersion, RecordPage, VersionPage } from '../store.ts';
 
 /** Visits all slots of one token synchronously; returns false to stop the walk before the next token. */
-type TokenVisitor = (table: PartitionIndex, first: number, token: Token) => boolean;
+type TokenVisitor = (table: PartitionIndex, firstSlot: number, token: Token) => boolean;
 
 export class MerkleReader {
   readonly #index: LogIndex;
@@ -32,12 +32,12 @@ export class MerkleReader {
 
   constructor(options: {
     readonly index: LogIndex;
-    readonly entries: Pick<EntryReader, 'readKeySync'>;
+    readonly entryReader: Pick<EntryReader, 'readKeySync'>;
     readonly batchReader: BatchReader;
     readonly clock: Clock;
   }) {
     this.#index = options.index;
-    this.#entryReader = options.entries;
+    this.#entryReader = options.entryReader;
     this.#batchReader = options.batchReader;
     this.#clock = options.clock;
   }
@@ -56,7 +56,7 @@ export class MerkleReader {
       budget.slots = limits.merkleSlotsPerSlice;
     };
     for (const range of ranges) {
-      const tableHash = this.#wholePartitionTable(range)?.hashUpTo(upToMs, storageLimits.recentSlotsMax);
+      const tableHash = this.#wholePartitionTable(range)?.hashUpTo(upToMs, storageLimits.hashSlotsMax);
       if (tableHash !== undefined) {
         hashes.push(tableHash.hash);
         budget.slots -= tableHash.slotsVisited;
@@ -67,7 +67,7 @@ export class MerkleReader {
       for (const { table, first } of this.#tablesInRange(range)) {
         let slot = first;
         while (slot >= 0) {
-          slot = table.addRangeTo(hash, slot, { last: range.last, upToMs, budget });
+          slot = table.hashRange(hash, slot, { last: range.last, upToMs, budget });
           if (slot < 0) break;
           const token = table.tokenAt(slot);
           await yieldAndRefill();
@@ -82,13 +82,13 @@ export class MerkleReader {
   listVersions(range: TokenRange, limit: number): VersionPage {
     const countMax = Math.max(1, Math.min(limit, limits.merkleVersionsMax));
     const versions: ListedVersion[] = [];
-    const next = this.#walk(range, (table, first, token) => {
-      const tokenEntries: ListedVersion[] = [];
-      for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
-        if (!table.isCorruptAt(slot)) tokenEntries.push(versionAt(this.#index, table, slot, token));
+    const next = this.#walk(range, (table, firstSlot, token) => {
+      const tokenVersions: ListedVersion[] = [];
+      for (let slot = firstSlot; slot >= 0; slot = table.findNext(slot)) {
+        if (!table.isCorruptAt(slot)) tokenVersions.push(versionAt(this.#index, table, slot, token));
       }
-      if (versions.length > 0 && versions.length + tokenEntries.length > countMax) return false;
-      versions.push(...tokenEntries);
+      if (versions.length > 0 && versions.length + tokenVersions.length > countMax) return false;
+      versions.push(...tokenVersions);
       return true;
     });
     return { versions, next };
@@ -113,8 +113,8 @@ export class MerkleReader {
   async readRange(range: TokenRange, bytesMax: number): Promise<RecordPage> {
     const locations: LocatedToken[] = [];
     let bytes = 0;
-    const next = this.#walk(range, (table, first, token) => {
-      const addedBytes = this.#collectLocations(locations, table, first, {
+    const next = this.#walk(range, (table, firstSlot, token) => {
+      const addedBytes = this.#collectLocations(locations, table, firstSlot, {
         token,
         bytesLeft: bytesMax - bytes,
       });
@@ -163,13 +163,13 @@ export class MerkleReader {
   #collectLocations(
     locations: LocatedToken[],
     table: PartitionIndex,
-    first: number,
+    firstSlot: number,
     options: { readonly token: Token; readonly bytesLeft: number },
   ): number | undefined {
     const { token, bytesLeft } = options;
     const tokenEntries: LocatedToken[] = [];
     let bytes = 0;
-    for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
+    for (let slot = firstSlot; slot >= 0; slot = table.findNext(slot)) {
       // Include entries that are marked as corrupt, since the read error may have been transient.
       const location = this.#index.locationAt(table, slot);
       tokenEntries.push({ token, location });
@@ -212,10 +212,10 @@ export class MerkleReader {
 }
 
 /** The first slot of the next token, or -1. */
-function slotAfterToken(table: PartitionIndex, first: number): number {
-  let last = first;
-  for (let slot = first; slot >= 0; slot = table.findNext(slot)) last = slot;
-  return table.slotAfter(last);
+function slotAfterToken(table: PartitionIndex, firstSlot: number): number {
+  let lastSlot = firstSlot;
+  for (let slot = firstSlot; slot >= 0; slot = table.findNext(slot)) lastSlot = slot;
+  return table.slotAfter(lastSlot);
 }
 
 export function versionAt(

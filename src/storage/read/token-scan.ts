@@ -19,7 +19,7 @@ import type { ScanCursor, ScanEntry, ScanPage } from '../store.ts';
 interface ScanPosition {
   readonly token: Token;
   /** Number of keys with this token that have already been visited. */
-  readonly visitedKeys: number;
+  readonly visitedKeyCount: number;
 }
 
 export interface ScanOptions {
@@ -39,9 +39,9 @@ export function scanPage(index: LogIndex, reader: EntryReader, options: ScanOpti
   if (position !== undefined && options.partition === undefined) {
     partition = partitionOf(position.token, tables.length);
   }
-  const end = options.partition === undefined ? tables.length : partition + 1;
+  const endPartition = options.partition === undefined ? tables.length : partition + 1;
   let visitedCount = 0;
-  for (; partition < end; partition++) {
+  for (; partition < endPartition; partition++) {
     const table = tables[partition];
     if (table === undefined) break;
     let slot = resumeFrom === undefined ? table.firstSlot() : slotAfterPosition(table, resumeFrom);
@@ -51,7 +51,7 @@ export function scanPage(index: LogIndex, reader: EntryReader, options: ScanOpti
       visitedCount++;
       const token = table.tokenAt(slot);
       const isSameToken = position?.token.high === token.high && position.token.low === token.low;
-      position = { token, visitedKeys: isSameToken ? (position?.visitedKeys ?? 0) + 1 : 1 };
+      position = { token, visitedKeyCount: isSameToken ? (position?.visitedKeyCount ?? 0) + 1 : 1 };
       const entry = entryAt(index, reader, table, slot, token);
       if (entry !== undefined) entries.push(entry);
     }
@@ -83,7 +83,7 @@ function entryAt(
 
 function slotAfterPosition(table: PartitionIndex, position: ScanPosition): number {
   let slot = table.seek(position.token);
-  for (let skipped = 0; skipped < position.visitedKeys && slot >= 0; skipped++) {
+  for (let skipped = 0; skipped < position.visitedKeyCount && slot >= 0; skipped++) {
     if (!table.isTokenAt(slot, position.token)) break;
     slot = table.slotAfter(slot);
   }
@@ -91,8 +91,8 @@ function slotAfterPosition(table: PartitionIndex, position: ScanPosition): numbe
 }
 
 function formatCursor(position: ScanPosition): ScanCursor {
-  const { token, visitedKeys } = position;
-  return `${token.high.toString(16)}.${token.low.toString(16)}.${visitedKeys}` as ScanCursor;
+  const { token, visitedKeyCount } = position;
+  return `${token.high.toString(16)}.${token.low.toString(16)}.${visitedKeyCount}` as ScanCursor;
 }
 
 function parseCursor(cursor: ScanCursor): ScanPosition {
@@ -102,6 +102,6 @@ function parseCursor(cursor: ScanCursor): ScanPosition {
   }
   return {
     token: { high: Number.parseInt(match[1] ?? '', 16), low: Number.parseInt(match[2] ?? '', 16) },
-    visitedKeys: Number(match[3]),
+    visitedKeyCount: Number(match[3]),
   };
 }

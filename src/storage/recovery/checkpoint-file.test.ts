@@ -18,7 +18,7 @@ import {
   tailField,
   partOverheadBytes,
   slotBytes,
-  writePart,
+  writeTablePart,
   type CheckpointHead,
   type CheckpointSegment,
   type CheckpointTable,
@@ -219,7 +219,7 @@ test('a table that claims more slots than the file could hold is not allocated',
   const disk = await crafted((writer) => {
     writer.append(1, encodeField(headField, head));
     const record = writer.reserve(2, partOverheadBytes(table) + 2 * slotBytes);
-    writePart(record, table, 0, 2);
+    writeTablePart(record, table, 0, 2);
     record.fill(0xff, 4, 8);
   });
   assert.match(reasonOf((await load(disk)).result), /longer than the file/);
@@ -229,7 +229,7 @@ test('sections in another order, of another kind or in another number are reject
   const table = tableOf('', 0, 2);
   const counts = { slots: 0, actors: 0, segments: 0, hasDataLoss: false };
   const part = (writer: SectionWriter, slot: number): void =>
-    writePart(writer.reserve(2, partOverheadBytes(table) + slotBytes), table, slot, slot + 1);
+    writeTablePart(writer.reserve(2, partOverheadBytes(table) + slotBytes), table, slot, slot + 1);
   const cases: readonly [RegExp, (writer: SectionWriter) => void][] = [
     [/lacks its head/, () => undefined],
     [/lacks its head or its tail/, (writer) => writer.append(1, encodeField(headField, head))],
@@ -262,7 +262,7 @@ test('sections in another order, of another kind or in another number are reject
         writer.append(1, encodeField(headField, head));
         part(writer, 0);
         const other = tableOf('', 1, 2);
-        writePart(writer.reserve(2, partOverheadBytes(other) + slotBytes), other, 1, 2);
+        writeTablePart(writer.reserve(2, partOverheadBytes(other) + slotBytes), other, 1, 2);
       },
     ],
     [

@@ -24,11 +24,11 @@ import {
   actorField,
   branchField,
   headField,
-  decodePart,
+  readTablePart,
   segmentField,
   tailField,
   partOverheadBytes,
-  writePart,
+  writeTablePart,
   type CheckpointHead,
   type CheckpointSegment,
   type CheckpointTable,
@@ -133,13 +133,13 @@ export async function loadCheckpoint(
 ): Promise<CheckpointLoadResult> {
   const path = checkpointPath(options.number);
   const reader = new CheckpointReader(options.visit);
-  const sections = await readSections(disk, path, {
+  const result = await readSections(disk, path, {
     checksum: options.checksum,
     format: checkpointFormat,
     formatMin: legacyCheckpointFormat,
     visit: (...section) => reader.readSection(...section),
   });
-  if (sections.kind === 'rejected') return sections;
+  if (result.kind === 'rejected') return result;
   const { head, tail, format } = reader;
   if (head === undefined || tail === undefined) {
     return { kind: 'rejected', reason: `${path} lacks its head or its tail section` };
@@ -150,7 +150,7 @@ export async function loadCheckpoint(
       reason: `${path} contains checkpoint ${head.number}, which does not match the file name`,
     };
   }
-  return { kind: 'loaded', checkpoint: { ...head, ...tail, bytes: sections.bytes, format } };
+  return { kind: 'loaded', checkpoint: { ...head, ...tail, bytes: result.bytes, format } };
 }
 
 /** The number of 32-bit words per index slot in the given checkpoint format. */
@@ -160,14 +160,20 @@ function slotWidth(format: number): number {
 
 /** Splits a table across sections. Each full section is written to disk before the next is filled. */
 async function writeTable(writer: SectionWriter, table: CheckpointTable, width: number): Promise<void> {
-  const overhead = partOverheadBytes(table);
-  const [slots, slotBytes] = [table.words.length / width, 4 * width];
-  for (let start = 0; start < slots;) {
-    const slotsLeft = Math.floor((writer.bytesLeftFor(partKind) - overhead) / slotBytes);
+  const overheadBytes = partOverheadBytes(table);
+  const [slotCount, slotBytes] = [table.words.length / width, 4 * width];
+  for (let start = 0; start < slotCount;) {
+    const slotsLeft = Math.floor((writer.bytesLeftFor(partKind) - overheadBytes) / slotBytes);
     const slotsMax =
-      slotsLeft > 0 ? slotsLeft : Math.floor((storageLimits.sectionBytesMax - overhead) / slotBytes);
-    const end = Math.min(slots, start + slotsMax);
-    writePart(writer.reserve(partKind, overhead + (end - start) * slotBytes), table, start, end, width);
+      slotsLeft > 0 ? slotsLeft : Math.floor((storageLimits.sectionBytesMax - overheadBytes) / slotBytes);
+    const end = Math.min(slotCount, start + slotsMax);
+    writeTablePart(
+      writer.reserve(partKind, overheadBytes + (end - start) * slotBytes),
+      table,
+      start,
+      end,
+      width,
+    );
     start = end;
     await writer.drain();
   }
@@ -182,7 +188,7 @@ class CheckpointReader {
   readonly #actors: string[] = [];
   readonly #branches: Uint8Array[] = [];
   readonly #segments: CheckpointSegment[] = [];
-  #slotsTotal = 0;
+  #totalSlotCount = 0;
   /** The table being read. `#tableSlotsRead` counts the slots read into it so far. */
   #table: CheckpointTable | undefined;
   #tableSlotsRead = 0;
@@ -201,7 +207,7 @@ class CheckpointReader {
     else if (kind === tailKind) this.#readTail(tailField.read(reader));
     while (reader.remainingBytes > 0) {
       if (kind === partKind)
-        await this.#readPart(decodePart(reader, slotWidth(format)), payload.length + bytesLeft);
+        await this.#readPart(readTablePart(reader, slotWidth(format)), payload.length + bytesLeft);
       else if (kind === actorKind) this.#actors.push(actorField.read(reader));
       else if (kind === branchKind) this.#branches.push(branchField.read(reader));
       else if (kind === segmentKind) this.#segments.push(segmentField.read(reader));
@@ -221,7 +227,7 @@ class CheckpointReader {
     new Uint8Array(table.words.buffer, 4 * this.#tableSlotsRead * width).set(part.slots);
     this.#tableSlotsRead = slotsRead;
     if (slotsRead * width < table.words.length) return;
-    this.#slotsTotal += slotsRead;
+    this.#totalSlotCount += slotsRead;
     this.#table = undefined;
     const words =
       width === slotWords ? table.words : resizeSlots(table.words, { from: width, to: slotWords });
@@ -244,7 +250,7 @@ class CheckpointReader {
   #readTail(counts: TailCounts): void {
     if (
       this.#table !== undefined ||
-      counts.slots !== this.#slotsTotal ||
+      counts.slots !== this.#totalSlotCount ||
       counts.actors !== this.#actors.length ||
       counts.segments !== this.#segments.length
     ) {

@@ -133,7 +133,7 @@ export function partOverheadBytes(table: Pick<CheckpointTable, 'spaceName'>): nu
  * Encodes slots `start` to `end` of a table as one table part. `record` must have the exact size of that part. `width` is the number of
  * 32-bit words per slot.
  */
-export function writePart(
+export function writeTablePart(
   record: Uint8Array,
   table: CheckpointTable,
   start: number,
@@ -151,7 +151,7 @@ export function writePart(
   writer.bytes(new Uint8Array(words.buffer, words.byteOffset + 4 * start * width, 4 * (end - start) * width));
 }
 
-export function decodePart(reader: FieldReader, width: number): TablePart {
+export function readTablePart(reader: FieldReader, width: number): TablePart {
   const [tableIndex, slotsInTable, slotsInPart] = [reader.uint32(), reader.uint32(), reader.uint32()];
   const nameLength = reader.uint8();
   reader.skip(3);
@@ -162,9 +162,9 @@ export function decodePart(reader: FieldReader, width: number): TablePart {
 export const actorField = shortText;
 export const branchField = shortBytes;
 
-type Flags = 'sealed' | 'mayHoldHints' | 'isCorrupt';
+type FlagName = 'sealed' | 'mayHoldHints' | 'isCorrupt';
 const segmentHead = struct<
-  Omit<CheckpointSegment, Flags | 'fileName'> & { readonly flags: number; readonly nameLength: number }
+  Omit<CheckpointSegment, FlagName | 'fileName'> & { readonly flags: number; readonly nameLength: number }
 >({
   ordinal: uint16,
   flags: uint8,

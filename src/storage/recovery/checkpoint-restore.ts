@@ -51,7 +51,7 @@ export async function restoreCheckpoint(
   const result = await loadCheckpoint(disk, { number, checksum, visit });
   if (result.kind === 'rejected') return result.reason;
   const { checkpoint } = result;
-  const reason = restoreNames(index, checkpoint, extents);
+  const reason = restoreDictionaries(index, checkpoint, extents);
   if (reason !== undefined) return `${checkpointPath(number)} ${reason}`;
   const segments: RestoredSegment[] = [];
   for (const segment of checkpoint.segments) {
@@ -75,7 +75,7 @@ class SlotExtents {
     return this.#byOrdinal.size;
   }
 
-  get(ordinal: number): SlotExtent {
+  getOrCreate(ordinal: number): SlotExtent {
     let extent = this.#byOrdinal.get(ordinal);
     if (extent === undefined) {
       extent = { liveBytes: 0, end: 0 };
@@ -85,16 +85,20 @@ class SlotExtents {
   }
 
   take(ordinal: number): SlotExtent {
-    const extent = this.get(ordinal);
+    const extent = this.getOrCreate(ordinal);
     this.#byOrdinal.delete(ordinal);
     return extent;
   }
 }
 
-function restoreNames(index: LogIndex, checkpoint: Checkpoint, extents: SlotExtents): string | undefined {
-  const partitions = index.replicaSpace.tables.length;
-  if (checkpoint.partitions !== partitions) {
-    return `has ${checkpoint.partitions} partitions, but the store has ${partitions}`;
+function restoreDictionaries(
+  index: LogIndex,
+  checkpoint: Checkpoint,
+  extents: SlotExtents,
+): string | undefined {
+  const partitionCount = index.replicaSpace.tables.length;
+  if (checkpoint.partitions !== partitionCount) {
+    return `has ${checkpoint.partitions} partitions, but the store has ${partitionCount}`;
   }
   if (!index.branches.restore(checkpoint.branches))
     return 'has index entries that refer to unlisted key prefixes';
@@ -121,7 +125,7 @@ function loadTable(index: LogIndex, checkpointTable: CheckpointTable, extents: S
   for (let slot = table.firstSlot(); slot >= 0; slot = table.slotAfter(slot)) {
     if (table.segmentAt(slot) !== ordinal) {
       ordinal = table.segmentAt(slot);
-      extent = extents.get(ordinal);
+      extent = extents.getOrCreate(ordinal);
     }
     const length = table.lengthAt(slot);
     const end = table.offsetAt(slot) + length;

@@ -40,10 +40,10 @@ export interface LogReplayOptions {
 export async function replayLog(options: LogReplayOptions): Promise<number> {
   const { segmentFiles, from, quarantine, index, checksum } = options;
   let { sequence } = from;
-  for (const [position, { segment, size, hasValidHeader }] of segmentFiles.entries()) {
+  for (const [fileIndex, { segment, size, hasValidHeader }] of segmentFiles.entries()) {
     if (isBefore(segment, from)) continue;
     const isResumed = segment.firstId === from.segmentId && from.offset > 0;
-    const next = segmentFiles[position + 1];
+    const nextFile = segmentFiles[fileIndex + 1];
     if (!isResumed && hasValidHeader && segment.sequence > sequence) {
       const reason = `${segment.sequence - sequence} entries are missing before this segment`;
       quarantine.report({ file: segment.path, offset: 0, bytes: 0, reason });
@@ -57,12 +57,12 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       quarantine,
       from: isResumed ? from : undefined,
       sequence,
-      nextSequence: next?.hasValidHeader === true ? next.segment.sequence : undefined,
+      nextSequence: nextFile?.hasValidHeader === true ? nextFile.segment.sequence : undefined,
       // A segment counts as the last if all later files are empty, because an empty file does not prove that the segment was completely
       // written.
-      isLast: segmentFiles.slice(position + 1).every((laterFile) => laterFile.size === 0),
+      isLast: segmentFiles.slice(fileIndex + 1).every((laterFile) => laterFile.size === 0),
     });
-    if (!isResumed && !hasValidHeader && size > 0) await reportCorruptHeader(options, position);
+    if (!isResumed && !hasValidHeader && size > 0) await reportCorruptHeader(options, fileIndex);
     if (result.hasDataLoss) await quarantine.tryRecordLoss('damaged');
     if (result.isCorrupt || (!hasValidHeader && !isResumed)) segment.isCorrupt = true;
     sequence = Math.max(sequence, result.sequence);
@@ -71,12 +71,12 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
 }
 
 /** Reports a corrupt segment header. If the segment is the last one and has no batches, the damage is reported as a torn write. */
-async function reportCorruptHeader(options: LogReplayOptions, position: number): Promise<void> {
+async function reportCorruptHeader(options: LogReplayOptions, fileIndex: number): Promise<void> {
   const { segmentFiles, quarantine } = options;
-  const file = segmentFiles[position];
+  const file = segmentFiles[fileIndex];
   if (file === undefined) return;
   const { segment, size } = file;
-  const isTorn = position === segmentFiles.length - 1 && segment.end <= segmentHeaderBytes;
+  const isTorn = fileIndex === segmentFiles.length - 1 && segment.end <= segmentHeaderBytes;
   const reason = isTorn
     ? 'torn tail: the header and the first batch were not completely written'
     : 'the header of the segment does not match its checksum';
@@ -112,7 +112,7 @@ async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScan
       return await readSegment(options);
     } catch (error) {
       if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
-      if (attempt === readAttemptsMax) return skipUnreadable(options, error);
+      if (attempt === readAttemptsMax) return skipUnreadableSegment(options, error);
       // Restore the counters, because the next attempt replays and counts the same entries again.
       segment.batchMark = batchMark;
       segment.dropBytes = dropBytes;
@@ -122,7 +122,7 @@ async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScan
 }
 
 /** Skips an unreadable segment and reports its data as lost, so that the node can still start with the remaining segments. */
-function skipUnreadable(
+function skipUnreadableSegment(
   { segment, size, quarantine, nextSequence }: SegmentReplayOptions,
   error: unknown,
 ): SegmentScanResult {

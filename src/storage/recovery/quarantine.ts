@@ -59,7 +59,7 @@ export class Quarantine {
   }
 
   /**
-   * Defers writing the marker file and the quarantine copies until `flushDeferred` is called, so that the disk stays unchanged if the node refuses
+   * Defers writing the marker file and the quarantine copies until `flushDeferredWrites` is called, so that the disk stays unchanged if the node refuses
    * to start.
    */
   deferWrites(): void {
@@ -67,7 +67,7 @@ export class Quarantine {
   }
 
   /** Performs the deferred writes. Never rejects. */
-  async flushDeferred(): Promise<void> {
+  async flushDeferredWrites(): Promise<void> {
     const writes = this.#deferredWrites ?? [];
     this.#deferredWrites = undefined;
     for (const write of writes) await write();
@@ -75,7 +75,7 @@ export class Quarantine {
 
   /** Like `recordLoss`, but never rejects, so that startup succeeds even if the marker file can't be written. */
   async tryRecordLoss(reason: LossReason): Promise<void> {
-    if (this.#isRecorded(reason)) return;
+    if (this.#isLossRecorded(reason)) return;
     this.#lossReason = reason;
     this.#hasMarkerFile = false;
     if (this.#deferredWrites === undefined) await this.#tryWriteMarker(reason);
@@ -84,7 +84,7 @@ export class Quarantine {
 
   /** Durably records why acknowledged data may be missing; see `Store.recordLoss`. */
   async recordLoss(reason: LossReason): Promise<void> {
-    if (!this.#isRecorded(reason)) {
+    if (!this.#isLossRecorded(reason)) {
       this.#lossReason = reason;
       this.#hasMarkerFile = false;
     }
@@ -92,7 +92,7 @@ export class Quarantine {
     if (!this.#hasMarkerFile) await this.#writeMarker(this.#lossReason || reason);
   }
 
-  #isRecorded(reason: LossReason): boolean {
+  #isLossRecorded(reason: LossReason): boolean {
     return this.hasDataLoss || this.#lossReason === reason;
   }
 

@@ -88,9 +88,9 @@ class Recovery {
       await quarantine.tryRecordLoss('damaged');
     }
     const filesOnDisk = await this.#findSegments();
-    const checkpoints = await this.#findCheckpoints();
-    if (filesOnDisk.length === 0 && checkpoints.length === 0) await quarantine.tryRecordLoss('fresh');
-    for (const number of checkpoints) {
+    const checkpointNumbers = await this.#findCheckpoints();
+    if (filesOnDisk.length === 0 && checkpointNumbers.length === 0) await quarantine.tryRecordLoss('fresh');
+    for (const number of checkpointNumbers) {
       const recovered = await this.#recoverFromCheckpoint(number, filesOnDisk);
       if (typeof recovered !== 'string') return recovered;
       const path = checkpointPath(number);
@@ -104,7 +104,7 @@ class Recovery {
   async #recoverFromLog(filesOnDisk: readonly SegmentName[]): Promise<RecoveredLog> {
     const plan = planWithoutCheckpoint(filesOnDisk);
     const segmentFiles = await this.#openSegments(plan, undefined);
-    const attempt = { ...this.#newIndex(), plan, segmentFiles, checkpoint: undefined };
+    const attempt = { ...this.#createIndex(), plan, segmentFiles, checkpoint: undefined };
     const sequence = await this.#replay(attempt);
     // If the whole last segment is missing, the only sign is that the log ends before a checkpoint's position.
     if (sequence < this.#sequenceMin) await this.#options.quarantine.tryRecordLoss('damaged');
@@ -117,7 +117,7 @@ class Recovery {
     filesOnDisk: readonly SegmentName[],
   ): Promise<RecoveredLog | string> {
     const { disk, checksum, quarantine } = this.#options;
-    const { index, reader } = this.#newIndex();
+    const { index, reader } = this.#createIndex();
     const checkpoint = await restoreCheckpoint(disk, { number, checksum, index });
     if (typeof checkpoint === 'string') return checkpoint;
     this.#sequenceMin = Math.max(this.#sequenceMin, checkpoint.position.sequence);
@@ -125,8 +125,9 @@ class Recovery {
     const plan = planWithCheckpoint(filesOnDisk, names);
     if (plan === undefined) return 'a segment listed in the checkpoint is missing';
     const { segmentId } = checkpoint.position;
-    const hasUnlisted = plan.keep.some((name) => name.lastId < segmentId && !names.includes(name));
-    if (hasUnlisted) return "a segment before the checkpoint's log position is not listed in the checkpoint";
+    const hasUnlistedSegment = plan.keep.some((name) => name.lastId < segmentId && !names.includes(name));
+    if (hasUnlistedSegment)
+      return "a segment before the checkpoint's log position is not listed in the checkpoint";
     const segmentFiles = await this.#openSegments(plan, checkpoint);
     const attempt = { index, reader, plan, segmentFiles, checkpoint };
     let truncatedFile = segmentFiles.find((file) => file.size < requiredBytes(file, checkpoint));
@@ -141,7 +142,7 @@ class Recovery {
     return `the end of ${truncatedFile.segment.path} is missing`;
   }
 
-  #newIndex(): { readonly index: LogIndex; readonly reader: EntryReader } {
+  #createIndex(): { readonly index: LogIndex; readonly reader: EntryReader } {
     const { checksum, quarantine, partitions, caches } = this.#options;
     const reader = new EntryReader({
       checksum,
@@ -222,19 +223,19 @@ class Recovery {
     await disk.makeDirectory(logDirectory);
     await disk.makeDirectory(snapshotDirectory);
     await disk.syncDirectory('');
-    await quarantine.flushDeferred();
+    await quarantine.flushDeferredWrites();
     for (const path of [...this.#leftoverFiles, ...this.#rejectedCheckpoints]) await disk.remove(path);
     // The removals must be durable before the log is truncated and grows again. Otherwise a rejected checkpoint could reappear and seem
     // valid.
     await disk.syncDirectory(snapshotDirectory);
     const { index, reader, plan, segmentFiles, checkpoint } = attempt;
-    const last = segmentFiles.at(-1);
+    const lastFile = segmentFiles.at(-1);
     for (const { segment, checkpointEntry } of segmentFiles)
       if (checkpointEntry === undefined) await segment.file.sync();
     const activeSegment =
-      last === undefined
+      lastFile === undefined
         ? undefined
-        : await this.#finishLastSegment(last, index.segments, checkpoint?.position ?? startOfLog);
+        : await this.#finishLastSegment(lastFile, index.segments, checkpoint?.position ?? startOfLog);
     for (const name of plan.remove) await disk.remove(segmentPath(name));
     await disk.syncDirectory(logDirectory);
     if (checkpoint?.hasDataLoss === true) await quarantine.tryRecordLoss('damaged');
@@ -245,10 +246,10 @@ class Recovery {
       activeSegment,
       // The checkpoint's position may be in an empty segment that was deleted later. New segments must get higher ids than that segment, or
       // they would never be replayed.
-      lastSegmentId: Math.max(last?.segment.lastId ?? 0, checkpoint?.position.segmentId ?? 0),
+      lastSegmentId: Math.max(lastFile?.segment.lastId ?? 0, checkpoint?.position.segmentId ?? 0),
       position: {
-        segmentId: last?.segment.firstId ?? 0,
-        offset: last?.segment.end ?? 0,
+        segmentId: lastFile?.segment.firstId ?? 0,
+        offset: lastFile?.segment.end ?? 0,
         sequence,
       },
       checkpointNumber: this.#checkpointNumber,
@@ -258,12 +259,12 @@ class Recovery {
 
   /** Truncates the last segment after its last valid batch, and fsyncs it. Returns the segment if more batches can be appended to it. */
   async #finishLastSegment(
-    last: OpenedSegment,
+    lastFile: OpenedSegment,
     segments: SegmentTable,
     position: AppliedPosition,
   ): Promise<Segment | undefined> {
     const { disk, observer } = this.#options;
-    const { segment, size } = last;
+    const { segment, size } = lastFile;
     if (segment.end <= segmentHeaderBytes && segment.liveBytes === 0) {
       // The segment has no batches, so delete it. The next batch starts a new segment.
       segments.remove(segment);
@@ -326,10 +327,10 @@ async function rewriteTail(segment: Segment, durableEnd: number): Promise<void> 
   const { file, end } = segment;
   for (let offset = durableEnd; offset < end; offset += storageLimits.segmentReadBytes) {
     const bytes = new Uint8Array(Math.min(storageLimits.segmentReadBytes, end - offset));
-    const count = await file.read(bytes, offset).catch((error: unknown) => {
+    const bytesRead = await file.read(bytes, offset).catch((error: unknown) => {
       if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
       return 0;
     });
-    await file.write([bytes.subarray(0, count)], offset);
+    await file.write([bytes.subarray(0, bytesRead)], offset);
   }
 }

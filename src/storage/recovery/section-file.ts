@@ -44,7 +44,7 @@ export class SectionWriter {
   /** File offset up to which the content has been fsynced. */
   #syncedEnd = 0;
   /** The section being filled; `#usedBytes` is 0 when there is none. */
-  #section = newSection();
+  #section = allocateSection();
   #kind = endKind;
   #usedBytes = 0;
 
@@ -126,7 +126,7 @@ export class SectionWriter {
     writeUint32(section, 8, this.#runningCrc);
     if (this.#usedBytes > this.#section.length / 2) {
       this.#pendingChunks.push(section);
-      this.#section = newSection();
+      this.#section = allocateSection();
     } else {
       // Copy a short section, so that it does not hold on to a large buffer.
       this.#pendingChunks.push(section.slice());
@@ -136,7 +136,7 @@ export class SectionWriter {
   }
 }
 
-function newSection(): Uint8Array {
+function allocateSection(): Uint8Array {
   return new Uint8Array(sectionHeaderBytes + storageLimits.sectionBytesMax);
 }
 
@@ -196,20 +196,22 @@ async function readAll(file: DiskFile, options: SectionReadOptions): Promise<Sec
     const start = offset - window.start;
     return window.bytes.subarray(start, start + length);
   };
-  const header = await readAtOffset(fileHeaderBytes);
-  if (header === undefined) return rejected(`${file.path} is truncated at offset ${size}, within its header`);
-  const foundFormat = readUint16(header, 4);
-  const isSupported = foundFormat >= formatMin && foundFormat <= format.format && readUint16(header, 6) === 0;
-  if (readUint32(header, 0) !== format.magic || !isSupported) {
+  const fileHeader = await readAtOffset(fileHeaderBytes);
+  if (fileHeader === undefined)
+    return rejected(`${file.path} is truncated at offset ${size}, within its header`);
+  const foundFormat = readUint16(fileHeader, 4);
+  const isSupported =
+    foundFormat >= formatMin && foundFormat <= format.format && readUint16(fileHeader, 6) === 0;
+  if (readUint32(fileHeader, 0) !== format.magic || !isSupported) {
     return rejected(`${file.path} does not have a valid header of format ${format.format}`);
   }
-  let runningCrc = checksum(header);
+  let runningCrc = checksum(fileHeader);
   offset = fileHeaderBytes;
   for (;;) {
-    const head = await readAtOffset(sectionHeaderBytes);
-    if (head === undefined)
+    const sectionHeader = await readAtOffset(sectionHeaderBytes);
+    if (sectionHeader === undefined)
       return rejected(`${file.path} is truncated at offset ${size}, before its last section`);
-    const payloadBytes = readUint32(head, 4);
+    const payloadBytes = readUint32(sectionHeader, 4);
     if (payloadBytes > storageLimits.sectionBytesMax) {
       return rejected(
         `${file.path} has a section of ${payloadBytes} bytes at offset ${offset}, which exceeds the size limit`,

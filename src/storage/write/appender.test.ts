@@ -34,7 +34,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
   });
   const appender = new Appender({
     reserve: { isInUse: false },
-    spaceFreeingPolicy: new SpaceFreeingPolicy({ index, entries: reader }),
+    spaceFreeingPolicy: new SpaceFreeingPolicy({ index, entryReader: reader }),
     diskFullError: () => new StoreError('DISK_FULL', 'no space'),
     index,
     committer,

@@ -25,10 +25,10 @@ export class InMemoryPromises {
     return this.#ballots.size === 0 ? undefined : this.#ballots.get(tokenToNumber(token));
   }
 
-  add(token: Token, dot: Dot): void {
+  add(token: Token, ballot: Dot): void {
     const existing = this.get(token);
-    if (existing === undefined || compareDots(dot, existing) > 0)
-      this.#ballots.set(tokenToNumber(token), dot);
+    if (existing === undefined || compareDots(ballot, existing) > 0)
+      this.#ballots.set(tokenToNumber(token), ballot);
   }
 
   /** Releases the promise for `token`, unless its ballot is higher than `dot`. */

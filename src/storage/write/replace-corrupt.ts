@@ -28,20 +28,20 @@ export async function replaceCorrupt(
     readonly appender: Appender;
     readonly floors: TombstoneFloors;
   },
-  corrupt: CorruptVersion,
+  version: CorruptVersion,
   records: readonly StoredRecord[],
 ): Promise<boolean> {
   const { index, reader, appender, floors } = dependencies;
-  const { token } = corrupt;
+  const { token } = version;
   const table = index.replicaSpace.table(token);
-  const initialSlot = findCorruptSlot(table, corrupt);
+  const initialSlot = findCorruptSlot(table, version);
   if (
     initialSlot < 0 ||
     !(await reader.failsChecksum(index.replicaSpace, token, index.locationAt(table, initialSlot)))
   )
     return false;
-  const slot = findCorruptSlot(table, corrupt);
-  if (slot < 0 || index.markedIntactCount !== corrupt.markedIntactCount) return false;
+  const slot = findCorruptSlot(table, version);
+  if (slot < 0 || index.markedIntactCount !== version.markedIntactCount) return false;
   const floorMs = floors.tokenFloor(token);
   // A tombstone or expired value below the floor reads like an absent key, so it need not be restored.
   const candidates = records.filter(
@@ -57,7 +57,7 @@ export async function replaceCorrupt(
   }
   const location = index.locationAt(table, slot);
   const results = await Promise.all(replacements.map((record) => appender.replaceCorrupt(record, location)));
-  return results.every(Boolean) && findCorruptSlot(table, corrupt) < 0;
+  return results.every(Boolean) && findCorruptSlot(table, version) < 0;
 }
 
 /** Finds the index slot of a version. Returns -1 if the version is gone or no longer marked as corrupt. */

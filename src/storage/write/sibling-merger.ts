@@ -48,7 +48,7 @@ export interface SiblingMergerOptions {
 export class SiblingMerger {
   readonly #options: SiblingMergerOptions;
   /** The most recently queued merge of each key that has merges in progress. */
-  readonly #queues = new Map<string, Promise<unknown>>();
+  readonly #lastMergeByKey = new Map<string, Promise<unknown>>();
 
   constructor(options: SiblingMergerOptions) {
     this.#options = options;
@@ -56,15 +56,15 @@ export class SiblingMerger {
 
   async merge(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
     const queueKey = `${space.name} ${keyToString(record)}`;
-    const previous = this.#queues.get(queueKey) ?? Promise.resolve();
+    const previous = this.#lastMergeByKey.get(queueKey) ?? Promise.resolve();
     const merge = (): Promise<MergeResult> =>
       space.isReplicaSpace ? this.#mergeReplicaRecord(space, record, path) : this.#mergeHint(space, record);
     const result = previous.then(merge, merge);
-    this.#queues.set(queueKey, result);
+    this.#lastMergeByKey.set(queueKey, result);
     try {
       return await result;
     } finally {
-      if (this.#queues.get(queueKey) === result) this.#queues.delete(queueKey);
+      if (this.#lastMergeByKey.get(queueKey) === result) this.#lastMergeByKey.delete(queueKey);
     }
   }
 
@@ -207,7 +207,9 @@ function joinWithStored(
   incoming: SiblingState,
   { pruneUpToMs, lwwCutoffMs }: { readonly pruneUpToMs: number; readonly lwwCutoffMs: number },
 ): SiblingState {
-  const joined = joinStates(stored, incoming, lwwCutoffMs);
+  const joinedState = joinStates(stored, incoming, lwwCutoffMs);
   const versions = [...stored.siblings, ...incoming.siblings];
-  return pruneUpToMs === 0 ? joined : pruneContext(joined, { tombstoneFloorMs: pruneUpToMs, versions });
+  return pruneUpToMs === 0
+    ? joinedState
+    : pruneContext(joinedState, { tombstoneFloorMs: pruneUpToMs, versions });
 }

@@ -19,9 +19,9 @@ export class SpaceFreeingPolicy {
   readonly #index: LogIndex;
   readonly #entryReader: EntryReader;
 
-  constructor(options: { readonly index: LogIndex; readonly entries: EntryReader }) {
+  constructor(options: { readonly index: LogIndex; readonly entryReader: EntryReader }) {
     this.#index = options.index;
-    this.#entryReader = options.entries;
+    this.#entryReader = options.entryReader;
   }
 
   /** Whether any write in the batch frees space. If so, the whole batch may use the reserved space. */
@@ -44,15 +44,16 @@ export class SpaceFreeingPolicy {
     const length = entryHeaderBytes + space.nameBytes.length + record.length;
     if (replacedEntry.length > storageLimits.synchronousReadBytesMax) return length < replacedEntry.length;
     const stored =
-      replacedEntry instanceof StagedEntry ? replacedEntry.record : this.#read(space, replacedEntry);
+      replacedEntry instanceof StagedEntry ? replacedEntry.record : this.#tryReadRecord(space, replacedEntry);
     if (stored === undefined || (!stored.isTree && !record.isTree)) return length < replacedEntry.length;
     const [oldSize, newSize] = [measureTrees(stored), measureTrees(record)];
     return (
-      newSize.pages < oldSize.pages || (newSize.pages === oldSize.pages && newSize.entries < oldSize.entries)
+      newSize.pageCount < oldSize.pageCount ||
+      (newSize.pageCount === oldSize.pageCount && newSize.entryCount < oldSize.entryCount)
     );
   }
 
-  #read(space: KeySpace, location: EntryLocation): StoredRecord | undefined {
+  #tryReadRecord(space: KeySpace, location: EntryLocation): StoredRecord | undefined {
     try {
       return this.#entryReader.readRecordSync(location, space.nameBytes.length);
     } catch {
@@ -64,11 +65,11 @@ export class SpaceFreeingPolicy {
 
 /** Counts the pages and entries of a record's B+trees. Both counts are 0 if the record is not a B+tree root. */
 function measureTrees({ isTree, version }: StoredRecord): {
-  readonly pages: number;
-  readonly entries: number;
+  readonly pageCount: number;
+  readonly entryCount: number;
 } {
-  if (!isTree) return { pages: 0, entries: 0 };
+  if (!isTree) return { pageCount: 0, entryCount: 0 };
   const tree = decodeTreeValue(version.value);
-  const entries = tree.roots.reduce((sum, root) => sum + new BTree(root, noPages).length, 0);
-  return { pages: countPages(tree), entries };
+  const entryCount = tree.roots.reduce((sum, root) => sum + new BTree(root, noPages).length, 0);
+  return { pageCount: countPages(tree), entryCount };
 }

@@ -193,7 +193,7 @@ export class StagedRows {
   readonly #runs: StagedRun[] = [];
   batch: StagedBatch | undefined = undefined;
   /** A hash table with open addressing, keyed by token. Each bucket holds a row number plus one, or 0 if it is empty. */
-  #table = new Int32Array(4 * initialRows);
+  #buckets = new Int32Array(4 * initialRows);
 
   /** Reserves space for a row, and returns its offset in `words`. */
   reserve(): number {
@@ -204,12 +204,12 @@ export class StagedRows {
 
   /** Adds the most recently reserved row, after the caller has filled it in. `index` is the record's position in the run. */
   add(rowStart: number, { run, waiter }: Omit<StagedRun, 'rowCount'>, index: number): void {
-    let last = this.#runs.at(-1);
-    if (last?.run !== run) {
-      last = { run, waiter, rowCount: 0 };
-      this.#runs.push(last);
+    let lastRun = this.#runs.at(-1);
+    if (lastRun?.run !== run) {
+      lastRun = { run, waiter, rowCount: 0 };
+      this.#runs.push(lastRun);
     }
-    last.rowCount++;
+    lastRun.rowCount++;
     this.words[rowStart + 13] = this.#runs.length - 1;
     this.words[rowStart + 14] = index;
     this.#link(this.count++);
@@ -230,11 +230,11 @@ export class StagedRows {
 
   /** Returns the offset in `words` of the row with the given token, or -1. */
   find(high: number, low: number): number {
-    const table = this.#table;
+    const buckets = this.#buckets;
     const words = this.words;
-    const mask = table.length - 1;
+    const mask = buckets.length - 1;
     for (let bucket = low & mask; ; bucket = (bucket + 1) & mask) {
-      const row = table[bucket] ?? outOfRange();
+      const row = buckets[bucket] ?? outOfRange();
       if (row === 0) return -1;
       const rowStart = (row - 1) * rowWords;
       if (words[rowStart + 1] === low && words[rowStart] === high && words[rowStart + 7] !== 0)
@@ -244,25 +244,25 @@ export class StagedRows {
 
   /** Removes all rows, so that this object can be reused for another batch. */
   clear(): void {
-    this.#table.fill(0);
+    this.#buckets.fill(0);
     this.count = 0;
     this.#runs.length = 0;
     this.batch = undefined;
   }
 
   #link(row: number): void {
-    const table = this.#table;
-    const mask = table.length - 1;
+    const buckets = this.#buckets;
+    const mask = buckets.length - 1;
     let bucket = (this.words[row * rowWords + 1] ?? outOfRange()) & mask;
-    while (table[bucket] !== 0) bucket = (bucket + 1) & mask;
-    table[bucket] = row + 1;
+    while (buckets[bucket] !== 0) bucket = (bucket + 1) & mask;
+    buckets[bucket] = row + 1;
   }
 
   #grow(): void {
     const words = new Uint32Array(2 * this.words.length);
     words.set(this.words);
     this.words = words;
-    this.#table = new Int32Array(2 * this.#table.length);
+    this.#buckets = new Int32Array(2 * this.#buckets.length);
     for (let row = 0; row < this.count; row++) this.#link(row);
   }
 }

@@ -55,7 +55,7 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
   await verifyFiles(folder, manifest.nodes, task);
   const nodeIds = manifest.nodes.map(({ id }) => id);
   await using records = await openBackup(folder, nodeIds, manifest.record.owners);
-  const { partitions } = records;
+  const { partitionCount } = records;
   const counts: Record<ImportOutcome, number> = { ...zeroCounts };
   const refused = new RefusedKeys();
   const { groups = [], wholeGroups: migratedGroups = [], siblings = [] } = manifest.record.settings ?? {};
@@ -111,10 +111,10 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
       next = batch.next;
       throwIfMostRefused('keys cannot be written', refused.count, totalCount(counts));
       task.progress(
-        next / partitions,
+        next / partitionCount,
         () => `${counts.written} written, ${counts.newer} newer in the cluster`,
       );
-      if (task.isInterrupted && next < partitions) return { counts, refused, next };
+      if (task.isInterrupted && next < partitionCount) return { counts, refused, next };
     }
     return { counts, refused, next: undefined };
   } catch (error) {
@@ -130,7 +130,7 @@ async function* readBatches(
 ): AsyncGenerator<{ readonly records: readonly StoredRecord[]; readonly next: number }> {
   let batch: StoredRecord[] = [];
   let bytes = 0;
-  for (let partition = from; partition < records.partitions; partition++) {
+  for (let partition = from; partition < records.partitionCount; partition++) {
     for await (const page of records.readBatches(partition)) {
       batch.push(...page);
       bytes += page.reduce((sum, record) => sum + record.length, 0);
@@ -140,5 +140,5 @@ async function* readBatches(
       bytes = 0;
     }
   }
-  yield { records: batch, next: records.partitions };
+  yield { records: batch, next: records.partitionCount };
 }

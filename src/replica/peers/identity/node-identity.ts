@@ -22,7 +22,7 @@ import { replenishReserve } from '../../../storage/node-files/reserve.ts';
 import type { NodeClockOptions } from '../clock/node-clock.ts';
 import {
   loadNodeState,
-  newGeneration,
+  randomGeneration,
   saveNodeState,
   type NodeState,
 } from '../../../storage/node-files/node-state.ts';
@@ -90,7 +90,7 @@ export class NodeIdentity {
       nodeId: config.id,
       clusterName: config.clusterName,
       partitions: config.partitions,
-      generation: previous?.generation ?? newGeneration(random),
+      generation: previous?.generation ?? randomGeneration(random),
       generationSince: previous?.generationSince ?? 0,
       incarnation: incrementIncarnation(previous?.incarnation ?? 0),
       clockBoundWallMs: previous?.clockBoundWallMs ?? 0,
@@ -114,7 +114,7 @@ export class NodeIdentity {
     const incarnation = incrementIncarnation(Math.max(knownIncarnation.incarnation, this.incarnation));
     const state: NodeState = {
       ...this.#state,
-      generation: newGeneration(this.#random),
+      generation: randomGeneration(this.#random),
       generationSince: incarnation,
       incarnation,
     };
