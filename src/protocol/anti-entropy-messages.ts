@@ -93,12 +93,12 @@ export type AntiEntropyRequest =
       readonly tokens: readonly Token[];
     }
   /**
-   * Asks the receiver to repair itself from the sender now. Repeating the request with the same `session` polls its progress.
+   * Asks the receiver to repair itself from the sender now. Repeating the request with the same `sessionId` polls its progress.
    */
   | {
       readonly kind: 'compare-now';
       readonly timeoutMs: number;
-      readonly session: number;
+      readonly sessionId: number;
       /** The partitions to repair. An empty list means all partitions that both nodes own. */
       readonly partitions: readonly number[];
     }
@@ -169,7 +169,7 @@ const upToMs: Field<number | undefined> = {
 };
 const range = struct<TokenRange>({ first: token, last: token });
 /** Encodes the cursor of a paged reply: a flag for whether more pages follow, then the token at which the next page starts. */
-const next: Field<Token | undefined> = {
+const nextTokenField: Field<Token | undefined> = {
   bytes: 9,
   write: (writer, value) =>
     token.write(writer.uint8(value === undefined ? 0 : 1), value ?? { high: 0, low: 0 }),
@@ -192,7 +192,7 @@ const versionField: Field<HashedVersion> = {
   }),
 };
 export const partitionFloorField = struct<PartitionFloor>({ partition: uint32, floorMs: uint48 });
-const state = struct<PartitionState>({
+const partitionStateField = struct<PartitionState>({
   authority: oneOf(['yes', 'fresh', 'no']),
   floorMs: uint48,
   hash: rangeHashField,
@@ -202,13 +202,13 @@ const tokenSummaryField = struct<TokenSummary>({
   newest: struct<HlcTime>({ wallMs: uint48, counter: uint16 }),
   hash: rangeHashField,
 });
-const prefix: Field<Uint8Array> = {
+const prefixField: Field<Uint8Array> = {
   bytes: ({ length }) => 2 + length,
   write: (writer, bytes) => writer.uint16(bytes.length).bytes(bytes),
   read: (reader) => new Uint8Array(reader.bytes(reader.uint16())),
 };
 const filter = struct<KeyFilter>({
-  prefixes: shortList(prefix, ({ length }) => 2 + length),
+  prefixes: shortList(prefixField, ({ length }) => 2 + length),
   hasTags: flag,
   tokens: shortList(token, () => 8),
   expiringFromMs: upToMs,
@@ -228,17 +228,17 @@ export const antiEntropyRequestCodecs = defineCodecs<Exclude<AntiEntropyRequest,
   'list-versions': [18, { timeoutMs, ranges }],
   'fetch-range': [19, { timeoutMs, range }],
   'fetch-tokens': [20, { timeoutMs, tokens }],
-  'compare-now': [21, { timeoutMs, session: uint32, partitions: listOf(uint32, limits.partitionsMax) }],
+  'compare-now': [21, { timeoutMs, sessionId: uint32, partitions: listOf(uint32, limits.partitionsMax) }],
   testify: [23, { timeoutMs, tokens }],
   'list-filtered': [28, { timeoutMs, filter, ranges }],
   'list-branches': [29, { timeoutMs, atMs: uint48 }],
 });
 
 export const antiEntropyReplyCodecs = defineCodecs<Exclude<AntiEntropyReply, KeyTraceReply>>({
-  'partition-sums': [144, { states: listOf(state, limits.partitionsMax) }],
+  'partition-sums': [144, { states: listOf(partitionStateField, limits.partitionsMax) }],
   'range-sums': [145, { hashes: listOf(rangeHashField, limits.merkleRangesPerRequest) }],
-  versions: [146, { next, versions: listOf(versionField, limits.merkleVersionsPerReply) }],
-  records: [147, { next, records: listOf(record, Infinity) }],
+  versions: [146, { next: nextTokenField, versions: listOf(versionField, limits.merkleVersionsPerReply) }],
+  records: [147, { next: nextTokenField, records: listOf(record, Infinity) }],
   'compare-progress': [
     148,
     { state: oneOf(['running', 'done', 'failed']), compared: uint32, fetched: uint32 },

@@ -60,7 +60,7 @@ function encodeRecordRequest(header: MessageHeader, request: ClusterRecordReques
   const text = encoder.encode(serializeBody(action, 'record' in action ? action.record : undefined));
   return beginFrame(header, clusterRecordKinds.request, 4 + text.length)
     .uint32(timeoutMs)
-    .bytes(text).frame;
+    .bytes(text).output;
 }
 
 /** Throws `FRAME_INVALID` or `RECORD_INVALID`. */
@@ -88,7 +88,7 @@ function encodeRecordReply(header: MessageHeader, reply: ClusterRecordReply): Ui
       accepted?.record,
     ),
   );
-  return beginFrame(header, clusterRecordKinds.reply, text.length).bytes(text).frame;
+  return beginFrame(header, clusterRecordKinds.reply, text.length).bytes(text).output;
 }
 
 /** Throws `FRAME_INVALID` or `RECORD_INVALID`. */

@@ -27,7 +27,7 @@ import {
 export interface MessageCodec<Message extends { readonly kind: string }> {
   readonly kind: Message['kind'];
   /** The number that identifies this kind in the message header. */
-  readonly number: number;
+  readonly kindNumber: number;
   encode(header: MessageHeader, message: Message): Uint8Array;
   /** Throws `FRAME_INVALID`, or `RECORD_INVALID` for an invalid record. Records and keys are views into the frame. */
   decode(frame: Uint8Array, partitioner: Partitioner): Message;
@@ -36,22 +36,22 @@ export interface MessageCodec<Message extends { readonly kind: string }> {
 /** Creates a codec from hand-written encode and decode functions. */
 export function defineCodec<Message extends { readonly kind: string }>(
   kind: Message['kind'],
-  number: number,
+  kindNumber: number,
   encode: (header: MessageHeader, message: Message) => Uint8Array,
   decode: (frame: Uint8Array, partitioner: Partitioner) => Message,
 ): MessageCodec<Message> {
-  return { kind, number, encode, decode };
+  return { kind, kindNumber, encode, decode };
 }
 
 /** Looks up a codec by message kind, or by the kind number in a frame. */
 export class CodecTable<Message extends { readonly kind: string }> {
   readonly #byKind: ReadonlyMap<string, MessageCodec<Message>>;
-  readonly #byNumber: readonly (MessageCodec<Message> | undefined)[];
+  readonly #byKindNumber: readonly (MessageCodec<Message> | undefined)[];
 
   constructor(codecs: readonly MessageCodec<Message>[]) {
     this.#byKind = new Map(codecs.map((codec) => [codec.kind, codec]));
-    this.#byNumber = Array.from({ length: 256 }, (_, number) =>
-      codecs.find((codec) => codec.number === number),
+    this.#byKindNumber = Array.from({ length: 256 }, (_, kindNumber) =>
+      codecs.find((codec) => codec.kindNumber === kindNumber),
     );
   }
 
@@ -63,7 +63,7 @@ export class CodecTable<Message extends { readonly kind: string }> {
 
   /** Throws the same errors as `MessageCodec.decode`. */
   decode(frame: Uint8Array, partitioner: Partitioner): Message {
-    const codec = this.#byNumber[frame[1] ?? 0];
+    const codec = this.#byKindNumber[frame[1] ?? 0];
     if (codec === undefined) throw invalidFrame(`message kind ${frame[1]} is unknown`);
     return codec.decode(frame, partitioner);
   }
@@ -86,16 +86,16 @@ export function defineCodecs<Message extends { readonly kind: string }>(table: {
   readonly [Kind in Message['kind']]: readonly [number: number, fields: FieldsOfKind<Message, Kind>];
 }): readonly StructCodec<Message>[] {
   const rows = Object.entries(table) as [Message['kind'], [number, StructFields<Message>]][];
-  return rows.map(([kind, [number, fields]]) => {
+  return rows.map(([kind, [kindNumber, fields]]) => {
     const body = struct<Message>(fields);
     return {
       kind,
-      number,
+      kindNumber,
       frameBytes: (message) => headerBytes + encodedLength(body, message),
       encode: (header, message) => {
-        const writer = beginFrame(header, number, encodedLength(body, message));
+        const writer = beginFrame(header, kindNumber, encodedLength(body, message));
         body.write(writer, message);
-        return writer.frame;
+        return writer.output;
       },
       decode: (frame, partitioner) => ({ ...body.read(new BodyReader(frame, partitioner)), kind }),
     };

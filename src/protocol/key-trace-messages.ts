@@ -130,7 +130,7 @@ const hints = listOf(
 /** Layout: flags (1: `isAuthoritative`, 2: a copy follows), the failure, the copy if there is one, and the hints. */
 export const keyTraceReplyCodec: MessageCodec<KeyTraceReply> = {
   kind: 'key-trace',
-  number: 149,
+  kindNumber: 149,
   encode: (header, { isAuthoritative, failure = '', copy: stored, hints: hintCopies }) => {
     const copyBytes = stored === undefined ? 0 : encodedLength(copy, stored);
     const bytes = 1 + encodedLength(shortText, failure) + copyBytes + encodedLength(hints, hintCopies);
@@ -139,7 +139,7 @@ export const keyTraceReplyCodec: MessageCodec<KeyTraceReply> = {
     shortText.write(writer, failure);
     if (stored !== undefined) copy.write(writer, stored);
     hints.write(writer, hintCopies);
-    return writer.frame;
+    return writer.output;
   },
   decode: (frame) => {
     const reader = bodyReader(frame);

@@ -87,7 +87,12 @@ const antiEntropyRequests: fc.Arbitrary<Request> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('list-branches' as const), timeoutMs: timeouts, atMs: wallTimes }),
   fc.record({ kind: fc.constant('testify' as const), timeoutMs: timeouts, tokens: ascendingTokens }),
-  fc.record({ kind: fc.constant('compare-now' as const), timeoutMs: timeouts, session: uint32, partitions }),
+  fc.record({
+    kind: fc.constant('compare-now' as const),
+    timeoutMs: timeouts,
+    sessionId: uint32,
+    partitions,
+  }),
   fc.record({ kind: fc.constant('trace-key' as const), timeoutMs: timeouts, key: keys }),
 );
 

@@ -157,7 +157,7 @@ function encodePing(header: MessageHeader, { logEntries, sharedHash, suspects }:
   if (hasHash) rangeHashField.write(writer, sharedHash ?? emptyRangeHash);
   if (suspects !== undefined) writer.uint8(Number(sharedHash === undefined));
   for (const id of suspects ?? []) shortText.write(writer, id);
-  return writer.frame;
+  return writer.output;
 }
 
 function decodePing(bytes: Uint8Array): Ping {
@@ -180,7 +180,7 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
   const bytes = hashBytes + (status === undefined ? 0 : statusBytes + optionalFieldBytes(status));
   const writer = beginFrame(header, kinds.pong, bytes);
   rangeHashField.write(writer, sharedHash ?? emptyRangeHash);
-  if (status === undefined) return writer.frame;
+  if (status === undefined) return writer.output;
   const { wallMs, isAuthoritative, isWritable, supportsPubSub, epoch, partitionsToFetch, recordsToHandOff } =
     status;
   const flags =
@@ -216,7 +216,7 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
     shortText.write(writer.uint48(masterView.term), masterView.master ?? '');
     if (sentinelPort !== undefined) writer.uint16(sentinelPort);
   }
-  return writer.frame;
+  return writer.output;
 }
 
 function hasOptionalFields({ confirmedMs, masterView }: NodeStatus): boolean {
@@ -302,7 +302,7 @@ function encodeRefused(header: MessageHeader, reply: RefusedReply): Uint8Array {
   const code = encoder.encode(reply.code);
   const text = encoder.encode(reply.message.slice(0, refusalTextMax));
   const writer = beginFrame(header, kinds.refused, 1 + code.length + text.length);
-  return writer.uint8(code.length).bytes(code).bytes(text).frame;
+  return writer.uint8(code.length).bytes(code).bytes(text).output;
 }
 
 function decodeRefused(bytes: Uint8Array): RefusedReply {

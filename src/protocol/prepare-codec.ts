@@ -28,7 +28,7 @@ const entryBytes = 7;
 
 function encodePrepare(header: MessageHeader, { timeoutMs, run }: PrepareRequest): Uint8Array {
   const writer = beginFrame(header, kinds.prepare, 8 + run.end - run.start);
-  return writer.uint32(Math.ceil(timeoutMs)).uint32(run.checksum).range(run).frame;
+  return writer.uint32(Math.ceil(timeoutMs)).uint32(run.checksum).range(run).output;
 }
 
 function decodePrepare(bytes: Uint8Array, partitioner: Partitioner): PrepareRequest {
@@ -66,13 +66,13 @@ function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
     if (refusal !== undefined) writer.bytes(refusal);
     else if (record !== undefined && !hasLargeTail) writer.range(record);
   }
-  return writer.frame;
+  return writer.output;
 }
 
 function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseReply {
   const reader = bodyReader(bytes);
   const records: (StoredRecord | undefined)[] = [];
-  const floorsMs: number[] = [];
+  const tombstoneFloorsMs: number[] = [];
   const cutoffsMs: number[] = [];
   const nonAuthoritativeIndexes = new Set<number>();
   const refusals: RefusedRecord[] = [];
@@ -80,7 +80,7 @@ function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseRepl
     const index = records.length;
     if (index >= limits.keysPerMessageMax)
       throw invalidFrame(`a Paxos promise has more than ${index} entries`);
-    floorsMs.push(reader.uint48());
+    tombstoneFloorsMs.push(reader.uint48());
     const flags = reader.uint8();
     const entryKind = flags & ~cutoffFollows;
     cutoffsMs.push(flags === entryKind ? 0 : reader.uint48());
@@ -90,13 +90,7 @@ function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseRepl
     if (entryKind === fetchSeparately) nonAuthoritativeIndexes.add(index);
     records.push(entryKind === recordFollows ? readRecord(bytes, reader, partitioner) : undefined);
   }
-  const reply = {
-    kind: 'claimed',
-    records,
-    nonAuthoritativeIndexes,
-    refusals,
-    tombstoneFloorsMs: floorsMs,
-  } as const;
+  const reply = { kind: 'claimed', records, nonAuthoritativeIndexes, refusals, tombstoneFloorsMs } as const;
   return cutoffsMs.some((cutoffMs) => cutoffMs > 0) ? { ...reply, cutoffsMs } : reply;
 }
 

@@ -91,7 +91,7 @@ export function largeContent({ content }: ChannelMessage): Uint8Array | undefine
 
 export const publishRequestCodec: MessageCodec<PublishRequest> = {
   kind: 'publish',
-  number: kinds.publish,
+  kindNumber: kinds.publish,
   encode: (header, { stream, number, message }) => {
     const { channel, isSharded, isInternal = false } = message;
     const flags = isInternal
@@ -102,7 +102,7 @@ export const publishRequestCodec: MessageCodec<PublishRequest> = {
     const content = largeContent(message) === undefined ? message.content : new Uint8Array(0);
     const bytes = 11 + channel.length + content.length;
     const writer = beginFrame(header, kinds.publish, bytes).uint32(stream).uint32(number);
-    return writer.uint8(flags).uint16(channel.length).bytes(channel).bytes(content).frame;
+    return writer.uint8(flags).uint16(channel.length).bytes(channel).bytes(content).output;
   },
   decode: (frame) => {
     const reader = bodyReader(frame);
@@ -121,13 +121,13 @@ export const publishReplyCodecs = defineCodecs<PublishReply>({ published: [160, 
 
 export const subscriptionsRequestCodec: MessageCodec<SubscriptionsRequest> = {
   kind: 'subscriptions',
-  number: kinds.subscriptionsRequest,
+  kindNumber: kinds.subscriptionsRequest,
   encode: (header, request) => {
     const { kind: _, timeoutMs, ...query } = request;
     const text = encoder.encode(JSON.stringify(query));
     return beginFrame(header, kinds.subscriptionsRequest, 4 + text.length)
       .uint32(timeoutMs)
-      .bytes(text).frame;
+      .bytes(text).output;
   },
   decode: (frame) => {
     const reader = bodyReader(frame);
@@ -148,11 +148,11 @@ export const subscriptionsRequestCodec: MessageCodec<SubscriptionsRequest> = {
 
 export const subscriptionsReplyCodec: MessageCodec<SubscriptionsReply> = {
   kind: 'subscriptions',
-  number: kinds.subscriptions,
+  kindNumber: kinds.subscriptions,
   encode: (header, reply) => {
     const { kind: _, ...body } = reply;
     const text = encoder.encode(JSON.stringify(body));
-    return beginFrame(header, kinds.subscriptions, text.length).bytes(text).frame;
+    return beginFrame(header, kinds.subscriptions, text.length).bytes(text).output;
   },
   decode: (frame) => {
     const { counts } = readJsonObject(bodyReader(frame));

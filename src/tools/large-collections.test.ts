@@ -43,7 +43,7 @@ function largeStream(): Stream {
   for (const number of numbers) stream.add({ id: BigInt(number + 1), fields: ['number', `${number}`] });
   stream.remove([7n]);
   const group = stream.addGroup('group', { lastId: 9n, entriesRead: 8 });
-  group.deliver(9n, { consumer: group.touchConsumer('ada', 1).number, deliveredMs: 2, deliveries: 1 });
+  group.deliver(9n, { consumerNumber: group.touchConsumer('ada', 1).number, deliveredMs: 2, deliveries: 1 });
   return stream;
 }
 

@@ -68,7 +68,7 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'contended-histories-grow',
     guarantee: 'on a healthy cluster, an update of a hot key gets a definite answer',
     file: 'src/core/record/history.ts',
-    find: 'return Math.min(extendedAncestorsMax, recent.length + 1);',
+    find: 'return Math.min(extendedAncestorsMax, recentAncestors.length + 1);',
     replace: 'return ancestorsMax;',
     tests: contention,
   },

@@ -408,7 +408,7 @@ export const storageMutations: readonly Mutation[] = [
     name: 'expired-kept-in-compaction',
     guarantee: 'what was forgotten for its expiry is kept by a compaction as a delete is',
     file: 'src/core/record/encoded-record.ts',
-    find: 'return (flags & tombstoneFlag) !== 0 || encodedExpiry(bytes, start) !== 0;',
+    find: 'return (flags & tombstoneFlag) !== 0 || readEncodedExpiry(bytes, start) !== 0;',
     replace: 'return (flags & tombstoneFlag) !== 0;',
     tests: ['src/storage/floor/floor-compaction.test.ts'],
   },

@@ -14,12 +14,12 @@ export function isSliced<Result>(work: MaybeSliced<Result>): work is Sliced<Resu
   return work instanceof Object && 'next' in work && Symbol.iterator in work;
 }
 
-/** Passes the result of `work` to `next`: immediately if it is available, otherwise after the last part has run. */
-export function mapSliced<Result, Next>(
+/** Passes the result of `work` to `map`: immediately if it is available, otherwise after the last part has run. */
+export function mapSliced<Result, Mapped>(
   work: MaybeSliced<Result>,
-  next: (result: Result) => Next,
-): MaybeSliced<Next> {
-  return isSliced(work) ? runThenMap(work, next) : next(work);
+  map: (result: Result) => Mapped,
+): MaybeSliced<Mapped> {
+  return isSliced(work) ? runThenMap(work, map) : map(work);
 }
 
 /**
@@ -27,6 +27,6 @@ export function mapSliced<Result, Next>(
  * function its own hidden class, which keeps the call's variables alive until the next full garbage collection. A getter in an object
  * literal has the same effect.
  */
-function* runThenMap<Result, Next>(work: Sliced<Result>, next: (result: Result) => Next): Sliced<Next> {
-  return next(yield* work);
+function* runThenMap<Result, Mapped>(work: Sliced<Result>, map: (result: Result) => Mapped): Sliced<Mapped> {
+  return map(yield* work);
 }

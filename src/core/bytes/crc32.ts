@@ -104,8 +104,8 @@ export function combineChecksums(first: number, second: number, secondBytes: num
 }
 
 /** Derives the CRC of a suffix from the CRC of the whole range, the CRC of the prefix, and the length of the suffix. */
-export function suffixChecksum(total: number, prefix: number, suffixBytes: number): number {
-  return combineChecksums(prefix, total, suffixBytes);
+export function suffixChecksum(totalCrc: number, prefixCrc: number, suffixBytes: number): number {
+  return combineChecksums(prefixCrc, totalCrc, suffixBytes);
 }
 
 /** Entry n is x^(2^n), modulo the CRC polynomial. The highest bit is the coefficient of x^0. */
@@ -136,16 +136,16 @@ function multiplyByX(polynomial: number): number {
 const factors = new Int32Array(4096);
 
 /**
- * A lookup table that multiplies a CRC by the factor for the length `productsForBytes`, with one lookup per byte of the CRC. Filling the table
+ * A lookup table that multiplies a CRC by the factor for the length `productsLength`, with one lookup per byte of the CRC. Filling the table
  * costs as much as a hundred multiplications, so it is refilled for another length only after 256 misses for that length.
  */
 const products = new Int32Array(4 * 256);
-let productsForBytes = -1;
+let productsLength = -1;
 const missCounts = new Uint8Array(factors.length);
 
-/** Multiplies a CRC by x^(8 × `bytes`), modulo the polynomial. */
-function shiftCrc(crc: number, bytes: number): number {
-  if (bytes === productsForBytes) {
+/** Multiplies a CRC by x^(8 × `length`), modulo the polynomial. */
+function shiftCrc(crc: number, length: number): number {
+  if (length === productsLength) {
     return (
       (products[crc & 0xff] ?? outOfRange()) ^
       (products[0x100 | ((crc >>> 8) & 0xff)] ?? outOfRange()) ^
@@ -153,34 +153,35 @@ function shiftCrc(crc: number, bytes: number): number {
       (products[0x300 | (crc >>> 24)] ?? outOfRange())
     );
   }
-  if (bytes >= factors.length) return multiply(computeFactor(bytes), crc);
-  factors[bytes] ||= computeFactor(bytes);
-  const factor = factors[bytes] ?? outOfRange();
-  const misses = (missCounts[bytes] ?? outOfRange()) + 1;
-  missCounts[bytes] = misses;
-  if (misses === 256) fillProducts(bytes, factor);
+  if (length >= factors.length) return multiply(computeFactor(length), crc);
+  factors[length] ||= computeFactor(length);
+  const factor = factors[length] ?? outOfRange();
+  const misses = (missCounts[length] ?? outOfRange()) + 1;
+  missCounts[length] = misses;
+  if (misses === 256) fillProducts(length, factor);
   return multiply(factor, crc);
 }
 
-function fillProducts(bytes: number, factor: number): void {
+function fillProducts(length: number, factor: number): void {
   // Multiplication is linear, so fill the single-bit entries first and XOR them to get the rest. The highest bit is x^0.
   for (let bit = 31, bitProduct = factor; bit >= 0; bit--, bitProduct = multiplyByX(bitProduct)) {
     products[(bit >>> 3) * 256 + (1 << (bit & 7))] = bitProduct;
   }
-  for (let first = 0; first < products.length; first += 256) {
+  for (let tableStart = 0; tableStart < products.length; tableStart += 256) {
     for (let byte = 1; byte < 256; byte++) {
-      const lowest = byte & -byte;
-      products[first + byte] =
-        (products[first + lowest] ?? outOfRange()) ^ (products[first + (byte ^ lowest)] ?? outOfRange());
+      const lowestBit = byte & -byte;
+      products[tableStart + byte] =
+        (products[tableStart + lowestBit] ?? outOfRange()) ^
+        (products[tableStart + (byte ^ lowestBit)] ?? outOfRange());
     }
   }
-  productsForBytes = bytes;
+  productsLength = length;
 }
 
-function computeFactor(bytes: number): number {
+function computeFactor(length: number): number {
   let factor = 1 << 31;
   // `powers[3]` is x^8, the factor for one byte. The powers repeat after 32 entries.
-  for (let rest = bytes, index = 3; rest > 0; rest = Math.floor(rest / 2), index++) {
+  for (let rest = length, index = 3; rest > 0; rest = Math.floor(rest / 2), index++) {
     if (rest % 2 === 1) factor = multiply(powers[index & 31] ?? outOfRange(), factor);
   }
   return factor;

@@ -22,7 +22,7 @@ export function encodedLength<Value>({ bytes }: Field<Value>, value: Value): num
 export function encodeField<Value>(field: Field<Value>, value: Value): Uint8Array {
   const writer = new FieldWriter(new Uint8Array(encodedLength(field, value)));
   field.write(writer, value);
-  return writer.frame;
+  return writer.output;
 }
 
 export const uint8: Field<number> = {
@@ -105,21 +105,21 @@ export function struct<Value extends object>(fields: StructFields<Value>): Field
 
 /** A list that extends to the end of the input. For fixed-size items, the count is validated before any item is read. */
 export function listOf<Item>(
-  item: Field<Item>,
-  max: number,
+  itemField: Field<Item>,
+  countMax: number,
   check: (list: readonly Item[]) => void = () => undefined,
 ): Field<readonly Item[]> {
   return {
-    bytes: (list) => list.reduce((total, element) => total + encodedLength(item, element), 0),
+    bytes: (list) => list.reduce((total, element) => total + encodedLength(itemField, element), 0),
     write: (writer, list) => {
-      for (const element of list) item.write(writer, element);
+      for (const element of list) itemField.write(writer, element);
     },
     read: (reader) => {
       const list: Item[] = [];
-      if (typeof item.bytes === 'number') reader.countItems(item.bytes, max);
+      if (typeof itemField.bytes === 'number') reader.countItems(itemField.bytes, countMax);
       while (reader.remainingBytes > 0) {
-        if (list.length >= max) throw reader.error(`has more than ${max} items`);
-        list.push(item.read(reader));
+        if (list.length >= countMax) throw reader.error(`has more than ${countMax} items`);
+        list.push(itemField.read(reader));
       }
       check(list);
       return list;

@@ -111,59 +111,59 @@ export class FieldReader {
 
 /** Writes fields in order into a preallocated array. */
 export class FieldWriter {
-  readonly frame: Uint8Array;
+  readonly output: Uint8Array;
   #offset: number;
 
-  constructor(frame: Uint8Array, offset = 0) {
-    this.frame = frame;
+  constructor(output: Uint8Array, offset = 0) {
+    this.output = output;
     this.#offset = offset;
   }
 
   uint8(value: number): this {
-    this.frame[this.#advance(1)] = value;
+    this.output[this.#advance(1)] = value;
     return this;
   }
 
   uint16(value: number): this {
-    writeUint16(this.frame, this.#advance(2), value);
+    writeUint16(this.output, this.#advance(2), value);
     return this;
   }
 
   uint32(value: number): this {
-    writeUint32(this.frame, this.#advance(4), value);
+    writeUint32(this.output, this.#advance(4), value);
     return this;
   }
 
   uint48(value: number): this {
-    writeUint48(this.frame, this.#advance(6), value);
+    writeUint48(this.output, this.#advance(6), value);
     return this;
   }
 
   /** Writes 32-bit integers, signed or unsigned. */
   words(words: readonly number[]): this {
-    const { frame } = this;
+    const { output } = this;
     let offset = this.#advance(4 * words.length);
     for (const word of words) {
-      writeUint32(frame, offset, word);
+      writeUint32(output, offset, word);
       offset += 4;
     }
     return this;
   }
 
   bytes(bytes: Uint8Array): this {
-    this.frame.set(bytes, this.#advance(bytes.length));
+    this.output.set(bytes, this.#advance(bytes.length));
     return this;
   }
 
   range(range: ByteRange): this {
-    copyRange(range, this.frame, this.#advance(range.end - range.start));
+    copyRange(range, this.output, this.#advance(range.end - range.start));
     return this;
   }
 
   /** Writes an ASCII string, without a length prefix. */
   ascii(text: string): this {
     const start = this.#advance(text.length);
-    for (let index = 0; index < text.length; index++) this.frame[start + index] = text.charCodeAt(index);
+    for (let index = 0; index < text.length; index++) this.output[start + index] = text.charCodeAt(index);
     return this;
   }
 

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { limits } from '../limits.ts';
 import { compareTokens, isInRange, nextToken, type Token, type TokenRange } from '../ring/token.ts';
 import { splitRanges, MerkleWalk } from './merkle-walk.ts';
-import { tokensToFetch } from '../record/version-difference.ts';
+import { findTokensToFetch } from '../record/version-difference.ts';
 import { RunningHash, type HashedVersion, type RangeHash } from './range-hash.ts';
 
 const partitions = 4;
@@ -269,7 +269,7 @@ const at = (wallMs: number, checksum = 0, low = 1): HashedVersion => ({
 
 test('only provably older versions of the peer are not fetched', () => {
   const fetched = (local: HashedVersion[], remote: HashedVersion[]): number =>
-    tokensToFetch({ local, remote, upToMs: everything }).length;
+    findTokensToFetch({ local, remote, upToMs: everything }).length;
   assert.equal(fetched([at(2)], [at(1)]), 0);
   assert.equal(fetched([at(2)], [at(2)]), 0);
   // An older record may have siblings that are missing here.

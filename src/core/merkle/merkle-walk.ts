@@ -14,7 +14,7 @@ import { assert } from '../errors.ts';
 import { merkleChildren, merkleRange, merkleRoot, type MerkleNode } from './merkle-tree.ts';
 import { limits } from '../limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../ring/token.ts';
-import { tokensToFetch } from '../record/version-difference.ts';
+import { findTokensToFetch } from '../record/version-difference.ts';
 import { equalHashes, type HashedVersion, type RangeHash } from './range-hash.ts';
 
 /**
@@ -107,7 +107,7 @@ export class MerkleWalk {
     readonly sparse: boolean;
   }): void {
     (lists.sparse ? this.#sparseRangesToList : this.#rangesToList).push(...lists.rest);
-    const tokens = tokensToFetch({ ...lists, upToMs: this.#upToMs });
+    const tokens = findTokensToFetch({ ...lists, upToMs: this.#upToMs });
     this.#tokensToFetch.push(...tokens);
   }
 

@@ -15,7 +15,12 @@ export function recordExpiryOffset(keyLength: number): number {
  * Computes the token of the encoded record from `start` to `end`. The record must already have been verified. Throws
  * `RECORD_INVALID` if the key extends past `end`.
  */
-export function encodedToken(bytes: Uint8Array, partitioner: Partitioner, start: number, end: number): Token {
+export function computeEncodedToken(
+  bytes: Uint8Array,
+  partitioner: Partitioner,
+  start: number,
+  end: number,
+): Token {
   const keyStart = start + recordKeyOffset;
   const keyEnd = keyStart + readUint16(bytes, start + 6);
   if (keyEnd > end) throw new StoreError('RECORD_INVALID', 'the key extends past the end of the record');
@@ -26,10 +31,10 @@ export function encodedToken(bytes: Uint8Array, partitioner: Partitioner, start:
 export function isEncodedDeleteOrExpiry(bytes: Uint8Array, start: number): boolean {
   const keyLength = readUint16(bytes, start + 6);
   const flags = bytes[start + recordKeyOffset + keyLength + 22] ?? outOfRange();
-  return (flags & tombstoneFlag) !== 0 || encodedExpiry(bytes, start) !== 0;
+  return (flags & tombstoneFlag) !== 0 || readEncodedExpiry(bytes, start) !== 0;
 }
 
 /** The expiry time of the encoded record at `start`; 0 if it has none. The record must already have been verified. */
-export function encodedExpiry(bytes: Uint8Array, start: number): number {
+export function readEncodedExpiry(bytes: Uint8Array, start: number): number {
   return readUint48(bytes, start + recordExpiryOffset(readUint16(bytes, start + 6)));
 }

@@ -43,14 +43,14 @@ export function createStub(record: StoredRecord, checksum: Checksum): StoredReco
   // A stub always passes verification, so it would hide the corruption of its original.
   if (!verifyRecord(record, checksum)) return undefined;
   const { key, history, expiresAtMs, version } = record;
-  const context = isSiblingRecord
+  const siblingFields = isSiblingRecord
     ? {
         contentType: siblingsContentType,
         value: encodeSiblings({ siblings: [], causalContext: readSiblings(record).causalContext }),
       }
     : {};
   const stripped = encodeRecord(
-    { key, dot: version.dot, history, expiresAtMs, ...context },
+    { key, dot: version.dot, history, expiresAtMs, ...siblingFields },
     checksum,
     record.token,
   );
@@ -60,8 +60,8 @@ export function createStub(record: StoredRecord, checksum: Checksum): StoredReco
   return stub;
 }
 
-/** Adds the stub field to a record, and fills it so that the version's checksum becomes `target`. */
-function forceChecksum(stripped: StoredRecord, target: number, checksum: Checksum): StoredRecord {
+/** Adds the stub field to a record, and fills it so that the version's checksum becomes `targetCrc`. */
+function forceChecksum(stripped: StoredRecord, targetCrc: number, checksum: Checksum): StoredRecord {
   const versionOffset = stripped.versionStart - stripped.start;
   const fieldOffset = stripped.length - valueByteLength(stripped);
   const fillerOffset = fieldOffset + taggedHeaderBytes;
@@ -74,14 +74,14 @@ function forceChecksum(stripped: StoredRecord, target: number, checksum: Checksu
   writeUint32(bytes, 0, bytes.length);
   const taggedLengthOffset = versionOffset + versionField.taggedLength;
   writeUint16(bytes, taggedLengthOffset, readUint16(bytes, taggedLengthOffset) + addedBytes);
-  writeUint32(bytes, versionOffset, target);
+  writeUint32(bytes, versionOffset, targetCrc);
   const prefixCrc = checksum(
     bytes,
     checksum(stripped.key),
     versionOffset + versionField.valueLength,
     fillerOffset,
   );
-  const filler = reverseCrc(bytes.subarray(fillerOffset), target) ^ prefixCrc;
+  const filler = reverseCrc(bytes.subarray(fillerOffset), targetCrc) ^ prefixCrc;
   new DataView(bytes.buffer).setInt32(fillerOffset, filler, true);
   return decodeRecord(bytes, stripped.token);
 }

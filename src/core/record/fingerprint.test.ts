@@ -80,7 +80,7 @@ test('the words of an index slot make the same fingerprint as its version', () =
   ] as const) {
     writeVersionWords({ token: { high: 1, low: 2 }, wallMs, counter, checksum }, words, 1);
     const [byWords, byVersion] = [new Fingerprints(), new Fingerprints()];
-    byWords.addWords(words, 3);
+    byWords.addFromSlot(words, 3);
     byVersion.addVersion({ wallMs, counter }, checksum);
     assert.deepEqual(byWords.words, byVersion.words);
   }

@@ -68,7 +68,7 @@ export class Fingerprints {
   }
 
   /** Adds a version's fingerprint directly from its index slot. `offset` is the offset of the slot's timestamp. */
-  addWords(slots: Uint32Array, offset: number): void {
+  addFromSlot(slots: Uint32Array, offset: number): void {
     const [high, low] = [slots[offset] ?? outOfRange(), slots[offset + 1] ?? outOfRange()];
     if (high === 0 && low < 0x1_0000) this.addUnknown();
     else this.#add(high | 0, low | 0, (slots[offset + 2] ?? outOfRange()) | 0);

@@ -153,10 +153,10 @@ export function isRecent(wallMs: number, { dot }: Proposal): boolean {
 function countToKeep(ancestors: readonly Ancestor[], proposal: Proposal): number {
   const { dot, isContended } = proposal;
   if (!isRecent(ancestors[ancestorsMax - 1]?.wallMs ?? 0, proposal)) return ancestorsMax;
-  const recent = ancestors.filter(({ wallMs }) => isRecent(wallMs, proposal));
+  const recentAncestors = ancestors.filter(({ wallMs }) => isRecent(wallMs, proposal));
   const ownChecksum = actorChecksum(dot.actor);
-  if (!isContended && recent.every(({ actorSum }) => actorSum === ownChecksum)) return ancestorsMax;
-  return Math.min(extendedAncestorsMax, recent.length + 1);
+  if (!isContended && recentAncestors.every(({ actorSum }) => actorSum === ownChecksum)) return ancestorsMax;
+  return Math.min(extendedAncestorsMax, recentAncestors.length + 1);
 }
 
 /** Splits the ancestors into the chain of real writes and the rewrites of the newest write. */

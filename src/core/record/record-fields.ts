@@ -6,7 +6,7 @@ import type { History } from './history.ts';
 import { wallMsMax } from '../clock/hybrid-logical-clock.ts';
 import { checkActor, checkContentType } from './record-text.ts';
 
-const keyBytesFormatMax = 0xffff;
+const encodableKeyBytesMax = 0xffff;
 
 /** A new version before it is encoded. */
 export interface VersionFields {
@@ -27,7 +27,7 @@ export interface VersionFields {
 /** Throws `RECORD_INVALID` for invalid fields. */
 export function checkVersionFields({ key, dot, contentType, expiresAtMs }: VersionFields): void {
   const { actor, wallMs, counter } = dot;
-  if (key.length === 0 || key.length > keyBytesFormatMax) {
+  if (key.length === 0 || key.length > encodableKeyBytesMax) {
     throw new StoreError('RECORD_INVALID', `a key must be 1 to 65535 bytes long, not ${key.length}`);
   }
   checkActor(actor);

@@ -19,7 +19,7 @@ export function checkActor(actor: string): void {
       `a writer id (actor) must be 1 to ${shortTextMax} bytes long, not ${actor.length}`,
     );
   }
-  if (!hasOnlyAllowed(actor, isActorCharacter)) throw unprintableError();
+  if (!hasOnlyAllowedChars(actor, isActorCharacter)) throw unprintableError();
 }
 
 /** Throws `RECORD_INVALID` for an invalid content type. */
@@ -30,10 +30,10 @@ export function checkContentType(contentType: string): void {
       `a content type must be at most ${shortTextMax} bytes long, not ${contentType.length}`,
     );
   }
-  if (!hasOnlyAllowed(contentType, isPrintable)) throw unprintableError();
+  if (!hasOnlyAllowedChars(contentType, isPrintable)) throw unprintableError();
 }
 
-function hasOnlyAllowed(text: string, isAllowed: CharacterFilter): boolean {
+function hasOnlyAllowedChars(text: string, isAllowed: CharacterFilter): boolean {
   for (let index = 0; index < text.length; index++) if (!isAllowed(text.charCodeAt(index))) return false;
   return true;
 }

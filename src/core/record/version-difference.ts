@@ -15,7 +15,7 @@ import type { HashedVersion } from '../merkle/range-hash.ts';
  * Returns the tokens to fetch, in ascending order. Both lists must be sorted by token and cover the same tokens completely. Versions in
  * `remote` with timestamps later than `upToMs` are ignored, since most of those writes are still in flight.
  */
-export function tokensToFetch(lists: {
+export function findTokensToFetch(lists: {
   readonly local: readonly HashedVersion[];
   readonly remote: readonly HashedVersion[];
   readonly upToMs: number;
@@ -23,15 +23,17 @@ export function tokensToFetch(lists: {
   const { local, remote, upToMs } = lists;
   const tokens: Token[] = [];
   let localIndex = 0;
-  for (let index = 0; index < remote.length;) {
-    const token = remote[index]?.token ?? noToken;
-    const remoteEnd = skipToken(remote, index, token);
+  for (let remoteIndex = 0; remoteIndex < remote.length;) {
+    const token = remote[remoteIndex]?.token ?? noToken;
+    const remoteEnd = skipToken(remote, remoteIndex, token);
     while (localIndex < local.length && compareTokens(local[localIndex]?.token ?? noToken, token) < 0)
       localIndex++;
     const localEnd = skipToken(local, localIndex, token);
-    const eligibleVersions = remote.slice(index, remoteEnd).filter((version) => version.wallMs <= upToMs);
-    if (lacksAny(local.slice(localIndex, localEnd), eligibleVersions)) tokens.push(token);
-    index = remoteEnd;
+    const eligibleVersions = remote
+      .slice(remoteIndex, remoteEnd)
+      .filter((version) => version.wallMs <= upToMs);
+    if (lacksRemoteVersion(local.slice(localIndex, localEnd), eligibleVersions)) tokens.push(token);
+    remoteIndex = remoteEnd;
     localIndex = localEnd;
   }
   return tokens;
@@ -49,7 +51,7 @@ function skipToken(versions: readonly HashedVersion[], index: number, token: Tok
   return end;
 }
 
-function lacksAny(local: readonly HashedVersion[], remote: readonly HashedVersion[]): boolean {
+function lacksRemoteVersion(local: readonly HashedVersion[], remote: readonly HashedVersion[]): boolean {
   const [localVersion] = local;
   // If each side has one version and the peer's is older, there is nothing to fetch. The exception is a key that keeps siblings.
   if (localVersion !== undefined && local.length === 1 && remote.length === 1) {

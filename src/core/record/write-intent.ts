@@ -51,7 +51,7 @@ export function encodeIntent(
   // The intent's history lists only the version that it replaces. Older ancestors are in the histories of the two images.
   const { ancestors } = nextHistory(before && { ...before.version.dot, history: undefined });
   const history = { ancestors, isComplete: false, isRewrite: false };
-  return encodeRecord({ key, dot, value: writer.frame, history, isIntent: true }, checksum, token);
+  return encodeRecord({ key, dot, value: writer.output, history, isIntent: true }, checksum, token);
 }
 
 /** Decodes a write intent. Throws `FORMAT_UNSUPPORTED` for an unknown format, and `RECORD_INVALID` for malformed bytes. */

@@ -88,15 +88,15 @@ const siblingField: Field<Sibling> = {
 };
 
 export function encodeSiblings({ siblings, causalContext }: SiblingState, isNewWrite = false): Uint8Array {
-  const bytes = siblings.reduce(
+  const length = siblings.reduce(
     (sum, sibling) => sum + encodedLength(siblingField, sibling),
     headerBytes + contextBytes(causalContext),
   );
-  const writer = new FieldWriter(new Uint8Array(bytes)).uint8(format).uint8(Number(isNewWrite));
+  const writer = new FieldWriter(new Uint8Array(length)).uint8(format).uint8(Number(isNewWrite));
   timeField.write(writer.uint16(causalContext.size).uint16(siblings.length), { wallMs: 0, counter: 0 });
   writeContext(writer, causalContext);
   for (const sibling of siblings) siblingField.write(writer, sibling);
-  return writer.frame;
+  return writer.output;
 }
 
 /** Updates an already encoded write in place: sets the time of the coordinator's previous write to the key. */
@@ -126,7 +126,7 @@ export function decodeSiblings(bytes: Uint8Array): SiblingValue | undefined {
 export function encodeContext(causalContext: CausalContext): Uint8Array {
   const writer = new FieldWriter(new Uint8Array(2 + contextBytes(causalContext))).uint16(causalContext.size);
   writeContext(writer, causalContext);
-  return writer.frame;
+  return writer.output;
 }
 
 /** Decodes the output of `encodeContext`; undefined if the bytes are malformed. */

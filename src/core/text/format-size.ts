@@ -1,4 +1,4 @@
-const units = [
+const binaryUnits = [
   { name: 'MiB', bytes: 1 << 20 },
   { name: 'KiB', bytes: 1 << 10 },
 ];
@@ -10,10 +10,11 @@ export const sizeFormatHint = 'a size such as "2 GB", "500 MB" or "64 GiB"';
 
 /** Parses a size such as `2 GB` (2 × 10^9 bytes), `1.5GiB` or `800000000`, ignoring case. Returns undefined for invalid input. */
 export function parseSize(text: string): number | undefined {
-  const [, number = '', power = '', binary] =
+  const [, number = '', unitPrefix = '', binaryMark] =
     /^(\d{1,15}(?:\.\d{1,6})?)\s*([kmgt]?)(i?)b?$/i.exec(text.trim()) ?? [];
-  if (number === '' || (binary !== '' && power === '')) return undefined;
-  const bytes = Number(number) * (binary === '' ? 1_000 : 1_024) ** unitPrefixes.indexOf(power.toLowerCase());
+  if (number === '' || (binaryMark !== '' && unitPrefix === '')) return undefined;
+  const bytes =
+    Number(number) * (binaryMark === '' ? 1_000 : 1_024) ** unitPrefixes.indexOf(unitPrefix.toLowerCase());
   return Number.isSafeInteger(Math.round(bytes)) ? Math.round(bytes) : undefined;
 }
 
@@ -26,6 +27,6 @@ export function formatRoundedSize(bytes: number): string {
 
 /** Formats a size exactly, in the largest unit that divides it: `8 MiB`, `2001 bytes`. */
 export function formatExactSize(bytes: number): string {
-  const unit = units.find((candidate) => bytes > 0 && bytes % candidate.bytes === 0);
+  const unit = binaryUnits.find((candidate) => bytes > 0 && bytes % candidate.bytes === 0);
   return unit === undefined ? `${bytes} bytes` : `${bytes / unit.bytes} ${unit.name}`;
 }

@@ -34,8 +34,8 @@ const ledgerPrefix = encoder.encode('@db0/steps/');
 /** Maximum number of transaction records in a ledger: far more than a node has in flight. */
 const entriesMax = 100_000;
 
-export function ledgerKey(node: string, index: number): Uint8Array {
-  return encoder.encode(`@db0/steps/${node}/${index}`);
+export function ledgerKey(nodeId: string, index: number): Uint8Array {
+  return encoder.encode(`@db0/steps/${nodeId}/${index}`);
 }
 
 /**
@@ -80,7 +80,7 @@ const entriesField = listOf(entryField, entriesMax);
 export function encodeLedger(entries: readonly LedgerEntry[]): Uint8Array {
   const writer = new FieldWriter(new Uint8Array(1 + encodedLength(entriesField, entries))).uint8(format);
   entriesField.write(writer, entries);
-  return writer.frame;
+  return writer.output;
 }
 
 /** Decodes a ledger. Throws `FORMAT_UNSUPPORTED` for an unknown format, and `RECORD_INVALID` for malformed bytes. */

@@ -25,7 +25,7 @@ export function encodeForwarded<Header extends object>({
   const length = chunks.reduce((sum, chunk) => sum + 4 + chunk.length, 0);
   const writer = new FieldWriter(new Uint8Array(length));
   for (const chunk of chunks) writer.uint32(chunk.length).bytes(chunk);
-  return writer.frame;
+  return writer.output;
 }
 
 /** Decodes the output of `encodeForwarded`. The parts are views into `content`, not copies. Throws `FRAME_INVALID` if the bytes are truncated. */

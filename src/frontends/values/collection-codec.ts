@@ -17,7 +17,7 @@ import type { BTree } from '../../core/btree/btree.ts';
 import { formatExactSize } from '../../core/text/format-size.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Element } from './collections/collection.ts';
-import { expiringFormat, Hash } from './collections/hash.ts';
+import { expiringHashFormat, Hash } from './collections/hash.ts';
 import { List } from './collections/list.ts';
 import { MemberSet } from './collections/member-set.ts';
 import { SortedSet } from './collections/sorted-set.ts';
@@ -110,7 +110,7 @@ export function encodeCollection(
 
 /** Whether the content type and format byte indicate a hash with expiring fields. The remaining bytes are not validated. */
 export function isExpiringHash({ value, contentType }: StoredValue): boolean {
-  return value[0] === expiringFormat && contentType === collectionCodecs.hash.contentType;
+  return value[0] === expiringHashFormat && contentType === collectionCodecs.hash.contentType;
 }
 
 /** Decodes a collection. Returns undefined if the content type is not a collection type, or the bytes are invalid or exceed `bytesMax`. */

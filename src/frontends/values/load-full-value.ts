@@ -86,10 +86,10 @@ class ChunkReader {
     this.#pages = pages;
     this.#contentType = contentType;
     this.#meter = meter;
-    const count = pages.trees[0]?.pages ?? 0;
+    const pageCount = pages.trees[0]?.pages ?? 0;
     // Use the page count to refuse an oversized value before its pages are loaded.
-    if (count * pageBytesMin > bytesMax) throw tooLargeError();
-    this.expectedBytes = Math.min(estimateTreeBytes(count), bytesMax);
+    if (pageCount * pageBytesMin > bytesMax) throw tooLargeError();
+    this.expectedBytes = Math.min(estimateTreeBytes(pageCount), bytesMax);
     this.reserve(2 * this.expectedBytes);
   }
 

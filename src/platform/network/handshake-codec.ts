@@ -176,7 +176,7 @@ export function encodeHello(hello: Hello): Uint8Array {
   const writer = new FieldWriter(new Uint8Array(bytes)).uint32(incarnation).uint32(nonce);
   writer.uint32(epoch).uint32(fingerprint).uint48(log.entries).uint32(log.since);
   for (const text of texts) writer.uint8(text.length).bytes(text);
-  return encodeMessage(kindHello, writer.frame);
+  return encodeMessage(kindHello, writer.output);
 }
 
 export function encodeWelcome(): Uint8Array {
@@ -210,12 +210,12 @@ function encodeOffer({ knowsPeer, clusterId, disk: generation }: ClusterOffer): 
 }
 
 function encodeUint32s(kind: number, values: readonly number[]): Uint8Array {
-  return encodeMessage(kind, new FieldWriter(new Uint8Array(4 * values.length)).words(values).frame);
+  return encodeMessage(kind, new FieldWriter(new Uint8Array(4 * values.length)).words(values).output);
 }
 
 function encodeMessage(kind: number, body: Uint8Array): Uint8Array {
   const writer = new FieldWriter(new Uint8Array(messageHeaderBytes + body.length));
-  return writer.uint8(kind).uint16(body.length).bytes(body).frame;
+  return writer.uint8(kind).uint16(body.length).bytes(body).output;
 }
 
 /** Reads handshake messages from a stream that arrives in chunks of any size. */

@@ -132,7 +132,7 @@ export class AntiEntropyClient {
 
   async compareNow(sessionId: number, partitions: readonly number[]): Promise<CompareProgress> {
     const timeoutMs = this.#timeoutMs;
-    const reply = await this.#call({ kind: 'compare-now', timeoutMs, session: sessionId, partitions });
+    const reply = await this.#call({ kind: 'compare-now', timeoutMs, sessionId, partitions });
     if (reply.kind !== 'compare-progress') throw this.#invalidReply('expected a progress report');
     return reply;
   }

@@ -195,11 +195,11 @@ export class AntiEntropy {
    */
   onCompareNow(
     peer: NodeId,
-    request: { readonly session: number; readonly partitions: readonly number[] },
+    request: { readonly sessionId: number; readonly partitions: readonly number[] },
   ): CompareProgress {
     const existing = this.#forcedSessions.get(peer);
     const forcedSession =
-      existing?.sessionId === request.session ? existing : this.forceSession(peer, request);
+      existing?.sessionId === request.sessionId ? existing : this.forceSession(peer, request);
     if (forcedSession === undefined)
       return { kind: 'compare-progress', state: 'done', compared: 0, fetched: 0 };
     return {
@@ -213,17 +213,17 @@ export class AntiEntropy {
   /** Schedules an immediate session with a peer, even if the hashes are equal or anti-entropy is disabled. */
   forceSession(
     peer: NodeId,
-    request: { readonly session: number; readonly partitions: readonly number[] },
+    request: { readonly sessionId: number; readonly partitions: readonly number[] },
   ): ForcedSession | undefined {
     const syncState = this.#syncStates.get(peer);
     if (syncState === undefined) return undefined;
-    const { session } = request;
+    const { sessionId } = request;
     const partitions =
       request.partitions.length === 0
         ? syncState.partitions
         : syncState.partitions.filter((partition) => request.partitions.includes(partition));
     const forcedSession: ForcedSession = {
-      sessionId: session,
+      sessionId,
       partitions,
       state: 'running',
       compared: 0,

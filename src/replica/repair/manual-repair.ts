@@ -53,7 +53,7 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
       if (progress.state === 'unreachable') return;
       const onProgress = (): void => options.onProgress(report);
       await repairWithPeer({ ...options, onProgress }, progress, {
-        session: sessionId,
+        sessionId,
         partitions: partitionsByPeer[index]?.selectedPartitions ?? [],
       });
       onProgress();
@@ -65,7 +65,7 @@ export async function repair(options: RepairOptions): Promise<RepairReport> {
 async function repairWithPeer(
   options: Omit<RepairOptions, 'onProgress'> & { readonly onProgress: () => void },
   progress: PeerRepairProgress,
-  request: { readonly session: number; readonly partitions: readonly number[] },
+  request: { readonly sessionId: number; readonly partitions: readonly number[] },
 ): Promise<void> {
   const { antiEntropy, nodeContext, signal } = options;
   const forcedSession = antiEntropy.forceSession(progress.peer, request);
@@ -88,11 +88,11 @@ async function pollPeer(
   context: {
     readonly forcedSession: ForcedSession;
     readonly client: AntiEntropyClient;
-    readonly request: { readonly session: number; readonly partitions: readonly number[] };
+    readonly request: { readonly sessionId: number; readonly partitions: readonly number[] };
   },
 ): Promise<void> {
   const { forcedSession, client, request } = context;
-  const peerProgress = await client.compareNow(request.session, request.partitions);
+  const peerProgress = await client.compareNow(request.sessionId, request.partitions);
   progress.fetched = forcedSession.fetched;
   progress.sent = peerProgress.fetched;
   if (forcedSession.state === 'failed' || peerProgress.state === 'failed') {

@@ -14,7 +14,11 @@
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { assert, outOfRange } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { encodedExpiry, isEncodedDeleteOrExpiry, encodedToken } from '../../core/record/encoded-record.ts';
+import {
+  readEncodedExpiry,
+  isEncodedDeleteOrExpiry,
+  computeEncodedToken,
+} from '../../core/record/encoded-record.ts';
 import { isExpiredBy, createStub } from '../../core/record/expired-stub.ts';
 import { decodeRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
@@ -238,7 +242,7 @@ class Compaction {
   #buildStub(entry: EntryView, bytes: Uint8Array): Uint8Array | undefined {
     const { expiryHorizonMs, checksum, index } = this.#options;
     if (entry.kind !== recordKind) return undefined;
-    const expiresAtMs = encodedExpiry(bytes, entry.payloadStart);
+    const expiresAtMs = readEncodedExpiry(bytes, entry.payloadStart);
     if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
     const stub = createStub(decodeRecord(entryPayload(entry, bytes), index.partitioner), checksum);
     return stub && replacePayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
@@ -249,7 +253,12 @@ class Compaction {
     const { index, keepsDrops } = this.#options;
     if (entry.kind === recordKind) {
       // Read only the token. Most entries are dead, and decoding them in full would dominate the cost.
-      const token = encodedToken(bytes, index.partitioner, entry.payloadStart, entry.start + entry.length);
+      const token = computeEncodedToken(
+        bytes,
+        index.partitioner,
+        entry.payloadStart,
+        entry.start + entry.length,
+      );
       const space = index.findSpace(entry.spaceName);
       if (space === undefined || index.findByLocation(space.table(token), token, location) < 0)
         return undefined;

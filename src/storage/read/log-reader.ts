@@ -150,7 +150,7 @@ export class LogReader {
       const slot = this.#firstVisibleSlot(space, table, table.find(token));
       if (slot < 0) fingerprints.addAbsent();
       else if (table.isCorruptAt(slot) || table.findNext(slot) >= 0) fingerprints.addUnknown();
-      else fingerprints.addWords(table.words, slot * slotWords + 2);
+      else fingerprints.addFromSlot(table.words, slot * slotWords + 2);
     }
     return fingerprints;
   }

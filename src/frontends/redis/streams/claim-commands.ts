@@ -122,7 +122,7 @@ function xpendingReply(handle: KeyHandle, args: Args): Reply {
     entries.push(...(minIdleMs > 0 ? idleEntries : batch).slice(0, count - entries.length));
   }
   const names = resolveConsumerNames(group, entries);
-  return toArrayReply(entries, ({ id, consumer: consumerNumber, deliveredMs, deliveries }) =>
+  return toArrayReply(entries, ({ id, consumerNumber, deliveredMs, deliveries }) =>
     arrayReply([
       idReply(id),
       elementReply(names.get(consumerNumber) ?? ''),
@@ -259,7 +259,7 @@ class Claimer {
     const { deliveredMs, deliveries, isJustId } = this.#options;
     const deliveryCount = deliveries ?? previousDeliveries + (isJustId ? 0 : 1);
     this.#context.group.deliver(id, {
-      consumer: this.#consumerNumber,
+      consumerNumber: this.#consumerNumber,
       deliveredMs,
       deliveries: deliveryCount,
     });

@@ -78,7 +78,7 @@ export function deliverNew(
   group.moveTo(entries.reduce((position, { id }) => counter.advance(position, id), previousPosition));
   if (needsAck) {
     group.prefetchPending(entries.map(({ id }) => id));
-    const delivery = { consumer: consumer.number, deliveredMs: handle.nowMs, deliveries: 1 };
+    const delivery = { consumerNumber: consumer.number, deliveredMs: handle.nowMs, deliveries: 1 };
     for (const { id } of entries) group.deliver(id, delivery);
   }
   handle.put(stream);
@@ -97,7 +97,7 @@ export function undoDelivery(
   group.moveTo(previousPosition);
   for (const { id } of entries) {
     const delivery = group.findDelivery(id);
-    if (delivery?.consumer === consumer.number && delivery.deliveries === 1) group.acknowledge(id);
+    if (delivery?.consumerNumber === consumer.number && delivery.deliveries === 1) group.acknowledge(id);
   }
   handle.put(stream);
 }
@@ -135,7 +135,7 @@ export function resolveConsumerNames(
   pending: readonly PendingEntry[],
 ): ReadonlyMap<number, BinaryText> {
   return new Map(
-    [...new Set(pending.map(({ consumer }) => consumer))].map((consumerNumber) => [
+    [...new Set(pending.map(({ consumerNumber }) => consumerNumber))].map((consumerNumber) => [
       consumerNumber,
       group.getConsumerName(consumerNumber),
     ]),

@@ -220,7 +220,7 @@ function pendingReply(group: ConsumerGroup, count: number, consumer?: number): R
   const pending = group.pending({ start, end: Math.min(end, start + count) });
   const names: ReadonlyMap<number, BinaryText> =
     consumer === undefined ? resolveConsumerNames(group, pending) : new Map();
-  return toArrayReply(pending, ({ id, consumer: consumerNumber, deliveredMs, deliveries }) =>
+  return toArrayReply(pending, ({ id, consumerNumber, deliveredMs, deliveries }) =>
     arrayReply([
       idReply(id),
       ...(consumer === undefined ? [elementReply(names.get(consumerNumber) ?? '')] : []),

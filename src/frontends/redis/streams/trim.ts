@@ -104,7 +104,7 @@ export function trimStream(
       count: removableCount,
       candidateCount: 'from' in retention ? excess : size,
     });
-  const entriesPerPageBatch = Math.floor((trimBatch.pages * size) / (stream.pages + 1));
+  const entriesPerPageBatch = Math.floor((trimBatch.pages * size) / (stream.pageCount + 1));
   const batchSize =
     isExact || removableCount === size ? 1 : Math.max(1, Math.min(entriesPerPageBatch, trimBatch.entries));
   // Batches of 100 entries are aligned to the first entry ever added, not to the oldest remaining entry.

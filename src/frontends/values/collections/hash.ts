@@ -42,7 +42,7 @@ export interface HashExpiry {
 }
 
 /** The format version of a small hash with field expiries. */
-export const expiringFormat = 2;
+export const expiringHashFormat = 2;
 /** Each write to a large hash deletes up to this many expired fields, plus two more for each expiry that it sets. */
 const expiredRemovalsPerWrite = 16;
 /** Reading all fields in stored order is several times faster per field than skipping the expired ones. It stops paying at this ratio. */
@@ -68,7 +68,7 @@ export class Hash extends MapCollection<BinaryText> {
     this.#fieldExpiries = new SortedSet(content.slice(1, 3));
     const recordExpiry = content[3]?.at(0)?.value;
     this.recordExpiry =
-      recordExpiry instanceof Uint8Array ? readExpiry(new TextReader(recordExpiry)) : undefined;
+      recordExpiry instanceof Uint8Array ? readRecordExpiry(new TextReader(recordExpiry)) : undefined;
   }
 
   static read(reader: TextReader, count: number): Hash {
@@ -77,10 +77,10 @@ export class Hash extends MapCollection<BinaryText> {
     return new Hash(fields);
   }
 
-  /** Like `read`, but for a hash serialised in `expiringFormat`. */
+  /** Like `read`, but for a hash serialised in `expiringHashFormat`. */
   static readExpiring(reader: TextReader, count: number): Hash {
     const hash = new Hash();
-    hash.recordExpiry = readExpiry(reader);
+    hash.recordExpiry = readRecordExpiry(reader);
     for (let index = 0; index < count && reader.isValid; index++) {
       const name = reader.text();
       hash.set(name, reader.text()).expireAt(name, readTime(reader));
@@ -96,17 +96,19 @@ export class Hash extends MapCollection<BinaryText> {
       return { text };
     }
     const { fieldExpiries } = this;
-    let text = encodeExpiry(this.recordExpiry);
+    let text = encodeRecordExpiry(this.recordExpiry);
     for (const [name, value] of this)
       text += encodeWithLength(name) + encodeWithLength(value) + encodeVarint(fieldExpiries.get(name) ?? 0);
-    return { text, format: expiringFormat };
+    return { text, format: expiringHashFormat };
   }
 
   override get trees(): readonly BTree[] {
     if (this.#fieldExpiries === undefined || this.#fieldExpiries.size === 0) return super.trees;
     const recordExpiry =
       this.recordExpiry &&
-      buildTree([{ key: Uint8Array.of(0), value: toBytes(encodeExpiry(this.recordExpiry)), expiresAtMs: 0 }]);
+      buildTree([
+        { key: Uint8Array.of(0), value: toBytes(encodeRecordExpiry(this.recordExpiry)), expiresAtMs: 0 },
+      ]);
     return [
       ...super.trees,
       ...this.#fieldExpiries.trees,
@@ -319,11 +321,11 @@ function* iterateInBatches(fields: Indexable<Field>): Generator<Field> {
     yield* fields.slice(start, start + fieldBatchSize);
 }
 
-function encodeExpiry(expiry: HashExpiry | undefined): BinaryText {
+function encodeRecordExpiry(expiry: HashExpiry | undefined): BinaryText {
   return encodeVarint(expiry?.recordExpiresAtMs ?? 0) + encodeVarint(expiry?.keyExpiresAtMs ?? 0);
 }
 
-function readExpiry(reader: TextReader): HashExpiry | undefined {
+function readRecordExpiry(reader: TextReader): HashExpiry | undefined {
   const [recordExpiresAtMs, keyExpiresAtMs] = [readTime(reader), readTime(reader)];
   return recordExpiresAtMs === 0 ? undefined : { recordExpiresAtMs, keyExpiresAtMs };
 }

@@ -160,12 +160,12 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
 }
 
 /** Like `MapCollection.scan`, for names that are in no particular order. */
-export function scanNames(names: Iterable<BinaryText>, from: number, count: number): ScanBatch<BinaryText> {
+export function scanNames(names: Iterable<BinaryText>, cursor: number, count: number): ScanBatch<BinaryText> {
   const sortedNames = Array.from(names, (name) => ({
     name,
     hash: decodeKeyHash(encodeNameKey(toBytes(name))),
   }))
-    .filter(({ hash }) => hash >= from)
+    .filter(({ hash }) => hash >= cursor)
     .sort((left, right) => left.hash - right.hash);
   let end = count;
   while (end < sortedNames.length && sortedNames[end]?.hash === sortedNames[end - 1]?.hash) end++;
@@ -174,10 +174,10 @@ export function scanNames(names: Iterable<BinaryText>, from: number, count: numb
 
 function scanMap<Value>(
   map: Map<BinaryText, Value>,
-  from: number,
+  cursor: number,
   count: number,
 ): ScanBatch<MapEntry<Value>> {
-  const { elements, next } = scanNames(map.keys(), from, count);
+  const { elements, next } = scanNames(map.keys(), cursor, count);
   return { elements: elements.map((name) => [name, map.get(name) as Value]), next };
 }
 

@@ -33,7 +33,7 @@ const batchEntriesMax = 1_024;
 const batchBytesMax = 512 * 1024;
 
 export class TreeEditor {
-  #base: BTree;
+  #baseTree: BTree;
   readonly #mapping: KeyMapping;
   readonly #edits = new Map<BinaryText, KeyEdit>();
   /** Whether all buffered edits are appends. */
@@ -42,23 +42,23 @@ export class TreeEditor {
   #lookupCache = new Map<BinaryText, KeyEdit>();
 
   constructor(tree = BTree.of([], noPages), mapping = identityMapping) {
-    this.#base = tree;
+    this.#baseTree = tree;
     this.#mapping = mapping;
   }
 
   /** Applies the buffered edits and returns the resulting tree. */
   get tree(): BTree {
-    if (this.#edits.size > 0) this.#resetTo(this.#base.edit([...this.#edits.values()]));
-    return this.#base;
+    if (this.#edits.size > 0) this.#resetTo(this.#baseTree.edit([...this.#edits.values()]));
+    return this.#baseTree;
   }
 
   /** Number of entries. Appended entries are counted without editing the tree. */
   get length(): number {
-    return this.#isAppendOnly ? this.#base.length + this.#edits.size : this.tree.length;
+    return this.#isAppendOnly ? this.#baseTree.length + this.#edits.size : this.tree.length;
   }
 
   #resetTo(tree: BTree): void {
-    this.#base = tree;
+    this.#baseTree = tree;
     this.#edits.clear();
     this.#isAppendOnly = true;
     this.#lookupCache.clear();
@@ -71,7 +71,7 @@ export class TreeEditor {
 
   getBytes(name: BinaryText): Uint8Array | undefined {
     const { entry } = this.#find(name);
-    return entry && this.#base.valueOf(entry);
+    return entry && this.#baseTree.valueOf(entry);
   }
 
   has(name: BinaryText): boolean {
@@ -82,7 +82,7 @@ export class TreeEditor {
     const cached = this.#edits.get(name) ?? this.#lookupCache.get(name);
     if (cached !== undefined) return cached;
     const key = this.#mapping.toKey(toBytes(name));
-    const lookup = { key, entry: this.#base.find(key) };
+    const lookup = { key, entry: this.#baseTree.find(key) };
     if (this.#lookupCache.size >= lookupCacheMax) this.#lookupCache.clear();
     this.#lookupCache.set(name, lookup);
     return lookup;
@@ -91,7 +91,7 @@ export class TreeEditor {
   /** Looks up several names in one batch and caches the results, so that their pages are fetched together. */
   prefetch(names: readonly BinaryText[]): void {
     const keys = names.map((name) => this.#mapping.toKey(toBytes(name)));
-    const entries = this.#base.findMany(keys);
+    const entries = this.#baseTree.findMany(keys);
     this.#lookupCache = new Map(
       names.map((name, index) => [name, { key: keys[index] ?? noValue, entry: entries[index] }]),
     );
@@ -102,7 +102,7 @@ export class TreeEditor {
     this.prefetch(names);
     const entries = names.map((name) => this.#find(name).entry);
     const entriesWithinLimit = entries.slice(0, countWithinLimit(entries, bytesMax));
-    const values = this.#base.readValues(entriesWithinLimit.flatMap((entry) => entry ?? []));
+    const values = this.#baseTree.readValues(entriesWithinLimit.flatMap((entry) => entry ?? []));
     return entriesWithinLimit.map((entry) => entry && toBinaryText(values.shift() ?? entry.key));
   }
 

@@ -45,7 +45,7 @@ export interface Consumer {
 
 export interface Delivery {
   /** The `number` of the consumer that owns the entry. */
-  readonly consumer: number;
+  readonly consumerNumber: number;
   /** The time of the last delivery (wall-clock ms). */
   readonly deliveredMs: number;
   readonly deliveries: number;
@@ -167,22 +167,22 @@ export class ConsumerGroup {
     this.#metadataTree.delete(this.#consumerKey(name));
   }
 
-  #consumerKey(consumer: BinaryText): BinaryText {
-    return `c${encodeUint32(this.#state.number)}${consumer}`;
+  #consumerKey(name: BinaryText): BinaryText {
+    return `c${encodeUint32(this.#state.number)}${name}`;
   }
 
-  /** The position range of the pending entries from id `first` to id `last`, inclusive. Covers all consumers unless `consumer` is given. */
-  findPendingRange(first: StreamId, last: StreamId = maxStreamId, consumer = allConsumers): TreeRange {
+  /** The position range of the pending entries from id `first` to id `last`, inclusive. Covers all consumers unless `consumerNumber` is given. */
+  findPendingRange(first: StreamId, last: StreamId = maxStreamId, consumerNumber = allConsumers): TreeRange {
     const nextId = nextStreamId(last);
     const end =
       nextId === undefined
-        ? encodeUint32(this.#state.number) + encodeUint32(consumer + 1)
-        : this.#pendingKey(consumer, nextId);
-    return this.#pendingTree.findRange(this.#pendingKey(consumer, first), end);
+        ? encodeUint32(this.#state.number) + encodeUint32(consumerNumber + 1)
+        : this.#pendingKey(consumerNumber, nextId);
+    return this.#pendingTree.findRange(this.#pendingKey(consumerNumber, first), end);
   }
 
-  pendingCount(consumer = allConsumers): number {
-    const { start, end } = this.findPendingRange(minStreamId, maxStreamId, consumer);
+  pendingCount(consumerNumber = allConsumers): number {
+    const { start, end } = this.findPendingRange(minStreamId, maxStreamId, consumerNumber);
     return end - start;
   }
 
@@ -213,15 +213,16 @@ export class ConsumerGroup {
   }
 
   /** Records the delivery of an entry to a consumer, transferring ownership from any previous consumer. */
-  deliver(id: StreamId, { consumer, deliveredMs, deliveries }: Delivery): void {
+  deliver(id: StreamId, { consumerNumber, deliveredMs, deliveries }: Delivery): void {
     const delivery = this.findDelivery(id);
-    if (delivery !== undefined && delivery.consumer !== consumer)
-      this.#pendingTree.delete(this.#pendingKey(delivery.consumer, id));
+    if (delivery !== undefined && delivery.consumerNumber !== consumerNumber)
+      this.#pendingTree.delete(this.#pendingKey(delivery.consumerNumber, id));
     this.#pendingTree.set(
       this.#pendingKey(allConsumers, id),
-      [consumer, deliveredMs, deliveries].map(encodeVarint).join(''),
+      [consumerNumber, deliveredMs, deliveries].map(encodeVarint).join(''),
     );
-    if (delivery?.consumer !== consumer) this.#pendingTree.set(this.#pendingKey(consumer, id), '');
+    if (delivery?.consumerNumber !== consumerNumber)
+      this.#pendingTree.set(this.#pendingKey(consumerNumber, id), '');
   }
 
   /** Removes an entry from the pending entries. Returns false if it was not pending. */
@@ -229,12 +230,12 @@ export class ConsumerGroup {
     const delivery = this.findDelivery(id);
     if (delivery === undefined) return false;
     this.#pendingTree.delete(this.#pendingKey(allConsumers, id));
-    this.#pendingTree.delete(this.#pendingKey(delivery.consumer, id));
+    this.#pendingTree.delete(this.#pendingKey(delivery.consumerNumber, id));
     return true;
   }
 
-  #pendingKey(consumer: number, id: StreamId): BinaryText {
-    return encodeUint32(this.#state.number) + encodeUint32(consumer) + encodeStreamId(id);
+  #pendingKey(consumerNumber: number, id: StreamId): BinaryText {
+    return encodeUint32(this.#state.number) + encodeUint32(consumerNumber) + encodeStreamId(id);
   }
 }
 
@@ -261,5 +262,5 @@ function decodeConsumer(name: BinaryText, value: BinaryText): Consumer {
 
 function decodeDelivery(value: BinaryText): Delivery {
   const reader = new TextReader(Buffer.from(value, 'latin1'));
-  return { consumer: reader.number(), deliveredMs: reader.number(), deliveries: reader.number() };
+  return { consumerNumber: reader.number(), deliveredMs: reader.number(), deliveries: reader.number() };
 }

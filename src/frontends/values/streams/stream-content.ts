@@ -29,9 +29,9 @@ export function toStreamContent(stream: Stream): StreamContent {
     const names = new Map(group.consumers.map(({ name, number }) => [number, name]));
     const pending = group
       .pending(group.findPendingRange(minStreamId))
-      .map(({ id, consumer, deliveredMs, deliveries }) => ({
+      .map(({ id, consumerNumber, deliveredMs, deliveries }) => ({
         id,
-        consumer: names.get(consumer) ?? '',
+        consumer: names.get(consumerNumber) ?? '',
         deliveredMs,
         deliveries,
       }));
@@ -95,9 +95,9 @@ function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
       new Set(pending.map(({ id }) => id)).size === pending.length;
     if (!isValid) return false;
     for (const { id, consumer, ...delivery } of pending) {
-      const number = consumerNumbers.get(consumer);
-      if (number === undefined) return false;
-      group.deliver(id, { consumer: number, ...delivery });
+      const consumerNumber = consumerNumbers.get(consumer);
+      if (consumerNumber === undefined) return false;
+      group.deliver(id, { consumerNumber, ...delivery });
     }
   }
   return true;

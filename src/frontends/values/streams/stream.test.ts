@@ -30,7 +30,7 @@ test('a command on a stream of twenty thousand entries, all pending, reads and w
   for (let ms = 1; ms <= entries; ms++) {
     const id = createStreamId(BigInt(ms), 0n);
     stream.add({ id, fields: ['state', `number ${ms}`] });
-    group.deliver(id, { consumer: consumers[ms % 2] ?? 0, deliveredMs: ms, deliveries: 1 });
+    group.deliver(id, { consumerNumber: consumers[ms % 2] ?? 0, deliveredMs: ms, deliveries: 1 });
   }
   const stored = new StoredPages(pageLimits);
   const roots = stream.trees.map((tree) => stored.commit(tree).tree.root);
@@ -42,7 +42,7 @@ test('a command on a stream of twenty thousand entries, all pending, reads and w
     ['XDEL', (on) => on.remove([middle])],
     ['XTRIM', (on) => on.trim(entries / 2)],
     ['XACK', (on) => on.group('g')?.acknowledge(middle)],
-    ['XCLAIM', (on) => on.group('g')?.deliver(middle, { consumer: 1, deliveredMs: 2, deliveries: 2 })],
+    ['XCLAIM', (on) => on.group('g')?.deliver(middle, { consumerNumber: 1, deliveredMs: 2, deliveries: 2 })],
     ['XPENDING', (on) => on.group('g')?.pendingCount(1)],
     ['XGROUP DESTROY', (on) => on.group('g')?.remove()],
   ];

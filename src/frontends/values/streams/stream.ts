@@ -60,7 +60,7 @@ export class Stream implements AnyCollection {
   readonly kind = 'stream';
   /** Whether this is a large stream, stored as trees of pages instead of as a single value. */
   readonly isLarge: boolean;
-  readonly #entries: TreeEditor;
+  readonly #entryTree: TreeEditor;
   readonly #metadataTree: TreeEditor;
   readonly #pendingTree: TreeEditor;
 
@@ -69,7 +69,7 @@ export class Stream implements AnyCollection {
     sizeClass: 'small' | 'large' = 'small',
   ) {
     this.isLarge = sizeClass === 'large';
-    this.#entries = new TreeEditor(entries);
+    this.#entryTree = new TreeEditor(entries);
     this.#metadataTree = new TreeEditor(metadata);
     this.#pendingTree = new TreeEditor(pending);
   }
@@ -105,7 +105,7 @@ export class Stream implements AnyCollection {
    * tree needs no count, since its count is the stream's size.
    */
   get inline(): InlineEncoding {
-    const texts = [this.#entries, this.#metadataTree, this.#pendingTree].map((tree, index) => {
+    const texts = [this.#entryTree, this.#metadataTree, this.#pendingTree].map((tree, index) => {
       const entries = tree.slice({ start: 0, end: tree.tree.length });
       const text = entries.map((entry) => entry.map(encodeWithLength).join('')).join('');
       return index === 0 ? text : encodeVarint(entries.length) + text;
@@ -114,16 +114,16 @@ export class Stream implements AnyCollection {
   }
 
   get trees(): readonly BTree[] {
-    return [this.#entries.tree, this.#metadataTree.tree, this.#pendingTree.tree];
+    return [this.#entryTree.tree, this.#metadataTree.tree, this.#pendingTree.tree];
   }
 
   get size(): number {
-    return this.#entries.length;
+    return this.#entryTree.length;
   }
 
   /** The number of B+tree pages that the entries occupy, not counting the root. */
-  get pages(): number {
-    return this.#entries.tree.pages;
+  get pageCount(): number {
+    return this.#entryTree.tree.pages;
   }
 
   get metadata(): StreamMetadata {
@@ -157,7 +157,7 @@ export class Stream implements AnyCollection {
 
   /** Appends an entry. Its id must be greater than all earlier ids. */
   add({ id, fields }: StreamEntry): void {
-    this.#entries.append(encodeStreamId(id), fields.map(encodeWithLength).join(''));
+    this.#entryTree.append(encodeStreamId(id), fields.map(encodeWithLength).join(''));
     this.updateMetadata({ lastId: id, entriesAdded: this.metadata.entriesAdded + 1 });
   }
 
@@ -166,7 +166,7 @@ export class Stream implements AnyCollection {
    * one.
    */
   getMany(ids: readonly StreamId[], bytesMax: number): (StreamEntry | undefined)[] {
-    const values = this.#entries.getMany(ids.map(encodeStreamId), bytesMax);
+    const values = this.#entryTree.getMany(ids.map(encodeStreamId), bytesMax);
     return values.map((value, index) => {
       const id = ids[index];
       return id === undefined || value === undefined ? undefined : { id, fields: decodeFields(value) };
@@ -175,8 +175,8 @@ export class Stream implements AnyCollection {
 
   /** Filters `ids` to those that exist in the stream. */
   filterExisting(ids: readonly StreamId[]): StreamId[] {
-    this.#entries.prefetch(ids.map(encodeStreamId));
-    return ids.filter((id) => this.#entries.has(encodeStreamId(id)));
+    this.#entryTree.prefetch(ids.map(encodeStreamId));
+    return ids.filter((id) => this.#entryTree.has(encodeStreamId(id)));
   }
 
   /** Deletes entries by id. Returns the number deleted. */
@@ -184,7 +184,7 @@ export class Stream implements AnyCollection {
     const removedIds = this.filterExisting([...new Set(ids)]);
     let { maxDeletedId } = this.metadata;
     for (const id of removedIds) {
-      this.#entries.delete(encodeStreamId(id));
+      this.#entryTree.delete(encodeStreamId(id));
       if (id > maxDeletedId) maxDeletedId = id;
     }
     if (removedIds.length > 0) this.updateMetadata({ maxDeletedId });
@@ -193,13 +193,13 @@ export class Stream implements AnyCollection {
 
   /** Removes the first `count` entries. */
   trim(count: number): void {
-    this.#entries.removeRange({ start: 0, end: count });
+    this.#entryTree.removeRange({ start: 0, end: count });
   }
 
   /** The range of positions (indexes) of the entries from id `first` to id `last`, inclusive. */
   findRange(first: StreamId, last: StreamId = maxStreamId): TreeRange {
     const nextId = nextStreamId(last);
-    return this.#entries.findRange(
+    return this.#entryTree.findRange(
       encodeStreamId(first),
       nextId === undefined ? undefined : encodeStreamId(nextId),
     );
@@ -207,7 +207,7 @@ export class Stream implements AnyCollection {
 
   /** Returns a range's entries in order. Stops before their total size exceeds `options.bytesMax`, but always returns at least one. */
   slice(range: TreeRange, options: Parameters<TreeEditor['slice']>[1] = {}): StreamEntry[] {
-    return this.#entries
+    return this.#entryTree
       .slice(range, options)
       .map(([key, value]) => ({ id: decodeStreamId(key), fields: decodeFields(value) }));
   }
@@ -219,14 +219,14 @@ export class Stream implements AnyCollection {
         ? new Stream([undefined, this.#metadataTree.tree, this.#pendingTree.tree])
         : new Stream();
     if (range.start > 0) chunk.updateMetadata({ ...this.metadata, groupsAdded: 0 });
-    for (const [key, value] of this.#entries.slice(range, { bytesMax })) chunk.#entries.set(key, value);
+    for (const [key, value] of this.#entryTree.slice(range, { bytesMax })) chunk.#entryTree.set(key, value);
     return chunk;
   }
 
   /** Adds the entries of a chunk created by the `chunk` method. */
   appendChunk(chunk: Stream): void {
-    for (const [key, value] of chunk.#entries.slice({ start: 0, end: chunk.size }))
-      this.#entries.set(key, value);
+    for (const [key, value] of chunk.#entryTree.slice({ start: 0, end: chunk.size }))
+      this.#entryTree.set(key, value);
   }
 
   /** The entries of a range, read in batches. */
