@@ -58,14 +58,14 @@ export const networkLimits = {
   /** Maximum size of a certificate file: enough for hundreds of certificates. */
   peerCertificateFileBytesMax: mebibyte,
   /** Interval at which the process that has locked a data directory rewrites the lock file as a heartbeat. Each write is only 200 bytes. */
-  lockTouchMs: 3_000,
+  lockHeartbeatMs: 3_000,
   /**
    * A lock holder in another container or on another machine is presumed dead if its lock file stays unchanged for this long (five missed
    * heartbeats). After a crash, a node that restarts in a new container has to wait this long.
    */
   lockStaleAfterMs: 15_000,
   /** Interval between checks of a lock file that may be stale. */
-  lockWatchMs: 250,
+  lockPollMs: 250,
   /** A large file is deleted in steps that each free this many bytes. Each step blocks fsyncs, for about a millisecond on ext4. */
   removalStepBytes: mebibyte,
   /** Pause between the steps of deleting a large file. Deleting 64 MiB takes 0.2 s. */

@@ -11,7 +11,7 @@ const wordRange = 0x1_0000_0000;
 
 export class SystemRandom implements Random {
   readonly #words = new Uint32Array(wordsPerBatch);
-  #next = wordsPerBatch;
+  #nextIndex = wordsPerBatch;
 
   /** Avoids modulo bias by rejection sampling: discards random 32-bit values at or above the largest multiple of `bound` that fits. */
   below(bound: number): number {
@@ -24,10 +24,10 @@ export class SystemRandom implements Random {
   }
 
   #nextWord(): number {
-    if (this.#next === wordsPerBatch) {
+    if (this.#nextIndex === wordsPerBatch) {
       randomFillSync(this.#words);
-      this.#next = 0;
+      this.#nextIndex = 0;
     }
-    return this.#words[this.#next++] ?? 0;
+    return this.#words[this.#nextIndex++] ?? 0;
   }
 }

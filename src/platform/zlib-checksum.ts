@@ -10,10 +10,10 @@ import { crc32, type Checksum } from '../core/bytes/crc32.ts';
  * Inputs up to this size use the TypeScript implementation. The measured break-even point is about 300 bytes, excluding the cost of the
  * array view that zlib needs.
  */
-const jsBytesMax = 256;
+const jsCrcBytesMax = 256;
 
 export const zlibChecksum: Checksum = (bytes, seed = 0, start = 0, end = bytes.length) => {
-  if (end - start <= jsBytesMax) return crc32(bytes, seed, start, end);
+  if (end - start <= jsCrcBytesMax) return crc32(bytes, seed, start, end);
   const isFullRange = start === 0 && end === bytes.length;
   return nativeCrc32(isFullRange ? bytes : bytes.subarray(start, end), seed);
 };

@@ -59,7 +59,7 @@ import type { NodeContext } from './node-context.ts';
 /** The parts of a node that outlive its epochs. */
 export interface NodeServices extends Omit<
   NodeContext,
-  'config' | 'placement' | 'replica' | 'calls' | 'pages'
+  'config' | 'placement' | 'replica' | 'rpc' | 'pages'
 > {
   readonly incarnation: number;
   /** When this incarnation of the node began, in monotonic time. */
@@ -178,11 +178,11 @@ export class EpochState {
       peerIncarnation: (peer) => health.incarnationOf(peer),
       onStaleEpoch: (peer) => crossEpoch.onNewerEpoch(peer),
     });
-    const calls = new BatchedCalls(this.#rpc, { checksum, level: placement.level });
+    const rpc = new BatchedCalls(this.#rpc, { checksum, level: placement.level });
     const pages = (this.#pageExchange = new PageExchange({
       config,
       placement,
-      calls,
+      rpc,
       isUp: services.isUp,
       checksum,
       observer,
@@ -207,7 +207,7 @@ export class EpochState {
       config,
       placement,
       replica: this.replica,
-      calls,
+      rpc,
       pages,
       regionSender: this.regionSender,
       blockingKeys: new BlockingKeys(services.clock),
@@ -320,7 +320,7 @@ function createRegionReceiver(
 /** Replies and promises of two epochs must never mix, so the former epoch must have ended before a later one begins. */
 function assertEpochChange(previous: EpochState, next: PlacementTable): void {
   const { placement, nodeContext } = previous;
-  assert(nodeContext.calls.isStopped, 'the RPCs of an epoch must end before the next epoch begins');
+  assert(nodeContext.rpc.isStopped, 'the RPCs of an epoch must end before the next epoch begins');
   assert(next.epoch > placement.epoch, 'the epoch must rise');
   assert(next.partitions === placement.partitions, 'the number of partitions must never change');
 }

@@ -443,7 +443,7 @@ function openPeerTls(
   if (peerTls === undefined) return undefined;
   const names = (id: NodeId): readonly string[] => peerNames(record(), settings)(id);
   const credentials = loadCredentials({ files: peerTls, names: names(node.id), clock, observer });
-  return new PeerTls({ self: node.id, mode: peerTls.mode, credentials, names, clock });
+  return new PeerTls({ self: node.id, mode: peerTls.mode, credentials, namesOf: names, clock });
 }
 
 /** Loads the node's certificate for client connections. Returns undefined if client TLS is off. Throws `CONFIG_INVALID`. */

@@ -18,7 +18,7 @@ export const clockMutations: readonly Mutation[] = [
     name: 'gossip-spreads-suspicion',
     guarantee: 'in a large cluster all nodes know of a silent one as soon as in a small cluster',
     file: 'src/replica/peers/liveness/probe-schedule.ts',
-    find: 'suspects.push(peer);',
+    find: 'rumours.push(peer);',
     replace: '',
     tests: ['test/simulation/failure-detection.test.ts'],
   },

@@ -24,7 +24,7 @@ export const edgeMutations: readonly Mutation[] = [
     name: 'silent-connection-is-made-anew',
     guarantee: 'a connection that TCP keeps without carrying anything is given up',
     file: 'src/platform/network/peer-connection.ts',
-    find: 'if (this.#idleChecks < idleChecksMax) this.#watchForSilence(idleTimeoutMs);',
+    find: 'if (this.#idleCheckCount < idleChecksMax) this.#watchForSilence(idleTimeoutMs);',
     replace: 'if (idleTimeoutMs > 0) this.#watchForSilence(idleTimeoutMs);',
     tests: ['src/platform/network/peer-connection.test.ts'],
   },

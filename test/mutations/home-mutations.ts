@@ -10,7 +10,7 @@ export const homeMutations: readonly Mutation[] = [
     name: 'home-request-runs-once',
     guarantee: 'a request that comes twice on its way is carried out once',
     file: 'src/replica/peers/forwarded-requests.ts',
-    find: 'if (number <= this.#contiguousUpTo || this.#outOfOrder.has(number)) return false;',
+    find: 'if (serial <= this.#contiguousUpTo || this.#outOfOrderSerials.has(serial)) return false;',
     replace: '',
     tests: scenario,
   },

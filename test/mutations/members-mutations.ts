@@ -145,8 +145,8 @@ export const membersMutations: readonly Mutation[] = [
     name: 'members-late-answers-are-void',
     guarantee: 'an answer that comes after the owners have changed counts for nothing',
     file: 'src/replica/requests/coordinator/request-sender.ts',
-    find: 'return !this.#isStopping && (calls.isStopped || (calls.isEpochStale && isFailure));',
-    replace: 'return !this.#isStopping && (calls.isStopped || calls.isEpochStale) && isFailure;',
+    find: 'return !this.#isStopping && (rpc.isStopped || (rpc.isEpochStale && isFailure));',
+    replace: 'return !this.#isStopping && (rpc.isStopped || rpc.isEpochStale) && isFailure;',
     tests: ['src/replica/members/members.test.ts'],
   },
   {

@@ -24,7 +24,7 @@ import { isPidReused, isRunning, currentProcessIdentity, type ProcessIdentity } 
 export interface DirectoryLockOptions {
   /** Called if this process's lock file disappears while the lock is held. */
   readonly onLost?: (message: string) => void;
-  /** Interval at which the holder rewrites its lock file as a heartbeat; `networkLimits.lockTouchMs` by default. */
+  /** Interval at which the holder rewrites its lock file as a heartbeat; `networkLimits.lockHeartbeatMs` by default. */
   readonly heartbeatMs?: number;
   /**
    * A holder in another container or on another machine is presumed dead after this long without a heartbeat;
@@ -133,7 +133,7 @@ async function hasHeartbeat({ path, ownPath, staleAfterMs }: WatchedFile): Promi
   const watchStartMs = performance.now();
   for (;;) {
     if (ageMs + performance.now() - watchStartMs > staleAfterMs) return false;
-    await delay(Math.min(staleAfterMs, networkLimits.lockWatchMs));
+    await delay(Math.min(staleAfterMs, networkLimits.lockPollMs));
     const latestModifiedMs = await readModifiedMs(path);
     if (latestModifiedMs !== firstModifiedMs) return latestModifiedMs !== undefined;
   }
@@ -161,7 +161,7 @@ function startHeartbeat(path: string, content: string, options: DirectoryLockOpt
           'data directory. Stop this node, and find out what deleted the file',
       );
     });
-  }, options.heartbeatMs ?? networkLimits.lockTouchMs);
+  }, options.heartbeatMs ?? networkLimits.lockHeartbeatMs);
   timer.unref();
   return () => {
     isStopped = true;

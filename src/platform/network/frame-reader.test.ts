@@ -30,7 +30,7 @@ function readPieces(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
   const frames: Uint8Array[] = [];
   const reader = new FrameReader({ frameBytesMax, onFrame: (frame) => frames.push(frame) });
   for (const piece of pieces) assert.equal(reader.push(piece.slice()), undefined);
-  assert.equal(reader.bufferBytes, 0);
+  assert.equal(reader.allocatedBytes, 0);
   return frames;
 }
 
@@ -173,7 +173,7 @@ test('a piece of invalid length is refused, and so is a piece or a wrong length 
   ] as const) {
     const reader = new FrameReader({ frameBytesMax, onFrame: () => assert.fail('no frame is expected') });
     assert.match(reader.push(stream) ?? '', reason);
-    assert.equal(reader.bufferBytes, 0);
+    assert.equal(reader.allocatedBytes, 0);
   }
   const reader = new FrameReader({ frameBytesMax, onFrame: () => assert.fail('no frame is expected') });
   assert.equal(reader.push(prefix((fragmentFlag | longest) >>> 0)), undefined);
@@ -188,7 +188,7 @@ test('a frame of invalid length is refused before memory is allocated for it', (
         reader.push(prefix(length).subarray(cut)) ?? '',
         length === 0 ? /length 0/ : length > fragmentFlag ? /must be 1 to 131076/ : /at most 62914560/,
       );
-      assert.equal(reader.bufferBytes, 0);
+      assert.equal(reader.allocatedBytes, 0);
     }
   }
 });
@@ -196,13 +196,13 @@ test('a frame of invalid length is refused before memory is allocated for it', (
 test('the largest frame is accepted, and memory grows only as its bytes arrive', () => {
   const reader = new FrameReader({ frameBytesMax, onFrame: () => assert.fail('the frame is not complete') });
   assert.equal(reader.push(prefix(frameBytesMax)), undefined);
-  assert.equal(reader.bufferBytes, 0);
+  assert.equal(reader.allocatedBytes, 0);
   const piece = new Uint8Array(10_000);
   for (let arrived = piece.length; arrived <= 2_000_000; arrived += piece.length) {
     assert.equal(reader.push(piece), undefined);
     assert.ok(
-      reader.bufferBytes <= Math.max(65_536, 8 * arrived),
-      `${reader.bufferBytes} for ${arrived} bytes`,
+      reader.allocatedBytes <= Math.max(65_536, 8 * arrived),
+      `${reader.allocatedBytes} for ${arrived} bytes`,
     );
   }
 });
@@ -215,7 +215,7 @@ test('a large frame is reassembled, and its buffer grows only a few times', () =
   const sizes = new Set<number>();
   for (let offset = 0; offset < stream.length; offset += 65_536) {
     assert.equal(reader.push(stream.slice(offset, offset + 65_536)), undefined);
-    sizes.add(reader.bufferBytes);
+    sizes.add(reader.allocatedBytes);
   }
   assert.deepEqual(frames, [frame]);
   // The buffer grows three times, and then has its full length. After delivery there is none.

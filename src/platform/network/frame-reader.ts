@@ -54,8 +54,8 @@ class FrameParser {
     this.#fragmentParser = fragmentParser;
   }
 
-  get bufferBytes(): number {
-    return this.#buffer.length + (this.#fragmentParser?.bufferBytes ?? 0);
+  get allocatedBytes(): number {
+    return this.#buffer.length + (this.#fragmentParser?.allocatedBytes ?? 0);
   }
 
   stop(): void {
@@ -172,8 +172,8 @@ export class FrameReader {
   }
 
   /** Bytes allocated to buffer incomplete frames. */
-  get bufferBytes(): number {
-    return this.#parser.bufferBytes;
+  get allocatedBytes(): number {
+    return this.#parser.allocatedBytes;
   }
 
   /** Stops the delivery of frames. */

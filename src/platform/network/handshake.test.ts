@@ -129,11 +129,11 @@ describe('two nodes of the same cluster', () => {
     const dialler = new End(context(hello(n1)));
     dialler.receive([...encodePreface(), ...encodeHello(hello(n2)), 1, 2, 3]);
     assert.ok(dialler.outcome?.kind === 'open');
-    assert.deepEqual([...dialler.outcome.rest], [1, 2, 3]);
+    assert.deepEqual([...dialler.outcome.leftoverBytes], [1, 2, 3]);
     const acceptor = new End(context(hello(n2)));
     acceptor.receive([...encodePreface(), ...encodeHello(hello(n1)), ...encodeWelcome(), 4, 5]);
     assert.ok(acceptor.outcome?.kind === 'open');
-    assert.deepEqual([...acceptor.outcome.rest], [4, 5]);
+    assert.deepEqual([...acceptor.outcome.leftoverBytes], [4, 5]);
   });
 
   test('the acceptor sends nothing before it has received something', () => {
@@ -175,7 +175,7 @@ describe('two nodes of the same cluster', () => {
     dialler.remembered();
     acceptor.receive(dialler.sent);
     assert.ok(dialler.outcome?.kind === 'open' && acceptor.outcome?.kind === 'open');
-    assert.deepEqual([...dialler.outcome.rest], [1, 2, 3]);
+    assert.deepEqual([...dialler.outcome.leftoverBytes], [1, 2, 3]);
   });
 
   test('an incarnation that is superseded while it is being stored is refused', () => {

@@ -43,7 +43,7 @@ export type HandshakeOutcome =
       readonly peer: PeerInfo;
       /** The negotiated protocol version. */
       readonly version: number;
-      readonly rest: Uint8Array;
+      readonly leftoverBytes: Uint8Array;
     }
   /** This end refused the connection, and has sent the refusal. */
   | { readonly kind: 'refused'; readonly refusal: HandshakeRefusal; readonly peer: PeerIdentity | undefined }
@@ -169,7 +169,7 @@ export class Handshake {
     const refusal = checkClusterId(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
     const peer = toPeerInfoWithCluster(this.#context, hello);
-    return { kind: 'open', peer, version: this.#version, rest: this.#reader.leftoverBytes() };
+    return { kind: 'open', peer, version: this.#version, leftoverBytes: this.#reader.leftoverBytes() };
   }
 
   #sendHello(): void {

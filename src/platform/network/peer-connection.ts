@@ -50,7 +50,7 @@ export class PeerConnection {
   readonly #reader: FrameReader;
   #isLost = false;
   #isFlushScheduled = false;
-  #idleChecks = 0;
+  #idleCheckCount = 0;
   #cancelCheck: CancelTimer = () => undefined;
 
   constructor(options: PeerConnectionOptions) {
@@ -140,8 +140,8 @@ export class PeerConnection {
     const receivedMs = this.lastReceivedMs;
     this.#cancelCheck = this.#options.clock.startTimer(Math.ceil(idleTimeoutMs / idleChecksMax), () => {
       const isIdle = this.lastReceivedMs === receivedMs && this.#options.unansweredMs?.() !== 0;
-      this.#idleChecks = isIdle ? this.#idleChecks + 1 : 0;
-      if (this.#idleChecks < idleChecksMax) this.#watchForSilence(idleTimeoutMs);
+      this.#idleCheckCount = isIdle ? this.#idleCheckCount + 1 : 0;
+      if (this.#idleCheckCount < idleChecksMax) this.#watchForSilence(idleTimeoutMs);
       else this.destroy(`received nothing for ${idleTimeoutMs} ms, not even a heartbeat`);
     });
   }

@@ -30,7 +30,7 @@ export class PeerDialer {
   #cancelTimer: CancelTimer = () => {};
   #handshake: SocketHandshake | undefined;
   #connection: PeerConnection | undefined;
-  #failures = 0;
+  #failureCount = 0;
   #isStopped = false;
 
   constructor(options: PeerDialerOptions) {
@@ -69,23 +69,23 @@ export class PeerDialer {
     if (connection !== undefined) {
       await connection.closed;
       const wasStable = clock.monotonicNow() - connection.openedMs >= networkLimits.connectionStableAfterMs;
-      if (wasStable) this.#failures = 0;
+      if (wasStable) this.#failureCount = 0;
     }
     if (this.#isStopped) return;
-    this.#cancelTimer = clock.startTimer(reconnectDelayMs(this.#failures, random), () => this.dial());
-    this.#failures += 1;
+    this.#cancelTimer = clock.startTimer(reconnectDelayMs(this.#failureCount, random), () => this.dial());
+    this.#failureCount += 1;
   }
 }
 
 /**
- * The delay before the next connection attempt. `failures` counts consecutive failures; it is 0 after a stable connection.
+ * The delay before the next connection attempt. `failureCount` counts consecutive failures; it is 0 after a stable connection.
  *
  * The delay grows exponentially with "equal jitter" (half fixed, half random), so that the nodes of a restarting cluster don't all dial at
  * the same time.
  */
-export function reconnectDelayMs(failures: number, random: Random): number {
+export function reconnectDelayMs(failureCount: number, random: Random): number {
   const ceilingMs = Math.min(
-    networkLimits.reconnectDelayMsMin * 2 ** Math.min(failures, 30),
+    networkLimits.reconnectDelayMsMin * 2 ** Math.min(failureCount, 30),
     networkLimits.reconnectDelayMsMax,
   );
   return ceilingMs / 2 + random.below(Math.ceil(ceilingMs / 2) + 1);

@@ -12,7 +12,7 @@ export function describeSocketError(error: Error): string {
   if (error instanceof AggregateError) {
     return error.errors.map((cause: unknown) => (isError(cause) ? cause.message : String(cause))).join(', ');
   }
-  const tls = describeTlsError(error);
-  if (tls !== undefined) return tls;
+  const tlsDescription = describeTlsError(error);
+  if (tlsDescription !== undefined) return tlsDescription;
   return error.message === '' ? (errnoOf(error) ?? error.name) : error.message;
 }

@@ -441,7 +441,7 @@ export class TcpTransport implements Transport {
     const source = dialledId ?? address ?? 'an unknown address';
     switch (result.kind) {
       case 'open':
-        return this.#open(result, socket);
+        return this.#openConnection(result, socket);
       case 'refused': {
         // The peer dialled only to check whether it has been removed (`#scheduleProbes`). It is still a member, so this node will dial it.
         if (result.refusal.code === 'WRONG_DIRECTION') {
@@ -479,8 +479,8 @@ export class TcpTransport implements Transport {
     }
   }
 
-  #open(
-    { peer: peerInfo, version, rest }: Extract<HandshakeResult, { kind: 'open' }>,
+  #openConnection(
+    { peer: peerInfo, version, leftoverBytes }: Extract<HandshakeResult, { kind: 'open' }>,
     socket: Socket,
   ): PeerConnection | undefined {
     // Check again: another incarnation of the peer may have connected during this handshake, or the compatibility level may have risen.
@@ -516,7 +516,7 @@ export class TcpTransport implements Transport {
     this.#options.observer.log('info', 'peer.connected', `connected to ${peer.id}`, { ...peer });
     this.#admission.onAcceptedBy(peer.id);
     this.#handler?.onConnected(peer);
-    connection.receive(rest);
+    connection.receive(leftoverBytes);
     return connection;
   }
 

@@ -36,7 +36,7 @@ export interface PeerTlsOptions {
   readonly mode: PeerTlsMode;
   readonly credentials: TlsCredentials;
   /** Returns the names by which a certificate may identify the node `id`. */
-  readonly names: (id: NodeId) => readonly string[];
+  readonly namesOf: (id: NodeId) => readonly string[];
   readonly clock: Clock;
   /** `limits.handshakeTimeoutMs` by default. */
   readonly handshakeTimeoutMs?: number;
@@ -147,7 +147,7 @@ export class PeerTls {
     certificate: X509Certificate | undefined,
     id: NodeId,
   ): HandshakeRefusal | undefined {
-    const { self, names } = this.#options;
+    const { self, namesOf } = this.#options;
     if (certificate === undefined) {
       return { code: 'CERTIFICATE_REFUSED', message: `${id} presented no certificate to ${self}` };
     }
@@ -155,7 +155,7 @@ export class PeerTls {
       const reason = describeCertificateError(String(socket.authorizationError));
       return { code: 'CERTIFICATE_REFUSED', message: `${self} refuses the certificate of ${id}: ${reason}` };
     }
-    const expectedNames = names(id);
+    const expectedNames = namesOf(id);
     if (isValidFor(certificate, expectedNames)) return undefined;
     const message =
       `the certificate that ${id} presented to ${self} is issued for ${formatSubjectAltName(certificate)}: ` +

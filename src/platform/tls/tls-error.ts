@@ -15,14 +15,14 @@ const certificateErrors: Readonly<Record<string, string>> = {
 };
 
 /** OpenSSL codes for a reply that was not TLS. */
-const notTlsCodes =
+const notTlsCodePattern =
   /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST|HTTPS_PROXY_REQUEST|RECORD_LAYER_FAILURE)$/;
 /** Matches an OpenSSL error message. Captures the reason, without the error number and source location. */
-const openSslDetail = /^[0-9A-F]+:error:[0-9A-F]+:SSL routines:[^:]*:([^:]*):.*$/s;
+const openSslErrorPattern = /^[0-9A-F]+:error:[0-9A-F]+:SSL routines:[^:]*:([^:]*):.*$/s;
 
 /** Whether the error means that the remote end replied with something other than TLS. */
 export function isNotTls(error: Error): boolean {
-  return notTlsCodes.test(errnoOf(error) ?? '');
+  return notTlsCodePattern.test(errnoOf(error) ?? '');
 }
 
 /** Explains why a certificate was rejected, given OpenSSL's error code. "It" in the result refers to the certificate. */
@@ -37,5 +37,5 @@ export function describeTlsError(error: Error): string | undefined {
   if (reason !== undefined) return `the certificate of the other end is refused: ${reason}`;
   if (isNotTls(error)) return 'the other end does not speak TLS: configure peerTls on that node';
   if (!code.startsWith('ERR_SSL_')) return undefined;
-  return `TLS: ${error.message.replace(openSslDetail, '$1').trim()}`;
+  return `TLS: ${error.message.replace(openSslErrorPattern, '$1').trim()}`;
 }

@@ -108,7 +108,7 @@ export class AcceptBatch {
 
   start(): void {
     const { nodeContext, path } = this.#options;
-    const { calls, config, isUp, inFlightWrites } = nodeContext;
+    const { rpc, config, isUp, inFlightWrites } = nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = this.#entryRun;
     // Keep the tombstone GC watermark below the versions' timestamps while their RPCs are in flight.
@@ -125,7 +125,7 @@ export class AcceptBatch {
     if (this.#recipients.length === 0) this.#storeLocally([...this.#isStoredLocally.keys()]);
     const put = { kind: 'put', hintFor: undefined, path, ageMsMax, run } as const;
     if (peers.length > 0)
-      calls.call(peers, put, timeoutMs, (replicaId, result) => this.#onReply(replicaId, result));
+      rpc.call(peers, put, timeoutMs, (replicaId, result) => this.#onReply(replicaId, result));
     if (this.#recipients.includes(config.id)) {
       void this.#putLocally(run).then((refusals) =>
         this.#onReply(config.id, { kind: 'stored', count: run.records.length, refusals }),
@@ -141,9 +141,9 @@ export class AcceptBatch {
    */
   #onReply(replicaId: NodeId, result: CallResult): void {
     const { nodeContext, replicaSet, proposals, path } = this.#options;
-    const { calls, clock, config } = nodeContext;
+    const { rpc, clock, config } = nodeContext;
     assert(this.#pendingReplicas.delete(replicaId), 'each acceptor must reply only once');
-    const isLate = calls.isStopped || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
+    const isLate = rpc.isStopped || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
     const isStored = !isLate && result.kind === 'stored' && result.count === proposals.length;
     if (!isStored && replicaId !== config.id) this.#unresponsiveReplicas.push(replicaId);
     const refusedIndexes = isStored ? toIndexSet(result.refusals) : undefined;
@@ -175,7 +175,7 @@ export class AcceptBatch {
     }
     void this.#putLocally(this.#encodeSubset(indexes)).then((refusals) => {
       const refusedIndexes = toIndexSet(refusals);
-      const weight = nodeContext.calls.isStopped ? 0 : voteWeight(replicaSet, config.id);
+      const weight = nodeContext.rpc.isStopped ? 0 : voteWeight(replicaSet, config.id);
       let position = 0;
       for (const index of indexes) {
         const isAccepted = refusedIndexes?.has(position++) !== true;

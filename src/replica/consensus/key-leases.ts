@@ -54,7 +54,7 @@ export class KeyLeases {
   ): Promise<void> {
     for (const key of recordKeys.filter(this.isContended)) {
       const nodeContext = this.#getNodeContext();
-      const { calls, config, isUp, clock } = nodeContext;
+      const { rpc, config, isUp, clock } = nodeContext;
       const nowMs = clock.monotonicNow();
       const isSkipped = (replicaId: NodeId): boolean =>
         (nodeContext.leases.skippedKeepers.get(replicaId) ?? 0) > nowMs;
@@ -69,7 +69,7 @@ export class KeyLeases {
       if (result === 'granted-after-wait') this.markContended(key);
       heldLeases.set(key.name, () => {
         if (keeperId === config.id) nodeContext.leases.release(key, config.id);
-        else calls.call([keeperId], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
+        else rpc.call([keeperId], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
       });
     }
   }
@@ -83,15 +83,15 @@ async function requestLease(
     timeoutMs,
   }: { readonly keeperId: NodeId; readonly key: NamedKey; readonly timeoutMs: number },
 ): Promise<LeaseResult> {
-  const { calls, config, leases, clock } = nodeContext;
+  const { rpc, config, leases, clock } = nodeContext;
   if (keeperId === config.id) return await leases.acquire(key, config.id);
-  const call = calls.callOne(keeperId, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
+  const call = rpc.callOne(keeperId, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
   const result = await awaitReplyOrSilence(nodeContext, keeperId, call);
   if (result.kind === 'turn') return result.isContended ? 'granted-after-wait' : 'granted';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'retry';
   // The keeper did not grant the lease. Skip it for `peerDownAfterMs`, by which time it has either recovered or been marked down. The
   // keeper is not skipped if the RPC was cancelled by a membership or settings change.
-  if (!calls.isStopped)
+  if (!rpc.isStopped)
     leases.skippedKeepers.set(keeperId, clock.monotonicNow() + config.timing.peerDownAfterMs);
   return 'granted';
 }

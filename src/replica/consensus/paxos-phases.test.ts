@@ -48,7 +48,7 @@ async function write(
     clock,
     config,
     checksum: crc32,
-    calls: { call, flushAfter: atOnce, batch: atOnce },
+    rpc: { call, flushAfter: atOnce, batch: atOnce },
     inFlightWrites: new InFlightWrites(),
     hintAdmission: { admit: () => true },
     isUp: (node: NodeId) => answerOf(node) !== 'is down',
@@ -134,7 +134,7 @@ test('a proposer resolves an intent first, even below a later plain version', as
       config: { id: 'n9', quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
       checksum: crc32,
       siblingKeys: new SiblingKeys(),
-      calls: { call, batch: atOnce },
+      rpc: { call, batch: atOnce },
       isUp: () => true,
     } as unknown as NodeContext;
     const ended: StoredRecord[] = [];

@@ -163,7 +163,7 @@ export class PaxosPhases {
           onReply,
         }) === 1
       )
-        clock.setImmediate(() => this.nodeContext.calls.batch(() => this.#sendPrepares()));
+        clock.setImmediate(() => this.nodeContext.rpc.batch(() => this.#sendPrepares()));
     });
   }
 
@@ -192,13 +192,13 @@ export class PaxosPhases {
   #startAcceptBatches(path: AcceptPath): RouteBatches<ReplicaSet, ProposedVersion> {
     const { nodeContext } = this;
     const quorumSize = this.quorums.accept;
-    const { calls } = nodeContext;
+    const { rpc } = nodeContext;
     const batches = new RouteBatches<ReplicaSet, ProposedVersion>((replicaSet, proposals) =>
       new AcceptBatch({ nodeContext, replicaSet, quorumSize, path, proposals }).start(),
     );
     void Promise.resolve().then(() => {
       this.#queuedAccepts[path] = undefined;
-      calls.flushAfter(() => calls.batch(() => batches.finish()));
+      rpc.flushAfter(() => rpc.batch(() => batches.finish()));
     });
     return (this.#queuedAccepts[path] = batches);
   }
@@ -221,7 +221,7 @@ export class PaxosPhases {
   }
 
   async #sendPages(replicaId: NodeId, run: EntryRun): Promise<void> {
-    const { config, calls, replica } = this.nodeContext;
+    const { config, rpc, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const ageMsMax = 2 * timeoutMs;
     if (replicaId === config.id) {
@@ -232,7 +232,7 @@ export class PaxosPhases {
       });
     } else {
       const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax, run } as const;
-      await calls.callOne(replicaId, put, timeoutMs);
+      await rpc.callOne(replicaId, put, timeoutMs);
     }
   }
 
@@ -247,7 +247,7 @@ export class PaxosPhases {
 
   #sendPrepareBatch(replicaIds: readonly NodeId[], prepares: readonly PendingPrepare[]): void {
     const tracedSpan = prepares.find(({ span }) => span !== undefined)?.span;
-    const { config, calls, replica, checksum, isUp } = withSpan(this.nodeContext, tracedSpan);
+    const { config, rpc, replica, checksum, isUp } = withSpan(this.nodeContext, tracedSpan);
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = buildRun(
       prepares.map(({ record }) => record),
@@ -265,10 +265,10 @@ export class PaxosPhases {
     };
     for (const replicaId of replicaIds) if (!isUp(replicaId)) onResult(replicaId, unreachable);
     const peers = replicaIds.filter((replicaId) => replicaId !== config.id && isUp(replicaId));
-    if (peers.length > 0) calls.call(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
+    if (peers.length > 0) rpc.call(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
     if (!replicaIds.includes(config.id)) return;
     const onLocalReply = (reply: PromiseReply): void =>
-      onResult(config.id, calls.isStopped ? unreachable : reply);
+      onResult(config.id, rpc.isStopped ? unreachable : reply);
     void replica.prepare(run, { ageMsMax: timeoutMs }).then(onLocalReply);
   }
 
@@ -281,7 +281,7 @@ export class PaxosPhases {
     }
     // The replica promised but did not include its record. Fetching the record now is safe, because it can only have become newer since the
     // promise.
-    const { calls, config, replica } = this.nodeContext;
+    const { rpc, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const onRecords = (fetched: ReplicaRecords | undefined): void => {
       if (fetched?.records.length !== 1) prepare.onReply(replicaId, undefined, false);
@@ -297,7 +297,7 @@ export class PaxosPhases {
       void Promise.resolve(replica.reads.records(keys)).then(onRecords);
       return;
     }
-    calls.call([replicaId], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {
+    rpc.call([replicaId], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {
       onRecords(result.kind === 'got' ? result : undefined);
     });
   }

@@ -211,7 +211,7 @@ export class FloorAdvancer {
     signal: AbortSignal,
   ): Promise<CallResult> {
     const region = this.#regions.find(({ nodes }) => nodes.includes(id));
-    return callUntilAborted(region?.rpc ?? this.#options.nodeContext.calls, id, request, signal);
+    return callUntilAborted(region?.rpc ?? this.#options.nodeContext.rpc, id, request, signal);
   }
 
   async #raiseFloors(signal: AbortSignal): Promise<void> {
@@ -305,7 +305,7 @@ export class FloorAdvancer {
    * that misses the RPC learns the floors later.
    */
   async #broadcastFloors(floors: readonly PartitionFloor[], signal: AbortSignal): Promise<void> {
-    const { config, calls } = this.#options.nodeContext;
+    const { config, rpc } = this.#options.nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
     const peers = config.members.map((member) => member.id).filter((id) => id !== config.id);
     for (let start = 0; start < floors.length; start += limits.floorsPerMessage) {
@@ -313,7 +313,7 @@ export class FloorAdvancer {
       const request = { kind: 'raise-floors', timeoutMs, floors: batch } as const;
       await Promise.all([
         this.#adoptFloors(batch),
-        ...peers.map((peer) => callUntilAborted(calls, peer, request, signal)),
+        ...peers.map((peer) => callUntilAborted(rpc, peer, request, signal)),
       ]);
     }
   }

@@ -93,7 +93,7 @@ export class KeyTracer {
   }
 
   async #traceNode(id: NodeId, role: TracedNode['role'], key: Uint8Array): Promise<TracedNode> {
-    const { calls, config, isUp } = this.#nodeContext;
+    const { rpc, config, isUp } = this.#nodeContext;
     const noReply = { id, role, reply: undefined } as const;
     try {
       if (id === config.id) {
@@ -101,7 +101,7 @@ export class KeyTracer {
       }
       if (!isUp(id)) return { ...noReply, state: 'down', message: 'no recent heartbeat' };
       const timeoutMs = config.timing.requestTimeoutMs;
-      const result = await calls.callOne(id, { kind: 'trace-key', timeoutMs, key }, timeoutMs);
+      const result = await rpc.callOne(id, { kind: 'trace-key', timeoutMs, key }, timeoutMs);
       switch (result.kind) {
         case 'key-trace':
           return { id, role, state: 'answered', message: '', reply: result };

@@ -114,18 +114,18 @@ export class SafeToStopCheck {
   }
 
   async #findPeerProblems(peer: NodeId, otherMembers: readonly NodeId[]): Promise<readonly string[]> {
-    const { calls, clock, config, placement } = this.#nodeContext;
+    const { rpc, clock, config, placement } = this.#nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
     const { isWritable, hasSlowDisk } = await this.#fetchDiskState(peer);
     if (!isWritable) return [`${peer} cannot write to its disk`];
     const slowDiskMessage = `the disk of ${peer} is slow`;
     if (hasSlowDisk === true) return [slowDiskMessage];
-    const recordReply = await calls.callOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
+    const recordReply = await rpc.callOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
     if (recordReply.kind !== 'record') return [`${peer} is not responding`];
     const unreachable = otherMembers.filter((other) => other !== peer && !recordReply.hears.includes(other));
     if (unreachable.length > 0) return [`${peer} cannot reach ${unreachable.join(', ')}`];
     const sentAtMs = clock.monotonicNow();
-    const pendingReport = calls
+    const pendingReport = rpc
       .callOne(peer, { kind: 'floor-report', timeoutMs }, timeoutMs)
       .then((reply) => ({ reply, elapsedMs: clock.monotonicNow() - sentAtMs }));
     const peerPartitions = ownedPartitions(placement, peer).map(({ partition }) => ({
@@ -136,7 +136,7 @@ export class SafeToStopCheck {
     for (let start = 0; start < peerPartitions.length; start += replicaLimits.merklePartitionsPerRequest) {
       const partitions = peerPartitions.slice(start, start + replicaLimits.merklePartitionsPerRequest);
       const request = { kind: 'partition-sums', timeoutMs, upToMs: undefined, partitions } as const;
-      const reply = await calls.callOne(peer, request, timeoutMs);
+      const reply = await rpc.callOne(peer, request, timeoutMs);
       if (reply.kind !== 'partition-sums') return [`${peer} is not responding`];
       syncingCount += reply.states.filter(({ authority }) => authority !== 'yes').length;
     }
@@ -153,9 +153,9 @@ export class SafeToStopCheck {
 
   /** Queries the peer's current disk state, since the disk may have become full or slow after the last heartbeat. */
   async #fetchDiskState(peer: NodeId): Promise<Pick<NodeStatus, 'isWritable' | 'hasSlowDisk'>> {
-    const { calls, config } = this.#nodeContext;
+    const { rpc, config } = this.#nodeContext;
     const ping = { kind: 'ping', logEntries: this.#store.status().logEntries } as const;
-    const reply = await calls.callOne(peer, ping, config.timing.requestTimeoutMs);
+    const reply = await rpc.callOne(peer, ping, config.timing.requestTimeoutMs);
     const status = reply.kind === 'pong' ? reply.status : undefined;
     return status ?? { isWritable: this.#isWritable(peer) };
   }

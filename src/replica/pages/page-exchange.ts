@@ -25,7 +25,7 @@ const replyBytesMax = 1024 * 1024;
 
 export interface PageExchangeOptions extends Pick<
   NodeContext,
-  'config' | 'placement' | 'calls' | 'isUp' | 'checksum' | 'observer'
+  'config' | 'placement' | 'rpc' | 'isUp' | 'checksum' | 'observer'
 > {
   readonly pageStore: PageStore;
   /** Former members. One of them may come back online with pages that no other node has. */
@@ -37,7 +37,7 @@ export interface PageExchangeOptions extends Pick<
 /** A node that may have the missing pages, and the RPC client for it. */
 interface PeerSource {
   readonly peer: NodeId;
-  readonly rpc: Pick<NodeContext['calls'], 'callOne'>;
+  readonly rpc: Pick<NodeContext['rpc'], 'callOne'>;
 }
 
 export class PageExchange implements PageSources {
@@ -107,7 +107,7 @@ export class PageExchange implements PageSources {
   }
 
   #listSources(tree: TreeName): readonly PeerSource[] {
-    const { config, placement, isUp, removed, calls, remoteRegions } = this.#options;
+    const { config, placement, isUp, removed, rpc, remoteRegions } = this.#options;
     const partition = partitionOf(parseTreeToken(tree), placement.partitions);
     const replicaIds = placement.replicaIds(partition);
     const otherMembers = [...config.members.map(({ id }) => id), ...removed].filter(
@@ -120,7 +120,7 @@ export class PageExchange implements PageSources {
         .filter((id) => remoteRegions?.isUp(id) === true)
         .map((peer) => ({ peer, rpc: region.rpc })),
     );
-    return [...localPeers.map((peer) => ({ peer, rpc: calls })), ...remoteSources];
+    return [...localPeers.map((peer) => ({ peer, rpc })), ...remoteSources];
   }
 
   async #requestPages(

@@ -22,7 +22,7 @@ export interface RemoteClient extends WaitingClient {
 }
 
 /** A frontend's handler for forwarded requests. Resolves to the reply, in the frontend's own encoding. */
-export type ForwardService = (content: Uint8Array, client: RemoteClient) => Promise<Uint8Array>;
+export type ForwardHandler = (content: Uint8Array, client: RemoteClient) => Promise<Uint8Array>;
 
 export interface ForwardedRequest {
   readonly service: string;
@@ -33,12 +33,12 @@ export interface ForwardedRequest {
   readonly signal?: AbortSignal | undefined;
 }
 
-export type Refused = { readonly kind: 'refused' } & Refusal;
+export type RefusedOutcome = { readonly kind: 'refused' } & Refusal;
 
 export type ForwardOutcome =
   | { readonly kind: 'answered'; readonly content: Uint8Array }
   /** The request was refused, and changed nothing. */
-  | Refused
+  | RefusedOutcome
   /** The request may have run, or may still run. */
   | { readonly kind: 'unknown'; readonly message: string };
 
@@ -60,18 +60,18 @@ export interface ForwardedRequestsOptions {
 
 export class ForwardedRequests {
   readonly #options: ForwardedRequestsOptions;
-  readonly #services = new Map<string, ForwardService>();
+  readonly #handlers = new Map<string, ForwardHandler>();
   /** The number of the latest request sent to each peer since this node started. Only its low 32 bits are sent. */
-  readonly #lastSentNumbers = new Map<NodeId, number>();
-  readonly #inbound = new Map<NodeId, InboundRequests>();
+  readonly #lastSentSerials = new Map<NodeId, number>();
+  readonly #inboundByPeer = new Map<NodeId, InboundRequests>();
   #bytesInFlight = 0;
 
   constructor(options: ForwardedRequestsOptions) {
     this.#options = options;
   }
 
-  serve(service: string, handler: ForwardService): void {
-    this.#services.set(service, handler);
+  registerService(service: string, handler: ForwardHandler): void {
+    this.#handlers.set(service, handler);
   }
 
   /** Never rejects. */
@@ -79,7 +79,7 @@ export class ForwardedRequests {
     peer: NodeId,
     { service, content, signal, timeoutMs = regionLimits.forwardTimeoutMs }: ForwardedRequest,
   ): Promise<ForwardOutcome | 'not sent'> {
-    const number = (this.#lastSentNumbers.get(peer) ?? this.#options.serialStart) + 1;
+    const number = (this.#lastSentSerials.get(peer) ?? this.#options.serialStart) + 1;
     const cancel = (): void => {
       const { forwardTimeoutMs } = regionLimits;
       this.#options.call(peer, { kind: 'forward-end', number }, forwardTimeoutMs, () => undefined);
@@ -102,7 +102,7 @@ export class ForwardedRequests {
       });
       isSending = false;
       if (!wasSent) return resolve('not sent');
-      this.#lastSentNumbers.set(peer, number);
+      this.#lastSentSerials.set(peer, number);
       signal?.addEventListener('abort', cancel, { once: true });
     });
   }
@@ -123,7 +123,7 @@ export class ForwardedRequests {
       return undefined;
     }
     if (refusal !== undefined) return Promise.resolve(refusal);
-    const handler = this.#services.get(request.service);
+    const handler = this.#handlers.get(request.service);
     if (handler === undefined) {
       return Promise.resolve(
         createRefusal('NOT_READY', `this node is not ready to serve forwarded ${request.service} requests`),
@@ -140,7 +140,7 @@ export class ForwardedRequests {
 
   async #execute(
     { number, content }: ForwardRequest,
-    { handler, inbound }: { readonly handler: ForwardService; readonly inbound: InboundRequests },
+    { handler, inbound }: { readonly handler: ForwardHandler; readonly inbound: InboundRequests },
   ): Promise<Reply> {
     const client = new ForwardedClient();
     inbound.clients.set(number, client);
@@ -168,20 +168,20 @@ export class ForwardedRequests {
 
   /** Called when a peer becomes unreachable. Treats the clients of its forwarded requests as disconnected. */
   onPeerLost({ id, incarnation }: PeerIncarnation): void {
-    const inbound = this.#inbound.get(id);
+    const inbound = this.#inboundByPeer.get(id);
     if (inbound?.incarnation !== incarnation) return;
     for (const client of inbound.clients.values()) client.disconnect();
   }
 
   /** Returns the tracker for requests from this incarnation of a peer; undefined if a newer incarnation is known. */
   #getInbound({ id, incarnation }: PeerIdentity): InboundRequests | undefined {
-    const existing = this.#inbound.get(id);
+    const existing = this.#inboundByPeer.get(id);
     if (existing !== undefined && existing.incarnation >= incarnation) {
       return existing.incarnation === incarnation ? existing : undefined;
     }
     if (existing !== undefined) this.onPeerLost({ id, incarnation: existing.incarnation });
     const inbound = new InboundRequests(incarnation);
-    this.#inbound.set(id, inbound);
+    this.#inboundByPeer.set(id, inbound);
     return inbound;
   }
 }
@@ -205,8 +205,8 @@ class InboundRequests {
   /** Every request up to this number has either arrived or is considered lost. */
   #contiguousUpTo = 0;
   /** The highest number so far, restored to its full value. */
-  #highestNumber: number | undefined;
-  readonly #outOfOrder = new Set<number>();
+  #highestSerial: number | undefined;
+  readonly #outOfOrderSerials = new Set<number>();
 
   constructor(incarnation: number) {
     this.incarnation = incarnation;
@@ -215,17 +215,17 @@ class InboundRequests {
   /** Records the arrival of a request. Returns false if it is a duplicate, or was already considered lost. */
   tryAccept(lowBits: number): boolean {
     // The sender's count may have wrapped before its first request arrived here, so the low bits can be anything, even 0.
-    const number =
-      this.#highestNumber === undefined
+    const serial =
+      this.#highestSerial === undefined
         ? serialNumberRange + lowBits
-        : unwrapSerial(lowBits, this.#highestNumber);
-    this.#highestNumber = Math.max(this.#highestNumber ?? 0, number);
-    if (number <= this.#contiguousUpTo || this.#outOfOrder.has(number)) return false;
-    this.#outOfOrder.add(number);
-    // Skip the gap once too many later requests have arrived. Otherwise a lost request would make `#outOfOrder` grow without bound.
-    if (this.#outOfOrder.size > regionLimits.forwardReorderMax)
-      this.#contiguousUpTo = Math.min(...this.#outOfOrder) - 1;
-    while (this.#outOfOrder.delete(this.#contiguousUpTo + 1)) this.#contiguousUpTo++;
+        : unwrapSerial(lowBits, this.#highestSerial);
+    this.#highestSerial = Math.max(this.#highestSerial ?? 0, serial);
+    if (serial <= this.#contiguousUpTo || this.#outOfOrderSerials.has(serial)) return false;
+    this.#outOfOrderSerials.add(serial);
+    // Skip the gap once too many later requests have arrived. Otherwise a lost request would make `#outOfOrderSerials` grow without bound.
+    if (this.#outOfOrderSerials.size > regionLimits.forwardReorderMax)
+      this.#contiguousUpTo = Math.min(...this.#outOfOrderSerials) - 1;
+    while (this.#outOfOrderSerials.delete(this.#contiguousUpTo + 1)) this.#contiguousUpTo++;
     return true;
   }
 }

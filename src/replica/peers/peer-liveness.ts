@@ -32,7 +32,7 @@ export class PeerLiveness {
   readonly health: PeerHealth;
   readonly suspicion: PeerSuspicion;
   readonly heartbeat: Heartbeat;
-  readonly #id: NodeId;
+  readonly #selfId: NodeId;
   readonly #options: NodeOptions;
   readonly #dependencies: PeerLivenessDependencies;
   #isClusterNew: boolean;
@@ -43,20 +43,20 @@ export class PeerLiveness {
     { config, removed, placement }: EpochConfig,
     dependencies: PeerLivenessDependencies,
   ) {
-    const { clock, epochState: currentEpoch, status } = dependencies;
+    const { clock, epochState, status } = dependencies;
     const peers = listPeers(config, removed);
-    this.#id = config.id;
+    this.#selfId = config.id;
     this.#options = options;
     this.#dependencies = dependencies;
     this.#isClusterNew = options.isNew;
     this.health = new PeerHealth({ peers, ...config.timing });
     this.heartbeat = new Heartbeat({
-      self: config.id,
+      selfId: config.id,
       timing: config.timing,
       clock,
       health: this.health,
-      calls: () => currentEpoch().nodeContext.calls,
-      createPing: (peer) => currentEpoch().antiEntropyRequests.createPing(peer),
+      rpc: () => epochState().nodeContext.rpc,
+      createPing: (peer) => epochState().antiEntropyRequests.createPing(peer),
       status,
       onPong: (...pong) => this.#onPong(...pong),
     });
@@ -73,20 +73,20 @@ export class PeerLiveness {
   }
 
   readonly isUp = (node: NodeId): boolean =>
-    node === this.#id || this.health.isUp(node, this.#dependencies.clock.monotonicNow());
+    node === this.#selfId || this.health.isUp(node, this.#dependencies.clock.monotonicNow());
 
   readonly statusOf = (node: NodeId): NodeStatus | undefined =>
-    node === this.#id ? this.#dependencies.status() : this.health.statusOf(node);
+    node === this.#selfId ? this.#dependencies.status() : this.health.statusOf(node);
 
   /** The highest compatibility level that both `node` and this node support. */
   readonly commonLevel = (node: NodeId): number | undefined => {
     const { maxLevel = latestLevel, transport } = this.#options;
-    return node === this.#id ? maxLevel : transport.levelWith(node);
+    return node === this.#selfId ? maxLevel : transport.levelWith(node);
   };
 
   /** Whether a member takes the cluster for new; undefined while it is down. */
-  isNewMember(node: NodeId): boolean | undefined {
-    if (node === this.#id) return this.#isClusterNew;
+  seesClusterAsNew(node: NodeId): boolean | undefined {
+    if (node === this.#selfId) return this.#isClusterNew;
     return this.isUp(node) ? this.health.statusOf(node)?.isNew === true : undefined;
   }
 
@@ -175,11 +175,11 @@ export class PeerLiveness {
   }
 
   #onPong(peer: NodeId, { sharedHash, status }: Pong, sentAtMs: number): void {
-    const { epochState: currentEpoch, membership, master } = this.#dependencies;
+    const { epochState, membership, master } = this.#dependencies;
     const { nodeClock, keyWatch, serving } = this.#dependencies.services();
     if (status !== undefined) {
       // Ignore the clocks of removed members.
-      if (!currentEpoch().removed.includes(peer))
+      if (!epochState().removed.includes(peer))
         nodeClock.recordPeerTime(peer, status.wallMs, sentAtMs, status.confirmedMs);
       this.health.onStatus(peer, status);
       this.#checkClusterIsNew(status);
@@ -188,7 +188,7 @@ export class PeerLiveness {
       if (this.hasNewerEpoch(peer)) membership().onNewerEpoch(peer);
     }
     serving.onPeerReply(peer);
-    if (sharedHash !== undefined) currentEpoch().antiEntropyRequests.onSharedHash(peer, sharedHash);
+    if (sharedHash !== undefined) epochState().antiEntropyRequests.onSharedHash(peer, sharedHash);
   }
 
   /** Bootstraps a new cluster once enough members are up, or learns from a peer that the cluster already exists. */

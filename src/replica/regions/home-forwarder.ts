@@ -24,9 +24,9 @@ import {
   ForwardedRequests,
   type ForwardOutcome,
   type ForwardedRequest,
-  type ForwardService,
+  type ForwardHandler,
   type PeerIncarnation,
-  type Refused,
+  type RefusedOutcome,
 } from '../peers/forwarded-requests.ts';
 import type { OnResult } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from './region-limits.ts';
@@ -50,7 +50,7 @@ export interface HomeApi {
   /** Runs a request in `region`, at most once. Never rejects. */
   send(region: string, request: HomeRegionRequest): Promise<ForwardOutcome>;
   /** Registers the handler for the requests that other regions forward to `service`. */
-  serve(service: string, handler: ForwardService): void;
+  serve(service: string, handler: ForwardHandler): void;
 }
 
 /** Finds nodes in other regions, and sends requests to them. */
@@ -92,8 +92,8 @@ export class HomeForwarder implements HomeApi {
     return this.#homes.remoteHome;
   }
 
-  serve(service: string, handler: ForwardService): void {
-    this.#requests.serve(service, handler);
+  serve(service: string, handler: ForwardHandler): void {
+    this.#requests.registerService(service, handler);
   }
 
   async send(region: string, request: HomeRegionRequest): Promise<ForwardOutcome> {
@@ -103,7 +103,7 @@ export class HomeForwarder implements HomeApi {
       return { kind: 'refused', code: 'LIMIT_EXCEEDED', message: tooLargeMessage };
     }
     const message = `the home region of this key, ${region}, is unreachable`;
-    let refusal: Refused = { kind: 'refused', code: 'HOME_AWAY', message };
+    let refusal: RefusedOutcome = { kind: 'refused', code: 'HOME_AWAY', message };
     const nodes = await this.#transport.findNodes(region, request.key);
     for (const peer of nodes.slice(0, regionLimits.forwardNodesMax)) {
       const outcome = await this.#requests.sendTo(peer, request);

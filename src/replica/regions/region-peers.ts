@@ -140,11 +140,11 @@ export class RegionPeers {
     this.#health = new PeerHealth({ peers: [], ...options.config.timing });
     this.#controlRpc = this.#createRpc(anyEpoch);
     this.#heartbeat = new Heartbeat({
-      self: options.config.id,
+      selfId: options.config.id,
       timing: options.config.timing,
       clock: options.clock,
       health: this.#health,
-      calls: () => this.#controlRpc,
+      rpc: () => this.#controlRpc,
       createPing: () => ({ kind: 'ping', logEntries: options.logEntryCount() }),
       status: options.status,
       onPong: (peer, pong) => this.#onPong(peer, pong),

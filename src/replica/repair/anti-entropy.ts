@@ -380,11 +380,11 @@ export class AntiEntropy {
 
   /** Creates a channel for anti-entropy RPCs to a peer. Its RPCs fail once the peer has restarted. */
   createClient(peer: NodeId, signal: AbortSignal): AntiEntropyClient {
-    const { calls, config } = this.#nodeContext;
+    const { rpc, config } = this.#nodeContext;
     const incarnation = this.#incarnationOf(peer);
     return new AntiEntropyClient({
       peer,
-      rpc: calls,
+      rpc,
       timeoutMs: config.timing.requestTimeoutMs,
       signal,
       isSameIncarnation: () => this.#incarnationOf(peer) === incarnation,

@@ -24,7 +24,7 @@ export type HandOverResult =
 
 /** Transfers records to `receiverId`, which may be this node. Never rejects. */
 export async function handOver(
-  { calls, config, replica, checksum }: Pick<NodeContext, 'calls' | 'config' | 'replica' | 'checksum'>,
+  { rpc, config, replica, checksum }: Pick<NodeContext, 'rpc' | 'config' | 'replica' | 'checksum'>,
   receiverId: NodeId,
   records: readonly StoredRecord[],
   path: PutRequest['path'] = 'handoff',
@@ -38,7 +38,7 @@ export async function handOver(
     return { kind: 'answered', refusals: toErrorCodes(refusals, records.length) };
   }
   const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
-  const result = await calls.callOne(receiverId, request, config.timing.requestTimeoutMs);
+  const result = await rpc.callOne(receiverId, request, config.timing.requestTimeoutMs);
   if (result.kind === 'refused') return { kind: 'failed', reason: `${result.code}: ${result.message}` };
   if (result.kind !== 'stored') return { kind: 'failed', reason: result.kind };
   if (result.count !== records.length)

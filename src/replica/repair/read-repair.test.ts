@@ -54,7 +54,7 @@ test('read repairs in flight are bounded, go only to replicas, and free their sl
   const counted: string[] = [];
   const asked: (readonly NodeId[])[] = [];
   const results: OnResult[] = [];
-  const calls: Pick<RemoteCalls, 'call'> = {
+  const rpc: Pick<RemoteCalls, 'call'> = {
     call(peers, _request, _timeoutMs, onResult) {
       asked.push(peers);
       results.push(onResult);
@@ -66,7 +66,7 @@ test('read repairs in flight are bounded, go only to replicas, and free their sl
     config: { id: n1, timing: defaultTiming },
     checksum: crc32,
     replica,
-    calls,
+    rpc,
   };
   const dot = { wallMs: 1, counter: 0, actor: 'n1.abcdef' };
   const record = encodeRecord({ key, dot, value: someValue }, crc32, murmur3);

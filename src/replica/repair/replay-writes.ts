@@ -75,7 +75,7 @@ export async function replayWrites(
   { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
   writes: readonly StoredRecord[],
 ): Promise<RefusalsByRecord> {
-  const { config, placement, consensus, groupKeys, calls } = nodeContext;
+  const { config, placement, consensus, groupKeys, rpc } = nodeContext;
   const replicaSetOf = ({ token }: StoredRecord): ReplicaSet =>
     getReplicaSet(placement, partitionOf(token, placement.partitions));
   const replies = await sendToReplicas(nodeContext, writes, replicaSetOf);
@@ -87,7 +87,7 @@ export async function replayWrites(
     };
     const targetRefusal = target === undefined ? undefined : refusalOf(target);
     // The replies are valid only while the placement is unchanged.
-    if (calls.isStopped) return 'PLACEMENT_MISMATCH';
+    if (rpc.isStopped) return 'PLACEMENT_MISMATCH';
     const refusals = replicaSet.replicaIds.map(refusalOf);
     // Unless every replica has stored the write or refused it as stale, a quorum must have stored it. A "stale" refusal does not count
     // toward the quorum: a replica that has evicted the key may also have evicted a Paxos rewrite that the other replicas still hold.

@@ -21,7 +21,7 @@ import {
   ForwardedRequests,
   type ForwardOutcome,
   type ForwardedRequest,
-  type ForwardService,
+  type ForwardHandler,
   type PeerIncarnation,
 } from '../peers/forwarded-requests.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
@@ -49,7 +49,7 @@ export interface WorkersApi {
   /** Runs a request on `worker`, at most once. Never rejects. */
   send(worker: NodeId, request: WorkerRequest): Promise<WorkerReply>;
   /** Registers the handler for the requests that other workers forward to `service`. */
-  serve(service: string, handler: ForwardService): void;
+  serve(service: string, handler: ForwardHandler): void;
 }
 
 interface WorkerRequestsOptions {
@@ -137,8 +137,8 @@ export class WorkerRequests implements WorkersApi {
     return outcome;
   }
 
-  serve(service: string, handler: ForwardService): void {
-    this.#requests.serve(service, handler);
+  serve(service: string, handler: ForwardHandler): void {
+    this.#requests.registerService(service, handler);
   }
 
   /** Serves a request that has been in transit for `ageMs`. `send` returns false if the transport has dropped the reply. */

@@ -3,7 +3,7 @@
  * delay, unless a test delays or drops them.
  */
 
-import type { ForwardOutcome, ForwardService } from '../../../src/replica/peers/forwarded-requests.ts';
+import type { ForwardOutcome, ForwardHandler } from '../../../src/replica/peers/forwarded-requests.ts';
 import type { HomeApi, HomeRegionRequest } from '../../../src/replica/regions/home-forwarder.ts';
 import type { MemoryNode } from './memory-node.ts';
 
@@ -16,7 +16,7 @@ export class RemoteHome {
   cannedReply: ForwardOutcome | undefined;
   /** The next request is delayed until this resolves. */
   hold: Promise<void> | undefined;
-  readonly #services = new Map<string, ForwardService>();
+  readonly #services = new Map<string, ForwardHandler>();
   readonly #replicate: () => void;
 
   /**

@@ -45,7 +45,7 @@ export function tlsOf(id: NodeId, changes: Partial<PeerTlsOptions> = {}): PeerTl
     self: id,
     mode: 'required',
     credentials: loadCredentials(id),
-    names: (peer) => [peer],
+    namesOf: (peer) => [peer],
     clock,
     ...changes,
   });

@@ -9,7 +9,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type {
   RemoteClient,
   ForwardOutcome,
-  ForwardService,
+  ForwardHandler,
 } from '../../../replica/peers/forwarded-requests.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { findRemoteHome, encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
@@ -149,7 +149,7 @@ export function serveForwardedRequests(
   budget: ReplyBudget,
   handler: (exchange: KeyRequestContext, target: RequestTarget) => void,
 ): void {
-  const serve: ForwardService = (content, client) => {
+  const serve: ForwardHandler = (content, client) => {
     const { header, parts } = decodeForwarded<RequestHead>(content);
     return new Promise((resolve) => {
       handler(

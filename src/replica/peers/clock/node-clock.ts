@@ -131,7 +131,7 @@ export class NodeClock {
     this.#isSingleNode = peers.length === 0;
     this.#memberClocks.setPeers(peers);
     this.#majorityClock.heartbeatsPerReading = heartbeatsPerRotation({
-      peers: peers.length + removed.length,
+      peerCount: peers.length + removed.length,
       level: placement.level,
     });
     const voters = owningMembers(placement);

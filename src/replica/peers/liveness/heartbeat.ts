@@ -14,12 +14,12 @@ import type { RemoteCalls } from '../rpc/remote-calls.ts';
 export type Pong = Extract<Reply, { readonly kind: 'pong' }>;
 
 export interface HeartbeatOptions {
-  readonly self: NodeId;
+  readonly selfId: NodeId;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs' | 'clockSkewMsMax'>;
   readonly clock: Pick<Clock, 'monotonicNow'>;
   readonly health: PeerHealth;
   /** Returns the RPC client of the current configuration epoch. */
-  readonly calls: () => Pick<RemoteCalls, 'call'>;
+  readonly rpc: () => Pick<RemoteCalls, 'call'>;
   readonly createPing: (peer: NodeId) => Ping;
   readonly status: () => NodeStatus;
   /** Called with each reply to a probe. `sentAtMs` is the monotonic time at which the probe was sent. */
@@ -39,7 +39,7 @@ export class Heartbeat {
 
   constructor(options: HeartbeatOptions) {
     this.#options = options;
-    this.#schedule = new ProbeSchedule(options.self);
+    this.#schedule = new ProbeSchedule(options.selfId);
   }
 
   /** See `ProbeSchedule.setPeers`. */
@@ -49,15 +49,15 @@ export class Heartbeat {
 
   /** Called every `heartbeatMs`. */
   tick(): void {
-    const { self, health, clock, timing, onSuspects } = this.#options;
+    const { selfId, health, clock, timing, onSuspects } = this.#options;
     const nowMs = clock.monotonicNow();
-    const { peers, suspects: rumours } = this.#schedule.nextProbes({
+    const { peers, rumours } = this.#schedule.nextProbes({
       isUp: (peer) => health.isUp(peer, nowMs),
       isOverdue: (peer) => health.unansweredMs(peer, nowMs) >= timing.heartbeatMs / 2,
       hasStatusChanged: this.#schedule.spreadsRumours && this.#pollStatusChange(nowMs),
     });
     for (const peer of peers) this.probe(peer, rumours);
-    const suspects = rumours.filter((node) => node !== self);
+    const suspects = rumours.filter((node) => node !== selfId);
     if (suspects.length > 0) onSuspects?.(suspects);
   }
 
@@ -65,7 +65,7 @@ export class Heartbeat {
    * Sends rumours (gossiped requests to probe a node) to all live peers, which then probe the named nodes immediately. By default, the
    * rumour names this node. The cluster's compatibility level must support rumours.
    */
-  announce(rumours: readonly NodeId[] = [this.#options.self]): void {
+  announce(rumours: readonly NodeId[] = [this.#options.selfId]): void {
     const { health, clock } = this.#options;
     const nowMs = clock.monotonicNow();
     for (const peer of this.#schedule.peers) if (health.isUp(peer, nowMs)) this.probe(peer, rumours);
@@ -76,17 +76,17 @@ export class Heartbeat {
     this.#schedule.onProbeSent(peer);
   }
 
-  onSuspectGossip(from: NodeId, rumours: readonly NodeId[]): void {
-    for (const peer of this.#schedule.onRumours(from, rumours)) this.probe(peer);
+  onSuspectGossip(senderId: NodeId, rumours: readonly NodeId[]): void {
+    for (const peer of this.#schedule.onRumours(senderId, rumours)) this.probe(peer);
   }
 
   probe(peer: NodeId, suspects: readonly NodeId[] = []): void {
-    const { health, clock, timing, calls, createPing, onPong } = this.#options;
+    const { health, clock, timing, rpc, createPing, onPong } = this.#options;
     const sentAtMs = clock.monotonicNow();
     health.onProbeSent(peer, sentAtMs);
     this.#schedule.onProbeSent(peer);
     const ping = suspects.length === 0 ? createPing(peer) : { ...createPing(peer), suspects };
-    calls().call([peer], ping, timing.peerDownAfterMs, (_, result) => {
+    rpc().call([peer], ping, timing.peerDownAfterMs, (_, result) => {
       if (result.kind !== 'pong') return;
       this.#schedule.onReply(peer);
       onPong(peer, result, sentAtMs);

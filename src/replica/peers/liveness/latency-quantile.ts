@@ -9,7 +9,7 @@
 /** Share of samples that may exceed the estimate. */
 const tailFraction = 0.02;
 /** The relative size of an upward step. A downward step is `tailFraction` times this size. */
-const step = 0.05;
+const stepFraction = 0.05;
 const estimateMsMin = 0.1;
 
 export class LatencyQuantile {
@@ -25,7 +25,7 @@ export class LatencyQuantile {
   }
 
   add(latencyMs: number): void {
-    if (latencyMs > this.#estimateMs) this.#estimateMs *= 1 + step * (1 - tailFraction);
-    else this.#estimateMs = Math.max(estimateMsMin, this.#estimateMs * (1 - step * tailFraction));
+    if (latencyMs > this.#estimateMs) this.#estimateMs *= 1 + stepFraction * (1 - tailFraction);
+    else this.#estimateMs = Math.max(estimateMsMin, this.#estimateMs * (1 - stepFraction * tailFraction));
   }
 }

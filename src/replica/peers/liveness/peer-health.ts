@@ -14,7 +14,7 @@ import type { NodeStatus } from '../../../protocol/messages.ts';
 
 interface PeerState {
   incarnation: number | undefined;
-  connected: boolean;
+  isConnected: boolean;
   lastHeardMs: number | undefined;
   /** When the oldest unanswered probe was sent; undefined if no probe is outstanding. */
   probedAtMs: number | undefined;
@@ -45,7 +45,7 @@ export class PeerHealth {
       if (this.#peers.has(id)) continue;
       this.#peers.set(id, {
         incarnation: undefined,
-        connected: false,
+        isConnected: false,
         lastHeardMs: undefined,
         probedAtMs: undefined,
         status: undefined,
@@ -58,13 +58,13 @@ export class PeerHealth {
     if (state === undefined) return;
     if (state.incarnation !== peer.incarnation) state.status = undefined;
     state.incarnation = peer.incarnation;
-    state.connected = true;
+    state.isConnected = true;
     this.onMessage(peer.id, nowMs);
   }
 
   onDisconnected(peer: PeerIdentity): void {
     const state = this.#peers.get(peer.id);
-    if (state !== undefined && state.incarnation === peer.incarnation) state.connected = false;
+    if (state !== undefined && state.incarnation === peer.incarnation) state.isConnected = false;
   }
 
   onMessage(peer: NodeId, nowMs: number): void {
@@ -121,7 +121,7 @@ export class PeerHealth {
 
   isUp(peer: NodeId, nowMs: number): boolean {
     const state = this.#peers.get(peer);
-    if (state === undefined || !state.connected || state.lastHeardMs === undefined) return false;
+    if (state === undefined || !state.isConnected || state.lastHeardMs === undefined) return false;
     if (state.probedAtMs === undefined) return true;
     const silentSinceMs = Math.max(state.lastHeardMs, state.probedAtMs - this.#heartbeatMs);
     return this.#silenceEndMs(nowMs) - silentSinceMs < this.#peerDownAfterMs;

@@ -33,7 +33,7 @@ interface PeerStats {
   averageMs: number | undefined;
   /** The lowest latency seen on this connection, which approximates the network round-trip time. */
   minLatencyMs: number;
-  strikes: number;
+  strikeCount: number;
   lastStrikeMs: number;
   isSuspect: boolean;
   fastReplyStreak: number;
@@ -54,24 +54,24 @@ const rankIntervalMs = 10;
  * - this factor times the average latency of the fastest other peer;
  * - this factor times this peer's lowest latency.
  */
-const slowFactor = 4;
+const slowReplyFactor = 4;
 /**
- * A peer counts as clearly slower if its average exceeds `slowerFactor` times the fastest average, plus `slowerMarginMs`. The margin prevents
+ * A peer counts as clearly slower if its average exceeds `demotionFactor` times the fastest average, plus `demotionMarginMs`. The margin prevents
  * jitter on a busy machine from changing the ranks.
  */
-const slowerFactor = 3;
-const slowerMarginMs = 2;
+const demotionFactor = 3;
+const demotionMarginMs = 2;
 
 export class PeerSuspicion {
   readonly #peers = new Map<NodeId, PeerStats>();
   readonly #onChange: (peer: NodeId, isSuspect: boolean) => void;
   /** Estimates the 98th percentile latency of the peers that are not suspect. */
-  readonly #quantile = new LatencyQuantile(replicaLimits.suspectAfterMsMin / 2);
+  readonly #tailLatency = new LatencyQuantile(replicaLimits.suspectAfterMsMin / 2);
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
   #rankedAtMs = Number.NEGATIVE_INFINITY;
   #hasDemotedPeers = false;
   /** The fastest peer that is not suspect. The next two fields are its average latency and that of the second fastest peer. */
-  #fastest: PeerStats | undefined;
+  #fastestPeer: PeerStats | undefined;
   #fastestMs = Number.POSITIVE_INFINITY;
   #secondFastestMs = Number.POSITIVE_INFINITY;
 
@@ -105,10 +105,10 @@ export class PeerSuspicion {
     const slowMs = this.#slowThresholdMs(stats);
     if (latencyMs > slowMs) {
       if (this.#overlapsStall(sentAtMs)) return;
-      this.#strike(peer, stats, { sentAtMs, nowMs });
+      this.#addStrike(peer, stats, { sentAtMs, nowMs });
     } else {
-      stats.strikes = 0;
-      if (!stats.isSuspect) this.#quantile.add(latencyMs);
+      stats.strikeCount = 0;
+      if (!stats.isSuspect) this.#tailLatency.add(latencyMs);
       else if (++stats.fastReplyStreak >= fastRepliesToTrust) this.#clearSuspicion(peer, stats, latencyMs);
     }
     this.#updateAverage(stats, latencyMs, slowMs);
@@ -119,20 +119,20 @@ export class PeerSuspicion {
   onStillWaiting(peer: NodeId, times: RequestTimes): void {
     const stats = this.#peers.get(peer);
     if (stats === undefined) return;
-    if (times.nowMs - times.sentAtMs > this.#slowThresholdMs(stats)) this.#strike(peer, stats, times);
+    if (times.nowMs - times.sentAtMs > this.#slowThresholdMs(stats)) this.#addStrike(peer, stats, times);
   }
 
   /** Counts a strike for a request that has timed out. */
   onTimeout(peer: NodeId, times: RequestTimes): void {
     const stats = this.#peers.get(peer);
-    if (stats !== undefined) this.#strike(peer, stats, times);
+    if (stats !== undefined) this.#addStrike(peer, stats, times);
   }
 
   /** Called when a timer fires. Returns true if it fired so late that this node itself must have stalled. */
   detectLocalStall({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
     if (nowMs - dueAtMs < replicaLimits.suspectAfterMsMin) return false;
     this.#stalledUntilMs = nowMs;
-    for (const stats of this.#peers.values()) stats.strikes = 0;
+    for (const stats of this.#peers.values()) stats.strikeCount = 0;
     return true;
   }
 
@@ -169,14 +169,18 @@ export class PeerSuspicion {
 
   /** The latency within which about 98% of the replies from non-suspect peers arrive, in milliseconds. */
   get tailLatencyMs(): number {
-    return this.#quantile.valueMs;
+    return this.#tailLatency.valueMs;
   }
 
   /** The latency above which a reply of this peer is slow. A reply can be slow only if there is another peer to compare with. */
   #slowThresholdMs(stats: PeerStats): number {
-    const fastestOtherMs = stats === this.#fastest ? this.#secondFastestMs : this.#fastestMs;
+    const fastestOtherMs = stats === this.#fastestPeer ? this.#secondFastestMs : this.#fastestMs;
     const bestMs = stats.averageMs === undefined ? 0 : stats.minLatencyMs;
-    return Math.max(replicaLimits.suspectAfterMsMin, slowFactor * fastestOtherMs, slowFactor * bestMs);
+    return Math.max(
+      replicaLimits.suspectAfterMsMin,
+      slowReplyFactor * fastestOtherMs,
+      slowReplyFactor * bestMs,
+    );
   }
 
   /** Adds a sample to the moving average. The sample is capped at `slowMs`, so that a single pause does not demote the peer. */
@@ -190,13 +194,13 @@ export class PeerSuspicion {
     if (isFirst) this.#rankedAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  #strike(peer: NodeId, stats: PeerStats, { sentAtMs, nowMs }: RequestTimes): void {
+  #addStrike(peer: NodeId, stats: PeerStats, { sentAtMs, nowMs }: RequestTimes): void {
     if (this.#overlapsStall(sentAtMs)) return;
     stats.fastReplyStreak = 0;
     if (nowMs - stats.lastStrikeMs < strikeSpacingMs) return;
     stats.lastStrikeMs = nowMs;
-    stats.strikes++;
-    if (stats.isSuspect || stats.strikes < strikesMax) return;
+    stats.strikeCount++;
+    if (stats.isSuspect || stats.strikeCount < strikesMax) return;
     stats.isSuspect = true;
     this.#rankAll(nowMs);
     this.#onChange(peer, true);
@@ -217,20 +221,20 @@ export class PeerSuspicion {
 
   #rankAll(nowMs: number): void {
     this.#rankedAtMs = nowMs;
-    this.#fastest = undefined;
+    this.#fastestPeer = undefined;
     this.#fastestMs = this.#secondFastestMs = Number.POSITIVE_INFINITY;
     for (const stats of this.#peers.values()) {
       if (stats.averageMs === undefined || stats.isSuspect) continue;
       if (stats.averageMs < this.#fastestMs) {
         this.#secondFastestMs = this.#fastestMs;
         this.#fastestMs = stats.averageMs;
-        this.#fastest = stats;
+        this.#fastestPeer = stats;
       } else this.#secondFastestMs = Math.min(this.#secondFastestMs, stats.averageMs);
     }
-    const slowerMs = slowerFactor * this.#fastestMs + slowerMarginMs;
+    const demotionMs = demotionFactor * this.#fastestMs + demotionMarginMs;
     this.#hasDemotedPeers = false;
     for (const stats of this.#peers.values()) {
-      stats.rank = stats.isSuspect ? 2 : (stats.averageMs ?? 0) > slowerMs ? 1 : 0;
+      stats.rank = stats.isSuspect ? 2 : (stats.averageMs ?? 0) > demotionMs ? 1 : 0;
       if (stats.rank > 0) this.#hasDemotedPeers = true;
     }
   }
@@ -240,7 +244,7 @@ function createStats(): PeerStats {
   return {
     averageMs: undefined,
     minLatencyMs: Number.POSITIVE_INFINITY,
-    strikes: 0,
+    strikeCount: 0,
     lastStrikeMs: Number.NEGATIVE_INFINITY,
     isSuspect: false,
     fastReplyStreak: 0,

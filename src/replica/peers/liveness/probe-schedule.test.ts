@@ -18,33 +18,33 @@ function createSchedule(count: number, level = latestLevel): ProbeSchedule {
 }
 
 test('each peer is probed once in a rotation, and at most six at a heartbeat', () => {
-  for (let peers = 1; peers < 256; peers++) {
-    const schedule = createSchedule(peers);
+  for (let peerCount = 1; peerCount < 256; peerCount++) {
+    const schedule = createSchedule(peerCount);
     for (let rotation = 0; rotation < 3; rotation++) {
-      const length = heartbeatsPerRotation({ peers, level: latestLevel });
+      const length = heartbeatsPerRotation({ peerCount, level: latestLevel });
       const beats = Array.from({ length }, () => schedule.nextProbes(healthy).peers);
       assert.ok(beats.every((probed) => probed.length <= 6));
-      assert.equal(new Set(beats.flat()).size, peers);
+      assert.equal(new Set(beats.flat()).size, peerCount);
     }
   }
 });
 
 test('below the level of rumours every heartbeat probes all peers', () => {
-  const { peers, suspects } = createSchedule(30, featureLevels.gossip - 1).nextProbes({
+  const { peers, rumours } = createSchedule(30, featureLevels.gossip - 1).nextProbes({
     ...silent,
     hasStatusChanged: true,
   });
-  assert.deepEqual([peers.length, suspects], [30, []]);
+  assert.deepEqual([peers.length, rumours], [30, []]);
 });
 
 test('a silent peer is named to all once, and probed at each heartbeat until it is down', () => {
   const schedule = createSchedule(30);
   schedule.nextProbes(healthy);
   schedule.onProbeSent(dead);
-  const { peers, suspects } = schedule.nextProbes(silent);
-  assert.deepEqual([peers.length, suspects], [30, [dead]]);
+  const { peers, rumours } = schedule.nextProbes(silent);
+  assert.deepEqual([peers.length, rumours], [30, [dead]]);
   const next = schedule.nextProbes(silent);
-  assert.deepEqual([next.peers.includes(dead), next.suspects], [true, []]);
+  assert.deepEqual([next.peers.includes(dead), next.rumours], [true, []]);
   assert.ok(!schedule.nextProbes({ ...silent, isUp: (peer) => peer !== dead }).peers.includes(dead));
 });
 
@@ -53,12 +53,12 @@ test('a rumour triggers one probe, and is not spread further', () => {
   assert.deepEqual(schedule.onRumours(other, [dead, self, 'stranger' as NodeId]), [dead]);
   schedule.onProbeSent(dead);
   assert.deepEqual(schedule.onRumours(other, [dead]), []);
-  assert.deepEqual(schedule.nextProbes(silent).suspects, []);
+  assert.deepEqual(schedule.nextProbes(silent).rumours, []);
 });
 
 test('a node with news names itself, and is probed even if a probe is in flight', () => {
   const schedule = createSchedule(30);
-  assert.deepEqual(schedule.nextProbes({ ...healthy, hasStatusChanged: true }).suspects, [self]);
+  assert.deepEqual(schedule.nextProbes({ ...healthy, hasStatusChanged: true }).rumours, [self]);
   schedule.onProbeSent(other);
   assert.deepEqual(schedule.onRumours(other, [other]), [other]);
 });

@@ -16,10 +16,13 @@ import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 
 /** How many heartbeats it takes to probe each peer once. */
-export function heartbeatsPerRotation(cluster: { readonly peers: number; readonly level: number }): number {
+export function heartbeatsPerRotation(cluster: {
+  readonly peerCount: number;
+  readonly level: number;
+}): number {
   // compat(level 4): earlier releases do not support rumours, so every heartbeat probes all peers.
   if (cluster.level < featureLevels.gossip) return 1;
-  return Math.max(1, Math.ceil(cluster.peers / replicaLimits.probesPerHeartbeat));
+  return Math.max(1, Math.ceil(cluster.peerCount / replicaLimits.probesPerHeartbeat));
 }
 
 /** The state that this node has observed directly, as of a heartbeat. */
@@ -34,20 +37,20 @@ export interface PeerView {
 export interface Probes {
   readonly peers: readonly NodeId[];
   /** The nodes that the probed peers are asked to probe. */
-  readonly suspects: readonly NodeId[];
+  readonly rumours: readonly NodeId[];
 }
 
 export class ProbeSchedule {
-  readonly #self: NodeId;
+  readonly #selfId: NodeId;
   /** The peers in probing order. The order starts after this node's id, so that all nodes receive equally many probes per heartbeat. */
   #rotation: readonly NodeId[] = [];
   #nextIndex = 0;
-  #probesAll = true;
+  #probesAllPeers = true;
   /** The peers with an outstanding probe. `isRumoured` is true once a rumour about the peer has been sent or received. */
   readonly #pendingProbes = new Map<NodeId, { isRumoured: boolean }>();
 
-  constructor(self: NodeId) {
-    this.#self = self;
+  constructor(selfId: NodeId) {
+    this.#selfId = selfId;
   }
 
   get peers(): readonly NodeId[] {
@@ -55,7 +58,7 @@ export class ProbeSchedule {
   }
 
   get spreadsRumours(): boolean {
-    return !this.#probesAll;
+    return !this.#probesAllPeers;
   }
 
   /**
@@ -63,14 +66,16 @@ export class ProbeSchedule {
    * needed for peers in another region, because there, starting after this node's id would not spread the probes evenly.
    */
   setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
-    this.#probesAll = heartbeatsPerRotation({ peers: peers.length, level }) === 1;
+    this.#probesAllPeers = heartbeatsPerRotation({ peerCount: peers.length, level }) === 1;
     const sorted = peers.toSorted();
     const [higherIds, lowerIds] = [
-      sorted.filter((id) => id > this.#self),
-      sorted.filter((id) => id < this.#self),
+      sorted.filter((id) => id > this.#selfId),
+      sorted.filter((id) => id < this.#selfId),
     ];
     const [order, startIndex] = [[...higherIds, ...lowerIds], Math.floor(phase * peers.length)];
-    this.#rotation = this.#probesAll ? peers : [...order.slice(startIndex), ...order.slice(0, startIndex)];
+    this.#rotation = this.#probesAllPeers
+      ? peers
+      : [...order.slice(startIndex), ...order.slice(0, startIndex)];
     for (const peer of this.#pendingProbes.keys())
       if (!peers.includes(peer)) this.#pendingProbes.delete(peer);
   }
@@ -78,8 +83,8 @@ export class ProbeSchedule {
   /** Returns the probes to send at this heartbeat. */
   nextProbes(view: PeerView): Probes {
     const rotation = this.#rotation;
-    if (this.#probesAll) return { peers: rotation, suspects: [] };
-    const suspects = view.hasStatusChanged ? [this.#self] : [];
+    if (this.#probesAllPeers) return { peers: rotation, rumours: [] };
+    const rumours = view.hasStatusChanged ? [this.#selfId] : [];
     const peers = new Set<NodeId>();
     for (const [peer, probe] of this.#pendingProbes) {
       // A peer that is down is probed only when the rotation reaches it.
@@ -87,19 +92,19 @@ export class ProbeSchedule {
       peers.add(peer);
       if (probe.isRumoured || !view.isOverdue(peer)) continue;
       probe.isRumoured = true;
-      suspects.push(peer);
+      rumours.push(peer);
     }
-    if (suspects.length > 0) return { peers: rotation, suspects };
+    if (rumours.length > 0) return { peers: rotation, rumours };
     for (let count = 0; count < replicaLimits.probesPerHeartbeat; count++) {
       this.#nextIndex %= rotation.length;
       for (const peer of rotation.slice(this.#nextIndex, ++this.#nextIndex)) peers.add(peer);
     }
-    return { peers: [...peers], suspects };
+    return { peers: [...peers], rumours };
   }
 
   /** Handles rumours received from a peer, and returns the nodes to probe immediately. */
-  onRumours(from: NodeId, suspects: readonly NodeId[]): readonly NodeId[] {
-    const rumouredPeers = suspects.filter((node) => this.#rotation.includes(node));
+  onRumours(from: NodeId, rumours: readonly NodeId[]): readonly NodeId[] {
+    const rumouredPeers = rumours.filter((node) => this.#rotation.includes(node));
     // If the rumour is about its sender, probe the sender even if a probe is outstanding. The reply to the earlier probe may predate the
     // sender's status change.
     const toProbe = rumouredPeers.filter((node) => node === from || !this.#pendingProbes.has(node));

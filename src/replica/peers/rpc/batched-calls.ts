@@ -35,36 +35,36 @@ interface Batch {
 }
 
 export class BatchedCalls implements PeerCalls {
-  readonly #calls: DirectCalls;
+  readonly #rpc: DirectCalls;
   readonly #options: JoinOptions;
   /** The calls queued by the running `batch`; undefined outside it. */
   #queuedCalls: Call[] | undefined;
 
   constructor(calls: DirectCalls, options: JoinOptions) {
-    this.#calls = calls;
+    this.#rpc = calls;
     this.#options = options;
   }
 
   get isStopped(): boolean {
-    return this.#calls.isStopped;
+    return this.#rpc.isStopped;
   }
 
   get isEpochStale(): boolean {
-    return this.#calls.isEpochStale;
+    return this.#rpc.isEpochStale;
   }
 
   readonly call: PeerCalls['call'] = (peers, request, timeoutMs, onResult, onLateReply) => {
     if (this.#queuedCalls === undefined || !isJoinable(request))
-      this.#calls.call(peers, request, timeoutMs, onResult, onLateReply);
+      this.#rpc.call(peers, request, timeoutMs, onResult, onLateReply);
     else this.#queuedCalls.push({ peers, request, timeoutMs, onResult, onLateReply });
   };
 
   callOne(peer: NodeId, request: Request, timeoutMs: number): Promise<CallResult> {
-    return this.#calls.callOne(peer, request, timeoutMs);
+    return this.#rpc.callOne(peer, request, timeoutMs);
   }
 
   flushAfter(work: () => void): void {
-    this.#calls.flushAfter(work);
+    this.#rpc.flushAfter(work);
   }
 
   batch(work: () => void): void {
@@ -98,9 +98,9 @@ export class BatchedCalls implements PeerCalls {
   /** Adds a call to a compatible batch for `peer`, or starts a new batch. Returns the batch only if it is new. */
   #addToBatch(batchesByPeer: Map<NodeId, Batch[]>, peer: NodeId, call: Call): Batch | readonly [] {
     const batches = batchesByPeer.get(peer);
-    const last = batches?.findLast(({ request }) => request.isCompatible(call.request, call.timeoutMs));
-    if (last?.request.add(call.request) === true) {
-      last.calls.push(call);
+    const lastBatch = batches?.findLast(({ request }) => request.isCompatible(call.request, call.timeoutMs));
+    if (lastBatch?.request.add(call.request) === true) {
+      lastBatch.calls.push(call);
       return noBatch;
     }
     const batch = { peer, request: new JoinedRequest(call, this.#options), calls: [call] };
@@ -109,7 +109,7 @@ export class BatchedCalls implements PeerCalls {
   }
 
   #sendUnbatched({ request, timeoutMs, onResult, onLateReply }: Call, peers: readonly NodeId[]): void {
-    this.#calls.call(peers, request, timeoutMs, onResult, onLateReply);
+    this.#rpc.call(peers, request, timeoutMs, onResult, onLateReply);
   }
 
   #sendBatch({ peer, request, calls }: Batch, timeoutMs: number): void {
@@ -119,7 +119,7 @@ export class BatchedCalls implements PeerCalls {
     const onLateReply: OnLateReply = (_, reply) =>
       request.split(reply).forEach((part, index) => calls[index]?.onLateReply?.(peer, part));
     const wantsLateReply = calls.some((call) => call.onLateReply !== undefined);
-    this.#calls.call([peer], request.build(), timeoutMs, onResult, wantsLateReply ? onLateReply : undefined);
+    this.#rpc.call([peer], request.build(), timeoutMs, onResult, wantsLateReply ? onLateReply : undefined);
   }
 }
 

@@ -42,12 +42,14 @@ const toleranceMs = 2;
  * neither is the read of a large record. */
 export function isJoinable(request: Request & TraceContext): request is JoinableRequest {
   const { kind } = request;
-  const isKeyed = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
-  return isKeyed && request.traceparent === undefined && !(kind === 'get' && request.isUnbatched === true);
+  const isJoinableKind = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
+  return (
+    isJoinableKind && request.traceparent === undefined && !(kind === 'get' && request.isUnbatched === true)
+  );
 }
 
 export class JoinedRequest {
-  readonly #first: JoinableRequest;
+  readonly #firstRequest: JoinableRequest;
   readonly #timeoutMs: number;
   readonly #options: JoinOptions;
   readonly #parts: JoinableRequest[];
@@ -58,7 +60,7 @@ export class JoinedRequest {
     first: { readonly request: JoinableRequest; readonly timeoutMs: number },
     options: JoinOptions,
   ) {
-    this.#first = first.request;
+    this.#firstRequest = first.request;
     this.#timeoutMs = first.timeoutMs;
     this.#options = options;
     this.#parts = [first.request];
@@ -68,7 +70,7 @@ export class JoinedRequest {
 
   /** Whether a request differs from the first one only in its keys. */
   isCompatible(request: JoinableRequest, timeoutMs: number): boolean {
-    const first = this.#first;
+    const first = this.#firstRequest;
     if (Math.abs(timeoutMs - this.#timeoutMs) > toleranceMs) return false;
     if (first.kind === 'put' && request.kind === 'put') {
       const isSameAge = Math.abs((first.ageMsMax ?? -1_000) - (request.ageMsMax ?? -1_000)) <= toleranceMs;
@@ -90,7 +92,7 @@ export class JoinedRequest {
   }
 
   build(): Request {
-    const first = this.#first;
+    const first = this.#firstRequest;
     const records: StoredRecord[] = [];
     const pages: RunPage[] = [];
     const keys: TokenKey[] = [];
@@ -108,11 +110,11 @@ export class JoinedRequest {
     const omitsLargeValues = this.#parts.some(
       (part) => part.kind === 'get' && part.omitsLargeValues === true,
     );
-    const getFields = omitsLargeValues ? { timeoutMs, keys, omitsLargeValues } : { timeoutMs, keys };
-    if (tokens.length === 0) return { kind: 'get', ...getFields };
+    const readFields = omitsLargeValues ? { timeoutMs, keys, omitsLargeValues } : { timeoutMs, keys };
+    if (tokens.length === 0) return { kind: 'get', ...readFields };
     return keys.length === 0
       ? { kind: 'get-fingerprints', timeoutMs, tokens }
-      : { kind: 'get-mixed', ...getFields, tokens };
+      : { kind: 'get-mixed', ...readFields, tokens };
   }
 
   /** Splits the result into one result per original request, in order. If the joined request failed, every request gets that failure. */

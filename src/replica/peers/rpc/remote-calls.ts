@@ -64,7 +64,7 @@ export class RemoteCalls {
   readonly #calls = new CallTable<Call>();
   /** Timed-out calls that still accept late replies, oldest first. Holds at most `replicaLimits.lateRepliesMax`. */
   readonly #lateCalls = new Map<number, LateCall>();
-  readonly #inFlight = new Map<NodeId, number>();
+  readonly #inFlightCounts = new Map<NodeId, number>();
   readonly #onStaleEpoch: ((peer: NodeId) => void) | undefined;
   #isStopped = false;
   #isEpochStale = false;
@@ -103,7 +103,7 @@ export class RemoteCalls {
   /** The total number of outstanding requests to all peers. */
   get inFlight(): number {
     let count = 0;
-    for (const peerCount of this.#inFlight.values()) count += peerCount;
+    for (const peerCount of this.#inFlightCounts.values()) count += peerCount;
     return count;
   }
 
@@ -129,28 +129,29 @@ export class RemoteCalls {
       pendingTargets: [],
       cancelTimer: noop,
     };
-    let unreachable: NodeId[] | undefined;
+    let unreachablePeers: NodeId[] | undefined;
     for (const peer of peers) {
       const incarnation = this.#peerIncarnation(peer);
-      const inFlight = this.#inFlight.get(peer) ?? 0;
+      const inFlightCount = this.#inFlightCounts.get(peer) ?? 0;
       if (
         incarnation !== undefined &&
         !this.#isStopped &&
-        inFlight < replicaLimits.peerRequestsInFlightMax &&
+        inFlightCount < replicaLimits.peerRequestsInFlightMax &&
         this.#transport.send(peer, frame, tail)
       ) {
         call.pendingTargets.push({ id: peer, incarnation });
-        this.#inFlight.set(peer, inFlight + 1);
+        this.#inFlightCounts.set(peer, inFlightCount + 1);
       } else {
-        unreachable ??= [];
-        unreachable.push(peer);
+        unreachablePeers ??= [];
+        unreachablePeers.push(peer);
       }
     }
     if (call.pendingTargets.length > 0) {
       this.#calls.add(call);
-      call.cancelTimer = this.#clock.startTimer(timeoutMs, () => this.#timeOut(call));
+      call.cancelTimer = this.#clock.startTimer(timeoutMs, () => this.#onTimeout(call));
     }
-    if (unreachable !== undefined) for (const peer of unreachable) onResult(peer, { kind: 'unreachable' });
+    if (unreachablePeers !== undefined)
+      for (const peer of unreachablePeers) onResult(peer, { kind: 'unreachable' });
   }
 
   /** Runs `work`, then immediately flushes the messages that it sent to peers. */
@@ -196,7 +197,7 @@ export class RemoteCalls {
     for (const sequence of this.#lateCalls.keys()) this.#dropLateCall(sequence);
   }
 
-  #timeOut(call: Call): void {
+  #onTimeout(call: Call): void {
     const nowMs = this.#clock.monotonicNow();
     const { sentAtMs, timeoutMs } = call;
     this.#suspicion?.detectLocalStall({ dueAtMs: sentAtMs + timeoutMs, nowMs });
@@ -233,7 +234,7 @@ export class RemoteCalls {
 
   #finish(call: Call, peer: NodeId, result: CallResult): void {
     if (!removeTarget(call.pendingTargets, peer)) return;
-    this.#inFlight.set(peer, (this.#inFlight.get(peer) ?? 1) - 1);
+    this.#inFlightCounts.set(peer, (this.#inFlightCounts.get(peer) ?? 1) - 1);
     if (call.pendingTargets.length === 0) {
       this.#calls.delete(call);
       call.cancelTimer();
@@ -252,7 +253,7 @@ export class RemoteCalls {
  * peer.
  */
 export function callUntilAborted(
-  calls: Pick<RemoteCalls, 'call'>,
+  rpc: Pick<RemoteCalls, 'call'>,
   peer: NodeId,
   request: Request & { readonly timeoutMs: number },
   signal: AbortSignal,
@@ -261,7 +262,7 @@ export function callUntilAborted(
     const onAbort = (): void => resolve({ kind: 'unreachable' });
     if (signal.aborted) return onAbort();
     signal.addEventListener('abort', onAbort, { once: true });
-    calls.call([peer], request, request.timeoutMs, (_, result) => {
+    rpc.call([peer], request, request.timeoutMs, (_, result) => {
       signal.removeEventListener('abort', onAbort);
       resolve(result);
     });

@@ -46,27 +46,27 @@ export class RequestAge {
     nowMs: number,
   ): number {
     const { incarnation, sentTick } = message;
-    const difference = (toTick(nowMs) - sentTick) & tickMask;
+    const offsetTicks = (toTick(nowMs) - sentTick) & tickMask;
     let baseline = this.#baselines.get(sender);
     if (baseline?.incarnation !== incarnation || nowMs > baseline.windowEndsMs + ageMsMax) {
       const windowEndsMs = nowMs + windowMs;
-      baseline = { incarnation, minTicks: difference, previousMinTicks: difference, windowEndsMs };
+      baseline = { incarnation, minTicks: offsetTicks, previousMinTicks: offsetTicks, windowEndsMs };
       this.#baselines.set(sender, baseline);
     } else if (nowMs >= baseline.windowEndsMs) {
       baseline.previousMinTicks = baseline.minTicks;
-      baseline.minTicks = difference;
+      baseline.minTicks = offsetTicks;
       baseline.windowEndsMs = nowMs + windowMs;
     }
-    if (subtractTicks(difference, baseline.minTicks) < 0) baseline.minTicks = difference;
+    if (subtractTicks(offsetTicks, baseline.minTicks) < 0) baseline.minTicks = offsetTicks;
     const baselineTicks =
       subtractTicks(baseline.previousMinTicks, baseline.minTicks) < 0
         ? baseline.previousMinTicks
         : baseline.minTicks;
-    return subtractTicks(difference, baselineTicks) * tickMs;
+    return subtractTicks(offsetTicks, baselineTicks) * tickMs;
   }
 }
 
 /** Subtracts two 16-bit tick counts, allowing for wraparound. The result is signed. */
-function subtractTicks(difference: number, other: number): number {
-  return ((difference - other) << 16) >> 16;
+function subtractTicks(left: number, right: number): number {
+  return ((left - right) << 16) >> 16;
 }

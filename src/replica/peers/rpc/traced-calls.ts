@@ -4,14 +4,14 @@ import type { Span } from '../../../ports/tracing.ts';
 import type { PeerCalls } from './batched-calls.ts';
 import type { CallResult } from './remote-calls.ts';
 
-/** Wraps `calls` so that each RPC to a peer is recorded as a child span of `parentSpan`. */
-export function withTracing(calls: PeerCalls, parentSpan: Span): PeerCalls {
+/** Wraps `rpc` so that each RPC to a peer is recorded as a child span of `parentSpan`. */
+export function withTracing(rpc: PeerCalls, parentSpan: Span): PeerCalls {
   const call: PeerCalls['call'] = (peers, request, timeoutMs, onResult, onLateReply) => {
     // Send a separate message to each peer, because each message carries the id of its own span.
     for (const peer of peers) {
       const span = parentSpan.startClientSpan(`${request.kind} ${peer}`, { 'mini_dynamo.peer': peer });
       const traced = { ...request, traceparent: span.traceparent };
-      calls.call(
+      rpc.call(
         [peer],
         traced,
         timeoutMs,
@@ -27,13 +27,13 @@ export function withTracing(calls: PeerCalls, parentSpan: Span): PeerCalls {
     call,
     callOne: (peer, request, timeoutMs) =>
       new Promise((resolve) => call([peer], request, timeoutMs, (_, result) => resolve(result))),
-    flushAfter: (work) => calls.flushAfter(work),
-    batch: (work) => calls.batch(work),
+    flushAfter: (work) => rpc.flushAfter(work),
+    batch: (work) => rpc.batch(work),
     get isStopped() {
-      return calls.isStopped;
+      return rpc.isStopped;
     },
     get isEpochStale() {
-      return calls.isEpochStale;
+      return rpc.isEpochStale;
     },
   };
 }

@@ -12,7 +12,7 @@ import type { NodeContext } from '../../node-context.ts';
 
 /** Collects the key prefixes from all live members. Never rejects. */
 export async function coordinateBranches(
-  { config, placement, calls, clock, isUp }: NodeContext,
+  { config, placement, rpc, clock, isUp }: NodeContext,
   store: Pick<Store, 'branches'>,
 ): Promise<BranchList> {
   const { id: selfId, members, quorum, timing } = config;
@@ -23,7 +23,7 @@ export async function coordinateBranches(
   } as const;
   const peers =
     placement.level < featureLevels.keyFilters ? [] : members.filter(({ id }) => id !== selfId && isUp(id));
-  const replies = await Promise.all(peers.map(({ id }) => calls.callOne(id, request, request.timeoutMs)));
+  const replies = await Promise.all(peers.map(({ id }) => rpc.callOne(id, request, request.timeoutMs)));
   const lists = [store.branches(request.atMs), ...replies.filter((reply) => reply.kind === 'branches')];
   const copiesPerKey = (Math.min(quorum.n, members.length) * lists.length) / members.length;
   const { branches, isComplete } = mergeBranches(lists);

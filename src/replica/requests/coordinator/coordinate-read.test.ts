@@ -121,7 +121,7 @@ async function startCoordinator(
     config,
     placement: placementFor(config),
     replica,
-    calls: new BatchedCalls(calls, { checksum: crc32, level: 1 }),
+    rpc: new BatchedCalls(calls, { checksum: crc32, level: 1 }),
     pages: { pagesOf: () => undefined },
     nodeClock,
     clock,

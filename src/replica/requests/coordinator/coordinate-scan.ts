@@ -402,12 +402,12 @@ class PageScan {
   }
 
   #call(replicaId: NodeId, request: MerkleRequest): Promise<CallResult> {
-    const { calls, config } = this.#nodeContext;
+    const { rpc, config } = this.#nodeContext;
     if (replicaId === config.id) {
       // A scan treats a failing store like a replica that does not reply.
       return this.#localResponder.handle(request).catch(() => ({ kind: 'unreachable' }) as const);
     }
-    return calls.callOne(replicaId, request, request.timeoutMs);
+    return rpc.callOne(replicaId, request, request.timeoutMs);
   }
 }
 

@@ -187,7 +187,7 @@ export class Coordinator implements ClientRequests {
   }
 
   flushAfter(work: () => void): void {
-    this.#nodeContext.calls.flushAfter(work);
+    this.#nodeContext.rpc.flushAfter(work);
   }
 
   /** Switches to a new placement; see `RequestSender.switchEpoch`. */

@@ -119,7 +119,7 @@ export class ReadFanOut {
 
   #send(nodes: readonly NodeId[], kind: ReadKind): void {
     if (nodes.length === 0) return;
-    const { config, calls, clock, replica } = this.#nodeContext;
+    const { config, rpc, clock, replica } = this.#nodeContext;
     const { keys, deadlineMs, recordSize } = this.#options;
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
     const tokens = kind === 'fingerprints' ? packTokens(keys) : [];
@@ -130,7 +130,7 @@ export class ReadFanOut {
         kind === 'records'
           ? this.#createGetRequest(timeoutMs)
           : ({ kind: 'get-fingerprints', timeoutMs, tokens } as const);
-      calls.call(peers, request, timeoutMs, (node, result) =>
+      rpc.call(peers, request, timeoutMs, (node, result) =>
         this.#onCallDone(node, this.#extractReply(result)),
       );
     }

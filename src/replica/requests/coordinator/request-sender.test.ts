@@ -49,7 +49,7 @@ class Harness {
     const nodeContext = {
       config,
       placement: placementFor(config),
-      calls: Object.assign(this.#calls, { call: refuse, batch: (work: () => void) => work() }),
+      rpc: Object.assign(this.#calls, { call: refuse, batch: (work: () => void) => work() }),
       replica: { hasConsensusVersion: () => false },
       nodeClock: createNodeClock(clock),
       clock,

@@ -141,7 +141,7 @@ export class RequestSender {
       });
     };
     const batches = new RouteBatches(startBatch);
-    nodeContext.calls.batch(() => {
+    nodeContext.rpc.batch(() => {
       for (const read of reads) {
         if (this.#isInGroup(read)) {
           onDone(read, undefined);
@@ -174,7 +174,7 @@ export class RequestSender {
       writeOrder.end(write.token);
       onDone(write, outcome);
     };
-    this.#nodeContext.calls.batch(() => this.#sendPlain(plainWrites, waitedMs, onPlainDone));
+    this.#nodeContext.rpc.batch(() => this.#sendPlain(plainWrites, waitedMs, onPlainDone));
   }
 
   /**
@@ -304,8 +304,8 @@ export class RequestSender {
   }
 
   /** True if an outcome must be discarded: the placement has changed, or the request failed and a peer has a newer placement. */
-  #shouldDiscard({ calls }: NodeContext, isFailure: boolean): boolean {
-    return !this.#isStopping && (calls.isStopped || (calls.isEpochStale && isFailure));
+  #shouldDiscard({ rpc }: NodeContext, isFailure: boolean): boolean {
+    return !this.#isStopping && (rpc.isStopped || (rpc.isEpochStale && isFailure));
   }
 
   /**
