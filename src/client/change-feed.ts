@@ -6,7 +6,7 @@
  */
 
 import { readEvents } from './event-stream.ts';
-import type { Failover } from './failover.ts';
+import type { ClientSession } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { StoreError } from './store-error.ts';
 import { decodeBase64 } from './stored-siblings.ts';
@@ -30,24 +30,24 @@ interface ChangeEvent {
 const debounceMs = 20;
 const pollIntervalMs = 1_000;
 /** After one of these errors, the request for the stream is retried with broader key prefixes. */
-const rejectionCodes =
+const rejectionPattern =
   /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|OVERLOADED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
 export class ChangeFeed {
-  readonly #failover: Failover;
+  readonly #session: ClientSession;
   readonly #subscribers = new Set<Subscriber>();
   #controller: AbortController | undefined;
   #isReopenScheduled = false;
 
-  constructor(failover: Failover) {
-    this.#failover = failover;
+  constructor(session: ClientSession) {
+    this.#session = session;
   }
 
   /** Registers a watch, and returns a function that cancels it. */
   subscribe(target: WatchTarget, onChange: Subscriber['onChange']): () => void {
     const subscriber = { target, onChange };
     this.#subscribers.add(subscriber);
-    if (!this.#isReopenScheduled) this.#failover.after(debounceMs, () => this.#reopen());
+    if (!this.#isReopenScheduled) this.#session.setTimer(debounceMs, () => this.#reopen());
     this.#isReopenScheduled = true;
     return () => {
       this.#subscribers.delete(subscriber);
@@ -61,22 +61,22 @@ export class ChangeFeed {
     const previous = this.#controller;
     if (this.#subscribers.size === 0) return previous?.abort();
     this.#controller = new AbortController();
-    void this.#stream(this.#controller.signal, () => previous?.abort());
+    void this.#runStream(this.#controller.signal, () => previous?.abort());
   }
 
-  async #stream(signal: AbortSignal, closePrevious: () => void): Promise<void> {
+  async #runStream(signal: AbortSignal, closePrevious: () => void): Promise<void> {
     const bodies = buildWatchRequests(Array.from(this.#subscribers, ({ target }) => target));
     if (bodies.length === 0) return closePrevious();
-    let rejections = 0;
+    let rejectionCount = 0;
     const request = { method: 'POST', path: '/keys/watch', isStream: true, isRead: true } as const;
     const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
     while (!signal.aborted) {
       try {
-        const body = bodies[rejections % bodies.length];
-        const response = await this.#failover.send({ ...request, headers, body, signal });
+        const body = bodies[rejectionCount % bodies.length];
+        const response = await this.#session.send({ ...request, headers, body, signal });
         closePrevious();
         await readEvents(
-          this.#failover,
+          this.#session,
           response,
           (data) => this.#notify(JSON.parse(data) as ChangeEvent),
           signal,
@@ -84,11 +84,11 @@ export class ChangeFeed {
       } catch (error) {
         // The error is not reported here. If it persists, each watch encounters it on its next read.
         closePrevious();
-        if (error instanceof StoreError && rejectionCodes.test(error.code)) rejections++;
+        if (error instanceof StoreError && rejectionPattern.test(error.code)) rejectionCount++;
       }
       if (signal.aborted) return;
       this.#notify({});
-      await this.#failover.sleep(pollIntervalMs, signal).catch(() => undefined);
+      await this.#session.sleep(pollIntervalMs, signal).catch(() => undefined);
     }
   }
 

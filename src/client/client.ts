@@ -15,7 +15,7 @@
 import { ChangeFeed } from './change-feed.ts';
 import { ExactNumbers } from './exact-numbers.ts';
 import { parseReadResponse, isMissing, parseVersion, type Found, type Key, type Sum } from './read-result.ts';
-import { Failover, type ClientResponse } from './failover.ts';
+import { ClientSession, type ClientResponse } from './failover.ts';
 import { withLock, type Held, type LockKeyAccess, type LockOptions } from './lock.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
@@ -120,13 +120,13 @@ export function connect(nodes: string | readonly string[], options: ConnectOptio
 
 /** A client of one cluster; create it with `connect`. Failed requests reject with a `StoreError`. */
 export class Client {
-  readonly #failover: Failover;
+  readonly #session: ClientSession;
   readonly #changeFeed: ChangeFeed;
 
   constructor(nodes: readonly string[], options: ConnectOptions) {
     checkOptions('connect', options);
-    this.#failover = new Failover(nodes, options);
-    this.#changeFeed = new ChangeFeed(this.#failover);
+    this.#session = new ClientSession(nodes, options);
+    this.#changeFeed = new ChangeFeed(this.#session);
   }
 
   /**
@@ -174,13 +174,13 @@ export class Client {
     const { r, as, signal, everyMs = 1_000 } = options;
     if (!(everyMs >= 1)) throw new RangeError('everyMs must be at least 1 ms');
     const dependencies: WatchDependencies = {
-      failover: this.#failover,
-      changeFeed: isolatesRequests ? new ChangeFeed(this.#failover) : this.#changeFeed,
+      session: this.#session,
+      changeFeed: isolatesRequests ? new ChangeFeed(this.#session) : this.#changeFeed,
       read: (key, etag) => {
         const headers: Record<string, string> = etag === undefined ? {} : { 'If-None-Match': etag };
         return this.#request({ method: 'GET', key, options, headers, query: { r } });
       },
-      list: (prefix) => this.keys({ prefix, ...(signal === undefined ? {} : { signal }) }),
+      listKeys: (prefix) => this.keys({ prefix, ...(signal === undefined ? {} : { signal }) }),
     };
     try {
       for await (const { key, result: response, error } of watchKeys(dependencies, target, {
@@ -324,7 +324,7 @@ export class Client {
     options: UpdateOptions = {},
   ): Promise<Found<Value>> {
     checkOptions('update', options);
-    return await retryOnConflict(this.#failover, [key], options, async (remainingOptions) => {
+    return await retryOnConflict(this.#session, [key], options, async (remainingOptions) => {
       const current = await this.#readForUpdate(key, remainingOptions());
       const numbers = new ExactNumbers();
       const previous = current && decodeForUpdate(current.stored, options.as, numbers);
@@ -390,7 +390,7 @@ export class Client {
     options: TransactOptions,
   ): Promise<Result> {
     const uniqueKeys = [...new Map(Array.from(keys, (key) => [encodeKey(key), key])).values()];
-    return await retryOnConflict(this.#failover, uniqueKeys, options, async (remainingOptions) => {
+    return await retryOnConflict(this.#session, uniqueKeys, options, async (remainingOptions) => {
       // These reads are not a consistent snapshot. That is safe, because the commit checks that all versions are still current.
       const reads = uniqueKeys.map(async (key) => ({
         key,
@@ -403,7 +403,7 @@ export class Client {
         const { commitBody: body, isIdempotent } = transaction;
         const headers = { 'Content-Type': 'application/json' };
         const request = { method: 'POST', path: '/keys', key: uniqueKeys[0], headers, body, isIdempotent };
-        const { status } = await this.#failover.send({ ...request, ...remainingOptions() });
+        const { status } = await this.#session.send({ ...request, ...remainingOptions() });
         if (status !== 204) throw createRedirectError(status);
         return result;
       };
@@ -424,7 +424,7 @@ export class Client {
     checkOptions('once', options);
     const { ttlMs = onceTtlMs, ...rest } = options;
     const allKeys = [id, ...keys];
-    return await retryWhileUnknown(this.#failover, options, (remainingMs) =>
+    return await retryWhileUnknown(this.#session, options, (remainingMs) =>
       this.#transact(allKeys, (transaction) => runOnce(transaction, { id, ttlMs }, change), {
         ...rest,
         timeoutMs: remainingMs,
@@ -449,7 +449,7 @@ export class Client {
     options: LockOptions = {},
   ): Promise<Result> {
     checkOptions('lock', options);
-    return await withLock({ key: this.#createLockKey(key), failover: this.#failover }, work, options);
+    return await withLock({ key: this.#lockKeyAccess(key), session: this.#session }, work, options);
   }
 
   /** Like `lock`, but does not wait: returns undefined if another client holds the lock. */
@@ -480,9 +480,9 @@ export class Client {
   async limit(key: Key, options: LimitOptions): Promise<Limited> {
     checkOptions('limit', options);
     const { count, perMs, signal, timeoutMs } = options;
-    const deadline = this.#failover.deadlineAfter(timeoutMs);
+    const deadline = this.#session.deadlineAfter(timeoutMs);
     const remainingOptions = (): RequestOptions => ({
-      timeoutMs: Math.max(1, this.#failover.remainingMs(deadline)),
+      timeoutMs: Math.max(1, this.#session.remainingMs(deadline)),
       ...(signal === undefined ? {} : { signal }),
     });
     const counter: LimitCounter = {
@@ -497,7 +497,7 @@ export class Client {
         ),
       remove: ({ version: ifVersion }) => this.#delete(key, { ...remainingOptions(), ifVersion }),
     };
-    return await checkRateLimit(counter, this.#failover, { count, perMs });
+    return await checkRateLimit(counter, this.#session, { count, perMs });
   }
 
   /**
@@ -512,16 +512,16 @@ export class Client {
   async command(name: string, ...args: readonly unknown[]): Promise<CommandReply> {
     const [command, options] = splitOptions([name, ...args]);
     checkOptions('command', options);
-    return await runCommand(this.#failover, command, options);
+    return await runCommand(this.#session, command, options);
   }
 
-  #createLockKey(key: Key): LockKeyAccess {
+  #lockKeyAccess(key: Key): LockKeyAccess {
     return {
       read: async (requestOptions) => {
         const current = await this.get(key, { ...requestOptions, as: 'bytes' });
         return current && { holderId: new TextDecoder().decode(current.value), version: current.version };
       },
-      write: async (name, { ifVersion, ttlMs, ...requestOptions }) => {
+      write: async (holderId, { ifVersion, ttlMs, ...requestOptions }) => {
         const condition =
           ifVersion === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifVersion}"` };
         const headers = { 'Content-Type': 'text/plain; charset=utf-8', ...condition };
@@ -530,7 +530,7 @@ export class Client {
           key,
           options: requestOptions,
           headers,
-          body: name,
+          body: holderId,
           query: { ttl: ttlMs },
           isIdempotent: true,
         });
@@ -565,7 +565,7 @@ export class Client {
   ): Promise<Found<Value> | undefined> {
     checkOptions('merge', options);
     const { r, as, ttlMs, contentType } = options;
-    const deadline = this.#failover.deadlineAfter(options.timeoutMs);
+    const deadline = this.#session.deadlineAfter(options.timeoutMs);
     const response = await this.#request({ method: 'GET', key, options, query: { r } });
     const { siblings, context } = parseSiblings(response);
     const numbers = new ExactNumbers();
@@ -573,7 +573,7 @@ export class Client {
     const writeOptions = {
       ...options,
       context,
-      timeoutMs: Math.max(1, this.#failover.remainingMs(deadline)),
+      timeoutMs: Math.max(1, this.#session.remainingMs(deadline)),
     };
     if (value === undefined) {
       if (siblings.length > 0) await this.#delete(key, writeOptions);
@@ -599,7 +599,7 @@ export class Client {
     } catch (error) {
       // A conflict means that the siblings have expired since they were read.
       const isExpired = error instanceof StoreError && error.outcome === 'conflict';
-      if (isExpired && this.#failover.remainingMs(deadline) > 0) return await this.merge(key, merge, options);
+      if (isExpired && this.#session.remainingMs(deadline) > 0) return await this.merge(key, merge, options);
       if (firstSibling !== undefined) throw error;
       const probe = {
         method: 'GET',
@@ -623,7 +623,7 @@ export class Client {
     let cursor: string | null = '0000000000000000';
     while (cursor !== null) {
       const path = `/keys?cursor=${cursor}&${prefixQuery}`;
-      const response = await this.#failover.send({ method: 'GET', path, signal, timeoutMs });
+      const response = await this.#session.send({ method: 'GET', path, signal, timeoutMs });
       const page = decodeValue(response, 'json') as KeysPage;
       for (const { key, key_base64: encoded = '' } of page.keys) yield key ?? decodeBase64(encoded);
       cursor = page.cursor;
@@ -643,7 +643,7 @@ export class Client {
     const { signal, timeoutMs } = options;
     const path = `/messages?channel=${encodeKey(channel)}`;
     const { body } = encodeValue(message);
-    const response = await this.#failover.send({ method: 'POST', path, body, signal, timeoutMs });
+    const response = await this.#session.send({ method: 'POST', path, body, signal, timeoutMs });
     return (decodeValue(response, 'json') as { readonly delivered: number }).delivered;
   }
 
@@ -663,11 +663,11 @@ export class Client {
       ...channelList.map((name) => `channel=${encodeKey(name)}`),
       ...(options.patterns ?? []).map((pattern) => `pattern=${encodeKey(pattern)}`),
     ];
-    return await openSubscription(this.#failover, `/messages?${parameters.join('&')}`, listener, options);
+    return await openSubscription(this.#session, `/messages?${parameters.join('&')}`, listener, options);
   }
 
   #request(request: KeyRequest): Promise<ClientResponse> {
-    return sendKeyRequest(this.#failover, request);
+    return sendKeyRequest(this.#session, request);
   }
 }
 

@@ -1,13 +1,13 @@
 /** Reads a node's stream of server-sent events. */
 
-import type { Failover, ClientResponse } from './failover.ts';
+import type { ClientSession, ClientResponse } from './failover.ts';
 
 /** How long a stream may be silent before it is closed. A node sends an event or a keep-alive at least every 15 seconds. */
 const idleTimeoutMs = 40_000;
 
 /** Passes the data of each event to the listener until the stream closes, breaks or times out, or the signal aborts. */
 export async function readEvents(
-  failover: Failover,
+  session: ClientSession,
   { stream }: ClientResponse,
   listener: (data: string) => void,
   signal: AbortSignal,
@@ -21,7 +21,7 @@ export async function readEvents(
   let text = '';
   try {
     for (;;) {
-      const cancelTimer = failover.after(idleTimeoutMs, stop);
+      const cancelTimer = session.setTimer(idleTimeoutMs, stop);
       const chunk = await reader.read().finally(cancelTimer);
       if (chunk.done) return;
       text += decoder.decode(chunk.value, { stream: true });

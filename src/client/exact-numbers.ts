@@ -39,7 +39,7 @@ export class ExactNumbers {
     if (!this.#hasLossyNumbers) return;
     for (const entry of this.#unindexed.splice(0)) {
       const quoted = entry.text.replace(stringOrNumberPattern, (token) =>
-        isString(token) ? token : `"${token}"`,
+        isStringToken(token) ? token : `"${token}"`,
       );
       const root: Original = {
         value: JSON.parse(entry.text),
@@ -47,7 +47,7 @@ export class ExactNumbers {
         isPositionStable: true,
       };
       this.#roots.set(entry.stored, root);
-      this.#index(entry.value, root);
+      this.#indexValue(entry.value, root);
     }
   }
 
@@ -82,7 +82,7 @@ export class ExactNumbers {
     return marked.replace(new RegExp(`"${marker}([\\d.eE+-]+)"`, 'g'), '$1');
   }
 
-  #index(member: unknown, original: Original | undefined): void {
+  #indexValue(member: unknown, original: Original | undefined): void {
     if (original === undefined) return;
     const { value, numberTexts } = original;
     if (typeof value === 'number' && isHighPrecision(value))
@@ -93,7 +93,7 @@ export class ExactNumbers {
     if (!isObject(value)) return;
     if (isObject(member)) this.#originals.set(member, original);
     for (const name of Object.keys(value))
-      this.#index(isObject(member) ? member[name] : undefined, getMember(original, name));
+      this.#indexValue(isObject(member) ? member[name] : undefined, getMember(original, name));
   }
 
   /** The original text of a number; undefined for a number that the application computed. */
@@ -113,11 +113,11 @@ export class ExactNumbers {
 
 function hasLossyNumber(text: string): boolean {
   for (const [token] of text.matchAll(stringOrNumberPattern))
-    if (!isString(token) && String(Number(token)) !== token) return true;
+    if (!isStringToken(token) && String(Number(token)) !== token) return true;
   return false;
 }
 
-function isString(token: string): boolean {
+function isStringToken(token: string): boolean {
   return token.startsWith('"');
 }
 
@@ -161,6 +161,6 @@ function markIfReordered(member: object, original: Original | undefined): Origin
 
 function joinHighPrecisionNumbers(text: string): string {
   return (text.match(stringOrNumberPattern) ?? [])
-    .filter((token) => !isString(token) && isHighPrecision(Number(token)))
+    .filter((token) => !isStringToken(token) && isHighPrecision(Number(token)))
     .join();
 }

@@ -112,7 +112,7 @@ const placeholderNode: Node = { baseUrl: '', headers: {} };
 /** The per-key update queues, shared by all clients with the same environment: normally, all clients of this process. */
 const queuesByEnvironment = new WeakMap<ClientEnvironment, UpdateQueues>();
 
-export class Failover {
+export class ClientSession {
   readonly #liveness: NodeLiveness;
   readonly #nodes: readonly Node[];
   readonly #routing: ReplicaRouting | undefined;
@@ -160,7 +160,7 @@ export class Failover {
     const { routeToReplicas = usesPlatformFetch && reportsConnectionRefused } = options;
     if (!routeToReplicas || isolatesRequests) return;
     const get = async (node: Node, path: string): Promise<Uint8Array | undefined> => {
-      const response = await this.#attempt(
+      const response = await this.#sendOnce(
         node,
         { method: 'GET', path },
         { remainingMs: routingTimeoutMs, round: 0 },
@@ -195,16 +195,16 @@ export class Failover {
     /** The error to report. An error returned by a node is preferred, since it is more informative than a network error. */
     let bestError: StoreError | undefined;
     const replicas = request.key === undefined ? [] : (this.#routing?.getReplicas(request.key) ?? []);
-    // The replicas are tried first, while `failures` is zero or negative. Only failures of configured nodes count towards the backoff.
-    for (let failures = 1 - replicas.length; ; failures++) {
+    // The replicas are tried first, while `failureCount` is zero or negative. Only failures of configured nodes count towards the backoff.
+    for (let failureCount = 1 - replicas.length; ; failureCount++) {
       request.signal?.throwIfAborted();
       const node =
-        replicas[failures - 1 + replicas.length] ?? this.#nodes[this.#currentIndex] ?? placeholderNode;
+        replicas[failureCount - 1 + replicas.length] ?? this.#nodes[this.#currentIndex] ?? placeholderNode;
       const responseCountBefore = this.#responseCount;
-      const round = Math.floor(Math.max(0, failures - 1) / this.#nodes.length);
+      const round = Math.floor(Math.max(0, failureCount - 1) / this.#nodes.length);
       const remainingMs = deadline - now();
-      const attempt = this.#attemptWithProbe(node, request, { remainingMs, round, retryOf, context });
-      const response = await attempt.catch((reason: unknown) => {
+      const sending = this.#probeAndSend(node, request, { remainingMs, round, retryOf, context });
+      const response = await sending.catch((reason: unknown) => {
         // The caller aborted the call. If no node has responded since this attempt began, this node may be hung, so switch to the next one.
         if (this.#responseCount === responseCountBefore) this.#switchFrom(node);
         throw reason;
@@ -224,7 +224,7 @@ export class Failover {
       retryOf = response.retryOf ?? retryOf;
       context = response.context ?? context;
       hasUntrackedAttempt ||= response.error.outcome === 'unknown' && response.retryOf === undefined;
-      if (failures <= 0 || failures % this.#nodes.length > 0) continue;
+      if (failureCount <= 0 || failureCount % this.#nodes.length > 0) continue;
       if (now() + backoffMs >= deadline) throw error;
       await this.sleep(backoffMs, request.signal);
       backoffMs = Math.min(2 * backoffMs, backoffMsMax);
@@ -242,7 +242,7 @@ export class Failover {
       left.baseUrl < right.baseUrl ? -1 : 1,
     );
     const attempt = { remainingMs: firstNodeTimeoutMs, round: 0 };
-    const response = await this.#attempt(first, { ...request, isStream: true }, attempt);
+    const response = await this.#sendOnce(first, { ...request, isStream: true }, attempt);
     return 'error' in response ? undefined : response;
   }
 
@@ -272,7 +272,7 @@ export class Failover {
   }
 
   /** Starts a timer, and returns a function that cancels it. */
-  after(delayMs: number, callback: () => void): () => void {
+  setTimer(delayMs: number, callback: () => void): () => void {
     return this.#environment.after(delayMs, callback);
   }
 
@@ -298,25 +298,25 @@ export class Failover {
   }
 
   /** Makes one attempt. Before a write to a node that may be down, probes the node with `GET /health`. */
-  async #attemptWithProbe(
+  async #probeAndSend(
     node: Node,
     request: ClientRequest,
     attempt: Attempt,
   ): Promise<ClientResponse | Failure> {
     if (!isWriteRequest(request) || !this.#liveness.needsProbe(node.baseUrl, this.#environment.now()))
-      return await this.#attempt(node, request, attempt);
+      return await this.#sendOnce(node, request, attempt);
     const { remainingMs, round } = attempt;
     const deadline = this.deadlineAfter(remainingMs);
     const probe = { method: 'GET', path: '/health', signal: request.signal };
-    const response = await this.#attempt(node, probe, { remainingMs, round });
+    const response = await this.#sendOnce(node, probe, { remainingMs, round });
     // Skip the node only after a network error, a timeout or a proxy's 5xx. A node that reports itself unhealthy may still coordinate
     // writes. A 4xx may mean only that a proxy does not forward `/health`.
     if ('error' in response && response.isRetryable && !isNodeError(response.error))
       return { error: withOutcome(response.error, 'not-applied'), isRetryable: true };
-    return await this.#attempt(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
+    return await this.#sendOnce(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
   }
 
-  async #attempt(
+  async #sendOnce(
     { baseUrl, headers: authHeaders }: Node,
     request: ClientRequest,
     { remainingMs, round, retryOf, context }: Attempt,
@@ -331,7 +331,7 @@ export class Failover {
       isWrite && !isIdempotent
         ? remainingMs
         : Math.min(remainingMs, computeAttemptTimeoutMs(body?.length ?? 0, round));
-    let cancel = this.#environment.after(timeoutMs, abort);
+    let cancelTimer = this.#environment.after(timeoutMs, abort);
     const deadlineHeader = isWrite ? this.#createDeadlineHeader(timeoutMs) : {};
     try {
       const response = await this.#environment.fetch(baseUrl + path, {
@@ -356,9 +356,9 @@ export class Failover {
         return { status, headers: responseHeaders, contentType: '', body: new Uint8Array(0), stream };
       }
       if (!isWrite) {
-        cancel();
+        cancelTimer();
         const contentLength = Number(response.headers.get('content-length') ?? Infinity);
-        cancel = this.#environment.after(
+        cancelTimer = this.#environment.after(
           Math.min(this.remainingMs(deadline), computeAttemptTimeoutMs(contentLength, round)),
           abort,
         );
@@ -403,7 +403,7 @@ export class Failover {
         isRetryable: isNotApplied || isIdempotent,
       };
     } finally {
-      cancel();
+      cancelTimer();
       removeAbortListener();
     }
   }
@@ -431,11 +431,11 @@ export class Failover {
   async sleep(delayMs: number, signal: AbortSignal | undefined, wakeUp?: Promise<void>): Promise<void> {
     signal?.throwIfAborted();
     await new Promise<void>((resolve) => {
-      const cancel = this.#environment.after(delayMs, done);
+      const cancelTimer = this.#environment.after(delayMs, done);
       const removeAbortListener = onAbort(signal, done);
       void wakeUp?.then(done);
       function done(): void {
-        cancel();
+        cancelTimer();
         removeAbortListener();
         resolve();
       }
@@ -515,7 +515,7 @@ function parseFailure(
   const notAppliedOutcome = status === 412 ? 'conflict' : 'not-applied';
   const retryOf = headers.get('x-retry-of') ?? undefined;
   const context = headers.get('x-causal-context') ?? undefined;
-  const retryAfter = Number(headers.get('retry-after') ?? NaN);
+  const retryAfterSeconds = Number(headers.get('retry-after') ?? NaN);
   const error = new StoreError(
     stringField('code') ?? `HTTP_${status}`,
     stringField('message') ?? `${status} ${text}`,
@@ -523,7 +523,7 @@ function parseFailure(
       outcome: isWrite ? (isNotApplied ? notAppliedOutcome : 'unknown') : undefined,
       acknowledged: numberField(isWrite ? 'acknowledged' : 'answered'),
       required: numberField('required'),
-      retryAfterMs: Number.isNaN(retryAfter) ? undefined : retryAfter * 1000,
+      retryAfterMs: Number.isNaN(retryAfterSeconds) ? undefined : retryAfterSeconds * 1000,
     },
   );
   const canDeduplicate = retryOf !== undefined || context !== undefined;
@@ -563,7 +563,7 @@ function formatError(error: unknown): string {
  * header, because `fetch` rejects URLs with credentials, and error messages must not show them.
  */
 function parseNode(
-  node: string,
+  address: string,
   {
     user,
     password = '',
@@ -574,7 +574,7 @@ function parseNode(
     readonly headers?: Readonly<Record<string, string>>;
   },
 ): Node {
-  const url = parseNodeUrl(node);
+  const url = parseNodeUrl(address);
   const credentials =
     url.username === ''
       ? { user, password }

@@ -1,6 +1,6 @@
 /** Builds a `/kv` request: its path, its conditions, and whether it is safe to retry. */
 
-import type { Failover, ClientResponse } from './failover.ts';
+import type { ClientSession, ClientResponse } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
 import type { DeleteOptions, RequestOptions } from './options.ts';
@@ -15,8 +15,8 @@ export interface KeyRequest {
   readonly isIdempotent?: boolean;
 }
 
-/** Sends a request for one key. Rejects like `Failover.send`, or with a `TypeError` if `fetch` cannot send the key. */
-export async function sendKeyRequest(failover: Failover, request: KeyRequest): Promise<ClientResponse> {
+/** Sends a request for one key. Rejects like `ClientSession.send`, or with a `TypeError` if `fetch` cannot send the key. */
+export async function sendKeyRequest(session: ClientSession, request: KeyRequest): Promise<ClientResponse> {
   const { method, key, options, query, headers = {}, body } = request;
   const { mode, signal, timeoutMs } = options;
   const parameters = Object.entries({ ...query, mode })
@@ -31,7 +31,7 @@ export async function sendKeyRequest(failover: Failover, request: KeyRequest): P
   // because they replace only the siblings in that context.
   const isIdempotent =
     request.isIdempotent ?? (headers['If-Match'] !== undefined || options.context !== undefined);
-  return await failover.send({ method, path, key, headers, body, signal, timeoutMs, isIdempotent });
+  return await session.send({ method, path, key, headers, body, signal, timeoutMs, isIdempotent });
 }
 
 /** The headers for the conditions of a write. Throws a `TypeError` for options that contradict each other. */

@@ -8,7 +8,7 @@
  * token lower than the highest it has seen (Kleppmann, "How to do distributed locking", 2016).
  */
 
-import type { Failover } from './failover.ts';
+import type { ClientSession } from './failover.ts';
 import { StoreError } from './store-error.ts';
 
 export interface LockOptions {
@@ -66,12 +66,12 @@ const timeoutMsMin = 250;
 
 /** Acquires the lock, runs `work`, and releases the lock. Rejects with `LOCKED` if another client still holds the lock after `waitMs`. */
 export async function withLock<Result>(
-  lock: { readonly key: LockKeyAccess; readonly failover: Failover },
+  lock: { readonly key: LockKeyAccess; readonly session: ClientSession },
   work: (lockContext: Held) => Result | Promise<Result>,
   options: LockOptions,
 ): Promise<Result> {
   const { signal } = options;
-  const holder = new LockHolder(lock.key, lock.failover, options.ttlMs ?? defaultTtlMs);
+  const holder = new LockHolder(lock.key, lock.session, options.ttlMs ?? defaultTtlMs);
   const waitMs = options.waitMs ?? defaultWaitMs;
   const acquisition = holder.acquire(waitMs, signal ?? new AbortController().signal);
   const version = await acquisition.catch((error: unknown) => {
@@ -99,8 +99,8 @@ export async function withLock<Result>(
 }
 
 class LockHolder {
-  readonly #key: LockKeyAccess;
-  readonly #failover: Failover;
+  readonly #access: LockKeyAccess;
+  readonly #session: ClientSession;
   readonly #ttlMs: number;
   readonly #holderId: string;
   /** The latest version of the key that this holder is known to have written. */
@@ -110,23 +110,23 @@ class LockHolder {
   /** The earliest time at which the lock can expire: one TTL after the start of the last successful write. */
   #expiryDeadline = 0;
 
-  constructor(key: LockKeyAccess, failover: Failover, ttlMs: number) {
-    this.#key = key;
-    this.#failover = failover;
+  constructor(key: LockKeyAccess, session: ClientSession, ttlMs: number) {
+    this.#access = key;
+    this.#session = session;
     this.#ttlMs = ttlMs;
-    this.#holderId = failover.randomId();
+    this.#holderId = session.randomId();
   }
 
   /** Returns the version of the write that acquired the lock. */
   async acquire(waitMs: number, signal: AbortSignal): Promise<string> {
-    const deadline = this.#failover.deadlineAfter(waitMs);
+    const deadline = this.#session.deadlineAfter(waitMs);
     let ifVersion: string | undefined;
     let wasSlow = false;
     for (;;) {
       const failure = await this.#write(ifVersion, { signal });
       if (failure === undefined) {
         if (this.#safeRemainingMs > 0) return this.#version;
-        if (wasSlow && this.#failover.remainingMs(deadline) <= 0)
+        if (wasSlow && this.#session.remainingMs(deadline) <= 0)
           throw new StoreError(
             'LOCK_LOST',
             'acquiring the lock used up most of its TTL because the nodes are slow; increase ttlMs',
@@ -137,14 +137,14 @@ class LockHolder {
         continue;
       }
       for (;;) {
-        const current = await this.#key.read({ signal });
+        const current = await this.#access.read({ signal });
         ifVersion = current?.holderId === this.#holderId ? current.version : undefined;
         if (ifVersion !== undefined) break;
-        if (this.#failover.remainingMs(deadline) <= 0) {
+        if (this.#session.remainingMs(deadline) <= 0) {
           if (failure.outcome === 'unknown') throw failure;
           throw new StoreError('LOCKED', 'another client holds the lock', { outcome: 'conflict' });
         }
-        await this.#failover.sleepWithJitter(pollMsMax, signal);
+        await this.#session.sleepWithJitter(pollMsMax, signal);
         if (current === undefined) break;
       }
     }
@@ -159,40 +159,40 @@ class LockHolder {
       stop();
       onLost();
     };
-    const startExpiryTimer = (): (() => void) => this.#failover.after(this.#safeRemainingMs, reportLost);
-    let cancel = startExpiryTimer();
+    const startExpiryTimer = (): (() => void) => this.#session.setTimer(this.#safeRemainingMs, reportLost);
+    let cancelTimer = startExpiryTimer();
     try {
       for (;;) {
-        await this.#failover.sleep(this.#ttlMs / 3, controller.signal);
+        await this.#session.sleep(this.#ttlMs / 3, controller.signal);
         const isRenewed = await this.#renew(controller.signal);
-        cancel();
+        cancelTimer();
         if (!isRenewed) return reportLost();
-        cancel = startExpiryTimer();
+        cancelTimer = startExpiryTimer();
       }
     } catch (error) {
       if (!controller.signal.aborted) throw error;
     } finally {
-      cancel();
+      cancelTimer();
       doneSignal.removeEventListener('abort', stop);
     }
   }
 
   /** Releases the lock if it is still held. This is best effort, and never rejects. */
   async release(): Promise<void> {
-    const remainingMs = Math.min(this.#failover.remainingMs(this.#expiryDeadline), releaseMsMax);
+    const remainingMs = Math.min(this.#session.remainingMs(this.#expiryDeadline), releaseMsMax);
     const controller = new AbortController();
-    const cancel = this.#failover.after(remainingMs, () => controller.abort());
+    const cancelTimer = this.#session.setTimer(remainingMs, () => controller.abort());
     const requestOptions = { signal: controller.signal, timeoutMs: Math.max(remainingMs / 4, timeoutMsMin) };
     try {
       while (!(await this.#tryRemove(requestOptions))) {
         // An unacknowledged renewal may have created a newer version.
         if (!(await this.#isStillHeld(requestOptions))) return;
-        await this.#failover.sleepWithJitter(retryMsMax, controller.signal);
+        await this.#session.sleepWithJitter(retryMsMax, controller.signal);
       }
     } catch {
       // Ignore the failure: the work is done, and the lock will expire.
     } finally {
-      cancel();
+      cancelTimer();
     }
   }
 
@@ -204,10 +204,10 @@ class LockHolder {
     if (!this.#isOutcomeUnknown) return;
     try {
       // Wait first, because the write may still be in flight.
-      await this.#failover.sleep(pollMsMax, undefined);
+      await this.#session.sleep(pollMsMax, undefined);
       const { signal } = new AbortController();
       if (!(await this.#isStillHeld({ signal, timeoutMs: releaseMsMax }))) return;
-      this.#expiryDeadline = this.#failover.deadlineAfter(this.#ttlMs);
+      this.#expiryDeadline = this.#session.deadlineAfter(this.#ttlMs);
       await this.release();
     } catch {
       // Ignore the failure: the lock will expire.
@@ -219,12 +219,12 @@ class LockHolder {
    * quarter of the TTL.
    */
   get #safeRemainingMs(): number {
-    return this.#failover.remainingMs(this.#expiryDeadline) - this.#ttlMs / 4;
+    return this.#session.remainingMs(this.#expiryDeadline) - this.#ttlMs / 4;
   }
 
   async #tryRemove(requestOptions: LockRequestOptions): Promise<boolean> {
     try {
-      await this.#key.remove(this.#version, requestOptions);
+      await this.#access.remove(this.#version, requestOptions);
       return true;
     } catch (error) {
       if (isConflictOrUnknown(error)) return false;
@@ -243,13 +243,13 @@ class LockHolder {
         // No node can serve the request now; retry.
         signal.throwIfAborted();
       }
-      await this.#failover.sleepWithJitter(retryMsMax, signal);
+      await this.#session.sleepWithJitter(retryMsMax, signal);
     }
   }
 
   /** Reads the key, and returns whether it still contains this holder's id. If so, updates `#version`. */
   async #isStillHeld(requestOptions: LockRequestOptions): Promise<boolean> {
-    const current = await this.#key.read(requestOptions);
+    const current = await this.#access.read(requestOptions);
     if (current?.holderId !== this.#holderId) return false;
     this.#version = current.version;
     return true;
@@ -263,10 +263,10 @@ class LockHolder {
     ifVersion: string | undefined,
     requestOptions: LockRequestOptions,
   ): Promise<StoreError | undefined> {
-    const deadline = this.#failover.deadlineAfter(this.#ttlMs);
+    const deadline = this.#session.deadlineAfter(this.#ttlMs);
     this.#isOutcomeUnknown = true;
     try {
-      this.#version = await this.#key.write(this.#holderId, {
+      this.#version = await this.#access.write(this.#holderId, {
         ...requestOptions,
         ifVersion,
         ttlMs: this.#ttlMs,

@@ -9,15 +9,15 @@
 import { reportsConnectionRefused } from './runtime.ts';
 
 /** How long a node is assumed to be up after a response. Back-to-back requests therefore need no probes. */
-const responseTrustedMs = 100;
+const assumedUpMs = 100;
 
 /** The time of each node's last response to any client of this process, by address. */
 const sharedResponseTimes = new Map<string, number>();
 
 export class NodeLiveness {
   readonly #responseTimes: Map<string, number>;
-  readonly #trustedMs: number;
-  readonly #isProbing: boolean;
+  readonly #assumedUpMs: number;
+  readonly #usesProbes: boolean;
 
   /**
    * If the runtime reports refused connections, a node is probed only at first contact and after a failure. Such probes are sent only if
@@ -25,15 +25,15 @@ export class NodeLiveness {
    * a wrapper around `fetch` hides the cause of errors.
    */
   constructor(client: { readonly nodeCount: number; readonly usesPlatformFetch: boolean }) {
-    this.#isProbing = !reportsConnectionRefused || (client.usesPlatformFetch && client.nodeCount > 1);
+    this.#usesProbes = !reportsConnectionRefused || (client.usesPlatformFetch && client.nodeCount > 1);
     this.#responseTimes =
-      reportsConnectionRefused && this.#isProbing ? sharedResponseTimes : new Map<string, number>();
-    this.#trustedMs = reportsConnectionRefused ? Infinity : responseTrustedMs;
+      reportsConnectionRefused && this.#usesProbes ? sharedResponseTimes : new Map<string, number>();
+    this.#assumedUpMs = reportsConnectionRefused ? Infinity : assumedUpMs;
   }
 
   needsProbe(address: string, nowMs: number): boolean {
     const respondedAtMs = this.#responseTimes.get(address);
-    return this.#isProbing && (respondedAtMs === undefined || nowMs - respondedAtMs > this.#trustedMs);
+    return this.#usesProbes && (respondedAtMs === undefined || nowMs - respondedAtMs > this.#assumedUpMs);
   }
 
   recordResponse(address: string, nowMs: number): void {

@@ -7,7 +7,7 @@
  * `result_types` is present only if JSON alone would lose a type. Older client versions neither write nor read this field.
  */
 
-import type { Failover } from './failover.ts';
+import type { ClientSession } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
 import type { OnceOptions } from './options.ts';
@@ -70,7 +70,7 @@ export async function runOnce<Result>(
   if (transaction.hasWrite(id))
     throw new TypeError(`the transaction must not write its id key, where the result is stored: ${advice}`);
   if (!transaction.isChanged) return result;
-  const { json, types } = flatten(result);
+  const { json, types } = toTypedJson(result);
   const text = JSON.stringify({ result: json, result_types: types } satisfies OnceRecord);
   transaction.set(id, text, { ttlMs, contentType: recordContentType });
   // Round-trip the result through the record, so that the first call returns exactly the same result as a repeated call.
@@ -82,19 +82,19 @@ export async function runOnce<Result>(
  * applies the transaction for the first time.
  */
 export async function retryWhileUnknown<Result>(
-  failover: Failover,
+  session: ClientSession,
   { signal, timeoutMs }: OnceOptions,
   attempt: (remainingMs: number) => Promise<Result>,
 ): Promise<Result> {
-  const deadline = failover.deadlineAfter(timeoutMs);
+  const deadline = session.deadlineAfter(timeoutMs);
   for (let isFirst = true; ; isFirst = false) {
     try {
-      return await attempt(Math.max(1, failover.remainingMs(deadline)));
+      return await attempt(Math.max(1, session.remainingMs(deadline)));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      const isFinal = error.outcome !== 'unknown' || failover.remainingMs(deadline) <= 0;
+      const isFinal = error.outcome !== 'unknown' || session.remainingMs(deadline) <= 0;
       if (isFinal) throw isFirst ? error : withUnknownOutcome(error);
-      await failover.sleepWithJitter(backoffMsMax, signal);
+      await session.sleepWithJitter(backoffMsMax, signal);
     }
   }
 }
@@ -116,11 +116,14 @@ function parseOnceRecord(stored: StoredValue, ttlMs: number): OnceRecord | undef
 }
 
 function decodeResult({ result, result_types: types }: OnceRecord): unknown {
-  return revive(result, types);
+  return fromTypedJson(result, types);
 }
 
 /** Splits a value into its JSON form and the types needed to restore it. */
-function flatten(value: unknown): { readonly json: unknown; readonly types?: TypeAnnotations | undefined } {
+function toTypedJson(value: unknown): {
+  readonly json: unknown;
+  readonly types?: TypeAnnotations | undefined;
+} {
   if (value === undefined) return { json: undefined, types: { type: 'undefined' } };
   if (typeof value === 'bigint') return { json: String(value), types: { type: 'bigint' } };
   if (typeof value === 'number' && !Number.isFinite(value))
@@ -134,13 +137,13 @@ function flatten(value: unknown): { readonly json: unknown; readonly types?: Typ
     return { json: encodeBase64(value as Uint8Array), types };
   }
   if (type === 'Map' || type === 'Set') {
-    const { json, types } = flatten([...(value as Iterable<unknown>)]);
+    const { json, types } = toTypedJson([...(value as Iterable<unknown>)]);
     return { json, types: { ...types, type } };
   }
   const { toJSON } = value as { readonly toJSON?: unknown };
   if (typeof toJSON === 'function') return { json: value };
   const entries = Object.entries(Array.isArray(value) ? Array.from<unknown>(value) : value).map(
-    ([name, member]) => ({ name, ...flatten(member) }),
+    ([name, member]) => ({ name, ...toTypedJson(member) }),
   );
   const members = entries.flatMap(({ name, types }) => (types === undefined ? [] : [[name, types] as const]));
   return {
@@ -151,10 +154,10 @@ function flatten(value: unknown): { readonly json: unknown; readonly types?: Typ
   };
 }
 
-function revive(json: unknown, { type, members = {} }: TypeAnnotations = {}): unknown {
+function fromTypedJson(json: unknown, { type, members = {} }: TypeAnnotations = {}): unknown {
   for (const [name, types] of Object.entries(members)) {
     const parent = json as Record<string, unknown>;
-    const value = revive(Object.hasOwn(parent, name) ? parent[name] : undefined, types);
+    const value = fromTypedJson(Object.hasOwn(parent, name) ? parent[name] : undefined, types);
     // Use `defineProperty`, because assigning to a member named `__proto__` would change the prototype.
     Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true });
   }

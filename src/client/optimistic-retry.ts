@@ -1,6 +1,6 @@
 /** The retry loop of optimistic updates: read, compute, write conditionally, and start again after a conflict. */
 
-import type { Failover } from './failover.ts';
+import type { ClientSession } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
 import { acquireLease } from './update-leases.ts';
@@ -16,21 +16,21 @@ const conflictBackoffMsMax = 250;
  * performs the write. Rejects with `BUSY` if conflicts persist until the timeout.
  */
 export async function retryOnConflict<Result>(
-  failover: Failover,
+  session: ClientSession,
   keys: readonly Key[],
   { signal, timeoutMs }: Pick<RequestOptions, 'signal' | 'timeoutMs'>,
   readAndCompute: (remainingOptions: () => RequestOptions) => Promise<() => Promise<Result>>,
 ): Promise<Result> {
-  const deadline = failover.deadlineAfter(timeoutMs);
-  const remainingMs = (): number => failover.remainingMs(deadline);
+  const deadline = session.deadlineAfter(timeoutMs);
+  const remainingMs = (): number => session.remainingMs(deadline);
   const remainingOptions = (): RequestOptions => ({
     timeoutMs: Math.max(1, remainingMs()),
     ...(signal === undefined ? {} : { signal }),
   });
-  const lock = failover.updateQueues.acquire(keys.map(encodeKey));
+  const lock = session.updateQueues.acquire(keys.map(encodeKey));
   let releaseLease: (() => void) | undefined;
   try {
-    await failover.sleep(remainingMs(), signal, lock.acquired);
+    await session.sleep(remainingMs(), signal, lock.acquired);
     if (remainingMs() <= 0) throw createContentionError();
     for (let backoffMs = conflictBackoffMsMin; ; backoffMs = Math.min(2 * backoffMs, conflictBackoffMsMax)) {
       const write = await readAndCompute(remainingOptions).catch((error: unknown) => {
@@ -45,10 +45,10 @@ export async function retryOnConflict<Result>(
         if (remainingMs() <= backoffMs) throw createContentionError(error);
       }
       if (releaseLease === undefined) {
-        releaseLease = await acquireLease(failover, keys, { waitMs: remainingMs(), signal });
+        releaseLease = await acquireLease(session, keys, { waitMs: remainingMs(), signal });
         if (releaseLease !== undefined) continue;
       }
-      await failover.sleepWithJitter(backoffMs, signal);
+      await session.sleepWithJitter(backoffMs, signal);
     }
   } finally {
     lock.release();

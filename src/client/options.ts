@@ -194,7 +194,7 @@ const optionNamesByMethod = {
 } as const;
 
 /** The option names of all methods. A name in this set is never treated as a misspelling. */
-const allNames: ReadonlySet<string> = new Set(
+const allOptionNames: ReadonlySet<string> = new Set(
   Object.values(optionNamesByMethod).flatMap((names) => Object.keys(names)),
 );
 /** Only option names of at least this length are checked for typos: shorter names are one letter away from too many other words. */
@@ -208,7 +208,7 @@ const typoLengthMin = 6;
 export function checkOptions(method: keyof typeof optionNamesByMethod, options: object): void {
   const fields = options as Readonly<Record<string, unknown>>;
   for (const [name, value] of Object.entries(fields)) {
-    if (value === undefined || allNames.has(name)) continue;
+    if (value === undefined || allOptionNames.has(name)) continue;
     const intended = Object.keys(optionNamesByMethod[method]).find((optionName) =>
       isNearMiss(name, optionName),
     );
@@ -222,9 +222,9 @@ function isNearMiss(name: string, optionName: string): boolean {
   const [actual, intended] = [name.toLowerCase().replaceAll(/[_-]/g, ''), optionName.toLowerCase()];
   if (actual === intended || (intended.length >= typoLengthMin && isOneTypoApart(actual, intended)))
     return true;
-  const unit = /^(?:(?:in)?(?:ms|millis|milliseconds|s|secs?|seconds|mins?|minutes|hours|days))?$/;
+  const unitPattern = /^(?:(?:in)?(?:ms|millis|milliseconds|s|secs?|seconds|mins?|minutes|hours|days))?$/;
   const stem = intended.slice(0, -2);
-  return optionName.endsWith('Ms') && actual.startsWith(stem) && unit.test(actual.slice(stem.length));
+  return optionName.endsWith('Ms') && actual.startsWith(stem) && unitPattern.test(actual.slice(stem.length));
 }
 
 /** Whether two names differ only by one missing, added or replaced letter, or by two swapped adjacent letters. */

@@ -6,7 +6,7 @@
  * The client corrects the expiry in both cases, so that a limit never blocks forever.
  */
 
-import type { Failover } from './failover.ts';
+import type { ClientSession } from './failover.ts';
 import type { Found } from './read-result.ts';
 import { StoreError } from './store-error.ts';
 import { parseVersionTimestampMs } from './stored-siblings.ts';
@@ -41,7 +41,7 @@ const attemptsMax = 3;
 /** Counts one use, and returns whether it is allowed. Throws a `RangeError` for an invalid rule. */
 export async function checkRateLimit(
   counter: LimitCounter,
-  failover: Failover,
+  session: ClientSession,
   rule: LimitRule,
 ): Promise<Limited> {
   const { count, perMs } = validateRule(rule);
@@ -62,7 +62,7 @@ export async function checkRateLimit(
       windowEndMs === expiresAtMs ||
       (await counter.expireAt(current, windowEndMs).catch(ignoreConflict)) !== undefined
     )
-      return createDenial(Math.min(Math.ceil(failover.wallMsUntil(windowEndMs)), perMs));
+      return createDenial(Math.min(Math.ceil(session.wallMsUntil(windowEndMs)), perMs));
     // A conflict means that the window has ended, so delete the counter. If another client's write caused the conflict instead, the version
     // no longer matches and nothing is deleted.
     await counter.remove(current).catch(ignoreConflict);

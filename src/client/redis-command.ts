@@ -5,7 +5,7 @@
  * rejected the whole command. For a command that is not atomic, an error reply does not prove that nothing was written.
  */
 
-import type { Failover, Failure, ClientResponse } from './failover.ts';
+import type { ClientSession, Failure, ClientResponse } from './failover.ts';
 import type { CommandOptions } from './options.ts';
 import { createRedirectError, StoreError, type StoreErrorOutcome } from './store-error.ts';
 import { encodeBase64, decodeBase64 } from './stored-siblings.ts';
@@ -37,9 +37,9 @@ export const readCommands: ReadonlySet<string> = new Set(
 );
 
 /** Commands that run a script. A failed script is not rolled back and may return any error, so its outcome is unknown. */
-const scriptCommands = /^(?:eval|evalsha|fcall)$/;
+const scriptPattern = /^(?:eval|evalsha|fcall)$/;
 /** Error codes after which a retry, on another node or later, may succeed. */
-const transientErrorCodes = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
+const transientPattern = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
 
 /** Splits the arguments of `command` into the Redis command and the options, which are an optional trailing plain object. */
 export function splitOptions(
@@ -55,7 +55,7 @@ export function splitOptions(
 
 /** Runs the command and returns its reply. For an error reply, rejects with a `StoreError` whose code is the reply's first word. */
 export async function runCommand(
-  failover: Failover,
+  session: ClientSession,
   args: readonly unknown[],
   { signal, timeoutMs, as }: CommandOptions,
 ): Promise<CommandReply> {
@@ -67,12 +67,12 @@ export async function runCommand(
   const extractFailure = (response: ClientResponse): Failure | undefined => {
     const reply = parseReply(response);
     if (reply === undefined) return { error: createRedirectError(response.status), isRetryable: false };
-    if (!isError(reply)) return undefined;
+    if (!isErrorReply(reply)) return undefined;
     const error = toStoreError(
       reply,
       isRead ? undefined : classifyWriteError(name, args.length - 1, reply.error),
     );
-    return { error, isRetryable: transientErrorCodes.test(error.code) && error.outcome !== 'unknown' };
+    return { error, isRetryable: transientPattern.test(error.code) && error.outcome !== 'unknown' };
   };
   const body = JSON.stringify({ commands: [args.map(encodeArgument)] });
   const headers = { 'Content-Type': 'application/json' };
@@ -80,13 +80,13 @@ export async function runCommand(
   const arg = args[/^(?:eval|evalsha|fcall)(?:_ro)?$/.test(name) ? 3 : 1];
   const key = typeof arg === 'string' || arg instanceof Uint8Array ? arg : undefined;
   const request = { method: 'POST', path: '/commands', key, headers, body, isRead, extractFailure };
-  return decodeReply(parseReply(await failover.send({ ...request, signal, timeoutMs })) ?? null, as);
+  return decodeReply(parseReply(await session.send({ ...request, signal, timeoutMs })) ?? null, as);
 }
 
 /** The outcome of a write that got an error reply. */
 function classifyWriteError(name: string, argumentCount: number, error: string): StoreErrorOutcome {
   const code = parseErrorCode(error);
-  if (scriptCommands.test(name)) return code === 'NOSCRIPT' ? 'not-applied' : 'unknown';
+  if (scriptPattern.test(name)) return code === 'NOSCRIPT' ? 'not-applied' : 'unknown';
   // MSET, DEL, UNLINK and the FLUSH commands write each key separately, so they can fail after writing some of the keys.
   const isMultiKey = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
   const mayBePartial = (isMultiKey || /^flush(?:all|db)$/.test(name)) && code !== 'NOPERM';
@@ -114,7 +114,7 @@ function parseReply({ body }: ClientResponse): JsonReply | undefined {
   return replies?.[0];
 }
 
-function isError(reply: JsonReply): reply is { readonly error: string } {
+function isErrorReply(reply: JsonReply): reply is { readonly error: string } {
   return typeof reply === 'object' && reply !== null && 'error' in reply;
 }
 
@@ -129,6 +129,6 @@ function toStoreError({ error }: { readonly error: string }, outcome?: StoreErro
 function decodeReply(reply: JsonReply, as: CommandOptions['as']): CommandReply {
   if (typeof reply === 'string' && as === 'bytes') return new TextEncoder().encode(reply);
   if (typeof reply !== 'object' || reply === null) return reply;
-  if (isError(reply)) return toStoreError(reply);
+  if (isErrorReply(reply)) return toStoreError(reply);
   return 'base64' in reply ? decodeBase64(reply.base64) : reply.map((item) => decodeReply(item, as));
 }

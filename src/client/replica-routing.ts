@@ -26,7 +26,7 @@ export interface ReplicaRoutingOptions {
 }
 
 /** The ring is fetched only after this many calls, because a program that makes only a few calls gains nothing from routing. */
-const callsBeforeRing = 2;
+const callsBeforeRouting = 2;
 /** How often an active client refreshes the ring and retries unreachable members. */
 const refreshMs = 30_000;
 /** The delay of the first refresh after a failure. It is short because the node may only have restarted. */
@@ -48,7 +48,7 @@ export class ReplicaRouting {
   /** The reachable replicas of a key, in preference order. Empty until the ring is known. */
   getReplicas(key: string | Uint8Array): readonly RoutedNode[] {
     const nowMs = this.#options.now();
-    if (++this.#callCount > callsBeforeRing && nowMs >= this.#refreshAtMs) {
+    if (++this.#callCount > callsBeforeRouting && nowMs >= this.#refreshAtMs) {
       this.#refreshDelayMs = Math.min(2 * this.#refreshDelayMs, refreshMs);
       this.#refreshAtMs = nowMs + this.#refreshDelayMs;
       void this.#refresh();

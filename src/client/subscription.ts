@@ -5,7 +5,7 @@
  */
 
 import { readEvents } from './event-stream.ts';
-import type { Failover, ClientResponse } from './failover.ts';
+import type { ClientSession, ClientResponse } from './failover.ts';
 import { StoreError } from './store-error.ts';
 import { decodeBase64 } from './stored-siblings.ts';
 
@@ -45,12 +45,12 @@ interface EventFields {
 
 /** Minimum interval between connection attempts, in case a proxy accepts each stream and closes it immediately. */
 const reconnectMsMin = 1_000;
-const permanentCodes =
+const permanentPattern =
   /^(?:BAD_REQUEST|FOREIGN_PAGE|KEY_TOO_LARGE|LOGIN_REQUIRED|NOT_FOUND|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
 /** Opens a subscription, and resolves once it is active. From then on, the listener receives messages published on any node. */
 export async function openSubscription(
-  failover: Failover,
+  session: ClientSession,
   path: string,
   listener: (message: Message) => void,
   { signal, onReconnect }: SubscribeOptions,
@@ -63,21 +63,21 @@ export async function openSubscription(
   signal?.addEventListener('abort', forwardAbort);
   const headers = { Accept: 'text/event-stream' };
   const open = (): Promise<ClientResponse> =>
-    failover.send({ method: 'GET', path, headers, signal: controller.signal, isStream: true });
+    session.send({ method: 'GET', path, headers, signal: controller.signal, isStream: true });
   // An exception in the listener must not close the subscription.
-  const onData = (data: string): void => failover.callSafely(() => listener(parseMessage(data)));
-  const consume = async (first: ClientResponse): Promise<StoreError | undefined> => {
-    let reconnectAtMs = failover.deadlineAfter(reconnectMsMin);
-    for (let stream: ClientResponse | undefined = first; ; stream = undefined) {
+  const onData = (data: string): void => session.callSafely(() => listener(parseMessage(data)));
+  const consume = async (firstStream: ClientResponse): Promise<StoreError | undefined> => {
+    let reconnectAtMs = session.deadlineAfter(reconnectMsMin);
+    for (let stream: ClientResponse | undefined = firstStream; ; stream = undefined) {
       try {
         if (stream === undefined) {
-          const delayMs = failover.remainingMs(reconnectAtMs);
-          if (delayMs > 0) await failover.sleep(delayMs, controller.signal);
-          reconnectAtMs = failover.deadlineAfter(reconnectMsMin);
+          const delayMs = session.remainingMs(reconnectAtMs);
+          if (delayMs > 0) await session.sleep(delayMs, controller.signal);
+          reconnectAtMs = session.deadlineAfter(reconnectMsMin);
           stream = await open();
-          if (onReconnect !== undefined) failover.callSafely(onReconnect);
+          if (onReconnect !== undefined) session.callSafely(onReconnect);
         }
-        await readEvents(failover, stream, onData, controller.signal);
+        await readEvents(session, stream, onData, controller.signal);
       } catch (error) {
         if (controller.signal.aborted) return undefined;
         if (isPermanentError(error)) return error;
@@ -86,8 +86,8 @@ export async function openSubscription(
     }
   };
   try {
-    const first = await open();
-    return { end, ended: consume(first).finally(removeAbortListener) };
+    const firstStream = await open();
+    return { end, ended: consume(firstStream).finally(removeAbortListener) };
   } catch (error) {
     removeAbortListener();
     throw error;
@@ -96,7 +96,7 @@ export async function openSubscription(
 
 /** Whether an error is permanent: a retry on any node would fail in the same way. */
 export function isPermanentError(error: unknown): error is StoreError {
-  return error instanceof StoreError && permanentCodes.test(error.code);
+  return error instanceof StoreError && permanentPattern.test(error.code);
 }
 
 function parseMessage(data: string): Message {

@@ -64,7 +64,7 @@ export class BufferedTransaction implements Transaction {
   readonly #decoding: Decoding | undefined;
   readonly #reads = new Map<string, KeyRead>();
   readonly #writes = new Map<string, PendingWrite>();
-  readonly #numbers = new ExactNumbers();
+  readonly #exactNumbers = new ExactNumbers();
 
   /** `as` is the default decoding for `get`. */
   constructor(reads: readonly KeyRead[], as: Decoding | undefined) {
@@ -80,7 +80,7 @@ export class BufferedTransaction implements Transaction {
     const { encodedKey, current } = this.#lookUp(key);
     const write = this.#writes.get(encodedKey);
     if (write !== undefined) return write.kind === 'set' ? write.value : undefined;
-    return current && decodeForUpdate(current.stored, as, this.#numbers);
+    return current && decodeForUpdate(current.stored, as, this.#exactNumbers);
   }
 
   set<Value>(key: Key, value: Storable<Value>, options: SetOptions = {}): void {
@@ -88,7 +88,7 @@ export class BufferedTransaction implements Transaction {
     if (current !== undefined) rejectCollection(current.stored);
     const mergedOptions = { as: this.#decoding, ...options };
     // Encode the value now only to validate it, so that the error is thrown by `set` rather than at commit.
-    encodeReplacement(value, current?.stored, mergedOptions, { numbers: this.#numbers });
+    encodeReplacement(value, current?.stored, mergedOptions, { numbers: this.#exactNumbers });
     this.#writes.set(encodedKey, { kind: 'set', value, options: mergedOptions });
   }
 
@@ -125,7 +125,7 @@ export class BufferedTransaction implements Transaction {
     const changes = [...this.#reads].map(([encodedKey, { key, current }]) => ({
       ...toKeyFields(key),
       ...(current === undefined ? { if_absent: true } : { if_match: `"${current.version}"` }),
-      ...encodeWrite(this.#writes.get(encodedKey), current?.stored, this.#numbers),
+      ...encodeWrite(this.#writes.get(encodedKey), current?.stored, this.#exactNumbers),
     }));
     return JSON.stringify({ changes });
   }

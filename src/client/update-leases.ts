@@ -6,19 +6,19 @@
  */
 
 import { readEvents } from './event-stream.ts';
-import type { Failover } from './failover.ts';
+import type { ClientSession } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { toKeyFields } from './transaction.ts';
 
 /** Waits up to `waitMs` for the lease, and returns a function that releases it. Returns undefined if the request to the node fails. */
 export async function acquireLease(
-  failover: Failover,
+  session: ClientSession,
   keys: readonly Key[],
   { waitMs, signal }: { readonly waitMs: number; readonly signal: AbortSignal | undefined },
 ): Promise<(() => void) | undefined> {
   const body = JSON.stringify({ keys: keys.map(toKeyFields) });
   const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
-  const response = await failover.openStreamOnFirstNode({
+  const response = await session.openStreamOnFirstNode({
     method: 'POST',
     path: '/keys/turn',
     headers,
@@ -29,10 +29,10 @@ export async function acquireLease(
   const controller = new AbortController();
   const release = (): void => controller.abort();
   const acquired = new Promise<void>((resolve) => {
-    readEvents(failover, response, () => resolve(), controller.signal).then(resolve, resolve);
+    readEvents(session, response, () => resolve(), controller.signal).then(resolve, resolve);
   });
   try {
-    await failover.sleep(waitMs, signal, acquired);
+    await session.sleep(waitMs, signal, acquired);
     return release;
   } catch (error) {
     release();

@@ -20,8 +20,8 @@ export class UpdateQueues {
   /** For each key, a promise that resolves when the last caller in its queue is done. */
   readonly #tails = new Map<string, Promise<void>>();
 
-  constructor(after: (delayMs: number, callback: () => void) => () => void) {
-    this.#setTimer = after;
+  constructor(setTimer: (delayMs: number, callback: () => void) => () => void) {
+    this.#setTimer = setTimer;
   }
 
   /** Requests a lock on all of these keys. The caller joins all their queues atomically, so two callers cannot deadlock. */
@@ -41,14 +41,14 @@ export class UpdateQueues {
     // A caller that gives up while waiting passes the lock on only after its predecessor is done.
     const released = new Promise<void>((resolve) => (wakeNext = () => resolve(previous)));
     this.#tails.set(key, released);
-    let cancel = (): void => undefined;
+    let cancelTimer = (): void => undefined;
     let isReleased = false;
     const acquired = previous.then(() => {
-      if (!isReleased) cancel = this.#setTimer(updateLockMsMax, wakeNext);
+      if (!isReleased) cancelTimer = this.#setTimer(updateLockMsMax, wakeNext);
     });
     const release = (): void => {
       isReleased = true;
-      cancel();
+      cancelTimer();
       wakeNext();
       if (this.#tails.get(key) === released) this.#tails.delete(key);
     };

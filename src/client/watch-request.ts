@@ -19,7 +19,7 @@ const targetsMax = 1_000;
 const bodyLengthMax = 300_000;
 /** Maximum number of covering prefixes. It is low because a node compares each changed key with every prefix. */
 const coveringPrefixesMax = 100;
-const coveringLengthMax = 256;
+const prefixLengthMax = 256;
 
 /**
  * Returns the request bodies to try, from the most specific to the broadest, or an empty list if nothing is watched. The broadest covers
@@ -40,7 +40,7 @@ export function buildWatchRequests(targets: readonly WatchTarget[]): readonly st
 /** Truncates keys and prefixes to a common length: the longest for which at most `coveringPrefixesMax` distinct prefixes remain. */
 function computeCoveringPrefixes(names: readonly string[]): readonly string[] {
   let coveringPrefixes = [''];
-  for (let length = 1; length <= coveringLengthMax; length++) {
+  for (let length = 1; length <= prefixLengthMax; length++) {
     // Do not split a surrogate pair: a lone surrogate has no UTF-8 encoding.
     const longerPrefixes = new Set(
       names.map((name) => name.slice(0, length).replace(/[\uD800-\uDBFF]$/, '')),
@@ -56,5 +56,5 @@ function computeCoveringPrefixes(names: readonly string[]): readonly string[] {
 function toTextPrefix(key: Key): string {
   if (typeof key === 'string') return key;
   const end = key.findIndex((byte) => byte > 0x7f);
-  return String.fromCharCode(...key.subarray(0, Math.min(end < 0 ? key.length : end, coveringLengthMax)));
+  return String.fromCharCode(...key.subarray(0, Math.min(end < 0 ? key.length : end, prefixLengthMax)));
 }

@@ -1,7 +1,7 @@
 /** The watch loop: yields the state of each watched key, and then its changes. A watch survives failures of nodes and of single keys. */
 
 import type { ChangeFeed } from './change-feed.ts';
-import type { Failover, ClientResponse } from './failover.ts';
+import type { ClientSession, ClientResponse } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
 import { mapSettled, type KeyOutcome } from './bulk.ts';
@@ -11,12 +11,12 @@ import { isPermanentError } from './subscription.ts';
 import type { WatchTarget } from './watch-request.ts';
 
 export interface WatchDependencies {
-  readonly failover: Failover;
+  readonly session: ClientSession;
   readonly changeFeed: ChangeFeed;
   /** Reads a key. `etag` is the last ETag seen. If that ETag is still current, the response is 304. */
   readonly read: (key: Key, etag: string | undefined) => Promise<ClientResponse>;
   /** Lists the keys with this prefix. */
-  readonly list: (prefix: string) => AsyncIterable<Key>;
+  readonly listKeys: (prefix: string) => AsyncIterable<Key>;
 }
 
 interface KeyState {
@@ -48,15 +48,15 @@ export async function* watchKeys(
   target: WatchTarget,
   { everyMs, signal }: { readonly everyMs: number; readonly signal: AbortSignal | undefined },
 ): AsyncGenerator<KeyOutcome<Key, ClientResponse>, void> {
-  const { failover, changeFeed } = dependencies;
+  const { session, changeFeed } = dependencies;
   const watch = new Watch(dependencies, target, signal);
   const unsubscribe = changeFeed.subscribe(target, (key) => watch.onChange(key));
   try {
     for (;;) {
-      const nextReadAt = failover.deadlineAfter(everyMs);
+      const nextReadAt = session.deadlineAfter(everyMs);
       yield* watch.markAllDirtyIfNeeded();
       yield* watch.readDirtyKeys();
-      await failover.sleep(failover.remainingMs(nextReadAt), signal);
+      await session.sleep(session.remainingMs(nextReadAt), signal);
       await watch.waitForChange();
     }
   } finally {
@@ -105,7 +105,7 @@ class Watch {
     this.#needsFullRead = this.#isFirstListing = false;
     for (const [encodedKey, { key }] of this.#states) this.#dirtyKeys.set(encodedKey, key);
     try {
-      for await (const key of 'keys' in target ? target.keys : this.#dependencies.list(target.prefix))
+      for await (const key of 'keys' in target ? target.keys : this.#dependencies.listKeys(target.prefix))
         this.#dirtyKeys.set(encodeKey(key), key);
     } catch (error) {
       if (!isTransient(error) || 'keys' in target) throw error;
@@ -131,17 +131,17 @@ class Watch {
 
   /** Resolves when a key is due to be read, because it may have changed or expired. */
   async waitForChange(): Promise<void> {
-    const { failover } = this.#dependencies;
+    const { session } = this.#dependencies;
     for (;;) {
       let delayMs = Infinity;
       for (const [encodedKey, { key, expiresAtMs = Infinity, expiryDeadline = Infinity }] of this.#states) {
         if (expiresAtMs === Infinity) continue;
-        const remainingMs = Math.min(failover.wallMsUntil(expiresAtMs), failover.remainingMs(expiryDeadline));
+        const remainingMs = Math.min(session.wallMsUntil(expiresAtMs), session.remainingMs(expiryDeadline));
         if (remainingMs <= 0) this.#dirtyKeys.set(encodedKey, key);
         delayMs = Math.min(delayMs, remainingMs, expiryCheckMsMax);
       }
       if (this.#needsFullRead || this.#dirtyKeys.size > 0) return;
-      await failover.sleep(delayMs, this.#signal, new Promise((resolve) => (this.#wake = resolve)));
+      await session.sleep(delayMs, this.#signal, new Promise((resolve) => (this.#wake = resolve)));
     }
   }
 
@@ -174,7 +174,7 @@ class Watch {
       changeToken,
       etag,
       expiresAtMs,
-      expiryDeadline: this.#dependencies.failover.deadlineAfter(ttlMs),
+      expiryDeadline: this.#dependencies.session.deadlineAfter(ttlMs),
     };
   }
 }
