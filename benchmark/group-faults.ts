@@ -223,7 +223,7 @@ try {
   );
   const plan = await member.request('GET /cluster/plan');
   await member.request('POST /cluster/apply', { version: plan.version });
-  const hasMoved = async (): Promise<boolean> => !(await member.cluster()).page.changing;
+  const hasMoved = async (): Promise<boolean> => !(await member.fetchCluster()).page.changing;
   const moving = `n4 has joined, and its share of ${Math.round((plan.bytes ?? 0) / mebibyte)} MiB is there`;
   say(moving, await timed(hasMoved));
 } finally {

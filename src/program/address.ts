@@ -37,24 +37,24 @@ export function parseAddress(text: string): ParsedAddress {
   if (!parsed.ok) return parsed;
   const { host, port } = parsed.address;
   if (host === '' || host === '0.0.0.0' || host === '::') {
-    return invalid('an address that other nodes can connect to (--listen sets the address to bind)');
+    return invalidAddress('an address that other nodes can connect to (--listen sets the address to bind)');
   }
-  if (port === 0) return invalid(`${addressSyntax}, with a port from 1 to 65535`);
+  if (port === 0) return invalidAddress(`${addressSyntax}, with a port from 1 to 65535`);
   return parsed;
 }
 
 /** Parses an address to bind. `:9001` and `0.0.0.0:9001` mean all interfaces, and port 0 means any free port. */
 export function parseListenAddress(text: string): ParsedAddress {
   const match = /^(\[[^\]]*\]|[^:[\]]*):([0-9]{1,5})$/.exec(text);
-  if (match === null) return invalid(addressSyntax);
+  if (match === null) return invalidAddress(addressSyntax);
   const [, hostText = '', portText = ''] = match;
   const port = Number(portText);
-  if (port > 65_535) return invalid(`${addressSyntax}, with a port up to 65535`);
+  if (port > 65_535) return invalidAddress(`${addressSyntax}, with a port up to 65535`);
   if (hostText === '') return { ok: true, address: { host: '', port } };
   // Reject characters that `URL` would treat as delimiters of a path, query or user name, silently dropping part of the host.
-  if (/[/?#@\\\s%]/.test(hostText)) return invalid(addressSyntax);
+  if (/[/?#@\\\s%]/.test(hostText)) return invalidAddress(addressSyntax);
   const host = canonicalHost(hostText);
-  if (host === undefined) return invalid(addressSyntax);
+  if (host === undefined) return invalidAddress(addressSyntax);
   return { ok: true, address: { host, port } };
 }
 
@@ -92,6 +92,6 @@ function canonicalHost(hostText: string): string | undefined {
   return hostname === '' ? undefined : hostname.replace(/^\[|\]$/g, '');
 }
 
-function invalid(expected: string): ParsedAddress {
+function invalidAddress(expected: string): ParsedAddress {
   return { ok: false, expected };
 }

@@ -128,11 +128,11 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
     writeQuorum: cluster.quorum.w,
     onNode: ({ id, files }, linkedCount) => {
       const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
-      const space =
+      const diskUsage =
         linkedCount === files.length
           ? 'hard-linked, no extra space'
           : `${files.length - linkedCount} files copied`;
-      printLine(`${id}: ${formatBytes(bytes)} (${space})`);
+      printLine(`${id}: ${formatBytes(bytes)} (${diskUsage})`);
     },
   }).catch((error: unknown) => {
     if (error instanceof CommandFailure && !isSingleNode && options.addr !== undefined) {
@@ -179,7 +179,7 @@ async function findLiveMembers(
     // Resolve addresses through the nodes file, so that they use its TLS certificates. The certificates also apply to members that joined
     // after the file was written.
     const file = await readNodesFileOrDefault(options.config);
-    const { nodes } = await new ClusterAdminClient([seed.address], file).cluster();
+    const { nodes } = await new ClusterAdminClient([seed.address], file).fetchCluster();
     for (const { id, address } of nodes) addresses.set(id, address);
   }
   const candidates = await Promise.all(
@@ -192,16 +192,16 @@ async function findLiveMembers(
       return { id, address, isDown };
     }),
   );
-  const down = candidates.filter(({ isDown }) => isDown).map(({ id }) => id);
+  const downIds = candidates.filter(({ isDown }) => isDown).map(({ id }) => id);
   if (
-    down.length >= quorum.w &&
-    countCopies(await fetchRecord(seed), down.filter(isNodeId), quorum.n) >= quorum.w
+    downIds.length >= quorum.w &&
+    countCopies(await fetchRecord(seed), downIds.filter(isNodeId), quorum.n) >= quorum.w
   ) {
     throw new CommandFailure(
-      `${down.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
+      `${downIds.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
     );
   }
-  if (down.length > 0) printDiagnostic(`Skipping nodes that are down: ${down.join(', ')}.`);
+  if (downIds.length > 0) printDiagnostic(`Skipping nodes that are down: ${downIds.join(', ')}.`);
   return candidates
     .filter(({ isDown }) => !isDown)
     .map(({ id, address }) => {

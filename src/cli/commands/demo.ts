@@ -24,30 +24,30 @@ export const demoCommand = withExamples(
 );
 
 async function demo(): Promise<void> {
-  const steps = new StepRunner();
+  const runner = new StepRunner();
   const [withHints, withoutHints] = [
     scenarios.filter(({ hintedHandoff }) => hintedHandoff !== false),
     scenarios.filter(({ hintedHandoff }) => hintedHandoff === false),
   ];
-  await runOnCluster(await TemporaryCluster.create({ nodes: 3 }), withHints, steps);
+  await runOnCluster(await TemporaryCluster.create({ nodes: 3 }), withHints, runner);
   const settings = { hintedHandoff: false };
-  await runOnCluster(await TemporaryCluster.create({ nodes: 3, settings }), withoutHints, steps);
-  printLine(`\nAll ${steps.passed} steps passed.`);
+  await runOnCluster(await TemporaryCluster.create({ nodes: 3, settings }), withoutHints, runner);
+  printLine(`\nAll ${runner.passedCount} steps passed.`);
 }
 
 /** Runs scenarios on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
 async function runOnCluster(
   cluster: TemporaryCluster,
   selectedScenarios: readonly DemoScenario[],
-  steps: StepRunner,
+  runner: StepRunner,
 ): Promise<void> {
-  const interrupt = (): void => {
+  const onSignal = (): void => {
     void cluster.remove().finally(() => process.exit(interruptedExitCode));
   };
-  process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
-  const gap = steps.passed === 0 ? '' : '\n';
+  process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
+  const gap = runner.passedCount === 0 ? '' : '\n';
   printLine(`${gap}Starting a temporary three-node cluster in ${cluster.folder}.`);
-  const failedTitle = await runScenarios(cluster, selectedScenarios, steps);
+  const failedTitle = await runScenarios(cluster, selectedScenarios, runner);
   if (failedTitle !== undefined) {
     await cluster.kill(...cluster.ids);
     throw new CommandFailure(
@@ -55,23 +55,23 @@ async function runOnCluster(
     );
   }
   await cluster.remove();
-  process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
+  process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
 }
 
 /** Starts the cluster and runs the scenarios in order. Returns the title of the first failed scenario, or undefined if all pass. */
 async function runScenarios(
   cluster: TemporaryCluster,
   selectedScenarios: readonly DemoScenario[],
-  steps: StepRunner,
+  runner: StepRunner,
 ): Promise<string | undefined> {
-  const isUp = await steps.step('three nodes are up and ready', async () => {
+  const isUp = await runner.step('three nodes are up and ready', async () => {
     await cluster.start();
     await cluster.waitForPeers();
   });
   if (!isUp) return 'Start';
   for (const scenario of selectedScenarios) {
-    steps.heading(scenario.title);
-    if (!(await scenario.run(cluster, steps))) return scenario.title;
+    runner.printHeading(scenario.title);
+    if (!(await scenario.run(cluster, runner))) return scenario.title;
   }
   return undefined;
 }

@@ -95,9 +95,9 @@ async function stopAll(
   (await explainNotRunning(cluster, nodesWithOutcome('not-running'), strategy.command)).forEach(
     printDiagnostic,
   );
-  const remaining = nodesWithOutcome('still-running').map(({ id }) => id);
-  if (remaining.length > 0)
-    throw new CommandFailure(`${remaining.join(', ')} did not exit even after SIGKILL`);
+  const runningIds = nodesWithOutcome('still-running').map(({ id }) => id);
+  if (runningIds.length > 0)
+    throw new CommandFailure(`${runningIds.join(', ')} did not exit even after SIGKILL`);
 }
 
 /**

@@ -49,10 +49,10 @@ async function exportAll(file: string | undefined, options: ExportOptions): Prom
   if (options.from !== undefined && !/^[0-9a-f]{16}$/i.test(options.from)) {
     throw new UsageFailure('--from must be the cursor that an interrupted export printed.');
   }
-  await runLongTask((task) => run(task, file, options));
+  await runLongTask((task) => runExport(task, file, options));
 }
 
-async function run(task: LongTask, file: string | undefined, options: ExportOptions): Promise<void> {
+async function runExport(task: LongTask, file: string | undefined, options: ExportOptions): Promise<void> {
   using client = new RetryingClient(await chooseTarget(options));
   const { prefix, from } = options;
   const output = file === undefined ? process.stdout : await openOutput(file, from !== undefined);

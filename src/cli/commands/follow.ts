@@ -122,9 +122,9 @@ function nodeOptions(options: ClientOptions): NodeOptions {
 async function check(task: LongTask, source: RedisServer, options: FollowCommandOptions): Promise<void> {
   using server = new DatabaseClients(source);
   using cluster = await NodeClients.open(nodeOptions(options));
-  let printedKeys = 0;
+  let printedCount = 0;
   const onDifference = (key: string, reason: string): void => {
-    if (printedKeys++ < printedKeysMax) printLine(`${key}: ${reason}`);
+    if (printedCount++ < printedKeysMax) printLine(`${key}: ${reason}`);
   };
   const { equal, different, inconclusive } = await compareStores({ server, cluster, task, onDifference });
   const busyNote =

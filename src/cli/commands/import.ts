@@ -61,7 +61,7 @@ export const importCommand = withExamples(
 );
 
 async function importFile(task: LongTask, file: string | undefined, options: ImportOptions): Promise<void> {
-  const { bytes, chunks } = await openInput(file);
+  const { sizeBytes, readChunks } = await openInput(file);
   const address = await chooseTarget(options);
   using client = new RetryingClient(address);
   using sender = new CommandSender({ address, login: getCredentials() });
@@ -69,14 +69,14 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   const startPass = async (): Promise<{ readonly head: Buffer; readonly all: Chunks }> => {
     bytesRead = 0;
     const source = async function* (): AsyncGenerator<Buffer> {
-      for await (const chunk of chunks()) {
+      for await (const chunk of readChunks()) {
         bytesRead += chunk.length;
         yield chunk;
       }
     };
     return await peek(await gunzipIfNeeded(source()));
   };
-  const progress = (): number => (bytes === 0 ? 0 : bytesRead / bytes);
+  const progress = (): number => (sizeBytes === 0 ? 0 : bytesRead / sizeBytes);
   const firstPass = await startPass();
   const isRedisFormat = isRedisFile(firstPass.head);
   let entries: AsyncIterable<ImportEntry>;
@@ -127,9 +127,9 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
 
 interface Input {
   /** The input size in bytes; 0 if unknown. */
-  readonly bytes: number;
+  readonly sizeBytes: number;
   /** Reads the input. Each call restarts from the beginning, except that standard input can be read only once. */
-  readonly chunks: () => Chunks;
+  readonly readChunks: () => Chunks;
 }
 
 async function openInput(file: string | undefined): Promise<Input> {
@@ -137,13 +137,13 @@ async function openInput(file: string | undefined): Promise<Input> {
     if (process.stdin.isTTY)
       throw new UsageFailure('Specify a file to import, or pipe data to the standard input.');
     if (fstatSync(process.stdin.fd).isDirectory()) throw new UsageFailure('The standard input is a folder.');
-    return { bytes: 0, chunks: () => process.stdin };
+    return { sizeBytes: 0, readChunks: () => process.stdin };
   }
   const paths = (await stat(file)).isDirectory() ? await listAofFiles(file) : [file];
   const stats = await Promise.all(paths.map((path) => stat(path)));
   return {
-    bytes: stats.reduce((sum, { size }) => sum + size, 0),
-    async *chunks() {
+    sizeBytes: stats.reduce((sum, { size }) => sum + size, 0),
+    async *readChunks() {
       for (const path of paths) yield* createReadStream(path, { highWaterMark: 1024 * 1024 });
     },
   };

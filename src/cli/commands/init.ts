@@ -130,9 +130,9 @@ async function initCluster(
   ];
   printLine(formatTable(secrets.map(([file = '', purpose = '']) => [`  ${file}`, purpose])));
   printInstallInstructions(folder, machines);
-  const put = formatCommandLine('put', 'greeting', 'hello', '--config', join(folder, 'nodes.json'));
+  const putCommand = formatCommandLine('put', 'greeting', 'hello', '--config', join(folder, 'nodes.json'));
   printLine(
-    `\nThen write the first key:\n\n  ${credentialsVariable}="app:$(cat ${shellQuote(join(folder, 'app.token'))})" ${put}`,
+    `\nThen write the first key:\n\n  ${credentialsVariable}="app:$(cat ${shellQuote(join(folder, 'app.token'))})" ${putCommand}`,
   );
   if (machines.length < 3)
     printDiagnostic('With fewer than three machines, requests fail whenever a machine is down.');
@@ -142,12 +142,12 @@ async function add(folder: string, machines: readonly Machine[], hosts: readonly
   await addMachines(folder, machines, hosts);
   printLine(`${folder} now contains a folder for ${machines.map(({ name }) => name).join(', ')}.`);
   printInstallInstructions(folder, machines);
-  const config = ['--config', join(folder, 'nodes.json')];
+  const configArgs = ['--config', join(folder, 'nodes.json')];
   printLine(
     '\nA new machine owns no data after it joins. Plan a rebalance, or have the new machine replace an old one:\n',
   );
   printLine(`  export "$(cat ${shellQuote(join(folder, 'admin.env'))})"`);
-  printLine(`  ${formatCommandLine('plan', ...config)}`);
+  printLine(`  ${formatCommandLine('plan', ...configArgs)}`);
 }
 
 function printInstallInstructions(folder: string, machines: readonly Machine[]): void {

@@ -122,11 +122,11 @@ export const deleteCommand = withExamples(
       'regions that must acknowledge; 2 also waits for a remote region',
       parseInteger(1, 2),
     )
-    .action(remove),
+    .action(deleteKey),
   [['delete greeting', '']],
 );
 
-async function remove(key: string, options: ClientOptions): Promise<void> {
+async function deleteKey(key: string, options: ClientOptions): Promise<void> {
   const reply = await sendKeyRequest(options, { method: 'DELETE', path: keyPath(Buffer.from(key)) });
   printLine(`deleted, version ${reply.header('etag') ?? 'unknown'}`);
 }

@@ -59,7 +59,7 @@ async function repair(ids: readonly string[], options: RepairOptions): Promise<v
 
 /** Repairs one node and prints its results; returns the failures. */
 async function repairNode(node: InspectedNode, body: unknown): Promise<readonly string[]> {
-  const before = await fetchRepairBytes(node);
+  const bytesBefore = await fetchRepairBytes(node);
   let lastPrinted = '';
   const { peers } = await runJob(node, 'repair', { body }, (report) => {
     const peerSummaries = report.peers.map(
@@ -73,7 +73,7 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
     printLine(`${node.name}: shares none of these partitions with another node`);
     return [];
   }
-  const bytes = (await fetchRepairBytes(node)) - before;
+  const bytes = (await fetchRepairBytes(node)) - bytesBefore;
   for (const { id, partitions, state, pulled, pushed } of peers) {
     if (state !== 'done') continue;
     const summary =
@@ -132,23 +132,23 @@ async function scrubNode(node: InspectedNode, statusCommand: string): Promise<vo
       `${mismatches} partition ${mismatches === 1 ? 'hash' : 'hashes'} wrong`,
   );
   if (corrupt === 0) return;
-  let repaired = 0;
+  let repairedCount = 0;
   const isRepaired = await waitUntil(
     async () => {
       const current = await callRoute(node, 'GET /debug/ae');
-      repaired = current.total_pulled - before.total_pulled;
-      return repaired >= corrupt && current.level;
+      repairedCount = current.total_pulled - before.total_pulled;
+      return repairedCount >= corrupt && current.level;
     },
     { timeoutMs: repairWaitMs },
   );
   if (!isRepaired) {
     throw new CommandFailure(
-      `${node.name}: ${corrupt} records are corrupt, and ${repaired} were fetched from other replicas within ` +
+      `${node.name}: ${corrupt} records are corrupt, and ${repairedCount} were fetched from other replicas within ` +
         `${repairWaitMs / 1_000} s. For details, run ${statusCommand} or see /debug/ae`,
     );
   }
   printLine(
-    `${node.name}: repaired; fetched ${repaired} ${repaired === 1 ? 'record' : 'records'} from other replicas`,
+    `${node.name}: repaired; fetched ${repairedCount} ${repairedCount === 1 ? 'record' : 'records'} from other replicas`,
   );
 }
 

@@ -37,11 +37,11 @@ export const membersCommand = withExamples(
 );
 
 async function members(options: InspectOptions): Promise<void> {
-  const { page } = await (await createAdminClient(options)).cluster();
+  const { page } = await (await createAdminClient(options)).fetchCluster();
   printLine(formatMembersTable(page));
   printLine(formatLevel(page));
-  const identity = formatClusterId(page);
-  if (identity !== undefined) printLine(identity);
+  const clusterIdText = formatClusterId(page);
+  if (clusterIdText !== undefined) printLine(clusterIdText);
   const settingsSummary = formatClusterWideSettings(page);
   if (settingsSummary !== '') printLine(settingsSummary);
   formatRemovedMembers(page).forEach((text) => printLine(text));
@@ -107,7 +107,7 @@ async function apply(version: number, options: ApplyOptions): Promise<void> {
 async function waitForRebalance(admin: ClusterAdminClient, plan: PlanPage): Promise<void> {
   let [lastProgress, lastPrintedMs] = ['', Number.NEGATIVE_INFINITY];
   for (;;) {
-    const { page } = await admin.cluster();
+    const { page } = await admin.fetchCluster();
     const progress = formatProgress(page);
     if (progress === '') {
       const partitionCounts = new Map(page.members.map(({ id, owns }) => [id, owns]));
@@ -180,7 +180,7 @@ async function remove(ids: readonly string[], options: RemoveOptions): Promise<v
   const admin = await createAdminClient(options);
   const body = { members: ids, accept_loss: options.acceptLoss === true };
   await admin.request('POST /cluster/give-up', body);
-  const { page } = await admin.cluster();
+  const { page } = await admin.fetchCluster();
   printLine(`${ids.join(', ')}: removed. The remaining members now own all partitions:`);
   printLine(formatMembersTable(page));
 }

@@ -10,7 +10,7 @@ type CommandLoader = () => Promise<Command>;
 const helpHint = '(--help lists the allowed options and arguments)';
 
 /** The command loaders, by help heading and command name. Modules are imported on demand, so that `mini-dynamo health` starts quickly. */
-const groups: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> = {
+const loadersByHeading: Readonly<Record<string, Readonly<Record<string, CommandLoader>>>> = {
   'A cluster on this machine:': {
     dev: async () => (await import('./dev.ts')).devCommand,
     up: async () => (await import('./up.ts')).upCommand,
@@ -89,11 +89,11 @@ export async function createProgram(commandName?: string): Promise<Command> {
     );
   // `regions` and its subcommands have options with the same names. Positional parsing assigns each option to the command that it follows.
   if (commandName === 'regions') root.enablePositionalOptions();
-  const all = Object.entries(groups).flatMap(([heading, commands]) =>
+  const subcommands = Object.entries(loadersByHeading).flatMap(([heading, commands]) =>
     Object.entries(commands).map(([name, load]) => ({ heading, name, load })),
   );
-  const matching = all.filter(({ name }) => name === commandName);
-  for (const { heading, load } of matching.length > 0 ? matching : all) {
+  const matching = subcommands.filter(({ name }) => name === commandName);
+  for (const { heading, load } of matching.length > 0 ? matching : subcommands) {
     root.addCommand((await load()).helpGroup(heading));
   }
   for (const command of [root, ...root.commands, ...root.commands.flatMap((group) => group.commands)]) {

@@ -54,7 +54,7 @@ export const regionsCommand = withExamples(
 
 async function show(options: InspectOptions): Promise<void> {
   const admin = await createAdminClient(options);
-  const { nodes } = await admin.cluster();
+  const { nodes } = await admin.fetchCluster();
   const pages = await Promise.all(
     nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster/regions')),
   );
@@ -77,15 +77,26 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
     await admin.request('GET /cluster/regions'),
     await remoteAdmin.request('GET /cluster/regions'),
   ];
-  const home = here ?? localRegions.here;
-  if (home === null) throw new UsageFailure('The local region has no name yet: set one with --here <name>.');
-  const homeRegion = { name: home, ...localRegions.offer };
+  const homeName = here ?? localRegions.here;
+  if (homeName === null)
+    throw new UsageFailure('The local region has no name yet: set one with --here <name>.');
+  const homeRegion = { name: homeName, ...localRegions.offer };
   // Configure the new, empty region first. It then stops accepting writes, and waits for the local region.
-  await remoteAdmin.request('POST /cluster/regions', { here: name, home, is_empty: true, other: homeRegion });
+  await remoteAdmin.request('POST /cluster/regions', {
+    here: name,
+    home: homeName,
+    is_empty: true,
+    other: homeRegion,
+  });
   const follower = { name, ...remoteRegions.offer };
-  await admin.request('POST /cluster/regions', { here: home, home, is_empty: false, other: follower });
+  await admin.request('POST /cluster/regions', {
+    here: homeName,
+    home: homeName,
+    is_empty: false,
+    other: follower,
+  });
   printLine(
-    `${name} (${formatAddress(address)}) follows ${home}, and the initial sync has started. To monitor it: ${formatClusterCommand(options, 'regions')}`,
+    `${name} (${formatAddress(address)}) follows ${homeName}, and the initial sync has started. To monitor it: ${formatClusterCommand(options, 'regions')}`,
   );
 }
 
@@ -94,7 +105,7 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
  * running.
  */
 async function isStable(admin: ClusterAdminClient): Promise<boolean> {
-  const { page } = await admin.cluster();
+  const { page } = await admin.fetchCluster();
   const areMembersReady = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);
   const awaitsId = page.cluster_id === null && page.level >= featureLevels.clusterIds;
   return areMembersReady && !awaitsId && !page.changing && page.groups_taking_in.length === 0;

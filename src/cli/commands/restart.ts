@@ -157,9 +157,9 @@ class RollingRestart {
     this.#isInterrupted = true;
     if (this.#currentNode === undefined) return;
     const { id } = this.#currentNode;
-    const start = formatCommandLine('start', id, ...this.#cluster.cliArgs);
+    const startCommand = formatCommandLine('start', id, ...this.#cluster.cliArgs);
     printDiagnostic(
-      `\nFinishing the restart of ${id} before exiting. To exit now, press Ctrl+C again, and later run: ${start}`,
+      `\nFinishing the restart of ${id} before exiting. To exit now, press Ctrl+C again, and later run: ${startCommand}`,
     );
   }
 }

@@ -80,8 +80,8 @@ export const restoreCommand = withExamples(
   ],
 );
 
-async function restore(backup: string, ids: readonly string[], options: RestoreOptions): Promise<void> {
-  const folder = resolve(backup);
+async function restore(path: string, ids: readonly string[], options: RestoreOptions): Promise<void> {
+  const folder = resolve(path);
   const manifest = await readManifest(folder);
   const isMerge = options.merge === true;
   if (isMerge && (ids.length > 0 || options.to !== undefined || options.replace === true)) {

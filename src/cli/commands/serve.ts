@@ -169,20 +169,20 @@ async function serve(options: ServeOptions): Promise<void> {
 async function runServer(options: ServeOptions): Promise<void> {
   tuneHeap();
   const isWorker = options.worker !== undefined;
-  const log = new LogFile(logPathOf(options.dataDir ?? ''));
-  const fields: Record<string, string> = {};
+  const logFile = new LogFile(logPathOf(options.dataDir ?? ''));
+  const logFields: Record<string, string> = {};
   const observer = createLogObserver({
     format: options.logFormat,
     level: options.logLevel,
-    write: log.write,
+    write: logFile.write,
     nowMs: Date.now,
-    fields,
+    fields: logFields,
   });
-  const sighup = new SighupHandler(log, observer);
+  const sighup = new SighupHandler(logFile, observer);
   const context = { observer, sighup };
   const settings = await resolveServeSettings(options, addressFinder);
   // Workers share one log, so each line includes the worker's id.
-  if (isWorker) fields['node'] = settings.config.id;
+  if (isWorker) logFields['node'] = settings.config.id;
   exitOnUncaughtErrors(observer);
   if (isWorker && settings.workers > 1) return await serveAsWorker(settings, context);
   for (const warning of settings.warnings) observer.log('warn', 'config.suspicious', warning);

@@ -23,33 +23,35 @@ async function smoke(options: InspectOptions): Promise<void> {
   const [first = new KeyClient({ host: '127.0.0.1', port: 9001 }), second = first] = nodes.map(
     (node) => new KeyClient(node.address),
   );
-  const steps = new StepRunner();
+  const runner = new StepRunner();
   const prefix = `smoke/${randomBytes(6).toString('hex')}`;
-  await checkReadsAndWrites(steps, { first, second, prefix });
-  await checkErrors(steps, { first, prefix });
-  if (steps.failed > 0)
-    throw new CommandFailure(`${steps.failed} of ${steps.failed + steps.passed} steps failed`);
-  printLine(`All ${steps.passed} steps passed.`);
+  await checkReadsAndWrites(runner, { first, second, prefix });
+  await checkErrors(runner, { first, prefix });
+  if (runner.failedCount > 0)
+    throw new CommandFailure(
+      `${runner.failedCount} of ${runner.failedCount + runner.passedCount} steps failed`,
+    );
+  printLine(`All ${runner.passedCount} steps passed.`);
 }
 
 async function checkReadsAndWrites(
-  steps: StepRunner,
+  runner: StepRunner,
   target: { readonly first: KeyClient; readonly second: KeyClient; readonly prefix: string },
 ): Promise<void> {
   const { first, second, prefix } = target;
-  await steps.step('a value stored at one node is read at another', async () => {
+  await runner.step('a value stored at one node is read at another', async () => {
     expectStatus(await first.put(`${prefix}/plain`, 'hello'), 204);
     expectBody(await second.get(`${prefix}/plain`), Buffer.from('hello'));
   });
-  await steps.step('a second put replaces the first', async () => {
+  await runner.step('a second put replaces the first', async () => {
     expectStatus(await second.put(`${prefix}/plain`, 'hello again'), 204);
     expectBody(await first.get(`${prefix}/plain`), Buffer.from('hello again'));
   });
-  await steps.step('an empty value can be stored and read', async () => {
+  await runner.step('an empty value can be stored and read', async () => {
     expectStatus(await first.put(`${prefix}/empty`, ''), 204);
     expectBody(await second.get(`${prefix}/empty`), Buffer.alloc(0));
   });
-  await steps.step('keys and values may contain any bytes', async () => {
+  await runner.step('keys and values may contain any bytes', async () => {
     const value = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
     const keys = [0xff, 0xfe, 0x00].map((byte) =>
       Buffer.concat([Buffer.from(`${prefix}/`), Buffer.of(byte)]),
@@ -58,12 +60,12 @@ async function checkReadsAndWrites(
     for (const key of keys) expectBody(await second.get(key), Buffer.concat([value, key]));
     for (const key of keys) expectStatus(await first.delete(key), 204);
   });
-  await steps.step('a value of 4 MiB comes back unchanged', async () => {
+  await runner.step('a value of 4 MiB comes back unchanged', async () => {
     const value = randomBytes(4 * 1024 * 1024);
     expectStatus(await first.put(`${prefix}/large`, value), 204);
     expectBody(await second.get(`${prefix}/large`), value);
   });
-  await steps.step('a deleted value is not found', async () => {
+  await runner.step('a deleted value is not found', async () => {
     for (const name of ['plain', 'empty', 'large']) {
       expectStatus(await second.delete(`${prefix}/${name}`), 204);
       expectStatus(await first.get(`${prefix}/${name}`), 404);
@@ -72,23 +74,23 @@ async function checkReadsAndWrites(
 }
 
 async function checkErrors(
-  steps: StepRunner,
+  runner: StepRunner,
   target: { readonly first: KeyClient; readonly prefix: string },
 ): Promise<void> {
   const { first, prefix } = target;
-  await steps.step('an unknown key is not found (404), and deleting it succeeds (204)', async () => {
+  await runner.step('an unknown key is not found (404), and deleting it succeeds (204)', async () => {
     expectStatus(await first.get(`${prefix}/never`), 404);
     expectStatus(await first.delete(`${prefix}/never`), 204);
   });
-  await steps.step('a request without a key is refused (400)', async () => {
+  await runner.step('a request without a key is refused (400)', async () => {
     expectStatus(await first.request('GET', '/kv/'), 400);
   });
-  await steps.step('other methods are refused (405) with a list of the allowed ones', async () => {
+  await runner.step('other methods are refused (405) with a list of the allowed ones', async () => {
     const reply = await first.request('PATCH', `/kv/${prefix}`);
     expectStatus(reply, 405);
     expect(reply.kind === 'answered' && reply.headers.allow !== undefined, 'expected an Allow header');
   });
-  await steps.step(`a key of more than ${limits.keyBytesMax} bytes is refused (414)`, async () => {
+  await runner.step(`a key of more than ${limits.keyBytesMax} bytes is refused (414)`, async () => {
     expectStatus(await first.get('k'.repeat(limits.keyBytesMax + 1)), 414);
   });
 }

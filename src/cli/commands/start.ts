@@ -106,8 +106,8 @@ function rejectUnknownNodes({ settings, file, cliArgs }: LocalCluster, ids: read
   try {
     findNode(settings, id);
   } catch (error) {
-    const join = formatCommandLine('start', id, '--join', ...cliArgs);
-    throw new UsageFailure(`${errorMessageOf(error)}. To add it as a new node, run: ${join}`);
+    const joinCommand = formatCommandLine('start', id, '--join', ...cliArgs);
+    throw new UsageFailure(`${errorMessageOf(error)}. To add it as a new node, run: ${joinCommand}`);
   }
 }
 
@@ -144,7 +144,7 @@ async function joinAll(ids: readonly string[], options: StartOptions): Promise<r
 /** Warns if the node is running but cannot reach a quorum. The command does not fail, since the cause is that the node's peers are down. */
 async function warnUnlessReady(node: ClusterNode): Promise<void> {
   let reason = '';
-  const ready = await waitUntil(
+  const isReady = await waitUntil(
     async () => {
       const readiness = await checkReadiness(node.address);
       if (readiness.kind !== 'ok') reason = readiness.message;
@@ -152,5 +152,5 @@ async function warnUnlessReady(node: ClusterNode): Promise<void> {
     },
     { timeoutMs: readyWaitMs },
   );
-  if (!ready) printDiagnostic(`${node.id} is running, but is not ready: ${reason}`);
+  if (!isReady) printDiagnostic(`${node.id} is running, but is not ready: ${reason}`);
 }

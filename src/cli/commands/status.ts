@@ -38,7 +38,7 @@ export const statusCommand = withExamples(
   ],
 );
 
-const heading = [
+const columnTitles = [
   'NODE',
   'ADDRESS',
   'UP',
@@ -57,30 +57,30 @@ const heading = [
 async function status(options: InspectOptions): Promise<void> {
   const nodes = await chooseNodes([], options);
   const rows = await Promise.all(nodes.map(fetchRow));
-  printLine(formatTable([heading, ...rows.map(({ cells }) => cells)]));
+  printLine(formatTable([columnTitles, ...rows.map(({ cells }) => cells)]));
   for (const { warnings } of rows) warnings.forEach(printLine);
   if (new Set(rows.flatMap(({ clusterId }) => clusterId ?? [])).size > 1) {
-    const ids = rows.flatMap(({ cells, clusterId }) =>
+    const memberships = rows.flatMap(({ cells, clusterId }) =>
       clusterId === undefined ? [] : `${cells[0]} is in ${clusterId}`,
     );
     printLine(
-      `these nodes belong to different clusters, and reject each other's connections: ${ids.join(', ')}`,
+      `these nodes belong to different clusters, and reject each other's connections: ${memberships.join(', ')}`,
     );
   }
-  const reasons = new Set(rows.flatMap(({ restartBlockers }) => restartBlockers));
-  if (reasons.size > 0) printLine(`no node should be restarted yet: ${[...reasons].join('; ')}`);
-  const command = (...args: readonly string[]): string => formatClusterCommand(options, ...args);
+  const blockers = new Set(rows.flatMap(({ restartBlockers }) => restartBlockers));
+  if (blockers.size > 0) printLine(`no node should be restarted yet: ${[...blockers].join('; ')}`);
+  const formatCommand = (...args: readonly string[]): string => formatClusterCommand(options, ...args);
   const advice = statusAdvice(
     rows.map(({ state }) => state),
-    command,
+    formatCommand,
     Date.now(),
   );
   if (advice.length > 0) printLine(['What to do:', ...advice.map((line) => `  - ${line}`)].join('\n'));
-  if (rows.every(({ up }) => !up)) throw new CommandFailure('No node answers.');
+  if (rows.every(({ isUp }) => !isUp)) throw new CommandFailure('No node answers.');
 }
 
 interface Row {
-  readonly up: boolean;
+  readonly isUp: boolean;
   readonly clusterId: string | undefined;
   readonly cells: readonly string[];
   readonly warnings: readonly string[];
@@ -117,20 +117,20 @@ async function fetchRow(node: InspectedNode): Promise<Row> {
     callRouteOrUndefined(node.address, 'GET /cluster/regions'),
     fetchSafeToStop(node.address),
   ]);
-  const up = health.kind !== 'no-reply';
-  const partitions = ring?.partitions_per_node[peers?.id ?? node.name];
+  const isUp = health.kind !== 'no-reply';
+  const partitionCount = ring?.partitions_per_node[peers?.id ?? node.name];
   return {
-    up,
+    isUp,
     clusterId: ring?.cluster_id ?? undefined,
     cells: [
       peers?.id ?? node.name,
       formatAddress(node.address),
-      up ? 'yes' : 'no',
+      isUp ? 'yes' : 'no',
       readiness.kind === 'ok' ? 'yes' : 'no',
       String(storage?.keys ?? emptyCell),
       storage === undefined ? emptyCell : formatBytes(storage.wal_bytes),
       String(hints?.count ?? emptyCell),
-      String(partitions ?? emptyCell),
+      String(partitionCount ?? emptyCell),
       peerTlsCell(peers),
       inSyncCell(antiEntropy),
       floorCell(floor, Date.now()),
@@ -139,7 +139,7 @@ async function fetchRow(node: InspectedNode): Promise<Row> {
     ],
     warnings: [
       ...probeWarnings(node, health),
-      ...(up ? probeWarnings(node, readiness) : []),
+      ...(isUp ? probeWarnings(node, readiness) : []),
       ...loadWarnings(peers?.id ?? node.name, load),
       ...certificateWarnings(peers?.id ?? node.name, peers, Date.now()),
       ...repairWarnings(peers?.id ?? node.name, antiEntropy, floor),
@@ -150,7 +150,7 @@ async function fetchRow(node: InspectedNode): Promise<Row> {
     state: {
       id: peers?.id ?? node.name,
       node: node.node ?? peers?.id ?? node.name,
-      isUp: up,
+      isUp,
       healthCode: health.kind === 'failed' ? health.code : undefined,
       safeToStop: safeToStop === 'unknown' ? undefined : safeToStop,
       ...{ ring, peers, antiEntropy, floor, hints, load, regions },

@@ -85,16 +85,16 @@ function formatFirstSteps(cluster: LocalCluster): readonly string[] {
     ...(user === undefined ? [] : ['-u', shellQuote(user.name)]),
     ...(ca === undefined ? [] : ['--cacert', shellQuote(ca)]),
   ].join(' ');
-  const read = `  ${curl} ${shellQuote(`${formatUrl(clientAddressOf(second))}/kv/greeting`)}`;
+  const readCommand = `  ${curl} ${shellQuote(`${formatUrl(clientAddressOf(second))}/kv/greeting`)}`;
   return [
     '',
     'Try:',
     `  ${curl} -X PUT --data-binary hello ${shellQuote(`${formatUrl(clientAddressOf(first))}/kv/greeting`)}`,
-    read,
+    readCommand,
     '',
     'Reads and writes continue without one of the nodes:',
     `  ${formatCommandLine('kill', last.id, ...cliArgs)}`,
-    read,
+    readCommand,
     `  ${formatCommandLine('start', last.id, ...cliArgs)}`,
     '',
     `Watch the cluster in a browser: ${formatUrl(clientAddressOf(first))}`,

@@ -54,20 +54,20 @@ export const userCommand = withExamples(
         .option('--no-password', `only for "${defaultUser}": grant these rights to unauthenticated clients`)
         .option('--replace', 'replace an existing user with the same name')
         .option('-c, --into <file>', 'the nodes file', defaultConfigPath)
-        .action(add),
+        .action(addUser),
     )
     .addCommand(
       new Command('remove')
         .description('remove a user; takes effect within seconds')
         .argument('<name>')
         .option('-c, --from <file>', 'the nodes file', defaultConfigPath)
-        .action(remove),
+        .action(removeUser),
     )
     .addCommand(
       new Command('list')
         .description('list the users and what they may do')
         .option('-c, --from <file>', 'the nodes file', defaultConfigPath)
-        .action(list),
+        .action(listUsers),
     ),
   [
     ['user add alice --write cart/ --into nodes.json', ''],
@@ -78,7 +78,7 @@ export const userCommand = withExamples(
   ],
 );
 
-async function add(rawName: string, options: AddOptions): Promise<void> {
+async function addUser(rawName: string, options: AddOptions): Promise<void> {
   const name = rawName.normalize('NFC');
   const { read, write, channels, monitor = false, admin = false, into: nodesFile } = options;
   if (read.length + write.length + channels.length === 0 && !monitor && !admin) {
@@ -158,7 +158,7 @@ async function readPipedPassword(): Promise<string> {
   }
 }
 
-async function remove(rawName: string, { from: nodesFile }: { readonly from: string }): Promise<void> {
+async function removeUser(rawName: string, { from: nodesFile }: { readonly from: string }): Promise<void> {
   const name = rawName.normalize('NFC');
   await updateUsers(nodesFile, ({ users, path }) => {
     const others = new Map(users);
@@ -174,7 +174,7 @@ async function remove(rawName: string, { from: nodesFile }: { readonly from: str
   );
 }
 
-async function list({ from: nodesFile }: { readonly from: string }): Promise<void> {
+async function listUsers({ from: nodesFile }: { readonly from: string }): Promise<void> {
   const { users, path } = await readUsers(nodesFile);
   if (users.size === 0) {
     printDiagnostic(`${path} has no users: anyone who can connect to a node has full access.`);

@@ -13,7 +13,7 @@ import { waitUntil } from '../../program/wait-until.ts';
 /** Maximum wait for hinted handoff or repair, which usually takes seconds. */
 const repairTimeoutMs = 30_000;
 /** The number of writes that n3 misses while it is down. The demo of the original Go implementation uses the same number. */
-const missedWrites = 51;
+const missedWriteCount = 51;
 const restartKeyCount = 100;
 
 export interface DemoScenario {
@@ -21,19 +21,19 @@ export interface DemoScenario {
   /** False if the scenario needs a cluster with hinted handoff turned off. */
   readonly hintedHandoff?: false;
   /** Runs the steps. Resolves to false as soon as a step fails. */
-  readonly run: (cluster: TemporaryCluster, steps: StepRunner) => Promise<boolean>;
+  readonly run: (cluster: TemporaryCluster, runner: StepRunner) => Promise<boolean>;
 }
 
 export const scenarios: readonly DemoScenario[] = [
   { title: '1. A write while a node is dead reaches that node later', run: runHandoff },
   { title: '2. A deleted key does not come back', run: runDelete },
   {
-    title: `3. A node that missed ${missedWrites} writes catches up without any client reads`,
+    title: `3. A node that missed ${missedWriteCount} writes catches up without any client reads`,
     run: runCatchUp,
   },
   { title: '4. A restart keeps the data, after a clean stop and after a power cut', run: runRestart },
   {
-    title: `5. The same ${missedWrites} writes with hints switched off: anti-entropy alone`,
+    title: `5. The same ${missedWriteCount} writes with hints switched off: anti-entropy alone`,
     hintedHandoff: false,
     run: runCatchUpWithoutHints,
   },
@@ -41,16 +41,16 @@ export const scenarios: readonly DemoScenario[] = [
 
 type Step = readonly [sentence: string, action: () => Promise<void>];
 
-async function runSteps(steps: StepRunner, list: readonly Step[]): Promise<boolean> {
+async function runSteps(runner: StepRunner, list: readonly Step[]): Promise<boolean> {
   for (const [description, action] of list) {
-    if (!(await steps.step(description, action))) return false;
+    if (!(await runner.step(description, action))) return false;
   }
   return true;
 }
 
-function runHandoff(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
+function runHandoff(cluster: TemporaryCluster, runner: StepRunner): Promise<boolean> {
   const key = 'story-1';
-  return runSteps(steps, [
+  return runSteps(runner, [
     ['no node stores any hints', () => expectHints(cluster, ['n1', 'n2', 'n3'], (count) => count === 0)],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
     ['a write is still acknowledged', () => putVia(cluster, 'n1', key, 'written without n2')],
@@ -70,9 +70,9 @@ function runHandoff(cluster: TemporaryCluster, steps: StepRunner): Promise<boole
   ]);
 }
 
-function runDelete(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
+function runDelete(cluster: TemporaryCluster, runner: StepRunner): Promise<boolean> {
   const key = 'story-2';
-  return runSteps(steps, [
+  return runSteps(runner, [
     ['a key is written', () => putVia(cluster, 'n1', key, 'old value')],
     ['n2 has it on its own disk', () => expectLocal(cluster, 'n2', key, 'old value')],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
@@ -87,19 +87,19 @@ function runDelete(cluster: TemporaryCluster, steps: StepRunner): Promise<boolea
   ]);
 }
 
-function runCatchUp(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
-  const keys = Array.from({ length: missedWrites }, (_, index) => `story-3-${index + 1}`);
-  return runSteps(steps, [
+function runCatchUp(cluster: TemporaryCluster, runner: StepRunner): Promise<boolean> {
+  const keys = Array.from({ length: missedWriteCount }, (_, index) => `story-3-${index + 1}`);
+  return runSteps(runner, [
     ['n3 is killed (SIGKILL)', () => cluster.kill('n3')],
     [
-      `${missedWrites} keys are written while n3 is down`,
+      `${missedWriteCount} keys are written while n3 is down`,
       async () => {
         for (const key of keys) await putVia(cluster, 'n1', key, `value of ${key}`);
       },
     ],
     ['n3 is started again', () => startAndConnect(cluster, 'n3')],
     [
-      `n3 has all ${missedWrites} on its own disk, although no client read them`,
+      `n3 has all ${missedWriteCount} on its own disk, although no client read them`,
       async () => {
         for (const key of keys) await expectLocal(cluster, 'n3', key, `value of ${key}`);
       },
@@ -108,12 +108,12 @@ function runCatchUp(cluster: TemporaryCluster, steps: StepRunner): Promise<boole
   ]);
 }
 
-function runCatchUpWithoutHints(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
-  const keys = Array.from({ length: missedWrites }, (_, index) => `story-5-${index + 1}`);
-  return runSteps(steps, [
+function runCatchUpWithoutHints(cluster: TemporaryCluster, runner: StepRunner): Promise<boolean> {
+  const keys = Array.from({ length: missedWriteCount }, (_, index) => `story-5-${index + 1}`);
+  return runSteps(runner, [
     ['n3 is killed (SIGKILL)', () => cluster.kill('n3')],
     [
-      `${missedWrites} keys are written while n3 is down, and one is deleted`,
+      `${missedWriteCount} keys are written while n3 is down, and one is deleted`,
       async () => {
         for (const key of keys) await putVia(cluster, 'n1', key, `value of ${key}`);
         await deleteVia(cluster, 'n1', 'story-5-1');
@@ -122,7 +122,7 @@ function runCatchUpWithoutHints(cluster: TemporaryCluster, steps: StepRunner): P
     ['no node stores a hint', () => expectHints(cluster, ['n1', 'n2'], (count) => count === 0)],
     ['n3 is started again', () => startAndConnect(cluster, 'n3')],
     [
-      `n3 has fetched all ${missedWrites} from the others, although no client read them`,
+      `n3 has fetched all ${missedWriteCount} from the others, although no client read them`,
       async () => {
         for (const key of keys.slice(1)) await expectLocal(cluster, 'n3', key, `value of ${key}`);
         await expectTombstone(cluster, 'n3', 'story-5-1');
@@ -131,16 +131,16 @@ function runCatchUpWithoutHints(cluster: TemporaryCluster, steps: StepRunner): P
   ]);
 }
 
-function runRestart(cluster: TemporaryCluster, steps: StepRunner): Promise<boolean> {
+function runRestart(cluster: TemporaryCluster, runner: StepRunner): Promise<boolean> {
   const keys = Array.from({ length: restartKeyCount }, (_, index) => `story-4-${index + 1}`);
-  const write = async (generation: string): Promise<void> => {
-    for (const key of keys) await putVia(cluster, 'n1', key, `${key} ${generation}`);
+  const writeAll = async (label: string): Promise<void> => {
+    for (const key of keys) await putVia(cluster, 'n1', key, `${key} ${label}`);
   };
-  const readAll = async (generation: string): Promise<void> => {
-    for (const key of keys) await expectRead(cluster, 'n2', key, `${key} ${generation}`);
+  const readAll = async (label: string): Promise<void> => {
+    for (const key of keys) await expectRead(cluster, 'n2', key, `${key} ${label}`);
   };
-  return runSteps(steps, [
-    [`${restartKeyCount} keys are written`, () => write('first')],
+  return runSteps(runner, [
+    [`${restartKeyCount} keys are written`, () => writeAll('first')],
     [
       'all nodes are stopped cleanly (SIGTERM)',
       async () => {
@@ -153,7 +153,7 @@ function runRestart(cluster: TemporaryCluster, steps: StepRunner): Promise<boole
     ],
     ['they are started again', () => startAndConnect(cluster, ...cluster.ids)],
     [`all ${restartKeyCount} keys are read back`, () => readAll('first')],
-    [`all ${restartKeyCount} keys are overwritten`, () => write('second')],
+    [`all ${restartKeyCount} keys are overwritten`, () => writeAll('second')],
     [
       'all nodes are killed at once (SIGKILL), right after the last acknowledgement',
       () => cluster.kill(...cluster.ids),
@@ -239,7 +239,7 @@ async function expectTombstone(cluster: TemporaryCluster, id: string, key: strin
 
 /** Reads the key from every node repeatedly until n2 has the tombstone. Fails if any read returns the deleted value. */
 async function expectNoStaleReads(cluster: TemporaryCluster, key: string): Promise<void> {
-  let reads = 0;
+  let readCount = 0;
   const responders = new Set<string>();
   const hasTombstone = await waitUntil(
     async () => {
@@ -249,7 +249,7 @@ async function expectNoStaleReads(cluster: TemporaryCluster, key: string): Promi
         if (hasStatus(reply, 503)) continue;
         responders.add(id);
         expect(hasStatus(reply, 404), `GET ${key} at ${id} returned ${formatStatus(reply)}`);
-        reads += 1;
+        readCount += 1;
       }
       if (responders.size < cluster.ids.length) return false;
       return (await cluster.client('n2').fetchLocalRecord(key)).kind === 'tombstone';
@@ -260,5 +260,5 @@ async function expectNoStaleReads(cluster: TemporaryCluster, key: string): Promi
     responders.size === cluster.ids.length,
     `only ${[...responders].join(', ')} answered a read of ${key}`,
   );
-  expect(hasTombstone, `n2 still has the old value after ${reads} reads and ${repairTimeoutMs / 1000} s`);
+  expect(hasTombstone, `n2 still has the old value after ${readCount} reads and ${repairTimeoutMs / 1000} s`);
 }

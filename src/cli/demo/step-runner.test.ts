@@ -13,5 +13,5 @@ test('each step prints its outcome, and a failed one its reason', async () => {
   };
   assert.equal(await steps.step('n2 answers', failing), false);
   assert.deepEqual(lines, ['  ✔ all is well', '  ✘ n2 answers', '      n2 kept silent\n      for 3 s']);
-  assert.deepEqual([steps.passed, steps.failed], [1, 1]);
+  assert.deepEqual([steps.passedCount, steps.failedCount], [1, 1]);
 });

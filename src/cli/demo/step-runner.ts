@@ -18,22 +18,22 @@ export function expect(condition: boolean, reason: string): asserts condition {
 
 export class StepRunner {
   readonly #write: (line: string) => void;
-  #passed = 0;
-  #failed = 0;
+  #passedCount = 0;
+  #failedCount = 0;
 
   constructor(write: (line: string) => void = printLine) {
     this.#write = write;
   }
 
-  get passed(): number {
-    return this.#passed;
+  get passedCount(): number {
+    return this.#passedCount;
   }
 
-  get failed(): number {
-    return this.#failed;
+  get failedCount(): number {
+    return this.#failedCount;
   }
 
-  heading(text: string): void {
+  printHeading(text: string): void {
     this.#write(`\n${text}`);
   }
 
@@ -41,11 +41,11 @@ export class StepRunner {
   async step(description: string, action: () => Promise<void>): Promise<boolean> {
     try {
       await action();
-      this.#passed += 1;
+      this.#passedCount += 1;
       this.#write(`  ✔ ${description}`);
       return true;
     } catch (error) {
-      this.#failed += 1;
+      this.#failedCount += 1;
       this.#write(`  ✘ ${description}`);
       this.#write(`      ${errorMessageOf(error).replaceAll('\n', '\n      ')}`);
       return false;

@@ -110,7 +110,7 @@ function sign(
   notAfterMs: number,
 ): Promise<string> {
   const validity = `-startdate ${formatTime(Date.now() - backdatingMs)} -enddate ${formatTime(notAfterMs)}`;
-  return openssl({ ...files, index: '', serial: `40${randomBytes(15).toString('hex')}\n` }, [
+  return runOpenssl({ ...files, index: '', serial: `40${randomBytes(15).toString('hex')}\n` }, [
     'req -new -config config -key key -out request',
     `ca -batch -notext -config config -extensions added -md sha256 -in request ${signerArgs} ${validity}`,
   ]);
@@ -122,8 +122,8 @@ function formatTime(wallMs: number): string {
   return `${digits < '2050' ? digits.slice(2) : digits}Z`;
 }
 
-/** Writes `files` to a private temporary folder and runs the `openssl` commands there. Resolves to the last command's output. */
-async function openssl(
+/** Writes `files` to a private temporary folder and runs the `runOpenssl` commands there. Resolves to the last command's output. */
+async function runOpenssl(
   files: Readonly<Record<string, string>>,
   commands: readonly string[],
 ): Promise<string> {

@@ -82,8 +82,8 @@ export async function createCluster(
     'monitor.token': `${monitor}\n`,
   };
   for (const machine of machines)
-    Object.assign(files, await createMachineFiles(machine, { shared, ca, hosts, allMachines: machines }));
-  await createFiles(folder, files);
+    Object.assign(files, await buildMachineFiles(machine, { shared, ca, hosts, allMachines: machines }));
+  await writeNewFiles(folder, files);
 }
 
 /** Writes a folder for each machine that will join the running cluster. The machine may be new, or a known machine with an empty disk. */
@@ -96,11 +96,11 @@ export async function addMachines(
   const nodesPath = join(folder, 'nodes.json');
   const nodesText = await readJsonText(nodesPath, '');
   const listedMachines = parseMachinesFromFile(nodesText, nodesPath);
-  const existingNames = await listMachines(folder);
+  const existingNames = await listMachineNames(folder);
   const shared = {
     'users.json': await readJsonText(join(folder, 'users.json'), ''),
-    'ca.crt': await read(folder, 'ca.crt'),
-    'admin.env': await read(folder, 'admin.env'),
+    'ca.crt': await readText(folder, 'ca.crt'),
+    'admin.env': await readText(folder, 'admin.env'),
   };
   const sharedAltNames = await commonAltNames(folder, existingNames);
   const allMachines = [
@@ -122,9 +122,9 @@ export async function addMachines(
       joinAddress,
       allMachines,
     };
-    Object.assign(files, await createMachineFiles(machine, options));
+    Object.assign(files, await buildMachineFiles(machine, options));
   }
-  await createFiles(folder, files);
+  await writeNewFiles(folder, files);
 }
 
 /**
@@ -137,7 +137,7 @@ export async function renewCertificates(
   hosts: readonly string[],
 ): Promise<{ readonly machines: readonly Machine[]; readonly expiresAtMs: number }> {
   const ca = await readCa(folder);
-  const existingNames = await listMachines(folder);
+  const existingNames = await listMachineNames(folder);
   const unknownName = names.find((name) => !existingNames.includes(name));
   if (unknownName !== undefined || existingNames.length === 0) {
     throw new UsageFailure(
@@ -150,11 +150,11 @@ export async function renewCertificates(
   let expiresAtMs = Infinity;
   for (const name of selectedNames) {
     const listedMachines = parseMachinesFromFile(
-      await read(folder, `${name}/nodes.json`),
+      await readText(folder, `${name}/nodes.json`),
       join(folder, name, 'nodes.json'),
     );
     machines.push(...listedMachines.filter((machine) => machine.name === name));
-    const previousAltNames = subjectAltNames(await read(folder, `${certPathStem(name)}.crt`));
+    const previousAltNames = subjectAltNames(await readText(folder, `${certPathStem(name)}.crt`));
     const pair = await issueCertificate(ca, name, [...previousAltNames, ...hosts]);
     expiresAtMs = Math.min(expiresAtMs, certificateExpiryMs(pair.cert));
     Object.assign(files, certFiles(name, pair));
@@ -168,13 +168,13 @@ export async function renewCertificates(
  * not expired, so that nodes and clients can accept both while the certificates are renewed.
  */
 export async function replaceCa(folder: string): Promise<void> {
-  const previousCerts = splitCertificates(await read(folder, 'ca.crt')).filter(
+  const previousCerts = splitCertificates(await readText(folder, 'ca.crt')).filter(
     (cert) => certificateExpiryMs(cert) > Date.now(),
   );
   const nodesPath = join(folder, 'nodes.json');
   const { config } = parseNodesFile(await readJsonText(nodesPath, ''), nodesPath);
   const { cert, key } = await createCa(config.clusterName);
-  const paths = ['ca.crt', ...(await listMachines(folder)).map((name) => `${name}/ca.crt`)];
+  const paths = ['ca.crt', ...(await listMachineNames(folder)).map((name) => `${name}/ca.crt`)];
   const caBundle = [cert, ...previousCerts].join('');
   await replaceFiles(folder, { ...Object.fromEntries(paths.map((path) => [path, caBundle])), 'ca.key': key });
 }
@@ -189,7 +189,7 @@ async function replaceFiles(folder: string, files: Files): Promise<void> {
   }
 }
 
-async function createMachineFiles(
+async function buildMachineFiles(
   { name, address }: Machine,
   options: {
     readonly shared: SharedFiles;
@@ -202,7 +202,7 @@ async function createMachineFiles(
 ): Promise<Files> {
   const { shared, ca, hosts, joinAddress, allMachines } = options;
   const isHostName = isIP(address.host) === 0;
-  const sentinel = formatAddress({
+  const sentinelAddress = formatAddress({
     host: address.host,
     port: chooseSentinelPorts(allMachines).get(name) ?? defaultSentinelPort,
   });
@@ -212,27 +212,27 @@ async function createMachineFiles(
     ...(isHostName ? [`--listen :${address.port}`] : []),
     ...(joinAddress === undefined ? [] : [`--join ${formatAddress(joinAddress)}`]),
   ];
-  const unit = (await read(deployFolder, 'mini-dynamo.service'))
+  const unit = (await readText(deployFolder, 'mini-dynamo.service'))
     .replace(/^# %l .*\n/m, '')
     .replace('--id %l', serveFlags.join(' '))
     .replace(
       /^Environment=.*\n/m,
       '$&# The port for Sentinel clients. It is a variable because earlier releases would refuse the flag.\n' +
-        `Environment=MINI_DYNAMO_SENTINEL_LISTEN=${isHostName ? sentinel.slice(address.host.length) : sentinel}\n`,
+        `Environment=MINI_DYNAMO_SENTINEL_LISTEN=${isHostName ? sentinelAddress.slice(address.host.length) : sentinelAddress}\n`,
     );
-  const machineConfig = {
+  const machineFiles = {
     ...shared,
     ...(collidesWithCa(name) && {
       'nodes.json': shared['nodes.json'].replaceAll(/\{id\}(?=\.(?:crt|key)")/g, '{id}.node'),
     }),
     'mini-dynamo.service': unit,
-    'install.sh': (await read(deployFolder, 'install.sh')).replace(
+    'install.sh': (await readText(deployFolder, 'install.sh')).replace(
       /^host=$/m,
       `host=${isHostName ? '' : address.host}`,
     ),
   };
   return {
-    ...Object.fromEntries(Object.entries(machineConfig).map(([file, text]) => [`${name}/${file}`, text])),
+    ...Object.fromEntries(Object.entries(machineFiles).map(([file, text]) => [`${name}/${file}`, text])),
     ...certFiles(name, await issueCertificate(ca, name, [name, address.host, ...hosts])),
   };
 }
@@ -325,18 +325,18 @@ function checkListed({ name, address }: Machine, listedMachines: readonly Machin
 }
 
 /** The names of the machines that have a folder. */
-async function listMachines(folder: string): Promise<readonly string[]> {
+async function listMachineNames(folder: string): Promise<readonly string[]> {
   return (await readdir(folder))
     .filter((name) => existsSync(join(folder, `${certPathStem(name)}.crt`)))
     .toSorted();
 }
 
 /** The subject alternative names that appear in every machine's certificate, such as a load balancer's host name. */
-async function commonAltNames(folder: string, machines: readonly string[]): Promise<readonly string[]> {
-  const names = await Promise.all(
-    machines.map(async (name) => subjectAltNames(await read(folder, `${certPathStem(name)}.crt`))),
+async function commonAltNames(folder: string, machineNames: readonly string[]): Promise<readonly string[]> {
+  const altNameLists = await Promise.all(
+    machineNames.map(async (name) => subjectAltNames(await readText(folder, `${certPathStem(name)}.crt`))),
   );
-  const [first = [], ...others] = names;
+  const [first = [], ...others] = altNameLists;
   return others.length === 0 ? [] : first.filter((name) => others.every((list) => list.includes(name)));
 }
 
@@ -348,8 +348,8 @@ async function readCa(folder: string): Promise<CertAndKey> {
       `${folder} has no ca.key: specify the folder that init created for this cluster. If the key is lost, ${remedy}.`,
     );
   }
-  const key = await read(folder, 'ca.key');
-  const [cert] = splitCertificates(await read(folder, 'ca.crt'))
+  const key = await readText(folder, 'ca.key');
+  const [cert] = splitCertificates(await readText(folder, 'ca.crt'))
     .filter((candidate) => matchesKey(candidate, key))
     .toSorted((left, right) => certificateExpiryMs(right) - certificateExpiryMs(left));
   if (cert === undefined) {
@@ -372,7 +372,7 @@ function matchesKey(cert: string, key: string): boolean {
   }
 }
 
-async function read(folder: string, path: string): Promise<string> {
+async function readText(folder: string, path: string): Promise<string> {
   try {
     // Git and editors on Windows may convert line endings to CRLF, and a shell would treat the CR as part of a command.
     return (await readFile(join(folder, path), 'utf8')).replaceAll('\r\n', '\n');
@@ -382,7 +382,7 @@ async function read(folder: string, path: string): Promise<string> {
 }
 
 /** Writes `files` with owner-only permissions. Throws `UsageFailure` before writing anything if a file or machine folder already exists. */
-async function createFiles(folder: string, files: Files): Promise<void> {
+async function writeNewFiles(folder: string, files: Files): Promise<void> {
   const existingPath = Object.keys(files)
     .map((path) => join(folder, path.split('/')[0] ?? ''))
     .find((path) => existsSync(path));

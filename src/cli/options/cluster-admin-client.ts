@@ -14,20 +14,20 @@ import { tryCallRoute } from '../../program/api-client/typed-request.ts';
 import type { RouteReply, RouteName } from '../../program/api-client/routes.ts';
 
 export class ClusterAdminClient {
-  readonly #file: FileNodes;
+  readonly #nodesFile: FileNodes;
   /** The addresses to try, in order. The member that replied most recently is first. */
   #addresses: readonly Address[];
 
   /** `seeds` lists the addresses to try until the membership is known. */
   constructor(seeds: readonly Address[], file: FileNodes) {
     this.#addresses = seeds;
-    this.#file = file;
+    this.#nodesFile = file;
   }
 
   /** Fetches the members and their state, and remembers their addresses for later failover. */
-  async cluster(): Promise<{ readonly page: ClusterPage; readonly nodes: readonly ClusterNode[] }> {
+  async fetchCluster(): Promise<{ readonly page: ClusterPage; readonly nodes: readonly ClusterNode[] }> {
     const page = await this.request('GET /cluster');
-    const nodes = toReachableNodes(parseClusterRecord(JSON.stringify(page.record)).members, this.#file);
+    const nodes = toReachableNodes(parseClusterRecord(JSON.stringify(page.record)).members, this.#nodesFile);
     const known = new Set(this.#addresses.map(formatAddress));
     const discovered = nodes
       .map(({ address }) => address)

@@ -73,7 +73,7 @@ export async function chooseNodes(
 /** The current members, as reported by any node listed in the nodes file. If no node replies, returns the listed nodes. */
 async function fetchCurrentMembers(settings: ClusterSettings): Promise<readonly ClusterNode[]> {
   try {
-    return (await (await createClientFromFile(settings)).cluster()).nodes;
+    return (await (await createClientFromFile(settings)).fetchCluster()).nodes;
   } catch (error) {
     if (error instanceof CommandFailure) return settings.nodes;
     throw error;

@@ -28,12 +28,12 @@ export function formatMembersTable({ members, changing: isChanging }: ClusterPag
 
 /** Describes the cluster's compatibility level, and what is needed to raise it. */
 export function formatLevel({ level, members }: ClusterPage): string {
-  const latest = Math.max(level, ...members.map(({ speaks: maxLevel }) => maxLevel ?? level));
-  if (latest === level) return `The cluster has compatibility level ${level}.`;
-  const outdated = members.filter(({ speaks: maxLevel }) => (maxLevel ?? 0) <= level).map(({ id }) => id);
-  return outdated.length === 0
+  const latestLevel = Math.max(level, ...members.map(({ speaks: maxLevel }) => maxLevel ?? level));
+  if (latestLevel === level) return `The cluster has compatibility level ${level}.`;
+  const outdatedIds = members.filter(({ speaks: maxLevel }) => (maxLevel ?? 0) <= level).map(({ id }) => id);
+  return outdatedIds.length === 0
     ? `The cluster has compatibility level ${level}, and all members support a higher one: run mini-dynamo upgrade to finalize the upgrade.`
-    : `The cluster has compatibility level ${level}. To reach level ${latest}, upgrade ${outdated.join(', ')}.`;
+    : `The cluster has compatibility level ${level}. To reach level ${latestLevel}, upgrade ${outdatedIds.join(', ')}.`;
 }
 
 /**
@@ -43,8 +43,8 @@ export function formatLevel({ level, members }: ClusterPage): string {
 export function formatClusterId({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
   if (clusterId !== null) return `The cluster id is ${clusterId}.`;
   if (level < featureLevels.clusterIds) return undefined;
-  const down = members.filter(({ up }) => !up).map(({ id }) => id);
-  return `The cluster gets its id once all members are up${down.length === 0 ? '' : `: start ${down.join(', ')}`}.`;
+  const downIds = members.filter(({ up }) => !up).map(({ id }) => id);
+  return `The cluster gets its id once all members are up${downIds.length === 0 ? '' : `: start ${downIds.join(', ')}`}.`;
 }
 
 /** Compares ids in natural order, so that n10 sorts after n9. */
@@ -90,9 +90,9 @@ function isAlive({ up, heard_by: seenBy }: Member): boolean {
 
 /** A sentence for each member that was removed and may come back. */
 export function formatRemovedMembers({ removed }: ClusterPage): readonly string[] {
-  return removed.map(({ id, up, to_hand_over: remaining }) =>
+  return removed.map(({ id, up, to_hand_over: recordCount }) =>
     up
-      ? `${id} was removed but is running again. It will hand over ${remaining ?? 'its'} records and then exit.`
+      ? `${id} was removed but is running again. It will hand over ${recordCount ?? 'its'} records and then exit.`
       : `${id} was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.`,
   );
 }
@@ -190,16 +190,16 @@ export function formatProgress({ changing: isChanging, members }: ClusterPage): 
       ({ id, gains: incomingCount, to_fetch: toFetch }) =>
         `${id} has ${incomingCount - toFetch} of ${incomingCount}`,
     );
-    const down = fetching.filter((member) => !isAlive(member)).map(({ id }) => id);
-    const waiting = down.length === 0 ? '' : `; waiting for ${down.join(', ')} (down)`;
+    const downIds = fetching.filter((member) => !isAlive(member)).map(({ id }) => id);
+    const waitingNote = downIds.length === 0 ? '' : `; waiting for ${downIds.join(', ')} (down)`;
     return memberProgress.length === 0
       ? 'switching owners'
-      : `${memberProgress.join(', ')} partitions${waiting}`;
+      : `${memberProgress.join(', ')} partitions${waitingNote}`;
   }
-  const leaving = members
+  const leavingIds = members
     .filter(
       ({ wish: stagedChange, owns: partitionCount }) => stagedChange?.go === 'leave' && partitionCount === 0,
     )
     .map(({ id }) => id);
-  return leaving.length === 0 ? '' : `${leaving.join(', ')} is handing over its remaining data`;
+  return leavingIds.length === 0 ? '' : `${leavingIds.join(', ')} is handing over its remaining data`;
 }

@@ -11,13 +11,14 @@ export function formatRegionsTable(pages: readonly RegionsPage[]): string {
   const [page] = pages;
   const { here: localRegion = null, home = null, others: remoteRegions = [] } = page ?? {};
   if (localRegion === null) return 'This cluster is the only region.';
-  const state = localRegion === home ? 'this region, accepts the writes' : `this region, follows ${home}`;
+  const localState =
+    localRegion === home ? 'this region, accepts the writes' : `this region, follows ${home}`;
   const rows = remoteRegions.map((region) => {
     const reports = pages.flatMap((report) => report.others.filter(({ name }) => name === region.name));
     const up = new Set(reports.flatMap((report) => report.up));
     return [region.name, `${up.size} of ${region.nodes.length}`, formatState(reports, localRegion, home)];
   });
-  return formatTable([['REGION', 'NODES UP', 'STATE'], [localRegion, '', state], ...rows]);
+  return formatTable([['REGION', 'NODES UP', 'STATE'], [localRegion, '', localState], ...rows]);
 }
 
 function formatState(reports: RegionsPage['others'], localRegion: string, home: string | null): string {
@@ -39,10 +40,10 @@ function formatState(reports: RegionsPage['others'], localRegion: string, home: 
   const lagText = isInitialSyncDone
     ? `at most ${formatDuration(Math.max(...lagsMs) + 999)} behind`
     : 'in its initial sync';
-  const partitions = Math.max(
+  const partitionCount = Math.max(
     ...reports.map((report) => (isHome ? report.behind_partitions : report.lag_partitions) ?? 0),
   );
-  const scope = partitions === 0 ? '' : ` in ${partitions} partitions`;
+  const scope = partitionCount === 0 ? '' : ` in ${partitionCount} partitions`;
   return `${role}${isHome ? `; ${localRegion} is` : ','} ${lagText}${scope}${formatClockSkew(reports)}`;
 }
 

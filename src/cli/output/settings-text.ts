@@ -5,7 +5,7 @@ import { formatRoundedSize } from '../../core/text/format-size.ts';
 import type { ClusterSettingsPage } from '../../frontends/http/openapi/response-schemas.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 
-type Prefix = ClusterSettingsPage['settings']['siblings'][number];
+type SiblingPrefix = ClusterSettingsPage['settings']['siblings'][number];
 
 /** Describes the settings, and whether they were set cluster-wide or come from the nodes files. */
 export function formatSettings(page: ClusterSettingsPage): string {
@@ -34,12 +34,12 @@ export function formatRemovedPrefixes(before: ClusterSettingsPage, after: Cluste
 /** Formats one line per cache; empty if there are no caches. */
 export function formatCaches({ caches }: Pick<RouteReply<'GET /debug/persist'>, 'caches'>): string {
   return caches
-    .map(({ prefix, bytes, used_bytes: used, gone_before_ms: cutoffMs }) => {
-      const keys = prefix === '' ? 'All keys' : `Keys under ${prefix}`;
-      const usage = used === null ? '' : ` (now ${formatRoundedSize(used)})`;
+    .map(({ prefix, bytes, used_bytes: usedBytes, gone_before_ms: cutoffMs }) => {
+      const subject = prefix === '' ? 'All keys' : `Keys under ${prefix}`;
+      const usage = usedBytes === null ? '' : ` (now ${formatRoundedSize(usedBytes)})`;
       const eviction =
         cutoffMs === null ? '' : `; keys last used before ${new Date(cutoffMs).toISOString()} were evicted`;
-      return `${keys} are limited to ${formatRoundedSize(bytes)} in total${usage}${eviction}.`;
+      return `${subject} are limited to ${formatRoundedSize(bytes)} in total${usage}${eviction}.`;
     })
     .join('\n');
 }
@@ -73,12 +73,12 @@ function formatGroups({ settings: { groups }, groups_taking_in: migrating }: Clu
 }
 
 function formatHome({ prefix, home, is_open: isMoveDone }: ClusterSettingsPage['homes'][number]): string {
-  const keys = prefix === '' ? 'All other keys' : `Keys under ${prefix}`;
+  const subject = prefix === '' ? 'All other keys' : `Keys under ${prefix}`;
   if (home === anyRegion)
-    return `${keys} ${isMoveDone ? 'are active-active: every region accepts their writes' : 'are becoming active-active'}.`;
-  return `${keys} ${isMoveDone ? 'have the home region' : 'are moving to the home region'} ${home}.`;
+    return `${subject} ${isMoveDone ? 'are active-active: every region accepts their writes' : 'are becoming active-active'}.`;
+  return `${subject} ${isMoveDone ? 'have the home region' : 'are moving to the home region'} ${home}.`;
 }
 
-function prefixOf(prefix: Prefix): string {
+function prefixOf(prefix: SiblingPrefix): string {
   return typeof prefix === 'string' ? prefix : prefix.prefix;
 }

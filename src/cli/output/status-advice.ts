@@ -40,20 +40,20 @@ export function statusAdvice(
   command: CommandFormatter,
   nowMs: number,
 ): readonly string[] {
-  const unreachable = reachabilityAdvice(members, command);
+  const reachability = reachabilityAdvice(members, command);
   const perMember = members.flatMap((member) => [
     ...healthAdvice(member),
     ...maintenanceAdvice(member, command, nowMs),
   ]);
   // Skip repair advice while members are unreachable, because replicas cannot converge until those members are back.
   const repair =
-    unreachable.length > 0
+    reachability.length > 0
       ? []
       : members.flatMap((member) => [
           ...blockingKeyAdvice(member, command),
           ...repairAdvice(member, command),
         ]);
-  const advice = [...new Set([...unreachable, ...perMember, ...repair])];
+  const advice = [...new Set([...reachability, ...perMember, ...repair])];
   if (advice.length > 0 || !members.some(hasBlockers)) return advice;
   return [
     'No persistent cause was found. Run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
@@ -65,10 +65,10 @@ function hasBlockers({ floor, safeToStop }: MemberState): boolean {
 }
 
 function reachabilityAdvice(members: readonly MemberState[], command: CommandFormatter): readonly string[] {
-  const removed = new Set(members.flatMap(({ ring }) => ring?.removed ?? []));
+  const removedIds = new Set(members.flatMap(({ ring }) => ring?.removed ?? []));
   const brokenLinks = members.flatMap(({ id, peers }) =>
     (peers?.peers ?? [])
-      .filter((peer) => !peer.up && !removed.has(peer.id))
+      .filter((peer) => !peer.up && !removedIds.has(peer.id))
       .map((peer) => ({ from: id, id: peer.id })),
   );
   const isSeenByPeer = (id: string): boolean =>
@@ -133,17 +133,19 @@ function blockingKeyAdvice({ id, floor }: MemberState, command: CommandFormatter
   const [first] = floor?.blocking_keys ?? [];
   if (first === undefined) return [];
   const { kind, peer, code, key } = first;
-  const [rejectingNode, name] = [kind === 'repair' ? id : peer, formatBlockingKey(first)];
+  const [rejectingNode, keyLabel] = [kind === 'repair' ? id : peer, formatBlockingKey(first)];
   if (code.startsWith('DISK_'))
-    return [`Add disk space on ${rejectingNode}, or repair its disk, so that it can store ${name}.`];
+    return [`Add disk space on ${rejectingNode}, or repair its disk, so that it can store ${keyLabel}.`];
   if (code.startsWith('CLOCK_'))
     return [
-      `Correct the clocks (NTP). ${rejectingNode} accepts ${name} once its clock reaches the version's timestamp.`,
+      `Correct the clocks (NTP). ${rejectingNode} accepts ${keyLabel} once its clock reaches the version's timestamp.`,
     ];
   if (code === 'LIMIT_EXCEEDED' || code === 'VALUE_TOO_LARGE')
-    return [`Give ${rejectingNode} the same valueBytesMax as the other nodes, or shrink or delete ${name}.`];
+    return [
+      `Give ${rejectingNode} the same valueBytesMax as the other nodes, or shrink or delete ${keyLabel}.`,
+    ];
   const details = key === undefined ? '' : ` Its copies: ${command('why', key)}`;
-  return [`Make sure that all replicas of ${name} are up, then overwrite or delete it.${details}`];
+  return [`Make sure that all replicas of ${keyLabel} are up, then overwrite or delete it.${details}`];
 }
 
 function repairAdvice({ id, antiEntropy, hints }: MemberState, command: CommandFormatter): readonly string[] {

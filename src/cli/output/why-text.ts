@@ -9,7 +9,7 @@ import { formatBytes, formatTable } from '../../program/terminal.ts';
 
 type WhyReply = z.infer<typeof whySchema>;
 type Copy = WhyReply['hints'][number] | NonNullable<WhyReply['nodes'][number]['copy']>;
-type Node = WhyReply['nodes'][number];
+type NodeReport = WhyReply['nodes'][number];
 
 /** Formats the key's placement, one line per relevant node and per hint, and a conclusion. */
 export function formatWhy(report: WhyReply): string {
@@ -29,9 +29,9 @@ export function formatWhy(report: WhyReply): string {
     const { type, elements, bytes } = collection;
     lines.push(`${type.replace('_', ' ')} of ${elements} elements, about ${formatBytes(bytes)}`);
   }
-  const relevant = report.nodes.filter(isRelevant);
+  const relevantNodes = report.nodes.filter(isRelevant);
   const heading = ['NODE', 'ROLE', 'HOLDS', 'VERSION', 'SIZE', 'CHECKSUM', 'SOURCE'];
-  lines.push('', formatTable([heading, ...relevant.map(formatRow)]));
+  lines.push('', formatTable([heading, ...relevantNodes.map(formatRow)]));
   for (const hint of hints) {
     lines.push(`hint: ${hint.holder} keeps ${describeCopy(hint)} for ${hint.target} (${formatDot(hint)})`);
   }
@@ -42,28 +42,28 @@ export function formatWhy(report: WhyReply): string {
 /** Formats one line per sibling, listing the nodes that store it. */
 function formatSiblings({ nodes }: WhyReply): string[] {
   const replicasByDot = new Map<string, string[]>();
-  const lines = new Map<string, string>();
+  const lineByDot = new Map<string, string>();
   for (const { id, copy } of nodes) {
     for (const sibling of copy?.siblings ?? []) {
-      const name = formatDot(sibling);
-      replicasByDot.set(name, [...(replicasByDot.get(name) ?? []), id]);
+      const dot = formatDot(sibling);
+      replicasByDot.set(dot, [...(replicasByDot.get(dot) ?? []), id]);
       const expiryText = sibling.expires_at_ms === undefined ? '' : `, ${describeCopy(sibling)}`;
       const time = new Date(sibling.ts).toISOString();
       const size = formatBytes(sibling.bytes);
-      lines.set(
-        name,
-        `sibling ${name}, ${size}, written through ${sibling.writer_id} at ${time}${expiryText}`,
+      lineByDot.set(
+        dot,
+        `sibling ${dot}, ${size}, written through ${sibling.writer_id} at ${time}${expiryText}`,
       );
     }
   }
-  return [...lines].map(([name, line]) => `${line}: on ${replicasByDot.get(name)?.join(' ')}`);
+  return [...lineByDot].map(([dot, line]) => `${line}: on ${replicasByDot.get(dot)?.join(' ')}`);
 }
 
-function isRelevant(node: Node): boolean {
+function isRelevant(node: NodeReport): boolean {
   return node.role === 'owner' || node.copy !== null || node.failure !== null;
 }
 
-function formatRow(node: Node): readonly string[] {
+function formatRow(node: NodeReport): readonly string[] {
   const { id, role, copy } = node;
   // A node that may have lost writes is not authoritative. If it has no copy, the key may still exist.
   const note = node.witness === false ? ' (may have lost writes)' : '';

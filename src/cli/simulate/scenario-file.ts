@@ -46,8 +46,8 @@ const perMillion = integer(0, 1_000_000);
 const micros = integer(0, hourMicros);
 const positiveMicros = integer(1, hourMicros);
 const timeMs = integer(1, hourMs);
-const count = integer(1, 100_000);
-const fault = z.boolean({ error: 'must be true or false' }).default(false);
+const positiveCount = integer(1, 100_000);
+const faultFlag = z.boolean({ error: 'must be true or false' }).default(false);
 const partitionsError = `must be a power of two up to ${limits.partitionsMax}`;
 
 /** The maximum Zipf exponent. A higher exponent concentrates requests on fewer keys. */
@@ -100,9 +100,9 @@ const planSchema = object({
   hintBytesMax: integer(1, 1 << 30).optional(),
   isMemoryScarce: z.boolean({ error: 'must be true or false' }).optional(),
   workload: object({
-    clients: count,
-    operationsPerClient: count,
-    keys: count,
+    clients: positiveCount,
+    operationsPerClient: positiveCount,
+    keys: positiveCount,
     zipfExponent: integer(0, zipfExponentMax).default(1),
     putPerMillion: perMillion,
     deletePerMillion: perMillion,
@@ -111,7 +111,7 @@ const planSchema = object({
     expiryPerMillion: perMillion.default(0),
     expiryMsMax: timeMs.default(1),
     contextPerMillion: perMillion,
-    burstMax: count,
+    burstMax: positiveCount,
     pauseMicrosMax: micros,
     pipelinePerMillion: perMillion.default(0),
   }),
@@ -129,7 +129,7 @@ const planSchema = object({
   clockOffsetMsMax: integer(0, hourMs),
   clockDriftPerMillionMax: integer(0, 100_000),
   faults: object(
-    Object.fromEntries(faultKinds.map((kind) => [kind, fault])) as Record<FaultKind, typeof fault>,
+    Object.fromEntries(faultKinds.map((kind) => [kind, faultFlag])) as Record<FaultKind, typeof faultFlag>,
   ),
   frailNodes: integer(0, nodesMax).default(0),
   faultPauseMicros: positiveMicros,

@@ -7,8 +7,8 @@ import { sweepSeeds, type SweepOptions, type SweepResult } from './seed-sweep.ts
 
 const sweep = (options: Partial<SweepOptions>): Promise<SweepResult> =>
   sweepSeeds({
-    from: 1,
-    seeds: 4,
+    firstSeed: 1,
+    seedCount: 4,
     deadlineMs: Infinity,
     jobs: 1,
     plan: undefined,
@@ -46,7 +46,7 @@ describe('sweeping over seeds', () => {
       nodes: 3,
       workload: { ...workload, clients: 2, operationsPerClient: 10 },
     };
-    const small = { from: 5, seeds: 3, plan };
+    const small = { firstSeed: 5, seedCount: 3, plan };
     const one = await sweep({ ...small, rerunEvery: 2 });
     const two = await sweep({ ...small, jobs: 2 });
     assert.equal(two.digest, one.digest);
@@ -54,13 +54,13 @@ describe('sweeping over seeds', () => {
     assert.deepEqual([one.totals.reruns, two.totals.reruns], [1, 0]);
     assert.equal(two.totals.operations, one.totals.operations);
     assert.deepEqual(two.totals.coverage.entries(), one.totals.coverage.entries());
-    assert.notEqual((await sweep({ ...small, from: 6, seeds: 2 })).digest, one.digest);
+    assert.notEqual((await sweep({ ...small, firstSeed: 6, seedCount: 2 })).digest, one.digest);
   });
 
   test('the lowest failing seed is reported, and no block begins after a failure', async () => {
     const violations = [{ guarantee: 'p', key: undefined, message: '' }];
     const createRunner = ruled((seed) => (seed === 5 || seed === 12 ? { violations } : {}));
-    const { failure, totals } = await sweep({ seeds: 10_000, jobs: 2, createRunner });
+    const { failure, totals } = await sweep({ seedCount: 10_000, jobs: 2, createRunner });
     assert.equal(failure?.seed, 5);
     assert.ok(totals.seeds < 100, `${totals.seeds} seeds`);
   });
@@ -80,7 +80,7 @@ describe('sweeping over seeds', () => {
   });
 
   test('no block begins after the deadline', async () => {
-    const { totals } = await sweep({ seeds: 1_000_000, deadlineMs: performance.now() - 1 });
+    const { totals } = await sweep({ seedCount: 1_000_000, deadlineMs: performance.now() - 1 });
     assert.equal(totals.seeds, 0);
   });
 

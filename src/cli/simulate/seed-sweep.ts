@@ -12,9 +12,9 @@ import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { SeedRunner, type SeedReport } from './seed-runner.ts';
 
 export interface SweepOptions {
-  readonly from: number;
+  readonly firstSeed: number;
   /** The number of seeds to run, or Infinity to run until the deadline. */
-  readonly seeds: number;
+  readonly seedCount: number;
   /** The deadline, as a `performance.now()` value. No block of seeds starts after it. */
   readonly deadlineMs: number;
   readonly jobs: number;
@@ -52,7 +52,7 @@ export interface SweepResult {
  * Maximum seeds per block: enough to make the cost of inter-thread messages negligible. A short sweep uses smaller blocks, so that every
  * thread has work.
  */
-const blockSeedsMax = 8;
+const blockSizeMax = 8;
 const coverageSeedsMax = 400;
 
 /** Runs and checks the seeds. Stops early once the lowest failing seed is known. */
@@ -67,9 +67,9 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
     coverage: new Coverage(),
   };
   const hashes = new Map<number, string>();
-  const endSeed = options.from + options.seeds;
-  const coverageEnd = options.from + Math.max(options.seeds, coverageSeedsMax);
-  let nextSeed = options.from;
+  const endSeed = options.firstSeed + options.seedCount;
+  const coverageEnd = options.firstSeed + Math.max(options.seedCount, coverageSeedsMax);
+  let nextSeed = options.firstSeed;
   let failure: SeedReport | undefined;
   const onReport = (report: SeedReport): void => {
     addToTotals(totals, report);
@@ -78,7 +78,7 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
     if (checked.violations.length > 0 && report.seed < (failure?.seed ?? Infinity)) failure = checked;
     options.onProgress?.(totals);
   };
-  const blockSeeds = Math.min(blockSeedsMax, Math.ceil(options.seeds / (4 * options.jobs)));
+  const blockSize = Math.min(blockSizeMax, Math.ceil(options.seedCount / (4 * options.jobs)));
   const needsCoverage = (): boolean =>
     nextSeed < coverageEnd &&
     options.requiredCounters?.some((name) => totals.coverage.read(name) === 0) === true;
@@ -88,13 +88,16 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
       (nextSeed < endSeed || needsCoverage()) &&
       performance.now() < options.deadlineMs
     ) {
-      const from = nextSeed;
-      const count = Math.min(blockSeeds, Math.max(endSeed - from, 1));
+      const firstSeed = nextSeed;
+      const count = Math.min(blockSize, Math.max(endSeed - firstSeed, 1));
       nextSeed += count;
-      await runner.run({ from, count, plan: options.plan, twiceOneIn: options.rerunEvery }, onReport);
+      await runner.run(
+        { from: firstSeed, count, plan: options.plan, twiceOneIn: options.rerunEvery },
+        onReport,
+      );
     }
   };
-  const jobs = Math.min(options.jobs, options.seeds);
+  const jobs = Math.min(options.jobs, options.seedCount);
   const createRunner = options.createRunner ?? ((): SeedRunner => new SeedRunner());
   const runners = Array.from({ length: jobs }, createRunner);
   await Promise.all(runners.map(runBlocks));

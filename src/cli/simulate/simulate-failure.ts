@@ -11,7 +11,7 @@ import { formatCommandLine } from '../../program/command-line.ts';
 import type { SeedReport } from './seed-runner.ts';
 
 /** Number of lines to print from the end of the event log, where the violation occurs. */
-const eventLogLines = 150;
+const logLinesMax = 150;
 
 /** Formats the seed's first violation, the event log of the affected key, and commands that reproduce the failure. */
 export async function describeFailure(parameters: {
@@ -32,14 +32,14 @@ export async function describeFailure(parameters: {
   if (failure.isTimedOut !== true) {
     const narrator = new Narrator(new TextEncoder().encode(key ?? ''));
     const rerun = await inMacrotask(() => runSeed(seed, { plan, narrator }));
-    lines.push(`\nEvent log of ${key ?? 'the nodes'} (last ${eventLogLines} lines):`);
-    lines.push(...narrator.lines.slice(-eventLogLines));
+    lines.push(`\nEvent log of ${key ?? 'the nodes'} (last ${logLinesMax} lines):`);
+    lines.push(...narrator.lines.slice(-logLinesMax));
     if (rerun.traceHash !== traceHash) {
       lines.push('The second run differed: this seed is not deterministic.');
     }
   }
-  const scenario = options.scenario === undefined ? [] : ['--scenario', options.scenario];
-  const args = ['simulate', '--seed', String(seed), ...scenario];
+  const scenarioArgs = options.scenario === undefined ? [] : ['--scenario', options.scenario];
+  const args = ['simulate', '--seed', String(seed), ...scenarioArgs];
   lines.push(
     `\nRun it again:     ${formatCommandLine(...args, ...(key === undefined ? [] : ['--key', key]))}`,
     `Print scenario:   ${formatCommandLine(...args, '--print')}`,

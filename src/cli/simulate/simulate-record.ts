@@ -23,7 +23,7 @@ export interface RecordedSeed {
 export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Promise<number> {
   const fd = openForWriting(path);
   try {
-    let lines = 0;
+    let lineCount = 0;
     let chunk = '';
     let failure: unknown;
     const flush = (): void => {
@@ -37,14 +37,14 @@ export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Pr
       chunk = '';
     };
     const traceLog = new TraceLog((line) => {
-      lines += 1;
+      lineCount += 1;
       chunk += `${line}\n`;
       if (chunk.length >= chunkLength) flush();
     });
     await inMacrotask(() => runSeed(seed, { plan, traceLog }));
     flush();
-    if (failure !== undefined) throw writeFailure(path, failure);
-    return lines;
+    if (failure !== undefined) throw toWriteFailure(path, failure);
+    return lineCount;
   } finally {
     closeSync(fd);
   }
@@ -60,7 +60,7 @@ export async function writeHistory(path: string, { seed, plan }: RecordedSeed): 
     try {
       writeFileSync(fd, text);
     } catch (error) {
-      throw writeFailure(path, error);
+      throw toWriteFailure(path, error);
     }
     return history.operations.length;
   } finally {
@@ -72,10 +72,10 @@ function openForWriting(path: string): number {
   try {
     return openSync(path, 'w');
   } catch (error) {
-    throw writeFailure(path, error);
+    throw toWriteFailure(path, error);
   }
 }
 
-function writeFailure(path: string, error: unknown): CommandFailure {
+function toWriteFailure(path: string, error: unknown): CommandFailure {
   return new CommandFailure(`${path} cannot be written: ${describeCause(error)}`, { cause: error });
 }

@@ -21,11 +21,11 @@ import { printDiagnostic, printLine } from '../../program/terminal.ts';
 /** To check determinism, one seed in twenty is run twice, and both traces must have the same hash. */
 const rerunEvery = 20;
 /**
- * With at least this many seeds, the command fails unless every code path in `rarePaths` is reached. A path that is never reached means
+ * With at least this many seeds, the command fails unless every code path in `coveragePoints` is reached. A path that is never reached means
  * that the injected faults are too weak.
  */
-const seedsForRarePaths = 200;
-const rarePaths = scenarios.flatMap((scenario) => scenario.rarePaths);
+const coverageSeedsMin = 200;
+const coveragePoints = scenarios.flatMap((scenario) => scenario.rarePaths);
 /** The interval between progress lines. It is shorter if standard error is a terminal. */
 const ttyProgressIntervalMs = 500;
 const logProgressIntervalMs = 10_000;
@@ -53,12 +53,12 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
     options.scenario === undefined ? undefined : await readScenarioFile(options.scenario);
   const firstSeed = options.seed ?? loadedScenario?.seed ?? 1;
   if (options.print === true) return printLine(formatScenario(resolveScenario(firstSeed, loadedScenario)));
-  const seeds = resolveSeedCount(options);
-  if (firstSeed + seeds - 1 > seedMax && seeds !== Infinity) {
-    throw new UsageFailure(`The last seed would be ${firstSeed + seeds - 1}; seeds go up to ${seedMax}.`);
+  const seedCount = resolveSeedCount(options);
+  if (firstSeed + seedCount - 1 > seedMax && seedCount !== Infinity) {
+    throw new UsageFailure(`The last seed would be ${firstSeed + seedCount - 1}; seeds go up to ${seedMax}.`);
   }
   const { trace, history } = options;
-  if ((trace !== undefined || history !== undefined) && seeds !== 1) {
+  if ((trace !== undefined || history !== undefined) && seedCount !== 1) {
     throw new UsageFailure(
       '--trace and --history require a single seed: select it with --seed or --scenario.',
     );
@@ -68,15 +68,15 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
   if (history !== undefined)
     printDiagnostic(`wrote ${await writeHistory(history, singleRun)} operations to ${history}`);
   const jobs = options.jobs ?? availableParallelism();
-  const progress = createProgress(seeds);
+  const progress = createProgress(seedCount);
   const result = await sweepSeeds({
-    from: firstSeed,
-    seeds: Math.min(seeds, seedMax - firstSeed + 1),
+    firstSeed,
+    seedCount: Math.min(seedCount, seedMax - firstSeed + 1),
     deadlineMs: performance.now() + (options.minutes ?? Infinity) * 60_000,
     jobs,
     plan: loadedScenario?.plan,
     rerunEvery: options.twice === true ? 1 : rerunEvery,
-    requiredCounters: options.rarePaths === true ? rarePaths : [],
+    requiredCounters: options.rarePaths === true ? coveragePoints : [],
     onProgress: progress.show,
   });
   progress.end(result.totals);
@@ -104,10 +104,10 @@ function resolveSeedCount(options: SimulateOptions): number {
 }
 
 function reportSuccess({ totals, digest }: SweepResult, loadedScenario: Scenario | undefined): void {
-  const missed = rarePaths.filter((name) => totals.coverage.read(name) === 0);
-  if (loadedScenario === undefined && totals.seeds >= seedsForRarePaths && missed.length > 0) {
+  const missedPoints = coveragePoints.filter((name) => totals.coverage.read(name) === 0);
+  if (loadedScenario === undefined && totals.seeds >= coverageSeedsMin && missedPoints.length > 0) {
     throw new CommandFailure(
-      `✘ the faults are too weak. These rare code paths were never reached: ${missed.join(', ')}`,
+      `✘ the faults are too weak. These rare code paths were never reached: ${missedPoints.join(', ')}`,
     );
   }
   printLine(
@@ -116,8 +116,8 @@ function reportSuccess({ totals, digest }: SweepResult, loadedScenario: Scenario
   );
 }
 
-/** Creates the progress display. On a terminal, the line is updated in place. `seeds` is the total, or Infinity if unknown. */
-function createProgress(seeds: number): {
+/** Creates the progress display. On a terminal, the line is updated in place. `seedCount` is the total, or Infinity if unknown. */
+function createProgress(seedCount: number): {
   readonly show: (totals: SweepTotals) => void;
   readonly end: (totals: SweepTotals) => void;
 } {
@@ -127,7 +127,7 @@ function createProgress(seeds: number): {
   let lastPrintedMs = startMs;
   const write = (totals: SweepTotals, lineEnd: string): void => {
     lastPrintedMs = performance.now();
-    const line = formatProgress(totals, seeds, (lastPrintedMs - startMs) / 1000);
+    const line = formatProgress(totals, seedCount, (lastPrintedMs - startMs) / 1000);
     process.stderr.write(isTTY ? `\r${line}${lineEnd}` : `${line}\n`);
   };
   return {
@@ -139,15 +139,17 @@ function createProgress(seeds: number): {
 }
 
 /** Formats the running totals of all threads, with their rates per second. */
-function formatProgress(totals: SweepTotals, seeds: number, seconds: number): string {
+function formatProgress(totals: SweepTotals, seedCount: number, seconds: number): string {
   const formatCount = (count: number): string => Math.round(count).toLocaleString('en');
   const rate = (count: number): string => formatCount(count / seconds);
-  const simulated = totals.virtualMicros / 1e6;
+  const simulatedSeconds = totals.virtualMicros / 1e6;
   const done =
-    seeds === Infinity ? formatCount(totals.seeds) : `${formatCount(totals.seeds)} of ${formatCount(seeds)}`;
+    seedCount === Infinity
+      ? formatCount(totals.seeds)
+      : `${formatCount(totals.seeds)} of ${formatCount(seedCount)}`;
   return (
     `${done} seeds (${(totals.seeds / seconds).toFixed(1)}/s), ` +
-    `${formatCount(simulated)} s simulated (${rate(simulated)}/s), ${formatCount(totals.faults)} faults, ` +
+    `${formatCount(simulatedSeconds)} s simulated (${rate(simulatedSeconds)}/s), ${formatCount(totals.faults)} faults, ` +
     `${formatCount(totals.operations)} operations (${rate(totals.operations)}/s), ` +
     `${formatCount(totals.acknowledged)} writes acknowledged`
   );

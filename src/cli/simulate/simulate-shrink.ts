@@ -71,16 +71,16 @@ async function findFailingSeed(options: {
   readonly deadlineMs: number;
 }): Promise<number | undefined> {
   const { runners, plan, firstSeed, guarantee } = options;
-  const last = Math.min(firstSeed + seedsPerPlan - 1, seedMax);
-  let next = firstSeed;
+  const lastSeed = Math.min(firstSeed + seedsPerPlan - 1, seedMax);
+  let nextSeed = firstSeed;
   let failingSeed: number | undefined;
   const onReport = (report: SeedReport): void => {
     const isViolated = report.violations.some((violation) => violation.guarantee === guarantee);
     if (isViolated && report.seed < (failingSeed ?? Infinity)) failingSeed = report.seed;
   };
   const runSeeds = async (runner: SeedRunner): Promise<void> => {
-    while (failingSeed === undefined && next <= last && performance.now() < options.deadlineMs) {
-      await runner.run({ from: next++, count: 1, plan, twiceOneIn: 0 }, onReport);
+    while (failingSeed === undefined && nextSeed <= lastSeed && performance.now() < options.deadlineMs) {
+      await runner.run({ from: nextSeed++, count: 1, plan, twiceOneIn: 0 }, onReport);
     }
   };
   await Promise.all(runners.map(runSeeds));

@@ -11,7 +11,7 @@ import { checkDiskPath } from '../../ports/disk-path.ts';
 
 const { id, quorum, members } = clusterStatsSchema.shape;
 
-const replySchemas = {
+const routeSchemaTable = {
   ...responseTable,
   // Validate only the fields that commands need, which nodes of earlier releases also report.
   'GET /debug/cluster': z.object({
@@ -21,11 +21,11 @@ const replySchemas = {
   }),
 } as const;
 
-export type RouteName = keyof typeof replySchemas;
-export type RouteReply<Name extends RouteName> = z.infer<(typeof replySchemas)[Name]>;
-export const routeSchemas: { readonly [Name in RouteName]: z.ZodType<RouteReply<Name>> } = replySchemas;
+export type RouteName = keyof typeof routeSchemaTable;
+export type RouteReply<Name extends RouteName> = z.infer<(typeof routeSchemaTable)[Name]>;
+export const routeSchemas: { readonly [Name in RouteName]: z.ZodType<RouteReply<Name>> } = routeSchemaTable;
 
-const jobSchemas = {
+const reportSchemaTable = {
   backup: z.object({
     id: z.string().refine(isNodeId),
     copy: z.string(),
@@ -59,6 +59,6 @@ const jobSchemas = {
   }),
 } as const;
 
-export type JobName = keyof typeof jobSchemas;
-export type JobReport<Name extends JobName> = z.infer<(typeof jobSchemas)[Name]>;
-export const reportSchemas: { readonly [Name in JobName]: z.ZodType<JobReport<Name>> } = jobSchemas;
+export type JobName = keyof typeof reportSchemaTable;
+export type JobReport<Name extends JobName> = z.infer<(typeof reportSchemaTable)[Name]>;
+export const reportSchemas: { readonly [Name in JobName]: z.ZodType<JobReport<Name>> } = reportSchemaTable;
