@@ -88,19 +88,19 @@ class LinkProxy {
   }
 }
 
-const links: LinkProxy[] = [];
+const proxies: LinkProxy[] = [];
 let cleanupTarget: Extract<SidecarRequest, { readonly kind: 'keep' }> | undefined;
 
-async function handleRequest(message: SidecarRequest): Promise<SidecarReply> {
-  switch (message.kind) {
+async function handleRequest(request: SidecarRequest): Promise<SidecarReply> {
+  switch (request.kind) {
     case 'connect':
-      for (const link of message.links) links.push(new LinkProxy(link));
-      return await Promise.all(links.map((link) => link.listen()));
+      for (const link of request.links) proxies.push(new LinkProxy(link));
+      return await Promise.all(proxies.map((link) => link.listen()));
     case 'partition':
-      for (const link of links) link.partition(message.left, message.right);
+      for (const link of proxies) link.partition(request.left, request.right);
       return [];
     case 'keep':
-      cleanupTarget = message;
+      cleanupTarget = request;
       return [];
   }
 }

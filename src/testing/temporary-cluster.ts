@@ -49,8 +49,8 @@ export class TemporaryCluster {
   static async create(options: TemporaryClusterOptions): Promise<TemporaryCluster> {
     const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-'));
     const ports = await findFreePorts(options.nodes);
-    const config = join(folder, 'nodes.json');
-    const file = {
+    const configPath = join(folder, 'nodes.json');
+    const nodesFile = {
       nodes: ports.map((port, index) => ({ id: `n${index + 1}`, addr: `127.0.0.1:${port}` })),
       vnodes: 64,
       n: 3,
@@ -58,8 +58,11 @@ export class TemporaryCluster {
       w: 2,
       ...options.settings,
     };
-    await writeFile(config, `${JSON.stringify(file, undefined, 2)}\n`);
-    const local = await openLocalCluster({ config, dataDir: options.dataRoot ?? join(folder, 'data') });
+    await writeFile(configPath, `${JSON.stringify(nodesFile, undefined, 2)}\n`);
+    const local = await openLocalCluster({
+      config: configPath,
+      dataDir: options.dataRoot ?? join(folder, 'data'),
+    });
     return new TemporaryCluster(local, folder);
   }
 

@@ -152,8 +152,9 @@ export class TestCluster implements AsyncDisposable {
     );
     const problems = await waitUntilConnected(runningNodes, timeoutMs);
     if (problems.length > 0) throw new Error(problems.join('\n'));
-    const [first] = names;
-    if (first !== undefined) await waitForKeyGroups(this.#getCluster(first).settings, this.#getNode(first));
+    const [firstName] = names;
+    if (firstName !== undefined)
+      await waitForKeyGroups(this.#getCluster(firstName).settings, this.#getNode(firstName));
   }
 
   /** Kills nodes with SIGKILL, to simulate a crash. */
@@ -188,10 +189,10 @@ export class TestCluster implements AsyncDisposable {
     const problems = await waitUntilConnected(runningNodes, timeoutMs);
     const isInSync = await waitUntil(
       async () => {
-        const hints = await Promise.all(
+        const hintCounts = await Promise.all(
           runningNodes.map((node) => new KeyClient(node.address).fetchHintCount()),
         );
-        return hints.every((count) => count === 0);
+        return hintCounts.every((count) => count === 0);
       },
       { timeoutMs },
     );
@@ -257,7 +258,7 @@ async function writeConfigs(
       to === self
         ? self.peerPort
         : (linkPorts[links.findIndex((link) => link.from === self.id && link.to === to.id)] ?? 0);
-    const file = {
+    const nodesFile = {
       nodes: nodes.map((node) => ({
         id: node.id,
         addr: `127.0.0.1:${node.port}`,
@@ -266,9 +267,9 @@ async function writeConfigs(
       ...defaultQuorumFor(count),
       ...settings,
     };
-    const config = configs[index] ?? '';
-    await writeFile(config, JSON.stringify(file, undefined, 2));
-    clusterByNode.set(self.id, await openLocalCluster({ config, dataDir }));
+    const configPath = configs[index] ?? '';
+    await writeFile(configPath, JSON.stringify(nodesFile, undefined, 2));
+    clusterByNode.set(self.id, await openLocalCluster({ config: configPath, dataDir }));
   }
   await sidecar.request({
     kind: 'keep',

@@ -1,17 +1,17 @@
 /** A set of at most `max` numbers. When it is full, it evicts the least recently added number. */
 export class BoundedNumberSet {
-  readonly #max: number;
+  readonly #sizeMax: number;
   readonly #numbers = new Set<number>();
 
   constructor(max: number) {
-    this.#max = max;
+    this.#sizeMax = max;
   }
 
   add(number: number): void {
     this.#numbers.delete(number);
     this.#numbers.add(number);
-    const [first] = this.#numbers;
-    if (this.#numbers.size > this.#max && first !== undefined) this.#numbers.delete(first);
+    const [oldest] = this.#numbers;
+    if (this.#numbers.size > this.#sizeMax && oldest !== undefined) this.#numbers.delete(oldest);
   }
 
   has(number: number): boolean {

@@ -29,7 +29,7 @@ import type { KeyVersion } from './version-writer.ts';
 /** The `Accept` header. It requests collections in their stored encoding; other values are always returned as stored. */
 const acceptHeader = [...kindByContentType.keys(), '*/*'].join(', ');
 const defaultContentType = 'application/octet-stream';
-const itemsRange = /^items \d+-(\d+)\/(\d+)$/;
+const itemsRangePattern = /^items \d+-(\d+)\/(\d+)$/;
 /** The cursor of the first page. */
 export const firstCursor = '0'.repeat(16);
 
@@ -95,8 +95,8 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
 async function isMigratingKeys(client: RetryingClient): Promise<boolean> {
   const { status, body } = await client.send({ method: 'GET', path: '/cluster' });
   // A user with permission to read keys may lack permission to read the cluster settings.
-  const page = status === 200 ? parseReply(body, clusterSettingsSchema) : undefined;
-  return page !== undefined && page.groups_taking_in.length > 0;
+  const settings = status === 200 ? parseReply(body, clusterSettingsSchema) : undefined;
+  return settings !== undefined && settings.groups_taking_in.length > 0;
 }
 
 export interface KeyNamesPage {
@@ -144,7 +144,7 @@ async function exportKey(
       if (firstIndex > 0 && reply.status !== 206) break;
       if (reply.status !== 200 && reply.status !== 206)
         throw new KeyRefusedError(formatErrorReply(reply.status, reply.body));
-      const [, lastIndex, size] = itemsRange.exec(reply.headers['content-range'] ?? '') ?? [];
+      const [, lastIndex, size] = itemsRangePattern.exec(reply.headers['content-range'] ?? '') ?? [];
       const isLast = lastIndex === undefined || Number(lastIndex) + 1 === Number(size);
       for (const part of filter.push(
         { ...toKeyVersion(key, reply), firstIndex, isLast },
@@ -175,8 +175,8 @@ async function readPart(
   { firstIndex, etag }: { readonly firstIndex: number; readonly etag: string | undefined },
 ): Promise<HttpReply> {
   const headers = { range: `items=${firstIndex}-`, ...(etag === undefined ? {} : { 'if-match': etag }) };
-  const read = (type: string): Promise<HttpReply> =>
-    client.send({ method: 'GET', path: keyPath(key), headers: { accept: type, ...headers } });
+  const read = (accept: string): Promise<HttpReply> =>
+    client.send({ method: 'GET', path: keyPath(key), headers: { accept, ...headers } });
   const reply = await read(acceptHeader);
   // Status 300 means that the key has siblings. They are exported as one line, with the metadata that replicas need to merge them.
   return reply.status === 300 ? await read(siblingsContentType) : reply;

@@ -117,13 +117,13 @@ class ImportRun {
   #batch: ParsedEntry[] = [];
   #batchBytes = 0;
   /** The number of rejected entries that count towards the limit at which the import is aborted. */
-  #unexpectedErrors = 0;
+  #unexpectedErrorCount = 0;
   #batchKeyHashes = new Set<number>();
   /** Key hashes of the collections that may still be incomplete. The first part of each has been written. */
   readonly #openCollections = new BoundedNumberSet(openCollectionsMax);
 
   /** For each collection, by key hash, the number of elements that were skipped as too large. */
-  readonly #skippedElements = new Map<number, number>();
+  readonly #skippedCountByKey = new Map<number, number>();
 
   constructor(options: ImportOptions) {
     this.#options = options;
@@ -149,23 +149,24 @@ class ImportRun {
     const batch = this.#batch;
     [this.#batch, this.#batchBytes, this.#batchKeyHashes] = [[], 0, new Set()];
     const finishedNumbers = new Set<number>();
-    const invalid = batch.filter(({ write }) => write instanceof StoreError);
+    const invalidEntries = batch.filter(({ write }) => write instanceof StoreError);
     const { skipErrors, isRedisFormat, onError } = this.#options;
     const refuse = ({ number, name, write }: ParsedEntry, error: Error, otherEntryCount: number): void => {
       finishedNumbers.add(number);
       this.counts.refused++;
       onError(name(), error.message);
       if (skipErrors === true || (isRedisFormat === true && write instanceof StoreError)) return;
-      const { refused: _, ...accepted } = this.counts;
+      const { refused: _, ...acceptedCounts } = this.counts;
       throwIfMostRefused(
         'entries cannot be imported',
-        ++this.#unexpectedErrors,
-        totalCount(accepted) + otherEntryCount,
+        ++this.#unexpectedErrorCount,
+        totalCount(acceptedCounts) + otherEntryCount,
       );
     };
     try {
-      for (const entry of invalid) {
-        if (entry.write instanceof StoreError) refuse(entry, entry.write, batch.length - invalid.length);
+      for (const entry of invalidEntries) {
+        if (entry.write instanceof StoreError)
+          refuse(entry, entry.write, batch.length - invalidEntries.length);
       }
       await forEachConcurrently(batch, async (entry) => {
         const { number, write } = entry;
@@ -216,8 +217,8 @@ class ImportRun {
    */
   async #writeVersion(write: KeyVersion, keyHash: number): Promise<ImportOutcome> {
     const { firstIndex = 0 } = write;
-    if (firstIndex === 0) this.#skippedElements.delete(keyHash);
-    const skippedCount = this.#skippedElements.get(keyHash) ?? 0;
+    if (firstIndex === 0) this.#skippedCountByKey.delete(keyHash);
+    const skippedCount = this.#skippedCountByKey.get(keyHash) ?? 0;
     try {
       return await writeVersion(
         this.#options.client,
@@ -225,7 +226,7 @@ class ImportRun {
       );
     } catch (error) {
       if (error instanceof ElementsSkippedError) {
-        this.#skippedElements.set(keyHash, skippedCount + error.count);
+        this.#skippedCountByKey.set(keyHash, skippedCount + error.count);
         this.#openCollections.add(keyHash);
       }
       throw error;

@@ -63,8 +63,8 @@ export async function* splitJsonEntries(
 const lineFeed = Buffer.from('\n');
 
 function withoutComma(bytes: Buffer): Buffer {
-  const end = bytes.subarray(-bracketBytesMax).toString('latin1');
-  const comma = trailingComma.exec(end);
+  const tail = bytes.subarray(-bracketBytesMax).toString('latin1');
+  const comma = trailingComma.exec(tail);
   return comma === null ? bytes : bytes.subarray(0, bytes.length - comma[0].length);
 }
 
@@ -73,8 +73,13 @@ function withoutComma(bytes: Buffer): Buffer {
  * and the parser rejects it.
  */
 function withoutBracket(bytes: Buffer): Buffer {
-  const start = bytes.subarray(0, bracketBytesMax).toString('latin1');
-  const end = bytes.subarray(-bracketBytesMax).toString('latin1');
-  const [first, last] = [firstBracket.exec(start)?.[0].length ?? 0, lastBracket.exec(end)?.[0].length ?? 0];
-  return first > 0 && last > 0 ? bytes : bytes.subarray(first, bytes.length - last);
+  const head = bytes.subarray(0, bracketBytesMax).toString('latin1');
+  const tail = bytes.subarray(-bracketBytesMax).toString('latin1');
+  const [prefixLength, suffixLength] = [
+    firstBracket.exec(head)?.[0].length ?? 0,
+    lastBracket.exec(tail)?.[0].length ?? 0,
+  ];
+  return prefixLength > 0 && suffixLength > 0
+    ? bytes
+    : bytes.subarray(prefixLength, bytes.length - suffixLength);
 }

@@ -46,7 +46,7 @@ export function formatLine(entry: KeyVersion & { readonly value: Uint8Array }): 
   const keyExpiryMs = hash?.keyExpiryMs(expiresAtMs) ?? expiresAtMs;
   const fields = [
     JSON.stringify(toKeyFields(entry.key)).slice(1, -1),
-    collection === undefined ? valueField(value) : collectionField(collection),
+    collection === undefined ? formatValueField(value) : formatCollectionField(collection),
     ...(collection !== undefined || contentType === '' ? [] : [formatField('content_type', contentType)]),
     ...(keyExpiryMs === 0 ? [] : [formatField('expires_at_ms', keyExpiryMs)]),
     ...(hash?.hasExpiries === true ? [`"field_expires_at_ms":${expiriesToJson(hash)}`] : []),
@@ -60,19 +60,19 @@ export function formatLine(entry: KeyVersion & { readonly value: Uint8Array }): 
 /** Parses a line. Throws a `StoreError`, such as `BAD_REQUEST`, that says what is wrong with the line. */
 export function parseLine(line: Uint8Array): KeyVersion {
   const fields = parseFields(line);
-  const stringField = (name: string): string | undefined => {
+  const getString = (name: string): string | undefined => {
     const value = fields.get(name);
     if (value === undefined || typeof value === 'string') return value;
     throw invalidEntry(
       `${name} must be a string${name === 'value' ? '; to store JSON, encode it as a string' : ''}`,
     );
   };
-  const [keyText, keyBase64] = [stringField('key'), stringField('key_base64')];
+  const [keyText, keyBase64] = [getString('key'), getString('key_base64')];
   const key = parseKeyFields({
     ...(keyText === undefined ? {} : { key: keyText }),
     ...(keyBase64 === undefined ? {} : { key_base64: keyBase64 }),
   });
-  const versionText = stringField('version');
+  const versionText = getString('version');
   const [dot, ...others] = parseEntityTags(versionText ?? '') ?? [];
   if (versionText !== undefined && (dot === undefined || others.length > 0))
     throw invalidEntry('version must be a single version id (ETag)');
@@ -81,7 +81,7 @@ export function parseLine(line: Uint8Array): KeyVersion {
   if (typeof firstIndex !== 'number' || !Number.isSafeInteger(firstIndex) || firstIndex < 0)
     throw invalidEntry('first must be the number of preceding elements');
   const content = {
-    ...parseContent(fields, stringField),
+    ...parseContent(fields, getString),
     expiresAtMs: parseExpiry(fields.get('expires_at_ms'), 'expires_at_ms'),
   };
   const lastFieldExpiryMs = parseExpiry(fields.get('last_field_expires_at_ms'), 'last_field_expires_at_ms');
@@ -106,7 +106,7 @@ function parseExpiry(value: unknown, name: string): number {
 
 function parseContent(
   fields: ReadonlyMap<string, unknown>,
-  stringField: (name: string) => string | undefined,
+  getString: (name: string) => string | undefined,
 ): { readonly value: Uint8Array; readonly contentType: string } {
   const presentFields = ['value', 'value_base64', ...Object.keys(kindByField)].filter((name) =>
     fields.has(name),
@@ -120,12 +120,12 @@ function parseContent(
   const expiries = fields.get('field_expires_at_ms') ?? undefined;
   if (expiries !== undefined && name !== 'hash')
     throw invalidEntry('field_expires_at_ms is only valid for a hash');
-  const contentType = stringField('content_type') ?? '';
+  const contentType = getString('content_type') ?? '';
   // The content type must be a valid HTTP header value.
   if (!/^[ -~]*$/.test(contentType)) throw invalidEntry('content_type must be printable ASCII');
-  if (name === 'value_base64') return { value: decodeBase64(stringField(name) ?? '', name), contentType };
+  if (name === 'value_base64') return { value: decodeBase64(getString(name) ?? '', name), contentType };
   if (name === 'value') {
-    const value = stringField(name) ?? '';
+    const value = getString(name) ?? '';
     if (value.isWellFormed()) return { value: Buffer.from(value), contentType };
     throw invalidEntry('value contains an unpaired surrogate; use value_base64');
   }
@@ -159,10 +159,14 @@ function parseFields(line: Uint8Array): ReadonlyMap<string, unknown> {
     value = JSON.parse(text);
   } catch (cause) {
     // Any error other than a `SyntaxError` comes from the UTF-8 decoder.
-    const isText = cause instanceof SyntaxError;
-    throw new StoreError('BAD_REQUEST', isText ? 'invalid JSON' : 'invalid UTF-8: save the file as UTF-8', {
-      cause,
-    });
+    const isSyntaxError = cause instanceof SyntaxError;
+    throw new StoreError(
+      'BAD_REQUEST',
+      isSyntaxError ? 'invalid JSON' : 'invalid UTF-8: save the file as UTF-8',
+      {
+        cause,
+      },
+    );
   }
   if (Array.isArray(value)) {
     throw invalidEntry(
@@ -216,7 +220,7 @@ function formatField(name: string, value: string | number): string {
  * Encodes a value as text if possible, otherwise as base64. Text with many control characters also uses base64, which is shorter than the
  * escapes and bounds the line length.
  */
-function valueField(value: Uint8Array): string {
+function formatValueField(value: Uint8Array): string {
   try {
     const json = JSON.stringify(utf8.decode(value));
     if (Buffer.byteLength(json) <= 2 * value.length + 2) return `"value":${json}`;
@@ -226,7 +230,7 @@ function valueField(value: Uint8Array): string {
   return formatField('value_base64', Buffer.from(value).toString('base64'));
 }
 
-function collectionField(collection: Collection): string {
+function formatCollectionField(collection: Collection): string {
   const name = collection.kind === 'zset' ? 'sorted_set' : collection.kind;
   return `${JSON.stringify(name)}:${collectionToJson(collection)}`;
 }
@@ -236,9 +240,9 @@ function parseCollection(kind: CollectionKind, json: unknown): Collection | unde
   if (kind === 'stream') return parseStreamJson(json);
   if (!(kind === 'hash' ? json instanceof Map : Array.isArray(json))) return undefined;
   const elements = Array.from(json as Iterable<unknown>, elementParsers[kind]);
-  const valid = elements.filter((element) => element !== undefined);
-  if (valid.length === 0 || valid.length < elements.length) return undefined;
-  const collection = createCollection(kind, valid);
+  const validElements = elements.filter((element) => element !== undefined);
+  if (validElements.length === 0 || validElements.length < elements.length) return undefined;
+  const collection = createCollection(kind, validElements);
   return kind === 'hash' && collection.size < elements.length ? undefined : collection;
 }
 

@@ -218,7 +218,14 @@ test('large collections are restored unchanged, even if no node had all of their
   const target = await start(t);
   using client = new RetryingClient({ host: '127.0.0.1', port: target.port });
   const manifest = await readManifest(backup);
-  const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false };
+  const options = {
+    folder: backup,
+    manifest,
+    client,
+    task: new LongTask(),
+    firstPartition: 0,
+    overwrite: false,
+  };
   const { counts, refused } = await mergeBackup(options);
   assert.deepEqual([counts, refused.lines], [{ ...zeroCounts, written: backedUp.length }, []]);
   for (const value of backedUp) assert.deepEqual(await stored(target, value), comparable(value), value.kind);

@@ -36,7 +36,7 @@ export async function* readLines(source: Chunks, lineBytesMax: number): AsyncGen
     [parts, length] = [[], 0];
     return isEmpty ? [] : [{ number, bytes }];
   };
-  const add = (part: Buffer): void => {
+  const addPart = (part: Buffer): void => {
     parts.push(part);
     length += part.length;
     if (length <= lineBytesMax) return;
@@ -51,12 +51,12 @@ export async function* readLines(source: Chunks, lineBytesMax: number): AsyncGen
       isAfterCarriageReturn = chunk.at(-1) === carriageReturn;
       for (const end of lineEnds(chunk, from)) {
         if (end < from) continue;
-        add(chunk.subarray(from, end));
+        addPart(chunk.subarray(from, end));
         yield* flushLine();
         number++;
         from = end + (chunk[end] === carriageReturn && chunk[end + 1] === lineFeed ? 2 : 1);
       }
-      if (from < chunk.length) add(chunk.subarray(from));
+      if (from < chunk.length) addPart(chunk.subarray(from));
     }
   } catch (error) {
     if (error instanceof CommandFailure && !(error instanceof CorruptGzipError)) throw error;
@@ -119,9 +119,9 @@ async function* toUtf8(source: Chunks): AsyncGenerator<Buffer> {
   }
   let bomBytesLeft = head.length === 3 && first === 0xef && second === 0xbb && head[2] === 0xbf ? 3 : 0;
   for await (const chunk of all) {
-    const skip = Math.min(bomBytesLeft, chunk.length);
-    bomBytesLeft -= skip;
-    yield skip === 0 ? chunk : chunk.subarray(skip);
+    const skipBytes = Math.min(bomBytesLeft, chunk.length);
+    bomBytesLeft -= skipBytes;
+    yield skipBytes === 0 ? chunk : chunk.subarray(skipBytes);
   }
 }
 

@@ -17,22 +17,22 @@ export class LongTask {
   #phaseStart = { fraction: 0, atMs: performance.now() };
 
   /** Prints a rate-limited progress line. `fraction` is the completed fraction, from 0 to 1. */
-  progress(fraction: number, text: () => string): void {
+  progress(fraction: number, getText: () => string): void {
     // Progress went backwards, so a new phase has begun.
     if (fraction < this.#phaseStart.fraction) this.#phaseStart = { fraction, atMs: performance.now() };
     this.show(() => {
       const estimatedTotalMs =
         (performance.now() - this.#phaseStart.atMs) / (fraction - this.#phaseStart.fraction);
-      return `${renderBar(fraction)}${Math.floor(100 * fraction)} %${formatRemaining((1 - fraction) * estimatedTotalMs)}: ${text()}`;
+      return `${renderBar(fraction)}${Math.floor(100 * fraction)} %${formatRemaining((1 - fraction) * estimatedTotalMs)}: ${getText()}`;
     });
   }
 
   /** Prints a rate-limited progress line, unless the text is unchanged. */
-  show(text: () => string): void {
+  show(getText: () => string): void {
     const intervalMs = process.stderr.isTTY ? ttyIntervalMs : logIntervalMs;
     if (performance.now() - this.#printedAtMs < intervalMs) return;
     this.#printedAtMs = performance.now();
-    const line = text();
+    const line = getText();
     if (line !== this.#lastLine) printProgress(line);
     this.#lastLine = line;
   }
@@ -52,13 +52,15 @@ function formatRemaining(remainingMs: number): string {
 }
 
 /** Options left out of the resume command: `--from` gets a new value, and `--user` may hold a password. */
-const omittedOptions = /^--(?:from|user)(?:=|$)/;
+const omittedOptionPattern = /^--(?:from|user)(?:=|$)/;
 
 /** Returns the "Resume with:" message: the current command line with `--from` set to `position`. */
 export function formatResumeHint(position: string, args: readonly string[] = process.argv.slice(2)): string {
   const resumeArgs = args.filter((arg, index) => {
     const previous = args[index - 1] ?? '';
-    return !omittedOptions.test(arg) && !(omittedOptions.test(previous) && !previous.includes('='));
+    return (
+      !omittedOptionPattern.test(arg) && !(omittedOptionPattern.test(previous) && !previous.includes('='))
+    );
   });
   return `Resume with: ${formatCommandLine(...resumeArgs, '--from', position)}`;
 }

@@ -65,7 +65,7 @@ export class RetryingClient implements Disposable {
         return reply;
       if (performance.now() + backoffMs > deadlineMs) {
         const isKeySpecific = reply.kind === 'answered' && (await this.#isReady());
-        throw new (isKeySpecific ? KeyUnavailableError : CommandFailure)(this.#describe(reply));
+        throw new (isKeySpecific ? KeyUnavailableError : CommandFailure)(this.#describeFailure(reply));
       }
       await sleep(backoffMs);
     }
@@ -81,7 +81,7 @@ export class RetryingClient implements Disposable {
     return reply.kind === 'answered' && reply.status === 200;
   }
 
-  #describe(reply: NodeReply): string {
+  #describeFailure(reply: NodeReply): string {
     const addressText = formatAddress(this.#address);
     if (reply.kind !== 'answered') return `${addressText} is not responding: ${reply.message}`;
     return `${addressText}: ${formatErrorReply(reply.status, reply.body)}`;
@@ -108,6 +108,6 @@ export async function forEachConcurrently<Item>(
   };
   // All calls must finish before the caller continues or reports the failure.
   const results = await Promise.allSettled(Array.from({ length: concurrencyMax }, worker));
-  const failed = results.find((result) => result.status === 'rejected');
-  if (failed !== undefined) throw failed.reason;
+  const failure = results.find((result) => result.status === 'rejected');
+  if (failure !== undefined) throw failure.reason;
 }

@@ -10,13 +10,13 @@ import type { Stream } from '../frontends/values/streams/stream.ts';
 
 const base64Prefix = 'base64:';
 
-const text = z.string().transform((input, context) => {
+const textSchema = z.string().transform((input, context) => {
   const binary = decodeBinaryText(input);
   if (binary !== undefined) return binary;
   context.addIssue('expected a well-formed string');
   return z.NEVER;
 });
-const id = z.string().transform((input, context) => {
+const idSchema = z.string().transform((input, context) => {
   const parsed = parseStreamId(input);
   if (parsed !== undefined) return parsed;
   context.addIssue('expected a stream id');
@@ -26,19 +26,19 @@ const countSchema = z.int().nonnegative();
 
 const groupSchema = z
   .object({
-    name: text,
-    last_id: id,
+    name: textSchema,
+    last_id: idSchema,
     entries_read: countSchema.nullable(),
-    consumers: z.array(z.tuple([text, countSchema])),
-    pending: z.array(z.tuple([id, text, countSchema, countSchema])),
+    consumers: z.array(z.tuple([textSchema, countSchema])),
+    pending: z.array(z.tuple([idSchema, textSchema, countSchema, countSchema])),
   })
   .transform(({ name, last_id: lastId, entries_read: entriesRead, consumers, pending }) => ({
     name,
     lastId,
     entriesRead: entriesRead ?? undefined,
     consumers: consumers.map(([consumerName, seenMs]) => ({ name: consumerName, seenMs })),
-    pending: pending.map(([entry, consumer, deliveredMs, deliveries]) => ({
-      id: entry,
+    pending: pending.map(([entryId, consumer, deliveredMs, deliveries]) => ({
+      id: entryId,
       consumer,
       deliveredMs,
       deliveries,
@@ -47,16 +47,16 @@ const groupSchema = z
 
 const streamSchema = z
   .object({
-    entries: z.array(z.tuple([id, z.array(text)])),
-    last_id: id,
-    max_deleted_id: id,
+    entries: z.array(z.tuple([idSchema, z.array(textSchema)])),
+    last_id: idSchema,
+    max_deleted_id: idSchema,
     entries_added: countSchema,
     groups: z.array(groupSchema),
   })
   .transform(
     ({ entries, last_id: lastId, max_deleted_id: maxDeletedId, entries_added: entriesAdded, groups }) =>
       buildStream({
-        entries: entries.map(([entry, fields]) => ({ id: entry, fields })),
+        entries: entries.map(([entryId, fields]) => ({ id: entryId, fields })),
         lastId,
         maxDeletedId,
         entriesAdded,

@@ -142,7 +142,7 @@ async function appendPart(
   });
   if (reply.status === 204) return reply.headers.etag === undefined ? 'duplicate' : 'written';
   if (reply.status === 412) return 'newer';
-  throw toKeyRefused(reply);
+  throw toRefusalError(reply);
 }
 
 async function writeInOneRequest(client: RetryingClient, write: KeyVersion): Promise<ImportOutcome> {
@@ -183,10 +183,10 @@ async function writeInOneRequest(client: RetryingClient, write: KeyVersion): Pro
     const { etag } = reply.headers;
     return etag === undefined || (version !== undefined && etag === `"${version}"`) ? 'newer' : 'written';
   }
-  throw toKeyRefused(reply);
+  throw toRefusalError(reply);
 }
 
-function toKeyRefused({ status, body }: HttpReply): KeyRefusedError {
+function toRefusalError({ status, body }: HttpReply): KeyRefusedError {
   const reason = formatErrorReply(status, body);
   return status === 413 ? new ValueTooLargeError(reason) : new KeyRefusedError(reason);
 }

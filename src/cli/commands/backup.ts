@@ -70,7 +70,7 @@ async function backup(path: string, options: BackupOptions): Promise<void> {
   const { keep } = options;
   const series = new BackupSeries(resolve(path), options.all === true ? undefined : options.node);
   if (keep !== undefined) {
-    for (const removed of await series.removeInterrupted())
+    for (const removed of await series.removeInterruptedBackups())
       printLine(`${removed} was interrupted, and was removed.`);
   }
   const folder = keep === undefined ? resolve(path) : series.nextFolder(Date.now());

@@ -108,8 +108,15 @@ async function merge(
   }
   if (warning !== undefined) printDiagnostic(warning);
   using client = new RetryingClient(await chooseTarget(options));
-  const { from, overwrite: shouldOverwrite = false } = options;
-  const result = await mergeBackup({ folder, manifest, client, task, from, overwrite: shouldOverwrite });
+  const { from: firstPartition, overwrite: shouldOverwrite = false } = options;
+  const result = await mergeBackup({
+    folder,
+    manifest,
+    client,
+    task,
+    firstPartition,
+    overwrite: shouldOverwrite,
+  });
   const { counts, refused } = result;
   printLine(formatCounts(counts));
   refused.lines.forEach(printDiagnostic);

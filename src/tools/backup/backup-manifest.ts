@@ -72,10 +72,10 @@ export function findMissingMembers({
 
 /** Returns a message that names the members missing from a backup; undefined if none is missing. */
 export function describeMissingMembers(manifest: BackupManifest): string | undefined {
-  const missing = findMissingMembers(manifest).join(', ');
-  if (missing === '') return undefined;
-  const nodes = manifest.nodes.map(({ id }) => id).join(', ');
-  const summary = `The backup includes ${nodes} but not ${missing}`;
+  const missingIds = findMissingMembers(manifest).join(', ');
+  if (missingIds === '') return undefined;
+  const includedIds = manifest.nodes.map(({ id }) => id).join(', ');
+  const summary = `The backup includes ${includedIds} but not ${missingIds}`;
   if (manifest.isComplete === true) return `${summary}. The included nodes had every acknowledged write.`;
   return `${summary}. It lacks any writes that were stored only on the missing nodes.`;
 }
@@ -181,11 +181,11 @@ export async function verifyFiles(
   copyFolder?: string,
 ): Promise<void> {
   const files = nodes.flatMap(({ id, files: nodeFiles }) => nodeFiles.map((file) => ({ id, file })));
-  const bytes = files.reduce((sum, { file }) => sum + file.bytes, 0);
+  const totalBytes = files.reduce((sum, { file }) => sum + file.bytes, 0);
   let checkedBytes = 0;
   for (const { id, file } of files) {
     if (task.isInterrupted) throw new CommandFailure('Interrupted; nothing was restored.');
-    task.progress(checkedBytes / bytes, () => 'verifying the backup');
+    task.progress(checkedBytes / totalBytes, () => 'verifying the backup');
     await verifyFile(join(copyFolder ?? join(folder, id), file.path), file, join(folder, id, file.path));
     checkedBytes += file.bytes;
   }

@@ -100,7 +100,7 @@ test('an unfinished backup is removed only once its writer is gone', async (cont
   await finish(finished, { id: shop });
   for (const backup of [killed, finished]) writeFileSync(join(backup, `lock-${pid}-1-${realm}`), '');
   const release = await lockDirectory(running);
-  assert.deepEqual(await new BackupSeries(folder, undefined).removeInterrupted(), [killed]);
+  assert.deepEqual(await new BackupSeries(folder, undefined).removeInterruptedBackups(), [killed]);
   await release();
   assert.deepEqual(readdirSync(folder).toSorted(), [day(2), day(3), day(4)]);
 });

@@ -59,7 +59,7 @@ export class BackupSeries {
   }
 
   /** Removes the unfinished backups whose writers are gone, and returns their folders. */
-  async removeInterrupted(): Promise<readonly string[]> {
+  async removeInterruptedBackups(): Promise<readonly string[]> {
     if (!existsSync(this.#folder)) return [];
     const folders = (await this.#listBackups()).map((name) => join(this.#folder, name));
     const wereRemoved = await Promise.all(folders.map((folder) => removeInterruptedBackup(folder)));
@@ -69,8 +69,8 @@ export class BackupSeries {
     return removed;
   }
 
-  /** Points `latest` at the finished backup `name`, and prunes the backups of its cluster to the newest `keep`. */
-  async rotate(name: string, keep: number): Promise<PruneResult> {
+  /** Points `latest` at the finished backup `name`, and prunes the backups of its cluster to the newest `keepCount`. */
+  async rotate(name: string, keepCount: number): Promise<PruneResult> {
     await this.#linkLatest(name);
     const identity = await readClusterIdentity(join(this.#folder, name));
     const sameClusterFolders: string[] = [];
@@ -82,7 +82,7 @@ export class BackupSeries {
       if (reason === undefined) sameClusterFolders.push(folder);
       else retained.push({ folder, reason });
     }
-    const removed = sameClusterFolders.slice(keep - 1);
+    const removed = sameClusterFolders.slice(keepCount - 1);
     for (const folder of removed) {
       // Remove the manifest first, so that a half-removed backup is not mistaken for a complete one.
       await rm(join(folder, manifestName), { force: true });
@@ -106,14 +106,14 @@ export class BackupSeries {
   }
 
   async #linkLatest(name: string): Promise<void> {
-    const latest = join(this.#folder, `latest${this.#suffix}`);
-    const existing = await lstat(latest).catch(() => undefined);
+    const latestPath = join(this.#folder, `latest${this.#suffix}`);
+    const existing = await lstat(latestPath).catch(() => undefined);
     if (existing?.isSymbolicLink() === false) {
       throw new CommandFailure(
-        `Cannot link to the newest backup: ${latest} exists and is not a symlink. Rename it.`,
+        `Cannot link to the newest backup: ${latestPath} exists and is not a symlink. Rename it.`,
       );
     }
-    const temporaryLink = `${latest}.${process.pid}`;
+    const temporaryLink = `${latestPath}.${process.pid}`;
     try {
       await symlink(name, temporaryLink, 'junction');
     } catch (error) {
@@ -122,8 +122,8 @@ export class BackupSeries {
       throw error;
     }
     // On Windows, a rename cannot replace a link to a folder.
-    if (process.platform === 'win32') await rm(latest, { force: true });
-    await rename(temporaryLink, latest);
+    if (process.platform === 'win32') await rm(latestPath, { force: true });
+    await rename(temporaryLink, latestPath);
   }
 }
 

@@ -49,8 +49,8 @@ export class ConsistentCutCoordinator implements Disposable {
     await this.#runStep('meet');
     let holdMs = clientLimits.commitPauseMsDefault + 3 * Math.ceil(performance.now() - startMs);
     for (let attempt = 0; attempt < attemptsMax; attempt++, holdMs *= 2) {
-      const areMarked = (await this.#runStep('hold', holdMs)) && (await this.#runStep('mark'));
-      if ((await this.#runStep('release')) && areMarked) return true;
+      const isCutMarked = (await this.#runStep('hold', holdMs)) && (await this.#runStep('mark'));
+      if ((await this.#runStep('release')) && isCutMarked) return true;
       if (isAnyCopyFinished()) return false;
       // Let the paused transactions commit before the next attempt.
       await sleep(clientLimits.commitPauseMsDefault);

@@ -19,12 +19,12 @@ export async function removeInterruptedBackup(
   options: Pick<DirectoryLockOptions, 'staleAfterMs'> = {},
 ): Promise<boolean> {
   try {
-    const nodes = await readNodeFolders(folder);
+    const nodeFolders = await readNodeFolders(folder);
     if (!(await isLockAbandoned(folder, options))) return false;
     await abortManifest(folder);
     if (existsSync(join(folder, manifestName))) return false;
     for (const name of await readdir(folder)) {
-      if (nodes.includes(name) || /^lock-\d+-\d+-/.test(name))
+      if (nodeFolders.includes(name) || /^lock-\d+-\d+-/.test(name))
         await rm(join(folder, name), { recursive: true, force: true });
     }
     return true;

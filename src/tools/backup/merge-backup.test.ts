@@ -43,7 +43,14 @@ test('keys that the cluster refuses are named, and all others written', async (t
   const { port, node: target } = await startHarness(t, { valueBytesMax: 5 });
   using client = new RetryingClient({ host: '127.0.0.1', port });
   assert.equal(manifest.isComplete, false);
-  const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false };
+  const options = {
+    folder: backup,
+    manifest,
+    client,
+    task: new LongTask(),
+    firstPartition: 0,
+    overwrite: false,
+  };
   const { counts, refused, next } = await mergeBackup(options);
   assert.deepEqual([counts.written, refused.count, next], [21, 10, undefined]);
   assert.match(refused.lines[0] ?? '', /^"\d+": .*5 bytes/);
@@ -66,7 +73,14 @@ test('a backup names its partitioner, and merges into a cluster with another one
 
   const { port, node: target } = await startHarness(t);
   using client = new RetryingClient({ host: '127.0.0.1', port });
-  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false });
+  await mergeBackup({
+    folder: backup,
+    manifest,
+    client,
+    task: new LongTask(),
+    firstPartition: 0,
+    overwrite: false,
+  });
   assert.deepEqual([...target.records.keys()].toSorted(), keys.toSorted());
 });
 
@@ -116,8 +130,8 @@ test('the newest version of each key on any node is written, hints included, and
     siblings: [{ prefix: 'cart/', redis: 'refuse' }],
   });
   using client = new RetryingClient({ host: '127.0.0.1', port });
-  const merge = (task: LongTask, from: number): ReturnType<typeof mergeBackup> =>
-    mergeBackup({ folder: backup, manifest, client, task, from, overwrite: false });
+  const merge = (task: LongTask, firstPartition: number): ReturnType<typeof mergeBackup> =>
+    mergeBackup({ folder: backup, manifest, client, task, firstPartition, overwrite: false });
   const task = new LongTask();
   // Interrupts the task like Ctrl+C, once the first keys are written.
   task.progress = () => void (task.isInterrupted ||= target.records.size > 0);
@@ -162,7 +176,7 @@ test('a key with one sibling is restored into a cluster without siblings, also o
   for (const overwrite of [false, true]) {
     const { port, node } = await startHarness(t);
     using client = new RetryingClient({ host: '127.0.0.1', port });
-    const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite };
+    const options = { folder: backup, manifest, client, task: new LongTask(), firstPartition: 0, overwrite };
     const { counts, refused } = await mergeBackup(options);
     assert.deepEqual([counts.written, refused.lines], [1, []]);
     const { value = '', contentType } = node.records.get('cart/1')?.version ?? {};
@@ -214,7 +228,7 @@ test('the keys of a key group are written one by one, and keys that migrated int
     manifest: grouped,
     client,
     task: new LongTask(),
-    from: 0,
+    firstPartition: 0,
     overwrite: false,
   };
   const { counts, refused } = await mergeBackup(options);
@@ -247,7 +261,14 @@ test('a version that the cache of any node has evicted is not merged, since its 
 
   const { port, node: target } = await startHarness(t);
   using client = new RetryingClient({ host: '127.0.0.1', port });
-  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false });
+  await mergeBackup({
+    folder: backup,
+    manifest,
+    client,
+    task: new LongTask(),
+    firstPartition: 0,
+    overwrite: false,
+  });
   assert.deepEqual([...target.records.keys()].toSorted(), ['cache:later', 'kept']);
 });
 
@@ -267,7 +288,14 @@ async function isMerged(
   const { backup, manifest } = await backUpNodes(folder, nodes);
   const { port, node } = await startHarness(t);
   using client = new RetryingClient({ host: '127.0.0.1', port });
-  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: false });
+  await mergeBackup({
+    folder: backup,
+    manifest,
+    client,
+    task: new LongTask(),
+    firstPartition: 0,
+    overwrite: false,
+  });
   return node.records.has('a');
 }
 

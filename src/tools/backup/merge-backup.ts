@@ -34,7 +34,7 @@ export interface MergeBackupOptions {
   readonly client: RetryingClient;
   readonly task: LongTask;
   /** The first partition of the backup to merge. */
-  readonly from: number;
+  readonly firstPartition: number;
   /** Whether values from the backup overwrite newer values in the cluster. */
   readonly overwrite: boolean;
 }
@@ -51,7 +51,7 @@ export interface MergeBackupResult {
 
 /** Verifies the backup, then merges it. If the backup is corrupt, throws `CommandFailure` before anything is written. */
 export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBackupResult> {
-  const { folder, manifest, client, task, from, overwrite } = options;
+  const { folder, manifest, client, task, firstPartition, overwrite } = options;
   await verifyFiles(folder, manifest.nodes, task);
   const nodeIds = manifest.nodes.map(({ id }) => id);
   await using records = await openBackup(folder, nodeIds, manifest.record.owners);
@@ -61,7 +61,7 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
   const { groups = [], wholeGroups: migratedGroups = [], siblings = [] } = manifest.record.settings ?? {};
   const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
   const isMigrating = groups.some((name) => !migratedGroups.includes(name));
-  const write = async (content: KeyContent): Promise<void> => {
+  const writeKey = async (content: KeyContent): Promise<void> => {
     const { key, version: stored } = content;
     const { dot, tombstone, contentType, expiresAtMs, value } = stored;
     // With `overwrite`, skip tombstones: an unconditional delete would remove values written after the backup.
@@ -96,7 +96,7 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
       if (group !== undefined && !isGroup && (await records.isSupersededInGroup(group, record))) return;
       for await (const content of records.listKeys(record)) {
         const isDeleted = isGroup && isMigrating && (await records.hasPendingDelete(record, content.key));
-        if (!isDeleted) await write(content);
+        if (!isDeleted) await writeKey(content);
       }
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
@@ -104,9 +104,9 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
     }
   };
   // All partitions before `next` have been written.
-  let next = from;
+  let next = firstPartition;
   try {
-    for await (const batch of readBatches(records, from)) {
+    for await (const batch of readBatches(records, firstPartition)) {
       await forEachConcurrently(batch.records, writeRecord);
       next = batch.next;
       throwIfMostRefused('keys cannot be written', refused.count, totalCount(counts));
@@ -126,11 +126,11 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
 /** Groups the records into batches for concurrent writing. A batch may span several partitions, or only part of a partition. */
 async function* readBatches(
   records: BackupRecords,
-  from: number,
+  firstPartition: number,
 ): AsyncGenerator<{ readonly records: readonly StoredRecord[]; readonly next: number }> {
   let batch: StoredRecord[] = [];
   let bytes = 0;
-  for (let partition = from; partition < records.partitionCount; partition++) {
+  for (let partition = firstPartition; partition < records.partitionCount; partition++) {
     for await (const page of records.readBatches(partition)) {
       batch.push(...page);
       bytes += page.reduce((sum, record) => sum + record.length, 0);

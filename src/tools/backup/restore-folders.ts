@@ -46,7 +46,7 @@ const replacedPrefix = 'replaced-';
  * Matches the entries of a data directory that are not part of its store, such as PID and lock files, other workers' folders, and data that
  * an earlier restore moved aside.
  */
-const nonStoreEntry =
+const nonStorePattern =
   /^(?:node\.(?:log|pid)|workers\.pid|worker-|lock-|replaced-|restore-under-way$|lost\+found$)/;
 
 /** When running as root, chowns the restored files to the data directory's owner, such as a service account. */
@@ -64,10 +64,10 @@ async function chownToDirectoryOwner(dataDirectory: string, folder: string): Pro
  */
 export async function restoreFolders(options: RestoreOptions): Promise<readonly string[]> {
   const { targets, replaceExisting } = options;
-  const releases: ReleaseLock[] = [];
+  const lockReleases: ReleaseLock[] = [];
   try {
     for (const { dataDirectory } of targets) {
-      releases.push(await new FileDisk({ root: dataDirectory }).lock());
+      lockReleases.push(await new FileDisk({ root: dataDirectory }).lock());
       if (!replaceExisting && (await listStoreEntries(dataDirectory)).length > 0) {
         throw new CommandFailure(
           `${dataDirectory} already contains data. Add --replace to move the data into a subfolder, or start the cluster and use --merge.`,
@@ -80,15 +80,15 @@ export async function restoreFolders(options: RestoreOptions): Promise<readonly 
       replacedFolders.push(...(await installStagedFiles(dataDirectory)));
     return replacedFolders;
   } finally {
-    for (const { dataDirectory } of targets.slice(0, releases.length)) {
+    for (const { dataDirectory } of targets.slice(0, lockReleases.length)) {
       await rm(join(dataDirectory, stagingName), { recursive: true, force: true });
     }
-    for (const release of releases) await release();
+    for (const release of lockReleases) await release();
   }
 }
 
 async function listStoreEntries(dataDirectory: string): Promise<readonly string[]> {
-  return (await readdir(dataDirectory)).filter((name) => !nonStoreEntry.test(name));
+  return (await readdir(dataDirectory)).filter((name) => !nonStorePattern.test(name));
 }
 
 async function stageFiles(
@@ -161,20 +161,20 @@ function restoredClusterRecord({ record }: BackupManifest): ClusterRecord | unde
  * from its log alone. Only the partitioner's marker precedes it.
  */
 async function installStagedFiles(dataDirectory: string): Promise<readonly string[]> {
-  const existing = await listStoreEntries(dataDirectory);
+  const existingNames = await listStoreEntries(dataDirectory);
   const replacedFolder = join(
     dataDirectory,
     `${replacedPrefix}${new Date().toISOString().replaceAll(':', '')}`,
   );
-  if (existing.length > 0) {
+  if (existingNames.length > 0) {
     await mkdir(replacedFolder);
     await chownToDirectoryOwner(dataDirectory, replacedFolder);
   }
-  for (const name of existing) await rename(join(dataDirectory, name), join(replacedFolder, name));
+  for (const name of existingNames) await rename(join(dataDirectory, name), join(replacedFolder, name));
   const stagingFolder = join(dataDirectory, stagingName);
   const priority = (name: string): number => ['log', partitionerMarkerPath].indexOf(name);
   const names = (await readdir(stagingFolder)).toSorted((left, right) => priority(right) - priority(left));
   for (const name of names) await rename(join(stagingFolder, name), join(dataDirectory, name));
   await syncFolder(dataDirectory);
-  return existing.length > 0 ? [replacedFolder] : [];
+  return existingNames.length > 0 ? [replacedFolder] : [];
 }

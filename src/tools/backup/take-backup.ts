@@ -66,10 +66,10 @@ export async function takeBackup({
   onNode,
 }: TakeBackupOptions): Promise<BackupResult> {
   const startedAt = new Date().toISOString();
-  await lockFolder(folder);
-  let release: ReleaseLock | undefined;
+  await reserveFolder(folder);
+  let releaseLock: ReleaseLock | undefined;
   try {
-    release = await lockDirectory(folder);
+    releaseLock = await lockDirectory(folder);
     const copies = await copyNodes(nodes, { backupFolder: folder, onNode });
     const [newest] = copies.toSorted((left, right) => right.copy.record.version - left.copy.record.version);
     if (newest === undefined) throw new CommandFailure('There is no node to copy.');
@@ -97,12 +97,12 @@ export async function takeBackup({
     for (const name of await readdir(folder)) await rm(join(folder, name), { recursive: true, force: true });
     throw error;
   } finally {
-    await release?.();
+    await releaseLock?.();
   }
 }
 
 /** Locks the folder for this backup. If two backups start in the same folder concurrently, one of them fails. */
-async function lockFolder(folder: string): Promise<void> {
+async function reserveFolder(folder: string): Promise<void> {
   await removeInterruptedBackup(folder);
   await mkdir(folder, { recursive: true });
   const didLock = await beginManifest(folder);
@@ -123,9 +123,9 @@ async function copyNodes(
   nodes: readonly InspectedNode[],
   destination: Destination,
 ): Promise<readonly CopiedNode[]> {
-  const input = nodes.length > 1 ? { query: { moment: 'common' } } : {};
+  const routeInput = nodes.length > 1 ? { query: { moment: 'common' } } : {};
   const startResults = await Promise.allSettled(
-    nodes.map(async (node) => ({ node, job: await callRoute(node, 'POST /debug/backup', input) })),
+    nodes.map(async (node) => ({ node, job: await callRoute(node, 'POST /debug/backup', routeInput) })),
   );
   const jobs = fulfilledValues(startResults);
   let isAnyCopyFinished = false;
@@ -136,14 +136,14 @@ async function copyNodes(
     }),
   );
   using coordinator = new ConsistentCutCoordinator(nodes.length > 1 ? jobs.map(({ node }) => node) : []);
-  const markPromise =
+  const cutPromise =
     jobs.length < nodes.length ? Promise.resolve(false) : coordinator.markCut(() => isAnyCopyFinished);
-  const [markResult] = await Promise.allSettled([markPromise]);
+  const [cutResult] = await Promise.allSettled([cutPromise]);
   await Promise.allSettled([coordinator.finish()]);
   const copyResults = await copiesFinished;
   try {
-    throwIfAnyFailed([...startResults, ...copyResults, markResult]);
-    if (markResult.status === 'fulfilled' && !markResult.value) {
+    throwIfAnyFailed([...startResults, ...copyResults, cutResult]);
+    if (cutResult.status === 'fulfilled' && !cutResult.value) {
       throw new CommandFailure(
         'A node finished its copy before the others, so the backup could contain a partial transaction.',
       );

@@ -24,14 +24,14 @@ interface ManifestLine {
 export async function listAofFiles(folder: string): Promise<readonly string[]> {
   const names = await readdir(folder);
   // Skip `temp-*`, which Redis uses while it writes a new manifest.
-  const [manifest, ...others] = names.filter((name) => /^(?!temp-).*\.manifest$/.test(name));
-  if (manifest === undefined) throw new UsageFailure(`${folder} is a folder without an AOF manifest.`);
+  const [manifestName, ...others] = names.filter((name) => /^(?!temp-).*\.manifest$/.test(name));
+  if (manifestName === undefined) throw new UsageFailure(`${folder} is a folder without an AOF manifest.`);
   if (others.length > 0) throw new UsageFailure(`${folder} contains more than one AOF manifest.`);
-  const path = join(folder, manifest);
+  const path = join(folder, manifestName);
   const files = parseManifest(await readFile(path, 'utf8'), path);
-  const missing = files.find((name) => !names.includes(name));
-  if (missing !== undefined)
-    throw new UsageFailure(`${folder} does not contain ${missing}, which is listed in its manifest.`);
+  const missingFile = files.find((name) => !names.includes(name));
+  if (missingFile !== undefined)
+    throw new UsageFailure(`${folder} does not contain ${missingFile}, which is listed in its manifest.`);
   return files.map((name) => join(folder, name));
 }
 

@@ -29,7 +29,7 @@ const batchSize = 500;
 const [noExpiry, noField] = [-1, -2];
 
 /** For each command: the collection type, the argument index of the first element name, and the stride between names. */
-const elementPositions: ReadonlyMap<string, readonly [kind: Kind, first: number, step: number]> = new Map([
+const elementLayouts: ReadonlyMap<string, readonly [kind: Kind, first: number, step: number]> = new Map([
   ['hset', ['hash', 2, 2]],
   ['hmset', ['hash', 2, 2]],
   ['hsetnx', ['hash', 2, 2]],
@@ -43,7 +43,7 @@ const elementPositions: ReadonlyMap<string, readonly [kind: Kind, first: number,
   ['zrem', ['zset', 2, 1]],
 ]);
 
-const fieldCommands = /^h(?:p?expire(?:at)?|persist|setex|getex|getdel)$/;
+const fieldCommandPattern = /^h(?:p?expire(?:at)?|persist|setex|getex|getdel)$/;
 
 const commandsByKind = {
   hash: { read: 'HMGET', put: 'HSET', remove: 'HDEL' },
@@ -54,10 +54,10 @@ const commandsByKind = {
 /** The elements that a command changes; undefined if it may change elements that it does not name. */
 export function findChangedElements(args: readonly Buffer[]): ChangedElements | undefined {
   const name = String(args[0]).toLowerCase();
-  if (fieldCommands.test(name)) return findChangedFields(args, name === 'hsetex' ? 2 : 1);
-  const position = elementPositions.get(name);
-  if (position === undefined) return undefined;
-  const [kind, first, step] = position;
+  if (fieldCommandPattern.test(name)) return findChangedFields(args, name === 'hsetex' ? 2 : 1);
+  const layout = elementLayouts.get(name);
+  if (layout === undefined) return undefined;
+  const [kind, first, step] = layout;
   const isOption = (arg: Buffer): boolean =>
     name === 'zadd' && /^(?:nx|xx|gt|lt|ch|incr)$/i.test(String(arg));
   const optionCount = args.slice(2).findIndex((arg) => !isOption(arg));
@@ -140,13 +140,13 @@ export async function copyElements(
         ? [put, key, ...elements.flat()]
         : ['HSETEX', key, 'PXAT', String(atMs), 'FIELDS', String(elements.length), ...elements.flat()],
     );
-    const removed = batch.filter((_, index) => !exists(index));
+    const removedNames = batch.filter((_, index) => !exists(index));
     try {
       const outcomes = await Promise.allSettled(puts.map((args) => sender.runIdempotent(database, ...args)));
       // Throw only after all writes have settled, so that none is still in flight when the caller copies the whole key.
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
-      if (removed.length > 0 && (await mayRemove()))
-        await sender.runIdempotent(database, remove, key, ...removed);
+      if (removedNames.length > 0 && (await mayRemove()))
+        await sender.runIdempotent(database, remove, key, ...removedNames);
     } catch (error) {
       // The key's type has changed, or the elements are too large for one command.
       if (error instanceof KeyRefusedError) return false;

@@ -45,21 +45,21 @@ export type FollowerCheckpoint = z.infer<typeof checkpointSchema>;
  * A follower that was killed may have kept copying for this long after it last saved its position. Writes in that period are attributed to
  * the follower, not to other clients.
  */
-const unsavedMsMax = 10_000;
+const unsavedWindowMs = 10_000;
 
 export class CheckpointStore {
   readonly #key: Buffer;
-  readonly #node: NodeClients;
+  readonly #clients: NodeClients;
   #checkpointVersion: Dot | undefined;
 
-  constructor(node: NodeClients, server: Address) {
-    this.#node = node;
+  constructor(clients: NodeClients, server: Address) {
+    this.#clients = clients;
     this.#key = Buffer.concat([internalPrefix, Buffer.from(`follow/${formatAddress(server)}`)]);
   }
 
   async read(): Promise<FollowerCheckpoint | undefined> {
     const request = { method: 'GET', path: keyPath(this.#key) };
-    const { status, headers, body } = await this.#node.withFailover(({ client }) => client.send(request));
+    const { status, headers, body } = await this.#clients.withFailover(({ client }) => client.send(request));
     if (status !== 200) return undefined;
     this.#checkpointVersion = parseLatestEntityTag(headers.etag ?? '');
     return parseReply(body, checkpointSchema);
@@ -67,12 +67,15 @@ export class CheckpointStore {
 
   /** Saves the position. Throws `KeyRefusedError` if the cluster rejects the write. */
   async write(checkpoint: FollowerCheckpoint): Promise<void> {
-    await writeVersion(this.#node.client, { key: this.#key, value: Buffer.from(JSON.stringify(checkpoint)) });
+    await writeVersion(this.#clients.client, {
+      key: this.#key,
+      value: Buffer.from(JSON.stringify(checkpoint)),
+    });
   }
 
   async delete(): Promise<void> {
     try {
-      await this.#node.withFailover(({ client }) =>
+      await this.#clients.withFailover(({ client }) =>
         writeVersion(client, { key: this.#key, value: undefined }),
       );
     } catch (error) {
@@ -92,11 +95,11 @@ export class CheckpointStore {
     const missing: RedisKey[] = [];
     const overwritten: RedisKey[] = [];
     const { actor = '', counter = 0, wallMs = 0 } = this.#checkpointVersion ?? {};
-    const lastOwnWrite = { actor, counter, wallMs: wallMs + (isCleanStop ? 0 : unsavedMsMax) };
+    const lastOwnWrite = { actor, counter, wallMs: wallMs + (isCleanStop ? 0 : unsavedWindowMs) };
     const storableKeys = keys.filter((key) => isStorable(key));
     await forEachConcurrently(storableKeys, async (key) => {
       const request = { method: 'HEAD', path: keyPath(toValidStoredKey(key)) };
-      const { status, headers } = await this.#node.withFailover(({ client }) => client.send(request));
+      const { status, headers } = await this.#clients.withFailover(({ client }) => client.send(request));
       const version = parseLatestEntityTag(headers.etag ?? '');
       if (status === 404) missing.push(key);
       else if (version !== undefined && compareDots(version, lastOwnWrite) > 0) overwritten.push(key);

@@ -31,7 +31,7 @@ export type CommandEffect =
   | 'libraries';
 
 export class CommandEffectResolver {
-  readonly #server: DatabaseClients;
+  readonly #serverClients: DatabaseClients;
   readonly #keyPositions: ReadonlyMap<string, KeyPositions>;
   /** The currently selected database, to which the next command applies. */
   database: number;
@@ -41,7 +41,7 @@ export class CommandEffectResolver {
     positions: ReadonlyMap<string, KeyPositions>,
     database: number,
   ) {
-    this.#server = server;
+    this.#serverClients = server;
     this.#keyPositions = positions;
     this.database = database;
   }
@@ -69,8 +69,8 @@ export class CommandEffectResolver {
     const keys = names.map((key) => ({ database: this.database, key }));
     // `MOVE` and `COPY` can write to another database. The search for the `DB` option of `COPY` skips the two key arguments, because a key
     // could be named "db".
-    const isOption = (arg: Buffer, index: number): boolean => index > 2 && /^db$/i.test(String(arg));
-    const targetDatabaseIndex = name === 'move' ? 2 : name === 'copy' ? args.findIndex(isOption) + 1 : 0;
+    const isDbOption = (arg: Buffer, index: number): boolean => index > 2 && /^db$/i.test(String(arg));
+    const targetDatabaseIndex = name === 'move' ? 2 : name === 'copy' ? args.findIndex(isDbOption) + 1 : 0;
     const targetKey = name === 'move' ? names[0] : names[1];
     if (targetDatabaseIndex > 0 && targetKey !== undefined)
       keys.push({ database: Number(args[targetDatabaseIndex]), key: targetKey });
@@ -78,7 +78,7 @@ export class CommandEffectResolver {
   }
 
   async #fetchKeys(args: readonly Buffer[]): Promise<readonly Buffer[]> {
-    const reply = await (await this.#server.get(0)).call('COMMAND', 'GETKEYS', ...args);
+    const reply = await (await this.#serverClients.get(0)).call('COMMAND', 'GETKEYS', ...args);
     // This invocation has no keys, for example a script that declares none.
     if (reply instanceof RedisError || !Array.isArray(reply)) return [];
     return (reply as readonly RedisReply[]).filter((key) => Buffer.isBuffer(key));

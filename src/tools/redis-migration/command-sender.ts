@@ -24,7 +24,7 @@ import { formatKey, toValidStoredKey, type RedisKey } from './store-keys.ts';
 const retryTimeoutMsDefault = 60_000;
 const retryDelayMs = 500;
 /** Transient errors: the command had no effect, and a retry may succeed. */
-const transientError = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
+const transientErrorPattern = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
 /**
  * Commands that are not sent, because they change no data or are handled in this file. `XIDMPRECORD` and `XCFGSET` only configure the
  * deduplication of stream entries.
@@ -91,7 +91,7 @@ export class CommandSender implements Disposable {
 
   /** Runs an idempotent command, and retries it if the outcome is unknown. Throws `KeyRefusedError` on an error reply that is not transient. */
   async runIdempotent(database: number, ...args: readonly Arg[]): Promise<RedisReply> {
-    return await this.#run(args, { database, isIdempotent: true });
+    return await this.#callWithRetries(args, { database, isIdempotent: true });
   }
 
   /**
@@ -156,7 +156,7 @@ export class CommandSender implements Disposable {
       const isIdempotent = command.isIdempotent?.(args) === true;
       return {
         key: others.length === 0 ? first : undefined,
-        run: async () => void (await this.#run(args, { database, isIdempotent })),
+        run: async () => void (await this.#callWithRetries(args, { database, isIdempotent })),
       };
     } catch (error) {
       if (error instanceof CommandError) throw new StoreError('BAD_REQUEST', error.message);
@@ -164,24 +164,25 @@ export class CommandSender implements Disposable {
     }
   }
 
-  async #run(
+  async #callWithRetries(
     args: readonly Arg[],
     { database, isIdempotent }: { readonly database: number; readonly isIdempotent: boolean },
   ): Promise<RedisReply> {
     for (const deadlineMs = performance.now() + this.#retryTimeoutMs; ;) {
-      const reply = await this.#call(args, database);
+      const reply = await this.#callOnce(args, database);
       if (!(reply instanceof Error)) return reply;
       const isOutcomeUnknown = reply instanceof ConnectionLostError || reply.message.startsWith('UNKNOWN');
       if (isOutcomeUnknown && !isIdempotent)
         throw new KeyRefusedError(`the command may or may not have been executed: ${reply.message}`);
-      if (!isOutcomeUnknown && !transientError.test(reply.message)) throw new KeyRefusedError(reply.message);
+      if (!isOutcomeUnknown && !transientErrorPattern.test(reply.message))
+        throw new KeyRefusedError(reply.message);
       // Fail the whole import, since the problem lies with the node or the cluster, not with this command.
       if (performance.now() > deadlineMs) throw new CommandFailure(reply.message);
       await sleep(retryDelayMs);
     }
   }
 
-  async #call(args: readonly Arg[], database: number): Promise<RedisReply | ConnectionLostError> {
+  async #callOnce(args: readonly Arg[], database: number): Promise<RedisReply | ConnectionLostError> {
     let client: RedisClient | undefined;
     try {
       client = await this.#clients.get(database);

@@ -130,13 +130,13 @@ function streamMetadataCommands(
 ): readonly (readonly Arg[])[] {
   const { lastId, maxDeletedId, entriesAdded, groups } = content;
   // An empty stream is created by adding a consumer group and destroying it again.
-  const createEmpty: Arg[][] = [
+  const emptyStreamCommands: Arg[][] = [
     ['XGROUP', 'CREATE', key, 'none', '0', 'MKSTREAM'],
     ['XGROUP', 'DESTROY', key, 'none'],
   ];
   const counterArgs = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', formatStreamId(maxDeletedId)];
   return [
-    ...(isEmpty ? createEmpty : []),
+    ...(isEmpty ? emptyStreamCommands : []),
     ...(lastId === minStreamId ? [] : [['XSETID', key, formatStreamId(lastId), ...counterArgs]]),
     ...groups.flatMap((group) => consumerGroupCommands(key, group)),
   ];

@@ -23,7 +23,7 @@ import { ConnectionLostError, KeyMovedError } from './redis-client.ts';
 import { formatKey, type RedisKey } from './store-keys.ts';
 
 /** The default pauses between repeated comparisons of a key. They add up to 10 s. */
-const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
+const defaultPausesMs = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
 /**
  * The allowed difference between expiry times. Each side's time is derived from `PTTL`, so the two can differ by the delay between the
  * reads.
@@ -70,21 +70,21 @@ interface Mismatch {
 }
 
 export async function compareStores(options: CompareOptions): Promise<Comparison> {
-  const { server, cluster, task, onDifference, pausesMs = pausesMsDefault } = options;
+  const { server, cluster, task, onDifference, pausesMs = defaultPausesMs } = options;
   const stores = { source: new KeySource(server), cluster };
-  const sizes = await withRetries(() => stores.source.keyCounts());
-  const total = [...sizes.values()].reduce((sum, keys) => sum + keys, 1);
+  const keyCounts = await withRetries(() => stores.source.fetchKeyCounts());
+  const totalCount = [...keyCounts.values()].reduce((sum, keys) => sum + keys, 1);
   let comparedCount = 0;
   let mismatches: Mismatch[] = [];
   const compare = async (key: RedisKey): Promise<void> => {
     const mismatch = { key, observedStates: [], difference: '' };
     if (!(await compareAndRecord(mismatch, stores))) mismatches.push(mismatch);
-    task.progress(Math.min(1, ++comparedCount / total), () => `${comparedCount} keys compared`);
+    task.progress(Math.min(1, ++comparedCount / totalCount), () => `${comparedCount} keys compared`);
   };
   const checkInterrupted = (): void => {
     if (task.isInterrupted) throw new CommandFailure('Interrupted.');
   };
-  for (const database of sizes.keys()) {
+  for (const database of keyCounts.keys()) {
     for await (const keys of scanServerKeys(server, database)) {
       checkInterrupted();
       await forEachConcurrently(keys, compare);
@@ -116,7 +116,7 @@ async function compareAndRecord(mismatch: Mismatch, { source, cluster }: Stores)
   try {
     const [expected, actual] = await Promise.all([
       withRetries(() => readKeyState(key, source)),
-      cluster.withFailover(({ databases }) => readKeyState(key, new KeySource(databases))),
+      cluster.withFailover(({ redisClients }) => readKeyState(key, new KeySource(redisClients))),
     ]);
     if (observedStates.every((state) => describeDifference(state, expected) !== undefined))
       observedStates.push(expected);
@@ -155,8 +155,9 @@ function describeDifference(expected: KeyState, actual: KeyState): string | unde
   if (!actual.exists) return 'is missing from the cluster';
   if (expected.contentType !== actual.contentType) return 'has a different type in the cluster';
   if (expected.hash !== actual.hash) return 'has a different value in the cluster';
-  const [first, second] = [expected.expiresAtMs, actual.expiresAtMs];
-  const isSameExpiry = (first === 0) === (second === 0) && Math.abs(first - second) <= expiryToleranceMs;
+  const [expectedMs, actualMs] = [expected.expiresAtMs, actual.expiresAtMs];
+  const isSameExpiry =
+    (expectedMs === 0) === (actualMs === 0) && Math.abs(expectedMs - actualMs) <= expiryToleranceMs;
   return isSameExpiry ? undefined : 'has a different expiry time in the cluster';
 }
 

@@ -45,17 +45,17 @@ interface PendingScan {
 }
 
 export class Copier {
-  readonly pending = new PendingKeys();
+  readonly pendingKeys = new PendingKeys();
   /** The keys that the cluster rejected, each with the reason. They are missing or out of date in the cluster. */
-  readonly refused = new Map<string, string>();
+  readonly refusedKeys = new Map<string, string>();
   copiedCount = 0;
   /** While this is true, no new copy starts. */
   isPaused = true;
   readonly #options: CopierOptions;
   readonly #pendingScans = new Map<number, PendingScan>();
   /** The names of the large collections that have already been copied in full. */
-  #largeKeys = new Set<string>();
-  #activeWorkers = 0;
+  #largeKeyIds = new Set<string>();
+  #workerCount = 0;
   /** The error that currently blocks new copies. */
   failure: unknown;
   #isStopped = false;
@@ -66,7 +66,7 @@ export class Copier {
 
   /** The replication position and time of the oldest change that has not been copied yet. */
   get oldestChange(): Pick<PendingScan, 'position' | 'queuedAtMs'> | undefined {
-    return [this.pending.oldest, ...this.#pendingScans.values()]
+    return [this.pendingKeys.oldest, ...this.#pendingScans.values()]
       .filter((scan) => scan !== undefined)
       .toSorted((left, right) => left.position.offset - right.position.offset)[0];
   }
@@ -81,26 +81,26 @@ export class Copier {
   ): void {
     for (const database of databases) {
       const existing = this.#pendingScans.get(database);
-      const first = existing ?? { position, queuedAtMs: performance.now() };
+      const earliestScan = existing ?? { position, queuedAtMs: performance.now() };
       this.#pendingScans.set(database, {
-        ...first,
+        ...earliestScan,
         needsRecopy: needsRecopy || existing?.needsRecopy === true,
       });
     }
-    if (needsRecopy) this.#largeKeys = new Set();
+    if (needsRecopy) this.#largeKeyIds = new Set();
   }
 
   /** Copies keys until `stop` is called. Rejects on an error that is not retryable. */
   async run(): Promise<void> {
     while (!this.#isStopped) {
-      if (this.#activeWorkers === 0) {
+      if (this.#workerCount === 0) {
         if (this.failure !== undefined) {
           await this.recover(this.failure);
           this.failure = undefined;
         } else if (!this.isPaused && this.#pendingScans.size > 0)
           await this.#runScans().catch((error: unknown) => void (this.failure = error));
       }
-      while (this.#activeWorkers < concurrencyMax) {
+      while (this.#workerCount < concurrencyMax) {
         const next = this.#takeNext();
         if (next === undefined) break;
         void this.#runWorker(next);
@@ -113,18 +113,18 @@ export class Copier {
   /** Prevents new copies from starting, and waits for the copies in flight. */
   async pause(): Promise<void> {
     this.isPaused = true;
-    while (this.#activeWorkers > 0) await sleep(pollIntervalMs);
+    while (this.#workerCount > 0) await sleep(pollIntervalMs);
   }
 
   /** Discards all pending work. */
   clear(): void {
-    this.pending.clear();
+    this.pendingKeys.clear();
     this.#pendingScans.clear();
-    this.#largeKeys = new Set();
+    this.#largeKeyIds = new Set();
   }
 
   isPending(key: RedisKey): boolean {
-    return this.pending.has(key) || this.#pendingScans.has(key.database);
+    return this.pendingKeys.has(key) || this.#pendingScans.has(key.database);
   }
 
   stop(): void {
@@ -132,42 +132,42 @@ export class Copier {
   }
 
   recordRefusal(keyId: string, reason: string): void {
-    if (this.refused.get(keyId) !== reason) printDiagnostic(`${formatKeyId(keyId)}: ${reason}`);
-    this.refused.set(keyId, reason);
+    if (this.refusedKeys.get(keyId) !== reason) printDiagnostic(`${formatKeyId(keyId)}: ${reason}`);
+    this.refusedKeys.set(keyId, reason);
   }
 
   #takeNext(): PendingKey | undefined {
     const isBlocked =
       this.isPaused || this.#isStopped || this.failure !== undefined || this.#pendingScans.size > 0;
-    return isBlocked ? undefined : this.pending.take(performance.now());
+    return isBlocked ? undefined : this.pendingKeys.take(performance.now());
   }
 
   /** Copies pending keys one at a time, until none is ready. */
   async #runWorker(first: PendingKey): Promise<void> {
-    this.#activeWorkers++;
+    this.#workerCount++;
     for (let next: PendingKey | undefined = first; next !== undefined; next = this.#takeNext()) {
       const startedMs = performance.now();
       try {
         await this.#copy(next);
         const nowMs = performance.now();
-        this.pending.markCopied(next, { nowMs, durationMs: nowMs - startedMs });
+        this.pendingKeys.markCopied(next, { nowMs, durationMs: nowMs - startedMs });
       } catch (error) {
-        this.pending.requeue(next);
+        this.pendingKeys.requeue(next);
         this.failure ??= error;
       }
     }
-    this.#activeWorkers--;
+    this.#workerCount--;
   }
 
-  async #copy(pending: PendingKey): Promise<void> {
-    const { keyId, key } = pending;
+  async #copy(pendingKeys: PendingKey): Promise<void> {
+    const { keyId, key } = pendingKeys;
     try {
       if (key === librariesKey) await this.#copyLibraries();
       else {
-        await this.#copyKey(pending, key);
+        await this.#copyKey(pendingKeys, key);
         this.copiedCount++;
       }
-      this.refused.delete(keyId);
+      this.refusedKeys.delete(keyId);
     } catch (error) {
       // The key belongs to another Redis Cluster shard. The process that follows that shard copies it.
       if (error instanceof KeyMovedError) return;
@@ -178,19 +178,19 @@ export class Copier {
     }
   }
 
-  async #copyKey(pending: PendingKey, key: RedisKey): Promise<void> {
+  async #copyKey(pendingKeys: PendingKey, key: RedisKey): Promise<void> {
     const { server, source, node } = this.#options;
-    const { keyId, elements } = pending;
+    const { keyId, elements } = pendingKeys;
     const mayRemove = (): Promise<boolean> => this.#mayRemove(key.database);
-    // A database flush replaces `#largeKeys`. Capture the current set, so that a copy that started before the flush does not add its key to the
+    // A database flush replaces `#largeKeyIds`. Capture the current set, so that a copy that started before the flush does not add its key to the
     // new set.
-    const largeKeys = this.#largeKeys;
-    if (elements !== undefined && largeKeys.has(keyId)) {
+    const largeKeyIds = this.#largeKeyIds;
+    if (elements !== undefined && largeKeyIds.has(keyId)) {
       const { sender } = node;
       if (await copyElements({ server, sender, mayRemove }, key, elements)) return;
     }
-    largeKeys.delete(keyId);
-    if ((await copyKey({ source, node, mayRemove }, key)) >= largeBytesMin) largeKeys.add(keyId);
+    largeKeyIds.delete(keyId);
+    if ((await copyKey({ source, node, mayRemove }, key)) >= largeBytesMin) largeKeyIds.add(keyId);
   }
 
   /**
@@ -217,12 +217,12 @@ export class Copier {
     const { server, source, extraKeys } = this.#options;
     const scans = new Map(this.#pendingScans);
     const position = this.oldestChange?.position ?? { offset: 0, database: 0 };
-    for (const database of (await source.keyCounts()).keys())
+    for (const database of (await source.fetchKeyCounts()).keys())
       if (scans.get(database)?.needsRecopy === true)
         for await (const keys of scanServerKeys(server, database))
-          for (const key of keys) this.pending.add(key, position);
+          for (const key of keys) this.pendingKeys.add(key, position);
     for (const key of await extraKeys.findKeysToDelete(new Set(scans.keys())))
-      this.pending.add(key, position);
+      this.pendingKeys.add(key, position);
     for (const [database, scan] of scans)
       if (this.#pendingScans.get(database) === scan) this.#pendingScans.delete(database);
   }

@@ -53,7 +53,7 @@ export class DatabaseClients implements Disposable {
   [Symbol.dispose](): void {
     for (const client of this.#clients.values())
       client.then(
-        (open) => open[Symbol.dispose](),
+        (openClient) => openClient[Symbol.dispose](),
         () => undefined,
       );
     this.#clients.clear();
@@ -68,7 +68,7 @@ export class DatabaseClients implements Disposable {
         parseInfo(String(await client.callOrThrow('INFO', 'server'))).runId !== runId
       )
         throw new ConnectionLostError(`${formatAddress(this.#server.address)} has restarted.`);
-      if (database !== 0) await select(client, database);
+      if (database !== 0) await selectDatabase(client, database);
       return client;
     } catch (error) {
       client[Symbol.dispose]();
@@ -77,7 +77,7 @@ export class DatabaseClients implements Disposable {
   }
 }
 
-async function select(client: RedisClient, database: number): Promise<void> {
+async function selectDatabase(client: RedisClient, database: number): Promise<void> {
   try {
     await client.callOrThrow('SELECT', String(database));
   } catch (error) {

@@ -141,10 +141,10 @@ function findExpiryArg(
   if (name === 'restore')
     return args.slice(4).some((arg) => toKeyword(arg) === 'absttl') ? { index: 2, unitMs: 1 } : undefined;
   if (name !== 'set') return undefined;
-  const option = args.findIndex((arg, index) => index > 2 && /^[ep]xat$/.test(toKeyword(arg)));
-  return option < 0
+  const optionIndex = args.findIndex((arg, index) => index > 2 && /^[ep]xat$/.test(toKeyword(arg)));
+  return optionIndex < 0
     ? undefined
-    : { index: option + 1, unitMs: toKeyword(args[option]) === 'exat' ? 1_000 : 1 };
+    : { index: optionIndex + 1, unitMs: toKeyword(args[optionIndex]) === 'exat' ? 1_000 : 1 };
 }
 
 /** Locates the expiry time in `HSETEX` or `HGETEX`. EXAT or PXAT may come after the fields; each field takes `step` arguments. */
@@ -160,17 +160,20 @@ function findFieldExpiryArg(args: readonly Buffer[], step: number): ReturnType<t
 
 /** The destination of `RENAME`, `MOVE` or `COPY`, which inherits the expiry of the source key. */
 function findDestination(args: readonly Buffer[], source: RedisKey): RedisKey | undefined {
-  const [name, , second] = args;
-  if (second === undefined) return undefined;
+  const [name, , destination] = args;
+  if (destination === undefined) return undefined;
   switch (toKeyword(name)) {
     case 'rename':
     case 'renamenx':
-      return { ...source, key: second };
+      return { ...source, key: destination };
     case 'move':
-      return { ...source, database: Number(second) };
+      return { ...source, database: Number(destination) };
     case 'copy': {
-      const option = args.findIndex((arg, index) => index > 2 && toKeyword(arg) === 'db');
-      return { database: option < 0 ? source.database : Number(args[option + 1]), key: second };
+      const optionIndex = args.findIndex((arg, index) => index > 2 && toKeyword(arg) === 'db');
+      return {
+        database: optionIndex < 0 ? source.database : Number(args[optionIndex + 1]),
+        key: destination,
+      };
     }
     default:
       return undefined;

@@ -25,7 +25,7 @@ export interface ExtraKeyFinderOptions {
   readonly source: KeySource;
   readonly node: NodeClients;
   /** The name of the server in messages. */
-  readonly name: string;
+  readonly serverName: string;
   readonly deleteExtra: boolean;
   readonly acceptLoss: boolean;
 }
@@ -38,7 +38,7 @@ const firstSyncFractionMax = 0.01;
 export class ExtraKeyFinder {
   readonly #options: ExtraKeyFinderOptions;
   /** The number of extra keys left in each database that was searched. */
-  readonly #counts = new Map<number, number>();
+  readonly #countByDatabase = new Map<number, number>();
 
   constructor(options: ExtraKeyFinderOptions) {
     this.#options = options;
@@ -46,7 +46,7 @@ export class ExtraKeyFinder {
 
   /** The number of extra keys that were found and left in the cluster. */
   get retainedCount(): number {
-    return [...this.#counts.values()].reduce((sum, retainedCount) => sum + retainedCount, 0);
+    return [...this.#countByDatabase.values()].reduce((sum, retainedCount) => sum + retainedCount, 0);
   }
 
   /**
@@ -63,15 +63,16 @@ export class ExtraKeyFinder {
       isFirstSync = false,
     }: { readonly unreadBytes?: number; readonly isFirstSync?: boolean } = {},
   ): Promise<readonly RedisKey[]> {
-    const { source, node, name, deleteExtra, acceptLoss } = this.#options;
+    const { source, node, serverName, deleteExtra, acceptLoss } = this.#options;
     const extraKeys: RedisKey[] = [];
-    let bytes = 0;
-    for (const database of databases) this.#counts.delete(database);
+    let keyNameBytes = 0;
+    for (const database of databases) this.#countByDatabase.delete(database);
     for await (const keys of scanClusterKeys(node)) {
       for (const key of await source.findMissing(keys.filter(({ database }) => databases.has(database)))) {
         extraKeys.push(key);
-        bytes += key.key.length;
-        if (!deleteExtra) this.#counts.set(key.database, (this.#counts.get(key.database) ?? 0) + 1);
+        keyNameBytes += key.key.length;
+        if (!deleteExtra)
+          this.#countByDatabase.set(key.database, (this.#countByDatabase.get(key.database) ?? 0) + 1);
       }
     }
     const [first] = extraKeys;
@@ -80,12 +81,12 @@ export class ExtraKeyFinder {
       printDiagnostic(`${extraKeys.length} keys exist only in the cluster. Add --delete to remove them.`);
       return [];
     }
-    const serverKeyCount = countKeys(await source.keyCounts());
+    const serverKeyCount = countKeys(await source.fetchKeyCounts());
     const fractionMax = isFirstSync ? firstSyncFractionMax : unconfirmedFractionMax;
     const toleratedCount = serverKeyCount === 0 ? 0 : Math.max(1, serverKeyCount * fractionMax);
-    if (acceptLoss || bytes <= unreadBytes || extraKeys.length <= toleratedCount) return extraKeys;
+    if (acceptLoss || keyNameBytes <= unreadBytes || extraKeys.length <= toleratedCount) return extraKeys;
     throw new UnconfirmedLossError(
-      `${name} has ${serverKeyCount} keys, but is missing ${extraKeys.length} that exist in the cluster, such as ${formatKey(first)}.`,
+      `${serverName} has ${serverKeyCount} keys, but is missing ${extraKeys.length} that exist in the cluster, such as ${formatKey(first)}.`,
     );
   }
 }

@@ -480,7 +480,7 @@ test('both sides are compared key by key, and differences are named', async (t) 
   using there = new DatabaseClients(address(server.port));
   using here = await NodeClients.open({ findNode: () => Promise.resolve(address(cluster.port)) });
   const setHere = async (...words: string[]): Promise<unknown> =>
-    (await here.databases.get(0)).callOrThrow(...words);
+    (await here.redisClients.get(0)).callOrThrow(...words);
   for (const command of [
     'SET same 1',
     'HSET h a 1 b 2',

@@ -54,7 +54,7 @@ const saveIntervalMs = 1_000;
  */
 const unresponsiveAfterMs = 3_000;
 /** If the cluster rejects more keys than this, the replication position is no longer saved, and a restart needs a full sync. */
-const refusedMax = 1_000;
+const refusedKeysMax = 1_000;
 /** The server is assumed to have lost data if, after a reconnect, its key count is below this fraction of the previous count. */
 const retainedFractionMin = 0.5;
 const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
@@ -121,10 +121,10 @@ class Follower {
   /** The name of the server in messages. */
   readonly #serverName: string;
   readonly #source: KeySource;
-  readonly #checkpoints: CheckpointStore;
-  readonly #extraKeys: ExtraKeyFinder;
+  readonly #checkpointStore: CheckpointStore;
+  readonly #extraKeyFinder: ExtraKeyFinder;
   readonly #copier: Copier;
-  readonly #abort = new AbortController();
+  readonly #abortController = new AbortController();
   /** The position up to which the replication stream has been read. */
   #position: FollowerCheckpoint = { id: '', offset: 0, database: 0 };
   /**
@@ -148,7 +148,7 @@ class Follower {
   #caughtUpAtMs = 0;
   /** The server's key count at `#caughtUpAtMs`. */
   #serverKeyCount = 0;
-  #lastError = '';
+  #lastErrorMessage = '';
 
   constructor(options: FollowOptions, clients: Clients) {
     const { deleteExtra, acceptLoss = false } = options;
@@ -157,11 +157,11 @@ class Follower {
     this.#clients = clients;
     this.#serverName = formatAddress(options.server.address);
     this.#source = new KeySource(server, () => Date.now() + node.clockAheadMs);
-    this.#checkpoints = new CheckpointStore(node, options.server.address);
-    const common = { source: this.#source, node, deleteExtra };
-    this.#extraKeys = new ExtraKeyFinder({ ...common, name: this.#serverName, acceptLoss });
+    this.#checkpointStore = new CheckpointStore(node, options.server.address);
+    const sharedOptions = { source: this.#source, node, deleteExtra };
+    this.#extraKeyFinder = new ExtraKeyFinder({ ...sharedOptions, serverName: this.#serverName, acceptLoss });
     this.#copier = new Copier({
-      ...{ ...common, server, extraKeys: this.#extraKeys },
+      ...{ ...sharedOptions, server, extraKeys: this.#extraKeyFinder },
       waitUntilCaughtUp: () => this.#waitUntilCaughtUp(),
       onRetryableError: (error) => this.#reportError(error),
     });
@@ -178,27 +178,27 @@ class Follower {
       const unresponsiveMs = this.#unresponsiveMs;
       const lost =
         isSynced && unresponsiveMs === 0 ? await Promise.race([backgroundTasks, this.#findLostKeys()]) : [];
-      this.#abort.abort();
+      this.#abortController.abort();
       copier.stop();
       await Promise.all([copyTask, this.#saveTask, this.#loadTask.catch(() => undefined)]);
       if (this.#isInitialSyncDone) await this.#saveCheckpoint(true);
-      const refused = new Map([...copier.refused].map(([name, reason]) => [formatKeyId(name), reason]));
+      const refused = new Map([...copier.refusedKeys].map(([name, reason]) => [formatKeyId(name), reason]));
       return {
         copiedCount: copier.copiedCount,
         refused,
-        extraCount: this.#extraKeys.retainedCount,
+        extraCount: this.#extraKeyFinder.retainedCount,
         lost: (lost ?? []).map(formatKey),
         isSynced,
         unresponsiveMs,
       };
     } finally {
-      this.#abort.abort();
+      this.#abortController.abort();
       copier.stop();
     }
   }
 
   async #waitForInterrupt(): Promise<void> {
-    while (!this.#options.task.isInterrupted && !this.#abort.signal.aborted) {
+    while (!this.#options.task.isInterrupted && !this.#abortController.signal.aborted) {
       this.#showProgress();
       await sleep(pollIntervalMs);
     }
@@ -225,8 +225,10 @@ class Follower {
     const copier = this.#copier;
     const filterLost = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
       await this.#waitUntilCaughtUp();
-      const copied = keys.filter((key) => !copier.isPending(key) && !copier.refused.has(encodeKeyId(key)));
-      const { missing } = await this.#checkpoints.findDivergedKeys(copied);
+      const copiedKeys = keys.filter(
+        (key) => !copier.isPending(key) && !copier.refusedKeys.has(encodeKeyId(key)),
+      );
+      const { missing } = await this.#checkpointStore.findDivergedKeys(copiedKeys);
       const deletedOnServer = new Set(await this.#source.findMissing(missing));
       return missing.filter((key) => !deletedOnServer.has(key));
     };
@@ -250,7 +252,7 @@ class Follower {
       try {
         await this.#replicate();
       } catch (error) {
-        if (this.#abort.signal.aborted) return await new Promise(() => undefined);
+        if (this.#abortController.signal.aborted) return await new Promise(() => undefined);
         // If the server was never reached, the address is probably wrong, so do not retry.
         const isTransient =
           error instanceof ServerBusyError || (error instanceof ConnectionLostError && this.#hasConnected);
@@ -265,7 +267,11 @@ class Follower {
   async #replicate(): Promise<void> {
     if (this.#missingKeys === undefined) await this.#readCheckpoint();
     const position = this.#isInitialSyncDone ? this.#position : this.#resumePosition;
-    using replication = await ReplicationClient.open(this.#options.server, position, this.#abort.signal);
+    using replication = await ReplicationClient.open(
+      this.#options.server,
+      position,
+      this.#abortController.signal,
+    );
     this.#hasConnected = true;
     if (position !== undefined && replication.isPartialResync) {
       this.#clients.server.pinToRunId(replication.state.runId);
@@ -282,17 +288,17 @@ class Follower {
    * Reads the position that a previous run saved. The position is valid only if no other client has written the replicated keys since then.
    */
   async #readCheckpoint(): Promise<void> {
-    const position = await this.#checkpoints.read();
+    const position = await this.#checkpointStore.read();
     const sample = position === undefined ? [] : await this.#sampleKeys();
-    const { missing, overwritten } = await this.#checkpoints.findDivergedKeys(sample, position);
-    const [first] = overwritten;
-    if (first !== undefined && this.#options.acceptLoss !== true) {
+    const { missing, overwritten } = await this.#checkpointStore.findDivergedKeys(sample, position);
+    const [overwrittenKey] = overwritten;
+    if (overwrittenKey !== undefined && this.#options.acceptLoss !== true) {
       throw new UnconfirmedLossError(
-        `Other clients have written keys such as ${formatKey(first)} since the cluster last replicated from ${this.#serverName}. ` +
+        `Other clients have written keys such as ${formatKey(overwrittenKey)} since the cluster last replicated from ${this.#serverName}. ` +
           'A full sync would overwrite those writes.',
       );
     }
-    if (first === undefined) this.#resumePosition = position;
+    if (overwrittenKey === undefined) this.#resumePosition = position;
     this.#settledTracker = new SettledOffsetTracker(position?.settled);
     this.#serverKeyCount = position?.keys ?? 0;
     this.#missingKeys = missing;
@@ -301,7 +307,7 @@ class Follower {
   /** Returns a sample of keys from each database of the server. For a small database, the sample is all of its keys. */
   async #sampleKeys(): Promise<readonly RedisKey[]> {
     const sample: RedisKey[] = [];
-    for (const database of (await this.#source.keyCounts()).keys())
+    for (const database of (await this.#source.fetchKeyCounts()).keys())
       for await (const keys of scanServerKeys(this.#clients.server, database)) {
         sample.push(...keys);
         if (keys.length > 0) break;
@@ -314,16 +320,16 @@ class Follower {
     const copier = this.#copier;
     await this.#waitUntilCaughtUp();
     // A missing key does not count as lost if it is queued for copying, or if the cluster rejected it.
-    const lost = (this.#missingKeys ?? []).filter(
+    const lostKeys = (this.#missingKeys ?? []).filter(
       (key) => !copier.isPending(key) && !refused.includes(encodeKeyId(key)),
     );
-    if ((await this.#source.findMissing(lost)).length < lost.length) {
+    if ((await this.#source.findMissing(lostKeys)).length < lostKeys.length) {
       printDiagnostic('The cluster is missing keys that were already copied: starting a full sync.');
       this.#resumePosition = undefined;
       return false;
     }
     printDiagnostic('Resuming from the saved position.');
-    for (const name of refused) copier.pending.add(decodeKeyId(name), this.#position);
+    for (const keyId of refused) copier.pendingKeys.add(decodeKeyId(keyId), this.#position);
     if (hasExtra) copier.scheduleScan(allDatabases, { needsRecopy: false, position: this.#position });
     this.#startCopying();
     return true;
@@ -344,19 +350,20 @@ class Follower {
     this.#clients.server.pinToRunId(replication.state.runId);
     await using snapshot = await SpooledSnapshot.receive(replication, this.#options);
     copier.clear();
-    const start = { ...replication.position, database: 0 };
-    this.#startReading(replication, start.database);
-    const unreadBytes = resumePosition?.id === start.id ? start.offset - resumePosition.offset : 0;
-    const extraKeys = await this.#extraKeys.findKeysToDelete(new Set(allDatabases), {
+    const startPosition = { ...replication.position, database: 0 };
+    this.#startReading(replication, startPosition.database);
+    const unreadBytes =
+      resumePosition?.id === startPosition.id ? startPosition.offset - resumePosition.offset : 0;
+    const extraKeys = await this.#extraKeyFinder.findKeysToDelete(new Set(allDatabases), {
       unreadBytes,
       isFirstSync: resumePosition === undefined,
     });
     // The full sync is about to modify the cluster, which invalidates the saved position.
     this.#resumePosition = undefined;
-    await this.#checkpoints.delete();
+    await this.#checkpointStore.delete();
     this.#settledTracker = new SettledOffsetTracker();
-    this.#serverKeyCount = countKeys(replication.state.keys);
-    for (const key of extraKeys) copier.pending.add(key, start);
+    this.#serverKeyCount = countKeys(replication.state.keyCounts);
+    for (const key of extraKeys) copier.pendingKeys.add(key, startPosition);
     await this.#loadSnapshot(snapshot);
     if (this.#options.task.isInterrupted) return;
     printDiagnostic(
@@ -379,7 +386,7 @@ class Follower {
     const settledOffset = this.#settledTracker.offsetAt(performance.now());
     if (settledOffset <= serverOffset || this.#options.acceptLoss === true) return;
     // Record the rollback, so that the next run detects it too.
-    await this.#checkpoints.write({ ...resumePosition, settled: settledOffset, wasSetBack: true });
+    await this.#checkpointStore.write({ ...resumePosition, settled: settledOffset, wasSetBack: true });
     throw new UnconfirmedLossError(
       `${this.#serverName} was rolled back, perhaps to an old snapshot: it lacks the last ${formatBytes(settledOffset - serverOffset)} of changes, which the cluster has.`,
     );
@@ -392,10 +399,10 @@ class Follower {
    */
   async #checkKeyCount(
     resumePosition: FollowerCheckpoint,
-    { keys, offsetsByReplicationId }: ServerState,
+    { keyCounts, offsetsByReplicationId }: ServerState,
   ): Promise<void> {
     const { deleteExtra, acceptLoss = false } = this.#options;
-    const [previousCount, currentCount] = [this.#serverKeyCount, countKeys(keys)];
+    const [previousCount, currentCount] = [this.#serverKeyCount, countKeys(keyCounts)];
     if (
       deleteExtra ||
       acceptLoss ||
@@ -404,7 +411,7 @@ class Follower {
     )
       return;
     // Save the previous key count, so that the next run detects the loss too.
-    await this.#checkpoints.write({ ...resumePosition, keys: previousCount });
+    await this.#checkpointStore.write({ ...resumePosition, keys: previousCount });
     throw new UnconfirmedLossError(
       `${this.#serverName} may have lost data: it has ${currentCount} keys after reconnecting, but had ${previousCount} before.`,
     );
@@ -439,17 +446,17 @@ class Follower {
    * server, which deletes any older value in the cluster.
    */
   async *#snapshotEntries(input: IncrementalReader, clockOffsets: ClockOffsets): AsyncGenerator<ImportEntry> {
-    const { pending } = this.#copier;
+    const { pendingKeys } = this.#copier;
     let number = 0;
     try {
       for await (const entry of readSnapshot(input)) {
         number++;
         if ('code' in entry) {
-          pending.add(librariesKey, this.#position);
+          pendingKeys.add(librariesKey, this.#position);
           continue;
         }
         const expiresAtMs = toClusterExpiry(entry.expiresAtMs, clockOffsets, Date.now());
-        if (expiresAtMs === undefined) pending.add(entry, this.#position);
+        if (expiresAtMs === undefined) pendingKeys.add(entry, this.#position);
         else {
           const withExpiry = { ...entry, expiresAtMs };
           yield {
@@ -484,15 +491,15 @@ class Follower {
     const copier = this.#copier;
     const resolver = await CommandEffectResolver.create(this.#clients.server, this.#position.database);
     for (;;) {
-      const { args, position } = await replication.next();
+      const { args, position } = await replication.nextCommand();
       const effect = await resolver.resolve(args);
       // A newer connection has replaced this one.
       if (this.#replication !== replication) return;
       const previousPosition = this.#position;
-      if (effect === 'libraries') copier.pending.add(librariesKey, previousPosition);
+      if (effect === 'libraries') copier.pendingKeys.add(librariesKey, previousPosition);
       else if ('databases' in effect)
         copier.scheduleScan(effect.databases, { needsRecopy: true, position: previousPosition });
-      else for (const key of effect.keys) copier.pending.add(key, previousPosition, effect.elements);
+      else for (const key of effect.keys) copier.pendingKeys.add(key, previousPosition, effect.elements);
       this.#position = { ...position, database: resolver.database };
       if (effect === 'libraries' || 'databases' in effect || effect.keys.length > 0)
         this.#settledTracker.record(position.offset, performance.now());
@@ -522,7 +529,7 @@ class Follower {
     try {
       await this.#waitUntilCaughtUp();
       this.#caughtUpAtMs = atMs;
-      this.#serverKeyCount = countKeys(await this.#source.keyCounts());
+      this.#serverKeyCount = countKeys(await this.#source.fetchKeyCounts());
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
     }
@@ -542,7 +549,7 @@ class Follower {
   async #checkpointLoop(): Promise<void> {
     for (;;) {
       await sleep(saveIntervalMs, undefined, { ref: false });
-      if (this.#abort.signal.aborted) return await new Promise(() => undefined);
+      if (this.#abortController.signal.aborted) return await new Promise(() => undefined);
       if (!this.#isInitialSyncDone) continue;
       this.#saveTask = this.#saveCheckpoint(false);
       await this.#saveTask;
@@ -552,19 +559,19 @@ class Follower {
 
   async #saveCheckpoint(isCleanStop: boolean): Promise<void> {
     if (!this.#canSave) return;
-    const refused = [...this.#copier.refused.keys()];
+    const refused = [...this.#copier.refusedKeys.keys()];
     const settledOffset = this.#settledTracker.offsetAt(performance.now());
     const position = {
       ...this.#copiedPosition,
       settled: settledOffset,
       keys: this.#serverKeyCount,
       refused,
-      hasExtra: this.#extraKeys.retainedCount > 0,
+      hasExtra: this.#extraKeyFinder.retainedCount > 0,
       isEnd: isCleanStop,
     };
     try {
-      if (refused.length > refusedMax) throw new KeyRefusedError(`${refused.length} keys were refused`);
-      await this.#checkpoints.write(position);
+      if (refused.length > refusedKeysMax) throw new KeyRefusedError(`${refused.length} keys were refused`);
+      await this.#checkpointStore.write(position);
     } catch (error) {
       if (error instanceof KeyRefusedError) {
         printDiagnostic(
@@ -577,8 +584,8 @@ class Follower {
 
   /** Prints an error, unless it is the same as the previous error. */
   #reportError({ message }: Error): void {
-    if (message !== this.#lastError) printDiagnostic(`${message} Trying again.`);
-    this.#lastError = message;
+    if (message !== this.#lastErrorMessage) printDiagnostic(`${message} Trying again.`);
+    this.#lastErrorMessage = message;
   }
 
   #showProgress(): void {

@@ -55,12 +55,12 @@ export class IncrementalReader {
 
   /** Yields the next `bytes` bytes as they arrive. */
   async *take(bytes: number): AsyncGenerator<Buffer> {
-    for (let remaining = bytes; remaining > 0;) {
-      const available = this.#reader.bytes.length - this.#reader.offset;
-      if (available === 0) await this.#fetch(1);
+    for (let remainingBytes = bytes; remainingBytes > 0;) {
+      const availableBytes = this.#reader.bytes.length - this.#reader.offset;
+      if (availableBytes === 0) await this.#fetch(1);
       else {
-        const part = this.#reader.take(Math.min(remaining, available));
-        remaining -= part.length;
+        const part = this.#reader.take(Math.min(remainingBytes, availableBytes));
+        remainingBytes -= part.length;
         yield part;
       }
     }

@@ -21,17 +21,18 @@ import { toValidStoredKey, type RedisKey } from './store-keys.ts';
 const missingKeyTtl = -2;
 
 export class KeySource {
-  readonly #server: DatabaseClients;
+  readonly #serverClients: DatabaseClients;
   readonly #wallNow: () => number;
 
   /** `wallNow` is the clock from which absolute expiry times are computed. */
   constructor(server: DatabaseClients, wallNow: () => number = Date.now) {
-    [this.#server, this.#wallNow] = [server, wallNow];
+    [this.#serverClients, this.#wallNow] = [server, wallNow];
   }
 
   /** The number of keys in each non-empty database. */
-  async keyCounts(): Promise<ReadonlyMap<number, number>> {
-    return parseInfo(String(await (await this.#server.get(0)).callOrThrow('INFO', 'keyspace'))).keys;
+  async fetchKeyCounts(): Promise<ReadonlyMap<number, number>> {
+    return parseInfo(String(await (await this.#serverClients.get(0)).callOrThrow('INFO', 'keyspace')))
+      .keyCounts;
   }
 
   /**
@@ -45,7 +46,7 @@ export class KeySource {
 
   async #isMissing({ database, key }: RedisKey): Promise<boolean> {
     try {
-      return (await (await this.#server.get(database)).callOrThrow('EXISTS', key)) === 0;
+      return (await (await this.#serverClients.get(database)).callOrThrow('EXISTS', key)) === 0;
     } catch (error) {
       if (error instanceof KeyMovedError) return false;
       if (error instanceof NoSuchDatabaseError) return true;
@@ -59,7 +60,7 @@ export class KeySource {
    */
   async read({ database, key }: RedisKey): Promise<KeyVersion> {
     const storedKey = toValidStoredKey({ database, key });
-    const client = await this.#server.get(database).catch((error: unknown) => {
+    const client = await this.#serverClients.get(database).catch((error: unknown) => {
       if (error instanceof NoSuchDatabaseError) return undefined;
       throw error;
     });

@@ -25,24 +25,24 @@ export class NodeClients implements Disposable {
   readonly #options: NodeOptions;
   client: RetryingClient;
   sender: CommandSender;
-  databases: DatabaseClients;
+  redisClients: DatabaseClients;
   /** The node's clock minus the local clock. */
   clockAheadMs = 0;
-  #failover: Promise<void> | undefined;
+  #pendingFailover: Promise<void> | undefined;
 
   private constructor(options: NodeOptions, node: RedisServer) {
     this.#options = options;
-    [this.client, this.sender, this.databases] = this.#createClients(node);
+    [this.client, this.sender, this.redisClients] = this.#createClients(node);
   }
 
   /** Connects to a node. If the node does not respond, this throws instead of failing over, since the address may be wrong. */
   static async open(options: NodeOptions): Promise<NodeClients> {
     const clients = new NodeClients(options, await options.findNode());
     try {
-      await clients.databases.get(0);
+      await clients.redisClients.get(0);
       // Fail early if the node requires authentication: this request's error explains how to supply credentials.
       await clients.client.send({ method: 'GET', path: '/keys?limit=1' });
-      clients.clockAheadMs = await clients.databases.measureClockOffsetMs();
+      clients.clockAheadMs = await clients.redisClients.measureClockOffsetMs();
       return clients;
     } catch (error) {
       clients[Symbol.dispose]();
@@ -52,7 +52,7 @@ export class NodeClients implements Disposable {
 
   /** Fails over to another node, if any responds. Requests in flight to the previous node fail. */
   async failOver(): Promise<void> {
-    await (this.#failover ??= this.#switchNode().finally(() => (this.#failover = undefined)));
+    await (this.#pendingFailover ??= this.#switchNode().finally(() => (this.#pendingFailover = undefined)));
   }
 
   /** Retries `work` until it gets a reply, failing over to other nodes if necessary. `work` must be idempotent. */
@@ -80,11 +80,11 @@ export class NodeClients implements Disposable {
       throw error;
     }
     this[Symbol.dispose]();
-    [this.client, this.sender, this.databases] = this.#createClients(node);
+    [this.client, this.sender, this.redisClients] = this.#createClients(node);
   }
 
   [Symbol.dispose](): void {
-    for (const client of [this.client, this.sender, this.databases]) client[Symbol.dispose]();
+    for (const client of [this.client, this.sender, this.redisClients]) client[Symbol.dispose]();
   }
 
   #createClients(node: RedisServer): [RetryingClient, CommandSender, DatabaseClients] {

@@ -93,8 +93,8 @@ export class PendingKeys {
     const existing = this.#queued.get(pending.keyId);
     const elements =
       existing === undefined ? pending.elements : mergeChangedElements(existing.elements, pending.elements);
-    const first =
+    const earliest =
       existing !== undefined && existing.position.offset < pending.position.offset ? existing : pending;
-    this.#queued.set(pending.keyId, { ...first, elements });
+    this.#queued.set(pending.keyId, { ...earliest, elements });
   }
 }

@@ -78,9 +78,9 @@ export class UnknownValueTypeError extends CommandFailure {
 
 const displayBytesMax = 200;
 
-const magic = /^(?:REDIS(?!0000)\d{4}|VALKEY\d{3})$/;
+const magicPattern = /^(?:REDIS(?!0000)\d{4}|VALKEY\d{3})$/;
 const magicBytes = 9;
-const versionWithChecksum = 5;
+const checksumVersionMin = 5;
 /** The latest RDB versions whose types this parser knows: those of Redis 8.8 and Valkey 9.1. */
 const knownVersions = { redis: 14, valkey: 80 } as const;
 
@@ -128,7 +128,7 @@ export async function* readSnapshot(
 ): AsyncGenerator<SnapshotEntry | SnapshotLibrary> {
   input.beginChecksum();
   const header = await input.read((reader) => reader.text(magicBytes));
-  if (!magic.test(header))
+  if (!magicPattern.test(header))
     throw new CommandFailure('This is not a Redis snapshot: it does not begin with REDIS.');
   const flavor = header.startsWith('VALKEY') ? 'valkey' : 'redis';
   const version = Number(header.replace(/\D/g, ''));
@@ -162,7 +162,7 @@ export async function* readSnapshot(
       );
     }
   }
-  if (version < versionWithChecksum) return;
+  if (version < checksumVersionMin) return;
   const checksum = input.endChecksum();
   const storedChecksum = await input.read((reader) => Buffer.from(reader.take(checksum.length)));
   // A server with `rdbchecksum no` writes zeros instead.
@@ -202,10 +202,10 @@ async function* readValueEntries(
       ? undefined
       : await input.read((reader) => readCollectionEncoding(reader, type));
   const hasChunkCount = encoding?.hasChunkCount ?? isStreamType(type);
-  const chunks = <Chunk>(read: (reader: DumpReader) => Chunk): AsyncGenerator<Chunk> =>
+  const chunksOf = <Chunk>(read: (reader: DumpReader) => Chunk): AsyncGenerator<Chunk> =>
     readChunks(input, { type, hasChunkCount, read, skipReasons });
   if (encoding !== undefined) {
-    const elements = chunks((reader) => [...encoding.readChunk(reader, limits)]);
+    const elements = chunksOf((reader) => [...encoding.readChunk(reader, limits)]);
     let lastExpiryMs = 0;
     for await (const { items, firstIndex, isLast } of groupIntoParts(elements, elementBytes)) {
       // Redis does not store empty collections, but some Redis versions have written them to snapshots.
@@ -226,8 +226,8 @@ async function* readValueEntries(
       };
     }
   } else if (isStreamType(type)) {
-    const nodes = chunks((reader) => readStreamNode(reader, limits));
-    for await (const { items, firstIndex, isLast } of groupIntoParts(nodes, entryBytes)) {
+    const streamNodes = chunksOf((reader) => readStreamNode(reader, limits));
+    for await (const { items, firstIndex, isLast } of groupIntoParts(streamNodes, entryBytes)) {
       const metadata = isLast
         ? await input.read(
             (reader) =>
@@ -242,7 +242,7 @@ async function* readValueEntries(
       yield { ...snapshotKey, stored: encodeCollection(stream, Infinity), firstIndex };
     }
   } else {
-    for await (const value of chunks(readBuffer))
+    for await (const value of chunksOf(readBuffer))
       yield { ...snapshotKey, stored: { value, contentType: '' }, firstIndex: 0 };
   }
   const [reason] = skipReasons;

@@ -37,18 +37,18 @@ export class RedisClient implements Disposable {
   /** The raw incoming bytes, for reading a replication stream. Read them only while no command is waiting for a reply. */
   readonly input: IncrementalReader;
   readonly #socket: Socket;
-  readonly #name: string;
+  readonly #serverName: string;
   readonly #pendingReplies: { resolve: (reply: RedisReply) => void; reject: (error: unknown) => void }[] = [];
   #isReading = false;
 
   private constructor(socket: Socket, name: string) {
     this.#socket = socket;
-    this.#name = name;
+    this.#serverName = name;
     // Close the connection when it is idle.
     socket.setNoDelay(true).setTimeout(idleTimeoutMs, () => socket.destroy());
     // Ignore the event: the error is thrown when `input` is read.
     socket.on('error', () => undefined);
-    this.input = new IncrementalReader(this.#chunks(), { isLive: true });
+    this.input = new IncrementalReader(this.#readChunks(), { isLive: true });
   }
 
   /** Connects and authenticates. Throws `ConnectionLostError`, or `UsageFailure` if the credentials are rejected. */
@@ -98,7 +98,7 @@ export class RedisClient implements Disposable {
     const reply = await this.call(...args);
     if (!(reply instanceof RedisError)) return reply;
     const isTransient = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|NOT_READY|NOQUORUM)\b/.test(reply.message);
-    const text = `${this.#name} rejected ${String(args[0])}: ${reply.message}`;
+    const text = `${this.#serverName} rejected ${String(args[0])}: ${reply.message}`;
     if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyMovedError(text);
     throw isTransient ? new ServerBusyError(text) : new UsageFailure(text);
   }
@@ -119,7 +119,7 @@ export class RedisClient implements Disposable {
       this.#socket.destroy();
       const isProtocolError = error instanceof RangeError;
       const reason = isProtocolError
-        ? new CommandFailure(`${this.#name} does not speak the Redis protocol.`)
+        ? new CommandFailure(`${this.#serverName} does not speak the Redis protocol.`)
         : error;
       for (const { reject } of this.#pendingReplies.splice(0)) reject(reason);
     } finally {
@@ -127,7 +127,7 @@ export class RedisClient implements Disposable {
     }
   }
 
-  async *#chunks(): AsyncGenerator<Buffer> {
+  async *#readChunks(): AsyncGenerator<Buffer> {
     const socket = this.#socket;
     const chunks: AsyncIterator<Buffer> = socket[Symbol.asyncIterator]();
     try {
@@ -142,9 +142,9 @@ export class RedisClient implements Disposable {
         yield next.value;
       }
     } catch (error) {
-      throw new ConnectionLostError(`${this.#name}: ${errorMessageOf(error)}`, { cause: error });
+      throw new ConnectionLostError(`${this.#serverName}: ${errorMessageOf(error)}`, { cause: error });
     }
-    throw new ConnectionLostError(`${this.#name} has closed the connection.`);
+    throw new ConnectionLostError(`${this.#serverName} has closed the connection.`);
   }
 }
 

@@ -89,10 +89,10 @@ async function* readEntries(
   }
   if (section === 'commands' || !isSnapshot) yield* sender.readEntries(input, number, expiries);
   else if (section === 'other') {
-    const from = input.position;
+    const trailerOffset = input.position;
     while (!(await input.isAtEnd()))
       await input.read((reader) => reader.take(reader.bytes.length - reader.offset));
-    const trailingBytes = input.position - from;
+    const trailingBytes = input.position - trailerOffset;
     // A snapshot from a diskless sync is followed by an EOF marker, which is not an error.
     if (trailingBytes !== eofMarkerBytes)
       yield unreadableEntry(

@@ -32,7 +32,7 @@ const ackIntervalMs = 1_000;
 /** The length of the EOF marker that follows a snapshot whose size is not known in advance (diskless sync). */
 export const eofMarkerBytes = 40;
 /** Transient errors: the server is loading its data, has lost its own master, or can't fork. A retry may succeed. */
-const transientError = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)\b|BGSAVE|failing over/;
+const transientErrorPattern = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)\b|BGSAVE|failing over/;
 
 export class ReplicationClient implements Disposable {
   readonly id: string;
@@ -44,7 +44,7 @@ export class ReplicationClient implements Disposable {
   readonly #startOffset: number;
   /** The number of bytes that had been read from this connection when the stream was at the replication offset `#startOffset`. */
   #bytesAtStart = 0;
-  #timer: NodeJS.Timeout | undefined;
+  #ackTimer: NodeJS.Timeout | undefined;
 
   private constructor(
     client: RedisClient,
@@ -96,7 +96,10 @@ export class ReplicationClient implements Disposable {
    * Starts receiving the snapshot, which must be read completely before `next` is called. `bytes` is undefined if the size is not known in
    * advance.
    */
-  async snapshot(): Promise<{ readonly bytes: number | undefined; readonly chunks: AsyncIterable<Buffer> }> {
+  async receiveSnapshot(): Promise<{
+    readonly bytes: number | undefined;
+    readonly chunks: AsyncIterable<Buffer>;
+  }> {
     const head = await readReplyLine(this.#client);
     if (/^\$\d+$/.test(head)) {
       const bytes = Number(head.slice(1));
@@ -111,14 +114,14 @@ export class ReplicationClient implements Disposable {
   }
 
   /** Reads the next command. Throws `ConnectionLostError` if the connection fails. */
-  async next(): Promise<ReplicatedCommand> {
+  async nextCommand(): Promise<ReplicatedCommand> {
     const args = await this.#client.input.read(readCommand);
     if (String(args[0]).toLowerCase() === 'replconf') this.#acknowledge();
     return { args, position: this.position };
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#timer);
+    clearInterval(this.#ackTimer);
     this.#client[Symbol.dispose]();
   }
 
@@ -130,7 +133,7 @@ export class ReplicationClient implements Disposable {
   #startAcknowledging(): void {
     this.#bytesAtStart = this.#client.input.position;
     this.#acknowledge();
-    this.#timer = setInterval(() => this.#acknowledge(), ackIntervalMs);
+    this.#ackTimer = setInterval(() => this.#acknowledge(), ackIntervalMs);
   }
 
   /** Acknowledges the current offset. A server disconnects replicas that send no acknowledgements. */
@@ -143,7 +146,7 @@ export class ReplicationClient implements Disposable {
 async function readReplyLine(client: RedisClient): Promise<string> {
   for (;;) {
     const line = await client.input.read(readLine);
-    if (transientError.test(line))
+    if (transientErrorPattern.test(line))
       throw new ServerBusyError(`The server is not ready for replication: ${line.slice(1)}.`);
     if (line.startsWith('-')) throw new CommandFailure(`The server refuses replication: ${line.slice(1)}`);
     if (line !== '') return line;

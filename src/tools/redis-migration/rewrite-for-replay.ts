@@ -24,7 +24,7 @@ export function rewriteForReplay(args: Args): readonly Args[] {
  * The options of `XADD` and `XTRIM`, each with the number of arguments that it occupies, including the option name. A `=` or `~` before a
  * threshold is one more argument.
  */
-const streamOptions = new Map([
+const streamOptionArgCounts = new Map([
   ...['nomkstream', 'keepref', 'delref', 'acked'].map((name) => [name, 1] as const),
   ...['maxlen', 'minid', 'limit', 'idmpauto'].map((name) => [name, 2] as const),
   ['idmp', 3],
@@ -37,16 +37,20 @@ const streamOptions = new Map([
 function withoutStreamOptions(args: Args): Args {
   const options: Args[] = [];
   let position = 2;
-  for (let count; (count = streamOptions.get(toKeyword(args[position]))) !== undefined; position += count) {
+  for (
+    let count;
+    (count = streamOptionArgCounts.get(toKeyword(args[position]))) !== undefined;
+    position += count
+  ) {
     if (/^m(?:axlen|inid)$/.test(toKeyword(args[position])) && /^[=~]$/.test(toKeyword(args[position + 1])))
       count++;
     options.push(args.slice(position, position + count));
   }
   const isExactTrim = options.some(([, sign]) => toKeyword(sign) === '=');
-  const supported = options.filter(
+  const supportedOptions = options.filter(
     ([name]) => !toKeyword(name).startsWith('idmp') && !(isExactTrim && toKeyword(name) === 'limit'),
   );
-  return [...args.slice(0, 2), ...supported.flat(), ...args.slice(position)];
+  return [...args.slice(0, 2), ...supportedOptions.flat(), ...args.slice(position)];
 }
 
 /** Removes the conditions `IFDEQ` and `IFDNE`, which compare a digest that mini-dynamo does not compute. */

@@ -6,7 +6,7 @@ export interface ServerState {
   /** The replication offset (`master_repl_offset`). */
   readonly offset: number;
   /** The number of keys in each non-empty database. */
-  readonly keys: ReadonlyMap<number, number>;
+  readonly keyCounts: ReadonlyMap<number, number>;
   /**
    * The offset that the server has reached under its current replication id and under its previous one. The previous id is inherited from a
    * former master or, since Redis 7, from the snapshot loaded at startup.
@@ -20,8 +20,8 @@ export interface ServerState {
 }
 
 /** The number of keys in all databases. */
-export function countKeys(keys: ServerState['keys']): number {
-  return [...keys.values()].reduce((sum, count) => sum + count, 0);
+export function countKeys(keyCounts: ServerState['keyCounts']): number {
+  return [...keyCounts.values()].reduce((sum, count) => sum + count, 0);
 }
 
 export function parseInfo(info: string): ServerState {
@@ -38,7 +38,7 @@ export function parseInfo(info: string): ServerState {
   return {
     runId: fields.get('run_id') ?? '',
     offset,
-    keys: new Map(databases.map(([, database, keys]) => [Number(database), Number(keys)])),
+    keyCounts: new Map(databases.map(([, database, keys]) => [Number(database), Number(keys)])),
     offsetsByReplicationId,
     hasSnapshotOnly:
       Number.parseInt(fields.get('redis_version') ?? '', 10) >= 7 && fields.get('aof_enabled') === '0',

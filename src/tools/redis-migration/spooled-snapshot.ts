@@ -16,7 +16,7 @@ const chunkBytes = 256 * 1024;
 export class SpooledSnapshot implements AsyncDisposable {
   readonly #file: FileHandle;
   readonly #path: string;
-  #bytes = 0;
+  #totalBytes = 0;
   #bytesRead = 0;
 
   private constructor(file: FileHandle, path: string) {
@@ -42,13 +42,13 @@ export class SpooledSnapshot implements AsyncDisposable {
 
   /** The fraction of the snapshot that has been read, from 0 to 1. */
   get fractionRead(): number {
-    return this.#bytes === 0 ? 1 : this.#bytesRead / this.#bytes;
+    return this.#totalBytes === 0 ? 1 : this.#bytesRead / this.#totalBytes;
   }
 
   /** Yields the whole snapshot from the start. */
   async *chunks(): AsyncGenerator<Buffer> {
     this.#bytesRead = 0;
-    while (this.#bytesRead < this.#bytes) {
+    while (this.#bytesRead < this.#totalBytes) {
       const { buffer, bytesRead } = await this.#file.read(
         Buffer.alloc(chunkBytes),
         0,
@@ -67,12 +67,12 @@ export class SpooledSnapshot implements AsyncDisposable {
   }
 
   async #receive(replication: ReplicationClient, task: LongTask): Promise<void> {
-    const { bytes, chunks } = await replication.snapshot();
+    const { bytes, chunks } = await replication.receiveSnapshot();
     for await (const chunk of chunks) {
       await this.#file.appendFile(chunk);
-      this.#bytes += chunk.length;
-      const fractionRead = bytes === undefined ? 0 : this.#bytes / bytes;
-      task.progress(fractionRead, () => `${formatBytes(this.#bytes)} received`);
+      this.#totalBytes += chunk.length;
+      const fraction = bytes === undefined ? 0 : this.#totalBytes / bytes;
+      task.progress(fraction, () => `${formatBytes(this.#totalBytes)} received`);
     }
   }
 }

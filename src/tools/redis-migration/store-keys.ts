@@ -82,8 +82,11 @@ export function encodeKeyId(target: CopyTarget): string {
 
 export function decodeKeyId(keyId: string): CopyTarget {
   if (keyId === librariesKey) return librariesKey;
-  const slash = keyId.indexOf('/');
-  return { database: Number(keyId.slice(0, slash)), key: Buffer.from(keyId.slice(slash + 1), 'latin1') };
+  const slashIndex = keyId.indexOf('/');
+  return {
+    database: Number(keyId.slice(0, slashIndex)),
+    key: Buffer.from(keyId.slice(slashIndex + 1), 'latin1'),
+  };
 }
 
 /** Formats a result of `encodeKeyId` for messages. */
