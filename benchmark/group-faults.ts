@@ -219,7 +219,7 @@ try {
   await cluster.waitForPeers();
   const member = new ClusterAdminClient(
     cluster.nodes.map(({ address }) => address),
-    cluster.local.file,
+    cluster.local.fileSettings,
   );
   const plan = await member.request('GET /cluster/plan');
   await member.request('POST /cluster/apply', { version: plan.version });

@@ -181,8 +181,8 @@ export function clientAddressOf(node: ClusterNode): Address {
 
 /** Formats the client addresses of a process. A worker has two: its own address, and the address shared by all workers of its node. */
 export function formatAddresses(node: ClusterNode): string {
-  const shared = node.worker === undefined ? '' : ` and ${formatAddress(node.worker.sharedAddress)}`;
-  return `${formatAddress(node.address)}${shared}`;
+  const sharedSuffix = node.worker === undefined ? '' : ` and ${formatAddress(node.worker.sharedAddress)}`;
+  return `${formatAddress(node.address)}${sharedSuffix}`;
 }
 
 /** The members that commands start and stop. A multi-process node is represented by its first worker. */

@@ -23,18 +23,18 @@ import { hasWorkers, expandWorkers, validateWorkers, workerCount } from './worke
 export function findContradictions(file: NodesFile): string[] {
   const problems: string[] = [];
   const { n, r, w } = resolveQuorum(file);
-  const totalMembers = memberCount(file);
+  const totalMembers = countMembers(file);
   if (n > totalMembers) {
-    const origin = file.n === undefined ? ' (the default)' : '';
+    const defaultNote = file.n === undefined ? ' (the default)' : '';
     problems.push(
-      `n is ${n}${origin}, but must be at most ${totalMembers}, the number of nodes: each replica needs its own node`,
+      `n is ${n}${defaultNote}, but must be at most ${totalMembers}, the number of nodes: each replica needs its own node`,
     );
   }
   if (r > n) problems.push(`r is ${r}, but must be at most n, which is ${n}`);
   if (w > n) problems.push(`w is ${w}, but must be at most n, which is ${n}`);
   // The duplicate check derives the workers' addresses, so it can run only if the worker settings are valid.
-  const workerErrors = findWorkerProblems(file);
-  problems.push(...workerErrors, ...(workerErrors.length === 0 ? findDuplicates(file) : []));
+  const workerProblems = findWorkerProblems(file);
+  problems.push(...workerProblems, ...(workerProblems.length === 0 ? findDuplicates(file) : []));
   problems.push(...findPartitionProblems(file), ...findTimingProblems(file));
   const { caches = [], siblings, groups } = file;
   const cacheProblem = validateCaches(caches, { ...(siblings && { siblings }), ...(groups && { groups }) });
@@ -47,7 +47,7 @@ export function findContradictions(file: NodesFile): string[] {
   return problems;
 }
 
-function memberCount(file: NodesFile): number {
+function countMembers(file: NodesFile): number {
   return file.nodes.reduce((sum, node) => sum + workerCount(node), 0);
 }
 
@@ -56,7 +56,7 @@ function findWorkerProblems(file: NodesFile): string[] {
   const problems = nodes.flatMap((node, index) =>
     validateWorkers(node).map((problem) => `nodes[${index}].${problem}`),
   );
-  const totalMembers = memberCount(file);
+  const totalMembers = countMembers(file);
   if (totalMembers > limits.membersMax) {
     problems.push(`the nodes have ${totalMembers} workers in total, but the maximum is ${limits.membersMax}`);
   }
@@ -115,7 +115,7 @@ function canonicalAddress({ host, port }: Address): string {
 
 function findPartitionProblems(file: NodesFile): string[] {
   const { partitions, vnodes = defaultVnodes } = file;
-  const totalMembers = memberCount(file);
+  const totalMembers = countMembers(file);
   const derivedPartitions = choosePartitionCount(file.nodes.length, vnodes);
   if (file.partitioner === 'redis-slots' && (partitions ?? derivedPartitions) > slotCount) {
     return [

@@ -40,15 +40,15 @@ import { parseJson, readJsonText } from '../program/json/json-file.ts';
  * all problems.
  */
 export async function readNodesFile(path: string, ownId?: string): Promise<ClusterSettings> {
-  const settings = await loadUsers(parseNodesFile(await readJsonText(path, fileHint), path), path);
-  return withLocalCertificate(settings, ownId);
+  const settings = await loadUsers(parseNodesFile(await readJsonText(path, nodesFileHint), path), path);
+  return withLocalTlsNode(settings, ownId);
 }
 
 /**
  * Sets `localNode`, the node whose TLS files are on this machine. It is `ownId` if given, and otherwise the first node whose files exist
  * here.
  */
-function withLocalCertificate(settings: ClusterSettings, ownId: string | undefined): ClusterSettings {
+function withLocalTlsNode(settings: ClusterSettings, ownId: string | undefined): ClusterSettings {
   const { tls, nodes } = settings;
   if (tls === undefined) return settings;
   const selfId = ownId !== undefined && isNodeId(ownId) ? ownId : undefined;
@@ -67,7 +67,7 @@ async function loadUsers(settings: ClusterSettings, path: string): Promise<Clust
 
 /** Reads and validates a separate users file. Throws `CONFIG_INVALID`. */
 async function readUsersFile(path: string): Promise<UsersSettings> {
-  const result = checkUsers(parseJson(await readJsonText(path, usersHint), path));
+  const result = checkUsers(parseJson(await readJsonText(path, usersFileHint), path));
   if (!result.ok) throw createConfigError(path, result.problems);
   return { path, entries: result.users };
 }
@@ -99,11 +99,11 @@ export async function parseSharedSettings(
   return { ...(await loadUsers(buildSettings(shape.file, path, fields), path)), nodes };
 }
 
-const fileHint =
+const nodesFileHint =
   'Example for a local three-node cluster: {"nodes":[{"id":"n1","addr":"127.0.0.1:9001"},' +
   '{"id":"n2","addr":"127.0.0.1:9002"},{"id":"n3","addr":"127.0.0.1:9003"}],"vnodes":64,"n":3,"r":2,"w":2}';
 
-const usersHint = 'Add a user: mini-dynamo user add alice --write cart/';
+const usersFileHint = 'Add a user: mini-dynamo user add alice --write cart/';
 
 /** Builds the settings from a validated `file`, applying defaults. `fields` is the raw JSON of the same file. */
 function buildSettings(

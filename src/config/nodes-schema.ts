@@ -105,19 +105,19 @@ const nodeSchema = z.strictObject(
   { error: 'must be an object such as {"id":"n1","addr":"127.0.0.1:9001"}' },
 );
 
-const timingMs = integerSchema(1, 3_600_000).optional();
+const timingMsSchema = integerSchema(1, 3_600_000).optional();
 const timingSchema = z.strictObject(
   {
     requestTimeoutMs: integerSchema(1, clientLimits.requestTimeoutMsMax).optional(),
-    hedgeAfterMs: timingMs,
-    clockSkewMsMax: timingMs,
-    heartbeatMs: timingMs,
-    peerDownAfterMs: timingMs,
-    hintRetryMsMin: timingMs,
-    hintRetryMsMax: timingMs,
-    antiEntropyMs: timingMs,
-    floorMs: timingMs,
-    floorLagMs: timingMs,
+    hedgeAfterMs: timingMsSchema,
+    clockSkewMsMax: timingMsSchema,
+    heartbeatMs: timingMsSchema,
+    peerDownAfterMs: timingMsSchema,
+    hintRetryMsMin: timingMsSchema,
+    hintRetryMsMax: timingMsSchema,
+    antiEntropyMs: timingMsSchema,
+    floorMs: timingMsSchema,
+    floorLagMs: timingMsSchema,
     awaitRemovedMs: integerSchema(1, 30 * 86_400_000).optional(),
   },
   { error: `must be an object with any of these fields: ${Object.keys(defaultTiming).join(', ')}` },

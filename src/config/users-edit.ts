@@ -73,11 +73,11 @@ export async function updateUsers(
       const stored = await readUsers(nodesPath);
       newUsers = edit(stored);
       const text = stored.formatFile(newUsers);
-      const bytes = Buffer.byteLength(text);
-      if (bytes <= programLimits.nodesFileBytesMax) return text;
+      const byteCount = Buffer.byteLength(text);
+      if (byteCount <= programLimits.nodesFileBytesMax) return text;
       throw new StoreError(
         'CONFIG_INVALID',
-        `${path} would grow to ${bytes} bytes, which exceeds the limit of ${programLimits.nodesFileBytesMax} bytes`,
+        `${path} would grow to ${byteCount} bytes, which exceeds the limit of ${programLimits.nodesFileBytesMax} bytes`,
       );
     },
   });

@@ -85,16 +85,16 @@ export function validateWorkers(entry: NodeEntry): string[] {
 
 const portMax = 65_535;
 
-function workerId(node: NodeId, number: number): NodeId {
-  if (number === 1) return node;
-  const id = `${node}-${number}`;
+function workerId(nodeId: NodeId, workerNumber: number): NodeId {
+  if (workerNumber === 1) return nodeId;
+  const id = `${nodeId}-${workerNumber}`;
   if (isNodeId(id)) return id;
   throw new StoreError('CONFIG_INVALID', `${id} is not a valid node id`);
 }
 
-function workerAddress(entry: NodeEntry, number: number): Address {
+function workerAddress(entry: NodeEntry, workerNumber: number): Address {
   const { peerAddr } = entry;
   if (peerAddr === undefined)
     throw new StoreError('CONFIG_INVALID', `the workers of ${entry.id} need a peerAddr`);
-  return { host: peerAddr.host, port: peerAddr.port + number - 1 };
+  return { host: peerAddr.host, port: peerAddr.port + workerNumber - 1 };
 }

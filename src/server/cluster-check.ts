@@ -21,18 +21,18 @@ import { toClusterMember, toClusterNodes } from '../config/record-nodes.ts';
 import { joinFileName } from './join-cluster.ts';
 import type { ServeSettings } from './serve-settings.ts';
 
-type Ring = RouteReply<'GET /debug/ring'>;
+type RingReply = RouteReply<'GET /debug/ring'>;
 
 /** Throws `CONFIG_INVALID` if the node was removed or has the wrong `n`. The caller must hold the lock on the data directory. */
 export async function checkCluster(disk: Disk, settings: ServeSettings): Promise<void> {
   const { config, nodes, joinRecord } = settings;
-  const file = await ClusterFile.open(disk);
+  const clusterFile = await ClusterFile.open(disk);
   // If the removal is already recorded on disk, `NodeProcess` refuses to start.
-  if (file.state?.gone !== undefined) return;
-  if (file.state?.record !== undefined) checkReplicationFactor(file.state.record, settings);
+  if (clusterFile.state?.gone !== undefined) return;
+  if (clusterFile.state?.record !== undefined) checkReplicationFactor(clusterFile.state.record, settings);
   const { partitions, quorum } = config;
   const record =
-    file.state?.record ??
+    clusterFile.state?.record ??
     joinRecord ??
     createInitialRecord(nodes.map(toClusterMember), { partitions, replicas: quorum.n });
   const peers = toClusterNodes(record.members, settings).filter(({ id }) => id !== config.id);
@@ -41,11 +41,12 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   );
   const hasNodeState = (await disk.list('')).some(({ name }) => name === nodeStatePath);
   const clusterId =
-    getClusterId(file.state) ?? joinRecord?.id ?? (hasNodeState ? null : majorityClusterId(rings));
+    getClusterId(clusterFile.state) ?? joinRecord?.id ?? (hasNodeState ? null : majorityClusterId(rings));
   const clusterRings = rings.map((ring) =>
     ring?.founding === record.founding && ring.cluster_id === clusterId ? ring : undefined,
   );
-  const isMemberIn = (ring: Ring | undefined): boolean => ring?.partitions_per_node[config.id] !== undefined;
+  const isMemberIn = (ring: RingReply | undefined): boolean =>
+    ring?.partitions_per_node[config.id] !== undefined;
   const ringWithoutNode = clusterRings.find(
     (ring) =>
       ring !== undefined &&
@@ -53,19 +54,19 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
       !isMemberIn(ring) &&
       !ring.removed.includes(config.id),
   );
-  const listingMembers = new Set([
+  const confirmingIds = new Set([
     config.id,
     ...peers.flatMap(({ id }, index) => (isMemberIn(clusterRings[index]) ? [id] : [])),
   ]);
-  if (ringWithoutNode === undefined || hasVoterMajority(record, (id) => listingMembers.has(id))) return;
+  if (ringWithoutNode === undefined || hasVoterMajority(record, (id) => confirmingIds.has(id))) return;
   const reason = `${config.id} is no longer a member of the cluster: it was removed while it was down`;
   // Do not record the removal in an empty data directory, because a new node may still join from that directory under this node id.
-  if (hasNodeState) await file.update((state) => ({ ...state, gone: reason }));
+  if (hasNodeState) await clusterFile.update((state) => ({ ...state, gone: reason }));
   throw new FormerMemberError(reason);
 }
 
 /** The cluster id that a majority of the other members report. Used when this node's disk is empty and so has no cluster id. */
-function majorityClusterId(rings: readonly (Ring | undefined)[]): string | null {
+function majorityClusterId(rings: readonly (RingReply | undefined)[]): string | null {
   const ids = rings.map((ring) => ring?.cluster_id ?? null);
   return ids.find((id) => ids.filter((other) => other === id).length > ids.length / 2) ?? null;
 }

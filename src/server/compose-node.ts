@@ -22,7 +22,7 @@ import { toBoundAddress, type Address } from '../program/address.ts';
 import { packageVersion } from '../program/version.ts';
 import { findCrashedProcess, removePidFile, writePidFile } from './pid-file.ts';
 import { checkBindable } from './bind-check.ts';
-import { NodePorts } from './node-ports.ts';
+import { NodeNetwork } from './node-ports.ts';
 import { checkCluster } from './cluster-check.ts';
 import type { ServeSettings } from './serve-settings.ts';
 import { ServiceLog } from './service-log.ts';
@@ -62,7 +62,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
   const backupSnapshots = new BackupSnapshots(dataDirectory);
   const disk = new FileDisk({ root: dataDirectory, onLockLost: onFatal });
   const caches = new StoreCaches({ disk, clock, observer });
-  const ports = new NodePorts({ settings, clock, random, observer, tracing, backupSnapshots, caches });
+  const network = new NodeNetwork({ settings, clock, random, observer, tracing, backupSnapshots, caches });
   const { partitions, partitioner, valueBytesMax } = config;
   const storeOptions = {
     disk,
@@ -89,54 +89,54 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     tracing,
     softwareVersion: packageVersion(),
     joinRecord: settings.joinRecord,
-    lockDisk: async (resources) => {
-      resources.add(await disk.lock());
+    lockDisk: async (closers) => {
+      closers.add(await disk.lock());
       await refuseNewerFormats(disk);
       await checkCluster(disk, settings);
       // The addresses that workers share are not checked, because other workers may already be listening on them.
-      const sentinelListen = settings.workers === 1 ? settings.sentinel?.listen : undefined;
+      const sentinelListen = settings.workerCount === 1 ? settings.sentinel?.listen : undefined;
       for (const address of [settings.listen, settings.peerListen, sentinelListen]) {
         if (address !== undefined) await checkBindable(address);
       }
       await backupSnapshots.removeAll();
       await logPreviousCrash(dataDirectory, observer);
       await writePidFile(dataDirectory, toBoundAddress(settings.listen, settings.node.address));
-      resources.add(() => removePidFile(dataDirectory));
+      closers.add(() => removePidFile(dataDirectory));
     },
     convertData: () => convertClassicLevel(storeOptions),
     openStore: async () =>
       await caches.open(
         openLogStore({ ...storeOptions, segmentBytesMax: segmentBytesForDisk(await disk.sizeBytes()) }),
       ),
-    createNetwork: (incarnation) => ports.createNetwork(incarnation),
+    createNetwork: (incarnation) => network.createNetwork(incarnation),
     addressesOf: (id) => {
       const node = settings.nodes.find((candidate) => candidate.id === id);
       return node && toMemberAddresses(node);
     },
   });
-  const serviceLog = new ServiceLog({ node: () => nodeProcess.node, clock, observer });
+  const serviceLog = new ServiceLog({ getNode: () => nodeProcess.node, clock, observer });
   return {
     get node() {
       if (nodeProcess.node === undefined) throw new StoreError('NOT_READY', 'the node is restarting');
       return nodeProcess.node;
     },
-    address: ports.address,
+    address: network.address,
     stop: async () => {
       await serviceLog.stop();
       await nodeProcess.stop();
       await tracing?.stop();
     },
-    drainRequests: () => ports.drainRequests(),
-    reload: () => ports.reload(),
+    drainRequests: () => network.drainRequests(),
+    reload: () => network.reload(),
   };
 }
 
 /** Logs a warning if the previous process in this data directory did not shut down cleanly. That process could not log its own crash. */
 async function logPreviousCrash(dataDirectory: string, observer: Observer): Promise<void> {
-  const previous = await findCrashedProcess(dataDirectory);
-  if (previous === undefined) return;
+  const crashedProcess = await findCrashedProcess(dataDirectory);
+  if (crashedProcess === undefined) return;
   const message =
-    `process ${previous.pid}, started at ${new Date(previous.startedAtMs).toISOString()}, exited without a clean stop: ` +
+    `process ${crashedProcess.pid}, started at ${new Date(crashedProcess.startedAtMs).toISOString()}, exited without a clean stop: ` +
     'it was killed, it crashed, or its machine went down. Check the preceding log lines and the system log';
   observer.log('warn', 'node.crashed', message);
 }

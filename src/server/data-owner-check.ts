@@ -19,8 +19,8 @@ export async function checkDataOwner(
   const disk = new FileDisk({ root: dataDirectory });
   // Ignore read errors here, so that they do not keep other nodes from starting. This node reports them when it starts.
   const state = await loadNodeState(disk).catch(() => undefined);
-  const owner =
+  const mismatch =
     (state && describeStateMismatch(state, config)) ??
     (await findPartitionerMismatch(disk, config.partitioner).catch(() => undefined));
-  return owner === undefined ? undefined : `${dataDirectory} belongs to ${owner}`;
+  return mismatch === undefined ? undefined : `${dataDirectory} belongs to ${mismatch}`;
 }

@@ -30,15 +30,15 @@ export const removedFlags: ReadonlyMap<string, string> = new Map([
 
 /** Returns the command line for `serve`; throws `UsageFailure` for an unsupported flag. */
 export function translateGoFlags(commandLine: readonly string[]): string[] {
-  const [first = ''] = commandLine;
-  if (first !== 'serve' && parseGoFlag(first) === undefined) return [...commandLine];
+  const [firstArg = ''] = commandLine;
+  if (firstArg !== 'serve' && parseGoFlag(firstArg) === undefined) return [...commandLine];
   const translated = commandLine.map(translateFlag);
-  return first === 'serve' ? translated : ['serve', ...translated];
+  return firstArg === 'serve' ? translated : ['serve', ...translated];
 }
 
-function translateFlag(argument: string): string {
-  const flag = parseGoFlag(argument);
-  if (flag === undefined) return argument;
+function translateFlag(arg: string): string {
+  const flag = parseGoFlag(arg);
+  if (flag === undefined) return arg;
   const replacement = removedFlags.get(flag.name);
   if (replacement !== undefined)
     throw new UsageFailure(`--${flag.name} is no longer supported: ${replacement}.`);
@@ -46,8 +46,8 @@ function translateFlag(argument: string): string {
 }
 
 /** Parses an argument of the form `--name`, `-name` or `--name=value`. Returns undefined unless it is a flag of the Go demo. */
-function parseGoFlag(argument: string): { readonly name: string; readonly rest: string } | undefined {
-  const match = /^--?([a-z_]+)(=.*)?$/s.exec(argument);
+function parseGoFlag(arg: string): { readonly name: string; readonly rest: string } | undefined {
+  const match = /^--?([a-z_]+)(=.*)?$/s.exec(arg);
   const name = match?.[1] ?? '';
   if (!supportedFlags.has(name) && !removedFlags.has(name)) return undefined;
   return { name, rest: match?.[2] ?? '' };

@@ -114,7 +114,7 @@ test('the workers of a node join together', async (t) => {
   await assert.rejects(serve(alone), /peerAddr is missing/);
   const options = { ...alone, peerListen: { host: '', port: 9101 } };
   const settings = await serve(options);
-  assert.deepEqual([settings.workers, settings.sharedListen], [2, listen]);
+  assert.deepEqual([settings.workerCount, settings.sharedListen], [2, listen]);
   const joined = member.node.members.record.members.slice(3);
   assert.deepEqual(
     joined.map(({ id, node, address, clients }) => [id, node, address, clients]),

@@ -54,9 +54,9 @@ export async function readJoinFile(dataDirectory: string): Promise<JoinState | u
   const advice =
     'It was written when this node joined its cluster. Restore it, or join with an empty data directory.';
   const text = await readJsonText(path, advice, storageLimits.clusterFileBytesMax);
-  const content = routeSchemas['POST /cluster/members'].safeParse(parseJson(text, path));
-  if (!content.success) throw new StoreError('CONFIG_INVALID', `${path} is corrupt. ${advice}`);
-  return parseJoinReply(content.data, path);
+  const parsed = routeSchemas['POST /cluster/members'].safeParse(parseJson(text, path));
+  if (!parsed.success) throw new StoreError('CONFIG_INVALID', `${path} is corrupt. ${advice}`);
+  return parseJoinReply(parsed.data, path);
 }
 
 /**

@@ -9,12 +9,12 @@ import { closeSync, fstatSync, openSync, statSync, readlinkSync, writeSync } fro
 
 import { createLineWriter, type WriteLine } from './log-observer.ts';
 
-const standardError = 2;
+const stderrFd = 2;
 
 export class LogFile {
   readonly #path: string | undefined;
-  readonly #toStandardError = createLineWriter(process.stderr);
-  #descriptor = standardError;
+  readonly #writeToStderr = createLineWriter(process.stderr);
+  #fd = stderrFd;
 
   /** `defaultPath` is the file to which `mini-dynamo up` redirects standard error. It is the fallback on systems without `/proc`. */
   constructor(defaultPath: string) {
@@ -23,13 +23,13 @@ export class LogFile {
 
   /** The file descriptor that the log is currently written to. */
   get descriptor(): number {
-    return this.#descriptor;
+    return this.#fd;
   }
 
   readonly write: WriteLine = (line, onLost) => {
-    if (this.#descriptor === standardError) return this.#toStandardError(line, onLost);
+    if (this.#fd === stderrFd) return this.#writeToStderr(line, onLost);
     try {
-      writeSync(this.#descriptor, line);
+      writeSync(this.#fd, line);
     } catch {
       onLost();
     }
@@ -41,17 +41,17 @@ export class LogFile {
    */
   reopen(): void {
     if (this.#path === undefined) return;
-    const previous = this.#descriptor;
-    this.#descriptor = openSync(this.#path, 'a');
-    if (previous !== standardError) closeSync(previous);
+    const previousFd = this.#fd;
+    this.#fd = openSync(this.#path, 'a');
+    if (previousFd !== stderrFd) closeSync(previousFd);
   }
 }
 
 function pathOfStandardError(defaultPath: string): string | undefined {
   try {
-    const openStats = fstatSync(standardError);
+    const openStats = fstatSync(stderrFd);
     if (!openStats.isFile()) return undefined;
-    const path = process.platform === 'linux' ? readlinkSync(`/proc/self/fd/${standardError}`) : defaultPath;
+    const path = process.platform === 'linux' ? readlinkSync(`/proc/self/fd/${stderrFd}`) : defaultPath;
     const pathStats = statSync(path, { throwIfNoEntry: false });
     // Use the path only if it leads to the open file. It may not: a service manager may have opened the file in a folder that this process
     // cannot access.

@@ -34,7 +34,7 @@ export interface LogObserverOptions {
 export function createLogObserver(options: LogObserverOptions): Observer {
   const minLevel = logLevels.indexOf(options.level);
   const format = options.format === 'json' ? formatJson : formatText;
-  let lostLines = 0;
+  let lostLineCount = 0;
 
   /**
    * Writes one line. If the write fails, adds `lineCount` to the count of lost lines. A line that reports earlier losses passes their number,
@@ -43,14 +43,14 @@ export function createLogObserver(options: LogObserverOptions): Observer {
   function write(line: Omit<LogLine, 'time'>, lineCount: number): void {
     const time = new Date(options.nowMs()).toISOString();
     const fields = { ...options.fields, ...line.fields };
-    options.write(`${format({ ...line, time, fields })}\n`, () => void (lostLines += lineCount));
+    options.write(`${format({ ...line, time, fields })}\n`, () => void (lostLineCount += lineCount));
   }
   return {
     log(level, event, message, fields = {}) {
       if (logLevels.indexOf(level) < minLevel) return;
-      if (lostLines > 0) {
-        const lostCount = lostLines;
-        lostLines = 0;
+      if (lostLineCount > 0) {
+        const lostCount = lostLineCount;
+        lostLineCount = 0;
         const message = `${lostCount} lines before this one could not be written`;
         write({ level: 'warn', event: 'log.lines_lost', message, fields: {} }, lostCount);
       }
@@ -88,11 +88,11 @@ function formatJson({ time, level, event, message, fields }: LogLine): string {
 function formatText({ time, level, event, message, fields }: LogLine): string {
   const fieldTexts = Object.entries(fields)
     .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => `  ${name}=${typeof value === 'string' ? quoted(value) : String(value)}`);
+    .map(([name, value]) => `  ${name}=${typeof value === 'string' ? quoteIfNeeded(value) : String(value)}`);
   return `${time} ${level.padEnd(5)} ${event}  ${escapeControlCharacters(message)}${fieldTexts.join('')}`;
 }
 
-function quoted(value: string): string {
+function quoteIfNeeded(value: string): string {
   return /^[^\s"=]+$/.test(value) ? value : JSON.stringify(value);
 }
 

@@ -15,9 +15,9 @@ import { errnoOf } from '../platform/disk/disk-error.ts';
 export function readNodeAddress(folder: string): Address | undefined {
   for (const name of ['workers.pid', 'node.pid']) {
     const pidFile = readPidAddress(join(folder, name));
-    const listen = parseListenAddress(pidFile?.address ?? '');
-    if (listen.ok)
-      return toLocalAddress({ ...listen.address, ...(pidFile?.tls && { tls: decodeTls(pidFile.tls) }) });
+    const parsed = parseListenAddress(pidFile?.address ?? '');
+    if (parsed.ok)
+      return toLocalAddress({ ...parsed.address, ...(pidFile?.tls && { tls: decodeTls(pidFile.tls) }) });
   }
   return undefined;
 }

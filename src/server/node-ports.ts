@@ -60,13 +60,13 @@ import { clientAddressOf, listMainNodes, listWorkers } from '../config/cluster-s
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { createNodesGetter } from '../config/record-nodes.ts';
 import type { ServeSettings } from './serve-settings.ts';
-import { peerNames } from './peer-names.ts';
+import { createPeerNameLookup } from './peer-names.ts';
 import { UsersWatcher } from './users-watcher.ts';
 
 /** Timeout for fetching a debug page from another member. A member that exceeds it is omitted from the result. */
 const debugPageTimeoutMs = 5_000;
 
-interface NodePortsOptions {
+interface NodeNetworkOptions {
   readonly settings: ServeSettings;
   readonly clock: Clock;
   readonly random: Random;
@@ -81,12 +81,12 @@ type CredentialsLoader = (options: TlsCredentialsOptions) => TlsCredentials;
 /** Binds an address, and resolves to the port that was bound. */
 type ListenFunction = (
   address: Address,
-  createProtocols: (port: () => SharedPort) => readonly PortProtocol[],
+  createProtocols: (getPort: () => SharedPort) => readonly PortProtocol[],
   reusePort?: boolean,
 ) => Promise<number>;
 
-export class NodePorts {
-  readonly #options: NodePortsOptions;
+export class NodeNetwork {
+  readonly #options: NodeNetworkOptions;
   readonly #peerTls: PeerTls | undefined;
   readonly #clientTls: ClientTls | undefined;
   readonly #credentials: TlsCredentials[] = [];
@@ -98,21 +98,21 @@ export class NodePorts {
   #listenAddress: Address;
   #drainRequests: () => Promise<unknown> = () => Promise.resolve();
   /** Returns the current cluster record, or undefined before the first incarnation starts. */
-  #record: () => ClusterRecord | undefined = () => undefined;
+  #getClusterRecord: () => ClusterRecord | undefined = () => undefined;
   /** Returns the current members. Before the first incarnation starts, returns the nodes listed in the nodes file. */
-  #nodes: () => readonly ClusterNode[];
+  #getNodes: () => readonly ClusterNode[];
 
   /** Reads the peer and client TLS certificates, if configured. Throws `CONFIG_INVALID`. */
-  constructor(options: NodePortsOptions) {
+  constructor(options: NodeNetworkOptions) {
     const { settings, clock, observer } = options;
     this.#options = options;
-    this.#nodes = () => settings.nodes;
+    this.#getNodes = () => settings.nodes;
     const loadCredentials: CredentialsLoader = (files) => {
       const credentials = new TlsCredentials(files);
       this.#credentials.push(credentials);
       return credentials;
     };
-    this.#peerTls = openPeerTls(options, () => this.#record(), loadCredentials);
+    this.#peerTls = openPeerTls(options, () => this.#getClusterRecord(), loadCredentials);
     this.#listenAddress = settings.listen;
     this.#counters = new Counters(observer);
     this.#clientTls = openClientTls({ settings, clock, observer: this.#counters }, loadCredentials);
@@ -170,30 +170,30 @@ export class NodePorts {
     });
     return {
       transport,
-      startFrontends: (node, resources) => this.#startFrontends({ node, transport, resources }),
+      startFrontends: (node, closers) => this.#startFrontends({ node, transport, closers }),
     };
   }
 
-  #setRecordSource(record: () => ClusterRecord): void {
-    this.#record = record;
-    this.#nodes = createNodesGetter(record, this.#options.settings);
+  #setRecordSource(getRecord: () => ClusterRecord): void {
+    this.#getClusterRecord = getRecord;
+    this.#getNodes = createNodesGetter(getRecord, this.#options.settings);
   }
 
-  async #startFrontends(incarnation: {
+  async #startFrontends(components: {
     readonly node: DynamoNode;
     readonly transport: TcpTransport;
-    readonly resources: CloserStack;
+    readonly closers: CloserStack;
   }): Promise<void> {
-    const { node, transport, resources } = incarnation;
+    const { node, transport, closers } = components;
     const { settings, clock, observer } = this.#options;
     const [counters, access] = [this.#counters, this.#access];
     const { config, peerListen, sharedListen, dataDirectory } = settings;
     this.#setRecordSource(() => node.members.record);
-    const nodes = this.#nodes;
+    const getNodes = this.#getNodes;
     const meter = new ProcessMeter({ clock, directory: dataDirectory });
-    resources.add(() => Promise.resolve(meter.stop()));
-    this.#watchUsers(resources);
-    await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, resources);
+    closers.add(() => Promise.resolve(meter.stop()));
+    this.#watchUsers(closers);
+    await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, closers);
     const openPorts: SharedPort[] = [];
     const version = packageVersion();
     const history = createRequestHistory(node);
@@ -211,18 +211,18 @@ export class NodePorts {
         machineHost: containerHostAddress(settings),
         tracing: this.#options.tracing,
         get members() {
-          return redisMembers(nodes());
+          return redisMembers(getNodes());
         },
       },
     });
-    resources.add(() => redis.stop());
-    const frontend = createHttpFrontend({
+    closers.add(() => redis.stop());
+    const httpFrontend = createHttpFrontend({
       node,
       observer,
       config: {
         valueBytesMax: config.valueBytesMax,
         paths: storagePaths(settings),
-        peerTls: peerTlsStatus(this.#peerTls, transport),
+        peerTls: createTlsStatusGetter(this.#peerTls, transport),
         clientTls: this.#clientTls,
         componentCounters: () => counters.readAll(),
         allowedOrigins: settings.allowedOrigins,
@@ -230,7 +230,7 @@ export class NodePorts {
           readProcessStats({ meter, backupSnapshots: this.#options.backupSnapshots }, version, openPorts),
         loopbackNames: loopbackNames(settings),
         access,
-        peerClient: createPeerHttpClient(nodes, dataDirectory),
+        peerClient: createPeerHttpClient(getNodes, dataDirectory),
         tracing: this.#options.tracing,
         backupSnapshots: this.#options.backupSnapshots,
         joinConfig: buildJoinConfig(settings),
@@ -238,17 +238,17 @@ export class NodePorts {
         redis: redis.gateway,
       },
     });
-    resources.add(() => frontend.stop());
-    this.#drainRequests = () => Promise.all([frontend.stop(), redis.stop()]);
+    closers.add(() => httpFrontend.stop());
+    this.#drainRequests = () => Promise.all([httpFrontend.stop(), redis.stop()]);
 
-    const listenOn = this.#createListenFunction(resources, openPorts);
+    const listenOn = this.#createListenFunction(closers, openPorts);
     const clientProtocols: readonly PortProtocol[] = [
       {
         matches: (_, firstBytes) => redis.matches(firstBytes),
-        accept: preloadingLua(redis.accept, clock),
+        accept: withLuaPreload(redis.accept, clock),
         closeIdle: redis.closeIdle,
       },
-      httpProtocol(frontend.server, frontend),
+      httpProtocol(httpFrontend.server, httpFrontend),
     ];
     // If peers have their own address, do not accept peer connections on the client address: the operator may want the two isolated.
     const peerProtocols = peerListen === undefined ? transport.protocols : [];
@@ -264,13 +264,13 @@ export class NodePorts {
         (port) => this.#clientPortProtocols(clientProtocols, port, []),
         reusesPorts(settings),
       );
-    await this.#openSentinelPort(node, resources, listenOn);
+    await this.#openSentinelPort(node, closers, listenOn);
   }
 
-  async #openSentinelPort(node: DynamoNode, resources: CloserStack, listenOn: ListenFunction): Promise<void> {
+  async #openSentinelPort(node: DynamoNode, closers: CloserStack, listenOn: ListenFunction): Promise<void> {
     const { settings } = this.#options;
     if (settings.sentinel === undefined) return;
-    const members = (): RedisFrontendConfig['members'] => redisMembers(this.#nodes());
+    const members = (): RedisFrontendConfig['members'] => redisMembers(this.#getNodes());
     const sentinel = new SentinelPort({
       ...settings.sentinel,
       node,
@@ -280,7 +280,7 @@ export class NodePorts {
       observer: this.#counters,
       downAfterMs: settings.config.timing.peerDownAfterMs,
     });
-    resources.add(() => sentinel.stop());
+    closers.add(() => sentinel.stop());
     const sentinelPort = await listenOn(
       settings.sentinel.listen,
       (port) => this.#clientPortProtocols(sentinel.protocols, port, []),
@@ -290,7 +290,7 @@ export class NodePorts {
   }
 
   /** Returns the function that opens the ports of one incarnation. It adds each port to `openPorts`. */
-  #createListenFunction(resources: CloserStack, openPorts: SharedPort[]): ListenFunction {
+  #createListenFunction(closers: CloserStack, openPorts: SharedPort[]): ListenFunction {
     return async (address, createProtocols, reusePort = false) => {
       const protocols = createProtocols(() => port);
       const port: SharedPort = new SharedPort({
@@ -302,7 +302,7 @@ export class NodePorts {
       });
       const boundPort = await port.listen();
       openPorts.push(port);
-      resources.add(() => Promise.resolve(port.close()));
+      closers.add(() => Promise.resolve(port.close()));
       return boundPort;
     };
   }
@@ -313,14 +313,14 @@ export class NodePorts {
    */
   #clientPortProtocols(
     clientProtocols: readonly PortProtocol[],
-    port: () => SharedPort,
+    getPort: () => SharedPort,
     peerProtocols: readonly PortProtocol[],
   ): readonly PortProtocol[] {
     if (this.#clientTls === undefined) return [...peerProtocols, ...clientProtocols];
     const tlsProtocol: PortProtocol = {
       ...this.#clientTls.createProtocol(
-        (socket) => port().detectProtocol(socket, clientProtocols),
-        (socket, reason) => port().detectProtocol(socket, createCertificateRefusalHandlers(reason)),
+        (socket) => getPort().detectProtocol(socket, clientProtocols),
+        (socket, reason) => getPort().detectProtocol(socket, createCertificateRefusalHandlers(reason)),
       ),
       closeIdle: () => clientProtocols.some(({ closeIdle }) => closeIdle?.()),
     };
@@ -328,13 +328,13 @@ export class NodePorts {
     return [tlsProtocol, ...peerProtocols, ...(isTlsRequired ? tlsRequiredHandlers : clientProtocols)];
   }
 
-  #watchUsers(resources: CloserStack): void {
+  #watchUsers(closers: CloserStack): void {
     const { clock, observer, settings } = this.#options;
     const { nodesFile } = settings;
     if (nodesFile === undefined) return;
     const watcher = new UsersWatcher({ nodesFile, access: this.#access, clock, observer });
     this.#usersWatcher = watcher;
-    resources.add(() => watcher.stop());
+    closers.add(() => watcher.stop());
   }
 }
 
@@ -395,8 +395,8 @@ function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['membe
 }
 
 /** Fetches the debug pages of the other members over HTTP, from their client addresses. */
-function createPeerHttpClient(nodes: () => readonly ClusterNode[], dataDirectory: string): PeerHttpClient {
-  const addressOf = (id: NodeId): Address | undefined => nodes().find((node) => node.id === id)?.address;
+function createPeerHttpClient(getNodes: () => readonly ClusterNode[], dataDirectory: string): PeerHttpClient {
+  const addressOf = (id: NodeId): Address | undefined => getNodes().find((node) => node.id === id)?.address;
   const fetchJson: PeerHttpClient['fetchJson'] = async (id, path, authorization = '') => {
     const address = addressOf(id);
     if (address === undefined) return undefined;
@@ -410,7 +410,7 @@ function createPeerHttpClient(nodes: () => readonly ClusterNode[], dataDirectory
       const address = addressOf(id);
       return address === undefined ? undefined : formatUrl(address);
     },
-    startCommand: (id) => suggestStartCommand(id, { nodes: nodes(), dataDirectory }),
+    startCommand: (id) => suggestStartCommand(id, { nodes: getNodes(), dataDirectory }),
     fetchJson,
     getStats: async (id, authorization) =>
       statsSchema.safeParse(await fetchJson(id, '/debug/figures', authorization)).data,
@@ -435,20 +435,20 @@ function storagePaths({ dataDirectory }: ServeSettings): {
 
 /** Loads the node's certificate for peer connections. Returns undefined if peer TLS is off. Throws `CONFIG_INVALID`. */
 function openPeerTls(
-  { settings, clock, observer }: NodePortsOptions,
-  record: () => ClusterRecord | undefined,
+  { settings, clock, observer }: NodeNetworkOptions,
+  getRecord: () => ClusterRecord | undefined,
   loadCredentials: CredentialsLoader,
 ): PeerTls | undefined {
   const { peerTls, node } = settings;
   if (peerTls === undefined) return undefined;
-  const names = (id: NodeId): readonly string[] => peerNames(record(), settings)(id);
-  const credentials = loadCredentials({ files: peerTls, names: names(node.id), clock, observer });
-  return new PeerTls({ self: node.id, mode: peerTls.mode, credentials, namesOf: names, clock });
+  const namesOf = (id: NodeId): readonly string[] => createPeerNameLookup(getRecord(), settings)(id);
+  const credentials = loadCredentials({ files: peerTls, names: namesOf(node.id), clock, observer });
+  return new PeerTls({ self: node.id, mode: peerTls.mode, credentials, namesOf, clock });
 }
 
 /** Loads the node's certificate for client connections. Returns undefined if client TLS is off. Throws `CONFIG_INVALID`. */
 function openClientTls(
-  { settings: { tls, node }, clock, observer }: Pick<NodePortsOptions, 'settings' | 'clock' | 'observer'>,
+  { settings: { tls, node }, clock, observer }: Pick<NodeNetworkOptions, 'settings' | 'clock' | 'observer'>,
   loadCredentials: CredentialsLoader,
 ): ClientTls | undefined {
   if (tls === undefined) return undefined;
@@ -458,7 +458,10 @@ function openClientTls(
 }
 
 /** Returns a function that reports the status of peer TLS to operators, or undefined if peer TLS is off. */
-function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() => PeerTlsStatus) | undefined {
+function createTlsStatusGetter(
+  tls: PeerTls | undefined,
+  transport: TcpTransport,
+): (() => PeerTlsStatus) | undefined {
   if (tls === undefined) return undefined;
   const isEncrypted = (peer: NodeId): boolean => transport.isEncrypted(peer);
   return () => ({ mode: tls.mode, certificateExpiresMs: tls.certificateExpiresMs, isEncrypted });
@@ -469,7 +472,7 @@ function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() =
  * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile. The two stages of loading take about 20 ms
  * each, so they run in separate event-loop ticks.
  */
-function preloadingLua(accept: PortProtocol['accept'], clock: Clock): PortProtocol['accept'] {
+function withLuaPreload(accept: PortProtocol['accept'], clock: Clock): PortProtocol['accept'] {
   let isLoaded = false;
   return (socket) => {
     if (!isLoaded) {

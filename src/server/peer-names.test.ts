@@ -4,7 +4,7 @@ import type { NodeId } from '../core/config.ts';
 import type { ClusterMember } from '../core/ring/cluster-record.ts';
 import { toClusterMember, emptyFileNodes } from '../config/record-nodes.ts';
 import { expandWorkers } from '../config/worker-members.ts';
-import { peerNames } from './peer-names.ts';
+import { createPeerNameLookup } from './peer-names.ts';
 
 function membersAt(name: string, host: string, workers = 1): readonly ClusterMember[] {
   const [addr, peerAddr] = [
@@ -17,21 +17,24 @@ function membersAt(name: string, host: string, workers = 1): readonly ClusterMem
 const [n1, n2] = [membersAt('n1', '10.0.0.1'), membersAt('n2', '10.0.0.2', 2)];
 
 test('workers of a removed node come back with its certificate, or that of their host', () => {
-  const names = peerNames({ members: n1, removed: n2 }, emptyFileNodes);
+  const names = createPeerNameLookup({ members: n1, removed: n2 }, emptyFileNodes);
   assert.deepEqual(names('n1' as NodeId), ['n1', '10.0.0.1']);
   assert.deepEqual(names('n2' as NodeId), ['n2', '10.0.0.2']);
   assert.deepEqual(names('n2-2' as NodeId), ['n2-2', 'n2', '10.0.0.2']);
 });
 
 test('a host name authenticates the current member at that host, not a former member', () => {
-  const names = peerNames({ members: [...n1, ...membersAt('n3', '10.0.0.2')], removed: n2 }, emptyFileNodes);
+  const names = createPeerNameLookup(
+    { members: [...n1, ...membersAt('n3', '10.0.0.2')], removed: n2 },
+    emptyFileNodes,
+  );
   assert.deepEqual(names('n3' as NodeId), ['n3', '10.0.0.2']);
   assert.deepEqual(names('n2-2' as NodeId), ['n2-2', 'n2']);
 });
 
 test('a node of the nodes file can be told that it is no member any more', () => {
   const nodes = expandWorkers([{ id: 'n2' as NodeId, addr: { host: 'two.example', port: 9_001 } }]);
-  assert.deepEqual(peerNames({ members: n1 }, { nodes, tls: undefined })('n2' as NodeId), [
+  assert.deepEqual(createPeerNameLookup({ members: n1 }, { nodes, tls: undefined })('n2' as NodeId), [
     'n2',
     'two.example',
   ]);

@@ -11,7 +11,7 @@ import { toClusterNodes, type FileNodes } from '../config/record-nodes.ts';
  * to hand over its records, and a node that is still in the nodes file may have to be notified of its removal. If there is no cluster
  * record, the nodes file defines the members.
  */
-export function peerNames(
+export function createPeerNameLookup(
   record: Pick<ClusterRecord, 'members' | 'removed'> | undefined,
   file: FileNodes,
 ): (id: NodeId) => readonly string[] {

@@ -56,7 +56,7 @@ export type RunningProcess = z.infer<typeof pidFileSchema>;
 export async function writePidFile(
   dataDirectory: string,
   address: Address,
-  name = pidFileName,
+  fileName = pidFileName,
 ): Promise<void> {
   await mkdir(dataDirectory, { recursive: true });
   const content: RunningProcess & { readonly tls?: object } = {
@@ -67,7 +67,7 @@ export async function writePidFile(
     ...(address.tls && { tls: encodeTls(address.tls) }),
     startedAtMs: Date.now(),
   };
-  const path = join(dataDirectory, name);
+  const path = join(dataDirectory, fileName);
   const temporaryPath = `${path}.${process.pid}`;
   await withReserve(new FileDisk({ root: dataDirectory }), async () => {
     try {
@@ -91,17 +91,17 @@ export async function findCrashedProcess(dataDirectory: string): Promise<Running
 }
 
 /** Removes the pid file, unless it belongs to another process. */
-export async function removePidFile(dataDirectory: string, name = pidFileName): Promise<void> {
-  const pidFile = await readPidFile(dataDirectory, name);
-  if (pidFile?.pid === process.pid) await rm(join(dataDirectory, name), { force: true });
+export async function removePidFile(dataDirectory: string, fileName = pidFileName): Promise<void> {
+  const pidFile = await readPidFile(dataDirectory, fileName);
+  if (pidFile?.pid === process.pid) await rm(join(dataDirectory, fileName), { force: true });
 }
 
 /** Returns the running process that is using the data directory, or undefined if there is none. */
 export async function findRunningProcess(
   dataDirectory: string,
-  name = pidFileName,
+  fileName = pidFileName,
 ): Promise<RunningProcess | undefined> {
-  const pidFile = await readPidFile(dataDirectory, name);
+  const pidFile = await readPidFile(dataDirectory, fileName);
   if (pidFile === undefined || !(await isStillRunning(pidFile))) return undefined;
   return (await isFromCopiedFolder(pidFile, dataDirectory)) ? undefined : pidFile;
 }
@@ -128,10 +128,10 @@ export async function isStillRunning(candidate: RunningProcess): Promise<boolean
 }
 
 /** Reads the pid file, which may be stale. Returns undefined if the file is missing or corrupt. */
-async function readPidFile(dataDirectory: string, name: string): Promise<RunningProcess | undefined> {
+async function readPidFile(dataDirectory: string, fileName: string): Promise<RunningProcess | undefined> {
   let text: string;
   try {
-    text = await readFile(join(dataDirectory, name), 'utf8');
+    text = await readFile(join(dataDirectory, fileName), 'utf8');
   } catch (error) {
     if (errnoOf(error) === 'ENOENT') return undefined;
     // Do not treat an unreadable file as missing, because its process may still be running.

@@ -48,7 +48,7 @@ function settingsFor(
 
 test('without arguments one node serves alone at a free address', async () => {
   const settings = await settingsFor({});
-  assert.equal(settings.standalone, true);
+  assert.equal(settings.isStandalone, true);
   assert.equal(settings.config.id, 'n1');
   assert.deepEqual(settings.config.quorum, { n: 1, r: 1, w: 1 });
   assert.deepEqual(settings.listen, { host: '127.0.0.1', port: 9007 });
@@ -57,7 +57,7 @@ test('without arguments one node serves alone at a free address', async () => {
 
 test('a node of a file takes its address, its settings and its own data directory', async () => {
   const settings = await settingsFor({ id: 'n2', config });
-  assert.equal(settings.standalone, false);
+  assert.equal(settings.isStandalone, false);
   assert.deepEqual(settings.listen, { host: '127.0.0.1', port: 9002 });
   assert.deepEqual(settings.peerListen, { host: '127.0.0.1', port: 9102 });
   assert.equal(settings.dataDirectory, join('data', 'n2'));
@@ -153,7 +153,7 @@ test('--peer-listen needs a peerAddr for peers to connect to', async () => {
 
 test('a node alone with workers shares its address among them, at peer ports that were free', async () => {
   const first = await settingsFor({ workers: 3 });
-  assert.equal(first.workers, 3);
+  assert.equal(first.workerCount, 3);
   assert.equal(first.config.id, 'n1');
   assert.deepEqual(first.sharedListen, { host: '127.0.0.1', port: 9007 });
   assert.deepEqual(first.listen, { host: '127.0.0.1', port: 19_000 });
@@ -176,7 +176,7 @@ test('a node alone with workers shares its address among them, at peer ports tha
 });
 
 test('auto is one worker for each core', async () => {
-  assert.equal((await settingsFor({ workers: 'auto' })).workers, 4);
+  assert.equal((await settingsFor({ workers: 'auto' })).workerCount, 4);
 });
 
 test('a node with one worker is the same as a node without workers', async () => {
@@ -210,12 +210,12 @@ test('the file says how many workers a node has, because its peers must know the
     { id: 'n2', addr: '127.0.0.1:9002' },
   ];
   await writeFile(path, JSON.stringify({ nodes, n: 2 }));
-  assert.equal((await settingsFor({ id: 'n1', config: path })).workers, 2);
-  assert.equal((await settingsFor({ id: 'n1', config: path, workers: 2 })).workers, 2);
+  assert.equal((await settingsFor({ id: 'n1', config: path })).workerCount, 2);
+  assert.equal((await settingsFor({ id: 'n1', config: path, workers: 2 })).workerCount, 2);
   const second = await settingsFor({ id: 'n1', config: path, worker: 2 });
   assert.equal(second.config.id, 'n1-2');
   assert.equal(second.dataDirectory, join('data', 'n1', 'worker-2'));
-  assert.equal((await settingsFor({ id: 'n2', config: path })).workers, 1);
+  assert.equal((await settingsFor({ id: 'n2', config: path })).workerCount, 1);
 
   await assert.rejects(
     settingsFor({ id: 'n1', config: path, workers: 'auto' }),

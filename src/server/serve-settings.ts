@@ -88,12 +88,12 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   /** Whether clients on the host of this node's container are told to use 127.0.0.1 instead of container names. */
   readonly rewritesAddresses: boolean;
   /** The number of worker processes. */
-  readonly workers: number;
+  readonly workerCount: number;
   readonly dataDirectory: string;
   /** The path of the nodes file, which is watched for changes to the users; undefined if the node has no nodes file. */
   readonly nodesFile: string | undefined;
   /** True for a single node without a nodes file. */
-  readonly standalone: boolean;
+  readonly isStandalone: boolean;
 }
 
 export interface SentinelSettings {
@@ -109,8 +109,8 @@ export type WorkerCount = number | 'auto';
 export interface AddressFinder {
   /** The address for clients. */
   listen(): Promise<Address>;
-  /** Finds `workers` consecutive free ports, and returns the address with the first port. */
-  peerListen(workers: number): Promise<Address>;
+  /** Finds `workerCount` consecutive free ports, and returns the address with the first port. */
+  peerListen(workerCount: number): Promise<Address>;
   /** The number of CPU cores, which is the number of workers for `--workers auto`. */
   readonly cores: number;
 }
@@ -129,16 +129,16 @@ export async function resolveServeSettings(
   options: ServeOptions,
   finder: AddressFinder,
 ): Promise<ServeSettings> {
-  const requestedWorkers =
+  const requestedCount =
     options.workers === 'auto' ? Math.min(finder.cores, programLimits.workersMax) : options.workers;
   if (options.id === undefined && options.config === undefined && options.join === undefined) {
-    return standalone(options, requestedWorkers ?? 1, finder);
+    return standalone(options, requestedCount ?? 1, finder);
   }
   const file =
     options.config === undefined
       ? undefined
       : await readNodesFile(resolveNodesFilePath(options.config), options.id);
-  const joinState = await joinIfNeeded(options, requestedWorkers ?? 1, file);
+  const joinState = await joinIfNeeded(options, requestedCount ?? 1, file);
   const settings =
     joinState === undefined
       ? (file ?? (await readNodesFile(resolveNodesFilePath(defaultConfigPath), options.id)))
@@ -146,17 +146,17 @@ export async function resolveServeSettings(
   const id = options.id ?? requireSingleNodeId(settings);
   const node = findNode(settings, id);
   rejectWorkerId(node, options);
-  const workers = listWorkers(settings, node).length;
-  if (requestedWorkers !== undefined && requestedWorkers !== workers) {
+  const workerCount = listWorkers(settings, node).length;
+  if (requestedCount !== undefined && requestedCount !== workerCount) {
     const workersText =
-      options.workers === 'auto' ? `auto (${requestedWorkers} on this machine)` : requestedWorkers;
+      options.workers === 'auto' ? `auto (${requestedCount} on this machine)` : requestedCount;
     if (joinState !== undefined)
       throw new UsageFailure(
-        `--workers ${workersText} does not match the worker count with which ${id} joined the cluster (${workers}).`,
+        `--workers ${workersText} does not match the worker count with which ${id} joined the cluster (${workerCount}).`,
       );
     throw new UsageFailure(
-      `--workers ${workersText} does not match the worker count of ${id} in ${settings.path ?? defaultConfigPath} (${workers}). ` +
-        `All nodes must agree on it, so set "workers": ${requestedWorkers} for ${id} in the nodes file of every node.`,
+      `--workers ${workersText} does not match the worker count of ${id} in ${settings.path ?? defaultConfigPath} (${workerCount}). ` +
+        `All nodes must agree on it, so set "workers": ${requestedCount} for ${id} in the nodes file of every node.`,
     );
   }
   const resolved = mergeSettings(settings, options, findWorker(settings, node, options.worker));
@@ -179,7 +179,7 @@ export async function resolveServeSettings(
  */
 async function joinIfNeeded(
   options: ServeOptions,
-  workers: number,
+  workerCount: number,
   file: ClusterSettings | undefined,
 ): Promise<JoinState | undefined> {
   const { id, join: seed, dataDir } = options;
@@ -208,7 +208,7 @@ async function joinIfNeeded(
   }
   const joiningNodes =
     listedNode === undefined
-      ? buildJoiningNodes(options, parseNodeId(id), workers)
+      ? buildJoiningNodes(options, parseNodeId(id), workerCount)
       : listWorkers(file ?? { nodes: [] }, listedNode);
   const zone = options.zone ?? (listedNode?.zone === '' ? undefined : listedNode?.zone);
   const certificate = resolvePeerTls({ id: parseNodeId(id), worker: undefined }, file?.peerTls, options);
@@ -283,7 +283,7 @@ function hasAddressChanged(
 }
 
 /** Builds the members for a new node that is not listed in a nodes file. Each worker is a separate member. */
-function buildJoiningNodes(options: ServeOptions, id: NodeId, workers: number): readonly ClusterNode[] {
+function buildJoiningNodes(options: ServeOptions, id: NodeId, workerCount: number): readonly ClusterNode[] {
   const { listen, zone, weight } = options;
   const { address, peerAddr } = advertisedAddressesFromOptions(options);
   if (address === undefined) {
@@ -293,7 +293,7 @@ function buildJoiningNodes(options: ServeOptions, id: NodeId, workers: number): 
         : `Other nodes can't connect to ${formatAddress(listen)}: use --addr to specify an address at which they can reach ${id}.`,
     );
   }
-  const entry = { id, addr: address, peerAddr, zone, weight, workers };
+  const entry = { id, addr: address, peerAddr, zone, weight, workers: workerCount };
   const [problem] = validateWorkers(entry);
   if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
   return expandWorkers([entry]);
@@ -320,19 +320,20 @@ async function resolveJoinedSettings(
 
 async function standalone(
   options: ServeOptions,
-  workers: number,
+  workerCount: number,
   finder: AddressFinder,
 ): Promise<ServeSettings> {
-  if (options.peerListen !== undefined && workers === 1) {
+  if (options.peerListen !== undefined && workerCount === 1) {
     throw new UsageFailure('--peer-listen needs --workers or a nodes file: a single node has no peers.');
   }
   const listen = options.listen ?? (await finder.listen());
-  const peerListen = options.peerListen ?? (workers > 1 ? await finder.peerListen(workers) : undefined);
+  const peerListen =
+    options.peerListen ?? (workerCount > 1 ? await finder.peerListen(workerCount) : undefined);
   const entry = {
     id: parseNodeId(standaloneId),
     addr: listen,
-    workers,
-    ...(workers > 1 && { peerAddr: peerListen && toLocalAddress(peerListen) }),
+    workers: workerCount,
+    ...(workerCount > 1 && { peerAddr: peerListen && toLocalAddress(peerListen) }),
   };
   const [problem] = validateWorkers(entry);
   if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
@@ -347,12 +348,12 @@ async function standalone(
 }
 
 /** Finds a worker of the node by its number. For a single-process node, worker 1 is the node itself. */
-function findWorker(settings: ClusterSettings, node: ClusterNode, number = 1): ClusterNode {
+function findWorker(settings: ClusterSettings, node: ClusterNode, workerNumber = 1): ClusterNode {
   const workers = listWorkers(settings, node);
-  const worker = workers[number - 1];
+  const worker = workers[workerNumber - 1];
   if (worker !== undefined) return worker;
   throw new UsageFailure(
-    `--worker ${number} is out of range: the worker count of ${node.id} is ${workers.length}.`,
+    `--worker ${workerNumber} is out of range: the worker count of ${node.id} is ${workers.length}.`,
   );
 }
 
@@ -374,7 +375,7 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
   }
   const listenAddresses =
     worker === undefined ? singleProcessAddresses(options, node) : workerAddresses(options, node, worker);
-  const root = options.dataDir ?? join(defaultDataRoot, worker?.node ?? node.id);
+  const nodeDirectory = options.dataDir ?? join(defaultDataRoot, worker?.node ?? node.id);
   const { path, ...common } = settings;
   return {
     ...common,
@@ -388,8 +389,8 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
     ...listenAddresses,
     sentinel: sentinelSettings(options, settings, listenAddresses),
     rewritesAddresses: options.addressRewrite ?? true,
-    workers: listWorkers(settings, node).length,
-    dataDirectory: workerDirectory(root, worker?.number ?? 1),
+    workerCount: listWorkers(settings, node).length,
+    dataDirectory: workerDirectory(nodeDirectory, worker?.number ?? 1),
     durability: options.durability ?? settings.durability,
     peerTls: resolvePeerTls(node, settings.peerTls, options),
     tls: settings.tls && resolveTlsPaths(settings.tls, node),
@@ -399,7 +400,7 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
       ...engineWarnings(options.engine).map((warning) => `--engine: ${warning}`),
       ...securityWarnings(listenAddresses, settings),
     ],
-    standalone: path === undefined,
+    isStandalone: path === undefined,
   };
 }
 

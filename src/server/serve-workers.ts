@@ -39,10 +39,10 @@ export async function serveWorkers(
   { observer, sighup }: { readonly observer: Observer; readonly sighup: SighupHandler },
   announce: (sharedAddress: Address) => void,
 ): Promise<number> {
-  const { dataDirectory, workers, sharedListen } = settings;
+  const { dataDirectory, workerCount, sharedListen } = settings;
   if (sharedListen === undefined)
     throw new StoreError('INTERNAL', 'a node with workers must have a shared address');
-  const folders: WorkerFolders = { dataDirectory, workers, isReplicated: settings.config.quorum.n > 1 };
+  const folders: WorkerFolders = { dataDirectory, workerCount, isReplicated: settings.config.quorum.n > 1 };
   await checkWorkerFolders(folders);
   await checkNotRunning(dataDirectory);
   // Check that the port is free. With `SO_REUSEPORT`, the workers could bind a port that another node uses, and clients would reach either
@@ -54,11 +54,11 @@ export async function serveWorkers(
   await writePidFile(dataDirectory, address, workersPidFileName);
 
   const supervisor = new WorkerSupervisor({
-    workers,
-    launch: (worker, events) =>
-      launchWorker([...buildWorkerArgs(settings), '--worker', String(worker)], events, {
-        env: { [workerCountVariable]: String(workers) },
-        log: sighup.logDescriptor,
+    workerCount,
+    launch: (workerNumber, events) =>
+      launchWorker([...buildWorkerArgs(settings), '--worker', String(workerNumber)], events, {
+        env: { [workerCountVariable]: String(workerCount) },
+        logFd: sighup.logDescriptor,
       }),
     clock: new SystemClock(),
     observer,
@@ -70,7 +70,7 @@ export async function serveWorkers(
     observer.log(
       'info',
       'workers.started',
-      `${workers} workers are listening on ${formatAddress(sharedListen)}`,
+      `${workerCount} workers are listening on ${formatAddress(sharedListen)}`,
       {
         pids: supervisor.pids.join(','),
       },
@@ -82,7 +82,7 @@ export async function serveWorkers(
   await removePidFile(dataDirectory, workersPidFileName);
   if (startOutcome.kind === 'failed') {
     const exitText = describeExit(startOutcome.exit);
-    const message = `Worker ${startOutcome.worker} ${exitText} during startup, so all workers were stopped.`;
+    const message = `Worker ${startOutcome.workerNumber} ${exitText} during startup, so all workers were stopped.`;
     throw startOutcome.exit.code === exitCodes.usage
       ? new UsageFailure(message)
       : new CommandFailure(message);
@@ -128,9 +128,9 @@ function combineExitCodes(exits: readonly WorkerExit[], observer: Observer): num
  * all workers must use the same values.
  */
 function buildWorkerArgs(settings: ServeSettings): readonly string[] {
-  const { sharedListen, listen, workers, standalone } = settings;
-  const args = [...process.argv.slice(2), '--workers', String(workers)];
-  if (!standalone || sharedListen === undefined) return args;
+  const { sharedListen, listen, workerCount, isStandalone } = settings;
+  const args = [...process.argv.slice(2), '--workers', String(workerCount)];
+  if (!isStandalone || sharedListen === undefined) return args;
   return [...args, '--listen', formatAddress(sharedListen), '--peer-listen', formatAddress(listen)];
 }
 
@@ -149,9 +149,9 @@ async function checkNotRunning(dataDirectory: string): Promise<void> {
  */
 async function checkWorkers({ config, node, nodes, dataDirectory, listen }: ServeSettings): Promise<void> {
   for (const { id, worker } of nodes.filter((other) => other.worker?.node === node.worker?.node)) {
-    const number = worker?.number ?? 1;
-    await checkBindable({ host: listen.host, port: listen.port + number - 1 });
-    const problem = await checkDataOwner(workerDirectory(dataDirectory, number), { ...config, id });
+    const workerNumber = worker?.number ?? 1;
+    await checkBindable({ host: listen.host, port: listen.port + workerNumber - 1 });
+    const problem = await checkDataOwner(workerDirectory(dataDirectory, workerNumber), { ...config, id });
     if (problem !== undefined) throw new StoreError('CONFIG_INVALID', problem);
   }
 }

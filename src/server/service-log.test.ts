@@ -19,7 +19,7 @@ class Harness {
   constructor(context: TestContext, readiness = ready) {
     this.readiness = readiness;
     const node = { readiness: () => this.readiness, counters: () => this.counters };
-    this.#log = new ServiceLog({ node: () => node, clock: this.#clock, observer: this.#observer });
+    this.#log = new ServiceLog({ getNode: () => node, clock: this.#clock, observer: this.#observer });
     context.after(() => this.#log.stop());
   }
 

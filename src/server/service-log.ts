@@ -14,7 +14,7 @@ import { programLimits } from '../program/program-limits.ts';
 
 export interface ServiceLogOptions {
   /** Returns the running node, or undefined during an in-process restart. */
-  readonly node: () => Pick<StatusApi, 'readiness' | 'counters'> | undefined;
+  readonly getNode: () => Pick<StatusApi, 'readiness' | 'counters'> | undefined;
   readonly clock: Clock;
   readonly observer: Observer;
 }
@@ -63,8 +63,8 @@ export class ServiceLog {
   }
 
   check(): void {
-    const { node, clock } = this.#options;
-    const runningNode = node();
+    const { getNode, clock } = this.#options;
+    const runningNode = getNode();
     if (runningNode === undefined) return;
     const nowMs = clock.monotonicNow();
     const readiness = runningNode.readiness();
@@ -90,14 +90,14 @@ export class ServiceLog {
     if (this.#wasLoggedReady === true) return;
     const stableMs = nowMs - this.#readySinceMs;
     if (this.#wasLoggedReady === false && stableMs < programLimits.serviceStableMs) return;
-    const outage = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
-    const recoveredMessage = `read and write quorums have been available again for ${formatDuration(stableMs)}, after an outage of ${outage}`;
+    const outageText = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
+    const recoveredMessage = `read and write quorums have been available again for ${formatDuration(stableMs)}, after an outage of ${outageText}`;
     const isFirst = this.#wasLoggedReady === undefined;
     this.#wasLoggedReady = true;
     this.#log('info', 'node.ready', isFirst ? 'read and write quorums are available' : recoveredMessage);
   }
 
-  #checkFailures(counters: ReturnType<StatusApi['counters']>, state: string, nowMs: number): void {
+  #checkFailures(counters: ReturnType<StatusApi['counters']>, readinessText: string, nowMs: number): void {
     const sinceLastLogMs = nowMs - (this.#failuresLoggedAtMs ?? -Infinity);
     if (sinceLastLogMs < programLimits.failureLogIntervalMs) return;
     const newFailures = this.#takeNewFailures(counters);
@@ -106,7 +106,7 @@ export class ServiceLog {
       const periodText =
         this.#failuresLoggedAtMs === undefined ? '' : ` in the last ${formatDuration(sinceLastLogMs)}`;
       this.#failuresLoggedAtMs = nowMs;
-      const fields = { ...newFailures, state };
+      const fields = { ...newFailures, state: readinessText };
       this.#log(
         'warn',
         'requests.failing',
@@ -124,10 +124,10 @@ export class ServiceLog {
     const newFailures: Record<string, number> = {};
     for (const [kind, names] of Object.entries(failureCounters)) {
       const count = names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
-      const logged = this.#loggedCounts.get(kind) ?? 0;
+      const loggedCount = this.#loggedCounts.get(kind) ?? 0;
       this.#loggedCounts.set(kind, count);
       // The counters reset to zero when the node restarts in-process.
-      const delta = count < logged ? count : count - logged;
+      const delta = count < loggedCount ? count : count - loggedCount;
       if (delta > 0) newFailures[kind] = delta;
     }
     return newFailures;

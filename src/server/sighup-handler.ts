@@ -5,7 +5,7 @@ import type { Observer } from '../ports/observer.ts';
 import type { LogFile } from './log-file.ts';
 
 export class SighupHandler {
-  readonly #log: LogFile;
+  readonly #logFile: LogFile;
   readonly #observer: Observer;
   #reload: (() => void) | undefined;
   /**
@@ -15,15 +15,15 @@ export class SighupHandler {
   #isReloadPending = false;
 
   /** Installs the signal handler. */
-  constructor(log: LogFile, observer: Observer) {
-    this.#log = log;
+  constructor(logFile: LogFile, observer: Observer) {
+    this.#logFile = logFile;
     this.#observer = observer;
     process.on('SIGHUP', () => this.handle());
   }
 
   /** The file descriptor of the current log file. A worker that starts after a log rotation must inherit this descriptor. */
   get logDescriptor(): number {
-    return this.#log.descriptor;
+    return this.#logFile.descriptor;
   }
 
   /** Registers the function that reloads the certificates and users. Call it once the node has started. */
@@ -34,7 +34,7 @@ export class SighupHandler {
 
   handle(): void {
     try {
-      this.#log.reopen();
+      this.#logFile.reopen();
     } catch (error) {
       this.#observer.log(
         'error',

@@ -101,12 +101,12 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
     ...(await buildIdentityArgs(dataDirectory, initialMembers, localAddress)),
   ];
 
-  const login = process.env[credentialsVariable];
+  const credentials = process.env[credentialsVariable];
   const supervisor = new WorkerSupervisor({
-    workers: 1,
+    workerCount: 1,
     launch: (_, events) =>
       launchWorker(commandLine, events, {
-        env: login === undefined ? {} : { [credentialsVariable]: login },
+        env: credentials === undefined ? {} : { [credentialsVariable]: credentials },
         detached: true,
         onLine: log,
       }),

@@ -35,20 +35,20 @@ export interface LaunchOptions {
   /** Called with each line of the worker's standard error. By default, the worker inherits the standard error of this process. */
   readonly onLine?: ((line: string) => void) | undefined;
   /** The file descriptor for the worker's standard error, if there is no `onLine`. */
-  readonly log?: number;
+  readonly logFd?: number;
 }
 
 /** Starts a worker as a process with this command line. */
 export function launchWorker(
   commandLine: readonly string[],
   events: WorkerEvents,
-  { env = {}, detached = false, onLine, log }: LaunchOptions = {},
+  { env = {}, detached = false, onLine, logFd }: LaunchOptions = {},
 ): WorkerProcess {
-  const heap = chooseHeapOptions(Number(env[workerCountVariable] ?? 1));
+  const heapOptions = chooseHeapOptions(Number(env[workerCountVariable] ?? 1));
   const child = fork(mainPath(), commandLine, {
-    execArgv: [...heap.flags],
-    env: { ...childEnvironment(), ...heap.env, ...env },
-    stdio: ['ignore', 'inherit', onLine === undefined ? (log ?? 'inherit') : 'pipe', 'ipc'],
+    execArgv: [...heapOptions.flags],
+    env: { ...childEnvironment(), ...heapOptions.env, ...env },
+    stdio: ['ignore', 'inherit', onLine === undefined ? (logFd ?? 'inherit') : 'pipe', 'ipc'],
     serialization: 'json',
     detached,
   });

@@ -20,18 +20,18 @@ async function started(...workers: readonly number[]): Promise<void> {
   }
 }
 
-function check(workers: number, isReplicated: boolean): Promise<void> {
-  return checkWorkerFolders({ dataDirectory: folder, workers, isReplicated });
+function check(workerCount: number, isReplicated: boolean): Promise<void> {
+  return checkWorkerFolders({ dataDirectory: folder, workerCount, isReplicated });
 }
 
 test('the first worker has the folder of the node, the others have folders in it', async () => {
-  await makeWorkerFolders({ dataDirectory: folder, workers: 3, isReplicated: true });
+  await makeWorkerFolders({ dataDirectory: folder, workerCount: 3, isReplicated: true });
   assert.deepEqual((await readdir(folder)).toSorted(), ['worker-2', 'worker-3']);
 });
 
 test('an empty or missing folder is good for any number of workers', async () => {
   for (const workers of [1, 2, 64]) await check(workers, false);
-  await checkWorkerFolders({ dataDirectory: join(folder, 'missing'), workers: 2, isReplicated: false });
+  await checkWorkerFolders({ dataDirectory: join(folder, 'missing'), workerCount: 2, isReplicated: false });
 });
 
 test('a node refuses to leave the records of a removed worker behind', async () => {
@@ -51,7 +51,7 @@ test('a node refuses to leave the records of a removed worker behind', async () 
 
 test('an empty folder of a removed worker does not matter', async () => {
   await started(1);
-  await makeWorkerFolders({ dataDirectory: folder, workers: 2, isReplicated: true });
+  await makeWorkerFolders({ dataDirectory: folder, workerCount: 2, isReplicated: true });
   await check(1, true);
 });
 
@@ -66,7 +66,7 @@ test('workers can be added only if keys have copies on other members', async () 
 });
 
 test('a start that was interrupted before all workers served can be repeated', async () => {
-  await makeWorkerFolders({ dataDirectory: folder, workers: 2, isReplicated: false });
+  await makeWorkerFolders({ dataDirectory: folder, workerCount: 2, isReplicated: false });
   await started(1);
   await check(2, false);
 });

@@ -17,13 +17,13 @@ import { StoreError } from '../core/errors.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { hasData, listFolder } from './join-cluster.ts';
 
-export function workerDirectory(dataDirectory: string, worker: number): string {
-  return worker === 1 ? dataDirectory : join(dataDirectory, `worker-${worker}`);
+export function workerDirectory(dataDirectory: string, workerNumber: number): string {
+  return workerNumber === 1 ? dataDirectory : join(dataDirectory, `worker-${workerNumber}`);
 }
 
 export interface WorkerFolders {
   readonly dataDirectory: string;
-  readonly workers: number;
+  readonly workerCount: number;
   /**
    * Whether each key has more than one replica. If not, a new worker would reply "not found" for its keys until they have been transferred
    * to it.
@@ -36,23 +36,23 @@ export interface WorkerFolders {
  * unreadable.
  */
 export async function checkWorkerFolders(folders: WorkerFolders): Promise<void> {
-  const { dataDirectory, workers, isReplicated } = folders;
+  const { dataDirectory, workerCount, isReplicated } = folders;
   const names = await listFolder(dataDirectory);
-  const extraWorkers = names.flatMap((name) => {
+  const workerNumbers = names.flatMap((name) => {
     const match = /^worker-([1-9][0-9]{0,8})$/.exec(name);
     return match === null ? [] : [Number(match[1])];
   });
-  for (const worker of extraWorkers.sort((left, right) => left - right)) {
-    if (worker > workers && (await hasData(workerDirectory(dataDirectory, worker)))) {
-      throw orphanedDataError(folders, worker);
+  for (const workerNumber of workerNumbers.sort((left, right) => left - right)) {
+    if (workerNumber > workerCount && (await hasData(workerDirectory(dataDirectory, workerNumber)))) {
+      throw orphanedDataError(folders, workerNumber);
     }
   }
   if (isReplicated || !names.includes(nodeStatePath)) return;
-  const previousCount = extraWorkers.length + 1;
-  if (previousCount >= workers) return;
+  const previousCount = workerNumbers.length + 1;
+  if (previousCount >= workerCount) return;
   throw new StoreError(
     'CONFIG_INVALID',
-    `${dataDirectory} was created with ${formatWorkerCount(previousCount)}, not ${workers}. With n=1 the worker count cannot grow, ` +
+    `${dataDirectory} was created with ${formatWorkerCount(previousCount)}, not ${workerCount}. With n=1 the worker count cannot grow, ` +
       'because keys would be unreadable during rebalancing. ' +
       `Start with ${formatWorkerCount(previousCount)}, or with another --data-dir.`,
   );
@@ -60,25 +60,25 @@ export async function checkWorkerFolders(folders: WorkerFolders): Promise<void> 
 
 /** Creates the folders of all workers. Runs before the first worker starts, because the folders record the number of workers. */
 export async function makeWorkerFolders(folders: WorkerFolders): Promise<void> {
-  for (let worker = 1; worker <= folders.workers; worker++) {
-    await mkdir(workerDirectory(folders.dataDirectory, worker), { recursive: true });
+  for (let workerNumber = 1; workerNumber <= folders.workerCount; workerNumber++) {
+    await mkdir(workerDirectory(folders.dataDirectory, workerNumber), { recursive: true });
   }
 }
 
 function orphanedDataError(
-  { dataDirectory, workers, isReplicated }: WorkerFolders,
-  worker: number,
+  { dataDirectory, workerCount, isReplicated }: WorkerFolders,
+  workerNumber: number,
 ): StoreError {
   const remedy = isReplicated
     ? 'Start with the previous number of workers; docs/operations/deployment.md explains how to remove a worker.'
     : 'Start with the previous number of workers, or with another --data-dir.';
   return new StoreError(
     'CONFIG_INVALID',
-    `${workerDirectory(dataDirectory, worker)} holds the records of worker ${worker}, ` +
-      `which would be ignored with only ${formatWorkerCount(workers)}. ${remedy}`,
+    `${workerDirectory(dataDirectory, workerNumber)} holds the records of worker ${workerNumber}, ` +
+      `which would be ignored with only ${formatWorkerCount(workerCount)}. ${remedy}`,
   );
 }
 
-function formatWorkerCount(workers: number): string {
-  return workers === 1 ? 'one worker' : `${workers} workers`;
+function formatWorkerCount(workerCount: number): string {
+  return workerCount === 1 ? 'one worker' : `${workerCount} workers`;
 }

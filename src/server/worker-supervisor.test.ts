@@ -56,13 +56,13 @@ class Harness {
   readonly errors: string[] = [];
   readonly supervisor: WorkerSupervisor;
 
-  constructor(workers: number) {
+  constructor(workerCount: number) {
     const observer: Observer = {
       log: (level, _event, message) => void (level === 'error' && this.errors.push(message)),
       count() {},
     };
     this.supervisor = new WorkerSupervisor({
-      workers,
+      workerCount,
       launch: (worker, events) => {
         const process = new ScriptedProcess(100 + this.launched.length, worker, events);
         this.launched.push(process);
@@ -112,7 +112,7 @@ test('a worker that exits before it serves stops the other workers too', async (
   assert.deepEqual(stage.process(2).asked, ['stop']);
   stage.process(0).end(clean);
   stage.process(2).end(clean);
-  assert.deepEqual(await started, { kind: 'failed', worker: 2, exit: { code: 2, signal: null } });
+  assert.deepEqual(await started, { kind: 'failed', workerNumber: 2, exit: { code: 2, signal: null } });
   stage.clock.advance(60_000);
   assert.equal(stage.launched.length, 3, 'nothing was started again');
 });

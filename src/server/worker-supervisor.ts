@@ -39,8 +39,8 @@ export interface WorkerExit {
 }
 
 export interface WorkerSupervisorOptions {
-  readonly workers: number;
-  readonly launch: (worker: number, events: WorkerEvents) => WorkerProcess;
+  readonly workerCount: number;
+  readonly launch: (workerNumber: number, events: WorkerEvents) => WorkerProcess;
   readonly clock: Clock;
   readonly observer: Observer;
 }
@@ -49,16 +49,16 @@ export interface WorkerSupervisorOptions {
 export type WorkersStartOutcome =
   | { readonly kind: 'serving' }
   | { readonly kind: 'stopped' }
-  | { readonly kind: 'failed'; readonly worker: number; readonly exit: WorkerExit };
+  | { readonly kind: 'failed'; readonly workerNumber: number; readonly exit: WorkerExit };
 
 interface WorkerSlot {
-  readonly worker: number;
+  readonly workerNumber: number;
   process: WorkerProcess | undefined;
   hasServed: boolean;
   /** True if the worker is no longer a member of the cluster. */
   isRemoved: boolean;
   startedAtMs: number;
-  failures: number;
+  failureCount: number;
   cancelRestart: CancelTimer | undefined;
   lastExit: WorkerExit | undefined;
 }
@@ -69,17 +69,17 @@ export class WorkerSupervisor {
   readonly #startOutcome = createDeferred<WorkersStartOutcome>();
   readonly #allExited = createDeferred<readonly WorkerExit[]>();
   #isStopping = false;
-  #startFailure: { readonly worker: number; readonly exit: WorkerExit } | undefined;
+  #startFailure: { readonly workerNumber: number; readonly exit: WorkerExit } | undefined;
 
   constructor(options: WorkerSupervisorOptions) {
     this.#options = options;
-    this.#slots = Array.from({ length: options.workers }, (_, index) => ({
-      worker: index + 1,
+    this.#slots = Array.from({ length: options.workerCount }, (_, index) => ({
+      workerNumber: index + 1,
       process: undefined,
       hasServed: false,
       isRemoved: false,
       startedAtMs: 0,
-      failures: 0,
+      failureCount: 0,
       cancelRestart: undefined,
       lastExit: undefined,
     }));
@@ -128,7 +128,7 @@ export class WorkerSupervisor {
   #launch(slot: WorkerSlot): void {
     slot.cancelRestart = undefined;
     slot.startedAtMs = this.#options.clock.monotonicNow();
-    slot.process = this.#options.launch(slot.worker, {
+    slot.process = this.#options.launch(slot.workerNumber, {
       onServing: () => this.#onServing(slot),
       onExit: (exit) => this.#onExit(slot, exit),
     });
@@ -136,7 +136,8 @@ export class WorkerSupervisor {
 
   #onServing(slot: WorkerSlot): void {
     const { observer } = this.#options;
-    if (slot.hasServed) observer.log('info', 'worker.restarted', `worker ${slot.worker} is serving again`);
+    if (slot.hasServed)
+      observer.log('info', 'worker.restarted', `worker ${slot.workerNumber} is serving again`);
     slot.hasServed = true;
     this.#resolveIfServing();
   }
@@ -157,7 +158,7 @@ export class WorkerSupervisor {
       return;
     }
     if (!slot.hasServed) {
-      this.#startFailure = { worker: slot.worker, exit };
+      this.#startFailure = { workerNumber: slot.workerNumber, exit };
       void this.stop();
       return;
     }
@@ -167,12 +168,12 @@ export class WorkerSupervisor {
   #restartLater(slot: WorkerSlot, exit: WorkerExit): void {
     const { clock, observer } = this.#options;
     const uptimeMs = clock.monotonicNow() - slot.startedAtMs;
-    slot.failures = uptimeMs >= programLimits.workerStableMs ? 0 : slot.failures + 1;
-    const delayMs = restartDelayMs(slot.failures - 1);
+    slot.failureCount = uptimeMs >= programLimits.workerStableMs ? 0 : slot.failureCount + 1;
+    const delayMs = restartDelayMs(slot.failureCount - 1);
     observer.log(
       'error',
       'worker.ended',
-      `worker ${slot.worker} ${describeExit(exit)}; restarting it in ${delayMs} ms`,
+      `worker ${slot.workerNumber} ${describeExit(exit)}; restarting it in ${delayMs} ms`,
     );
     slot.cancelRestart = clock.startTimer(delayMs, () => this.#launch(slot));
   }
@@ -196,7 +197,7 @@ export function describeExit({ code, signal }: WorkerExit): string {
  * The delay before a worker is restarted. The delay is very short at first. It doubles, up to a limit, for each consecutive run of the
  * worker that lasted less than `workerStableMs`.
  */
-export function restartDelayMs(failures: number): number {
+export function restartDelayMs(failureCount: number): number {
   const { workerRestartMsMin, workerRestartMsMax } = programLimits;
-  return Math.min(workerRestartMsMin * 2 ** Math.min(Math.max(failures, 0), 30), workerRestartMsMax);
+  return Math.min(workerRestartMsMin * 2 ** Math.min(Math.max(failureCount, 0), 30), workerRestartMsMax);
 }

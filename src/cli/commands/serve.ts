@@ -184,14 +184,14 @@ async function runServer(options: ServeOptions): Promise<void> {
   // Workers share one log, so each line includes the worker's id.
   if (isWorker) logFields['node'] = settings.config.id;
   exitOnUncaughtErrors(observer);
-  if (isWorker && settings.workers > 1) return await serveAsWorker(settings, context);
+  if (isWorker && settings.workerCount > 1) return await serveAsWorker(settings, context);
   for (const warning of settings.warnings) observer.log('warn', 'config.suspicious', warning);
-  if (settings.workers > 1) {
+  if (settings.workerCount > 1) {
     const { serveWorkers } = await import('../../server/serve-workers.ts');
     process.exit(await serveWorkers(settings, context, (address) => printFirstSteps(settings, address)));
   }
   const { dataDirectory, config } = settings;
-  await checkWorkerFolders({ dataDirectory, workers: 1, isReplicated: config.quorum.n > 1 });
+  await checkWorkerFolders({ dataDirectory, workerCount: 1, isReplicated: config.quorum.n > 1 });
   // If a node with only one worker is started with `--worker`, it is embedded in an application (`start-node.ts`).
   if (isWorker) return await serveAsWorker(settings, context);
   await runUntilStopped(settings, context, listenForSignals());
@@ -250,8 +250,8 @@ function listenForSignals(): StopSource {
  * An embedded node ignores signals, and runs until the application stops it or exits. A service manager signals the application and the
  * node at the same time, but the application may still need the node while it shuts down.
  */
-function listenAsWorker({ workers }: ServeSettings, { observer, sighup }: ProcessContext): StopSource {
-  const isEmbedded = workers === 1;
+function listenAsWorker({ workerCount }: ServeSettings, { observer, sighup }: ProcessContext): StopSource {
+  const isEmbedded = workerCount === 1;
   const stopRequested = createDeferred<string>();
   let isServing = false;
   const requestStop = (reason: string): void => {
@@ -338,18 +338,19 @@ function logStartup(settings: ServeSettings, runningNode: RunningNode, observer:
   if (memberDiff !== undefined) observer.log('info', 'members.differ', memberDiff);
   const settingsDiff = describeSettingsMismatch(path, config, record);
   if (settingsDiff !== undefined) observer.log('info', 'settings.differ', settingsDiff);
-  if (settings.workers === 1) printFirstSteps(settings, toLocalAddress(runningNode.address));
+  if (settings.workerCount === 1) printFirstSteps(settings, toLocalAddress(runningNode.address));
 }
 
 /** Prints first steps for users of a standalone node. */
 function printFirstSteps(
-  { config, dataDirectory, standalone, workers }: ServeSettings,
+  { config, dataDirectory, isStandalone, workerCount }: ServeSettings,
   address: Address,
 ): void {
-  if (!standalone) return;
+  if (!isStandalone) return;
   const url = formatUrl(address);
   const addressArgs = ['--addr', formatAddress(address)];
-  const mode = workers === 1 ? 'on its own' : `with ${workers} workers that split the keys between them`;
+  const mode =
+    workerCount === 1 ? 'on its own' : `with ${workerCount} workers that split the keys between them`;
   printLine(
     `${config.id} serves ${url} ${mode}, with its data in ${resolve(dataDirectory)}. Ctrl+C stops it.`,
   );

@@ -91,16 +91,16 @@ async function waitForPeers(cluster: LocalCluster): Promise<void> {
  * unreplicated records.
  */
 function withRemovedMembers(cluster: LocalCluster, ids: readonly string[]): LocalCluster {
-  const { settings, file, record } = cluster;
+  const { settings, fileSettings, record } = cluster;
   const isRequested = ({ id, node = id }: ClusterMember): boolean =>
     ids.includes(node) && !settings.nodes.some((known) => known.id === id);
-  const nodes = toClusterNodes(record?.removed?.filter(isRequested) ?? [], file);
+  const nodes = toClusterNodes(record?.removed?.filter(isRequested) ?? [], fileSettings);
   return { ...cluster, settings: { ...settings, nodes: [...settings.nodes, ...nodes] } };
 }
 
 /** Rejects an id that is neither a member nor in the nodes file, and suggests `--join`. */
-function rejectUnknownNodes({ settings, file, cliArgs }: LocalCluster, ids: readonly string[]): void {
-  const known = new Set<string>([...settings.nodes, ...file.nodes].map((node) => node.id));
+function rejectUnknownNodes({ settings, fileSettings, cliArgs }: LocalCluster, ids: readonly string[]): void {
+  const known = new Set<string>([...settings.nodes, ...fileSettings.nodes].map((node) => node.id));
   const id = ids.find((candidate) => !known.has(candidate));
   if (id === undefined) return;
   try {

@@ -75,10 +75,10 @@ class Conversion {
       hintBytesMax: Number.POSITIVE_INFINITY,
       hintBytesPerTargetMax: Number.POSITIVE_INFINITY,
     });
-    let records: number;
+    let recordCount: number;
     try {
       for (let partition = 0; partition < partitions; partition++) store.setAuthoritative(partition, false);
-      records = await this.#mergeRecords(store);
+      recordCount = await this.#mergeRecords(store);
       await store.sync();
       await this.#mergeLossReason(store, lossReason);
     } finally {
@@ -89,9 +89,9 @@ class Conversion {
     observer.log(
       'info',
       'conversion.finished',
-      `converted ${records} records from classic-level to the log`,
+      `converted ${recordCount} records from classic-level to the log`,
       {
-        records,
+        records: recordCount,
       },
     );
     if (!this.#isCorrupt) return false;
@@ -117,7 +117,7 @@ class Conversion {
     const floors = new TombstoneFloors({ partitions });
     // A node writes the `lossReasonKind` row at its first start, so a database without that row is treated as new.
     let lossReason: false | LossReason = 'fresh';
-    for await (const { key, value } of this.#rows()) {
+    for await (const { key, value } of this.#readRows()) {
       if (key[0] === floorsKind) {
         const reason = floors.decode(value, checksum);
         if (reason !== undefined)
@@ -137,11 +137,11 @@ class Conversion {
     const hasFloors = hasLog || (await disk.list('')).some(({ name }) => name === floorFileName);
     const quarantine = new Quarantine(this.#options);
     const logFloors = hasFloors ? await loadFloors({ ...this.#options, quarantine }) : floors;
-    const raises = Array.from({ length: partitions }, (_, partition) => ({
+    const raisedFloors = Array.from({ length: partitions }, (_, partition) => ({
       partition,
       floorMs: Math.min(floors.partitionFloor(partition), logFloors.partitionFloor(partition)),
     }));
-    await saveFloors({ ...this.#options, floors: new TombstoneFloors({ partitions }), raises });
+    await saveFloors({ ...this.#options, floors: new TombstoneFloors({ partitions }), raises: raisedFloors });
   }
 
   async #mergeLossReason(store: LogStore, legacyReason: false | LossReason): Promise<void> {
@@ -163,7 +163,7 @@ class Conversion {
       merges = [];
       bytes = 0;
     };
-    for await (const row of this.#rows()) {
+    for await (const row of this.#readRows()) {
       if (row.key[0] === digestKind) digestCount++;
       if (row.key[0] !== recordKind) continue;
       recordCount++;
@@ -180,8 +180,8 @@ class Conversion {
   }
 
   /** Decodes the record in a row. Returns undefined if the row is corrupt. */
-  #decodeRow({ key: row, value }: Row): StoredRecord | undefined {
-    const key = row.subarray(2 + (row[1] ?? 0) + tokenBytes);
+  #decodeRow({ key: rowKey, value }: Row): StoredRecord | undefined {
+    const key = rowKey.subarray(2 + (rowKey[1] ?? 0) + tokenBytes);
     try {
       const record = decodeRecord(value, murmur3);
       if (compareBytes(record.key, key) === 0 && verifyRecord(record, this.#options.checksum)) return record;
@@ -194,7 +194,7 @@ class Conversion {
     return undefined;
   }
 
-  #rows(): AsyncGenerator<Row> {
+  #readRows(): AsyncGenerator<Row> {
     return readRows(this.#options.disk, classicLevelFolder, ({ file, offset, reason }) =>
       this.#reportCorruption(`${file}, offset ${offset}: ${reason}`),
     );

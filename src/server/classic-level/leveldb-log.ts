@@ -108,9 +108,9 @@ export class LittleEndianReader {
 
   /** Reads a varint: seven bits per byte, least significant first. The top bit means that another byte follows. */
   varint(): number {
-    for (let value = 0, unit = 1; ; unit *= 128) {
+    for (let value = 0, multiplier = 1; ; multiplier *= 128) {
       const byte = this.bytes[this.offset++] ?? 0;
-      value += (byte & 0x7f) * unit;
+      value += (byte & 0x7f) * multiplier;
       if (byte < 0x80) return value;
     }
   }

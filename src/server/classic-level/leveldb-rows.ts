@@ -35,34 +35,34 @@ export async function* readRows(
     }
     await file.close();
   }
-  const sources = [new EntryCursor(singleBlock(logEntries.sort(compareEntries)))];
-  await sources[0]?.nextBlock();
+  const cursors = [new EntryCursor(singleBlock(logEntries.sort(compareEntries)))];
+  await cursors[0]?.nextBlock();
   let lastKey: Uint8Array | undefined;
   try {
     for (;;) {
-      const smallestSource = sources.reduce(
+      const smallestCursor = cursors.reduce(
         (best: EntryCursor | undefined, candidate) => (best && !candidate.isBefore(best) ? best : candidate),
         undefined,
       );
       const [table] = tables;
-      const entry = smallestSource?.entry;
+      const entry = smallestCursor?.entry;
       if (table !== undefined && (entry === undefined || compareBytes(table.smallestKey, entry.key) <= 0)) {
         tables.shift();
-        const source = new EntryCursor(readTableFile(disk, table.path, onCorruption));
-        sources.push(source);
-        await source.nextBlock();
+        const cursor = new EntryCursor(readTableFile(disk, table.path, onCorruption));
+        cursors.push(cursor);
+        await cursor.nextBlock();
         continue;
       }
-      if (smallestSource === undefined || entry === undefined) return;
+      if (smallestCursor === undefined || entry === undefined) return;
       if (lastKey === undefined || compareBytes(lastKey, entry.key) !== 0) {
         lastKey = entry.key;
         if (entry.value !== undefined) yield { key: entry.key, value: entry.value };
       }
-      if (!smallestSource.advanceInBlock()) await smallestSource.nextBlock();
-      if (smallestSource.entry === undefined) sources.splice(sources.indexOf(smallestSource), 1);
+      if (!smallestCursor.advanceInBlock()) await smallestCursor.nextBlock();
+      if (smallestCursor.entry === undefined) cursors.splice(cursors.indexOf(smallestCursor), 1);
     }
   } finally {
-    for (const source of sources) await source.close();
+    for (const cursor of cursors) await cursor.close();
   }
 }
 
@@ -133,13 +133,13 @@ async function* readTableFile(
  * (1 put, 0 delete), the key and, for a put, the value.
  */
 function decodeBatch(record: Uint8Array): LevelEntry[] {
-  const cursor = new LittleEndianReader(record);
-  let sequence = cursor.uintLE(8);
+  const reader = new LittleEndianReader(record);
+  let sequence = reader.uintLE(8);
   const entries: LevelEntry[] = [];
-  for (let remaining = cursor.uintLE(4); remaining > 0; remaining--) {
-    const isPut = cursor.uintLE(1) === 1;
-    const key = cursor.lengthPrefixed();
-    entries.push({ key, sequence: sequence++, value: isPut ? cursor.lengthPrefixed() : undefined });
+  for (let remaining = reader.uintLE(4); remaining > 0; remaining--) {
+    const isPut = reader.uintLE(1) === 1;
+    const key = reader.lengthPrefixed();
+    entries.push({ key, sequence: sequence++, value: isPut ? reader.lengthPrefixed() : undefined });
   }
   return entries;
 }
@@ -154,28 +154,28 @@ interface LevelFiles {
 async function listFiles(disk: Disk, folder: string): Promise<LevelFiles> {
   const names = (await disk.list(folder)).map(({ name }) => name);
   const currentFile = await disk.open(`${folder}/${currentFileName}`, 'read');
-  const text = new Uint8Array(await currentFile.size());
-  await currentFile.read(text, 0);
+  const bytes = new Uint8Array(await currentFile.size());
+  await currentFile.read(bytes, 0);
   await currentFile.close();
-  const manifest = new TextDecoder().decode(text).trim();
-  if (!names.includes(manifest))
+  const manifestName = new TextDecoder().decode(bytes).trim();
+  if (!names.includes(manifestName))
     throw corruptDatabaseError(folder, `${currentFileName} refers to a manifest file that does not exist`);
-  const file = await disk.open(`${folder}/${manifest}`, 'read');
+  const file = await disk.open(`${folder}/${manifestName}`, 'read');
   const tableList = new TableList();
   try {
     const failOnCorruption: CorruptionHandler = ({ reason }) => {
-      throw corruptDatabaseError(folder, `${manifest}: ${reason}`);
+      throw corruptDatabaseError(folder, `${manifestName}: ${reason}`);
     };
     for await (const edit of readLogRecords(file, failOnCorruption))
       tableList.apply(new LittleEndianReader(edit));
   } finally {
     await file.close();
   }
-  const tables = Array.from(tableList.tables, ([number, smallestKey]) => {
+  const tables = Array.from(tableList.tables, ([tableNumber, smallestKey]) => {
     const name = names.find(
-      (candidate) => /\.(ldb|sst)$/.test(candidate) && Number.parseInt(candidate, 10) === number,
+      (candidate) => /\.(ldb|sst)$/.test(candidate) && Number.parseInt(candidate, 10) === tableNumber,
     );
-    if (name === undefined) throw corruptDatabaseError(folder, `table ${number} is missing`);
+    if (name === undefined) throw corruptDatabaseError(folder, `table ${tableNumber} is missing`);
     return { path: `${folder}/${name}`, smallestKey };
   });
   const logs = names.filter(
@@ -207,9 +207,9 @@ class TableList {
         this.tables.delete(edit.varint());
       } else if (tag === 7) {
         edit.varint();
-        const number = edit.varint();
+        const tableNumber = edit.varint();
         edit.varint();
-        added.set(number, decodeEntry(edit.lengthPrefixed(), edit.bytes).key);
+        added.set(tableNumber, decodeEntry(edit.lengthPrefixed(), edit.bytes).key);
         edit.lengthPrefixed();
       } else {
         // The other tags each hold one varint that is not needed here: the next file number, the last sequence number or the previous log
@@ -218,7 +218,7 @@ class TableList {
       }
     }
     // Apply additions last, because a table that moves to another level is both removed and added in the same change.
-    for (const [number, smallestKey] of added) this.tables.set(number, smallestKey);
+    for (const [tableNumber, smallestKey] of added) this.tables.set(tableNumber, smallestKey);
   }
 }
 

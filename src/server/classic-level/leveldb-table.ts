@@ -42,22 +42,22 @@ export async function* readTableBlocks(
   await file.read(footer, Math.max(0, size - footerBytes));
   const isTable = readUint32LE(footer, 40) === 0x8b80fb57 && readUint32LE(footer, 44) === 0xdb477524;
   if (!isTable) return onCorruption({ file: file.path, offset: 0, reason: 'the table footer is missing' });
-  const handles = new LittleEndianReader(footer);
-  readHandle(handles);
-  const index = await readBlock(file, readHandle(handles), onCorruption);
-  for (const [, value] of index) {
+  const footerReader = new LittleEndianReader(footer);
+  readHandle(footerReader);
+  const indexBlock = await readBlock(file, readHandle(footerReader), onCorruption);
+  for (const [, value] of indexBlock) {
     const entries = await readBlock(file, readHandle(new LittleEndianReader(value)), onCorruption);
-    yield entries.map(([key, stored]) => decodeEntry(key, stored));
+    yield entries.map(([key, rawValue]) => decodeEntry(key, rawValue));
   }
 }
 
 /** Builds an entry by splitting a LevelDB internal key into the user key, sequence number and kind. */
 export function decodeEntry(internalKey: Uint8Array, value: Uint8Array): LevelEntry {
-  const keyBytes = internalKey.length - sequenceBytes;
-  const low = readUint32LE(internalKey, keyBytes);
-  const sequence = readUint32LE(internalKey, keyBytes + 4) * 2 ** 24 + (low >>> 8);
+  const keyLength = internalKey.length - sequenceBytes;
+  const low = readUint32LE(internalKey, keyLength);
+  const sequence = readUint32LE(internalKey, keyLength + 4) * 2 ** 24 + (low >>> 8);
   return {
-    key: internalKey.subarray(0, keyBytes),
+    key: internalKey.subarray(0, keyLength),
     sequence,
     value: (low & 0xff) === 0 ? undefined : value,
   };
@@ -71,8 +71,8 @@ interface BlockHandle {
   readonly length: number;
 }
 
-function readHandle(cursor: LittleEndianReader): BlockHandle {
-  return { offset: cursor.varint(), length: cursor.varint() };
+function readHandle(reader: LittleEndianReader): BlockHandle {
+  return { offset: reader.varint(), length: reader.varint() };
 }
 
 async function readBlock(
@@ -80,30 +80,33 @@ async function readBlock(
   { offset, length }: BlockHandle,
   onCorruption: CorruptionHandler,
 ): Promise<readonly StoredEntry[]> {
-  const stored = new Uint8Array(length + blockTrailerBytes);
-  const bytesRead = await file.read(stored, offset);
-  if (bytesRead < stored.length || readMaskedCrc(stored, length + 1) !== crc32c(stored, 0, length + 1)) {
+  const rawBlock = new Uint8Array(length + blockTrailerBytes);
+  const bytesRead = await file.read(rawBlock, offset);
+  if (
+    bytesRead < rawBlock.length ||
+    readMaskedCrc(rawBlock, length + 1) !== crc32c(rawBlock, 0, length + 1)
+  ) {
     onCorruption({ file: file.path, offset, reason: 'a block fails its checksum' });
     return [];
   }
-  const data = stored.subarray(0, length);
-  return decodeBlock(stored[length] === 1 ? decompressSnappy(data) : data);
+  const data = rawBlock.subarray(0, length);
+  return decodeBlock(rawBlock[length] === 1 ? decompressSnappy(data) : data);
 }
 
 function decodeBlock(block: Uint8Array): StoredEntry[] {
-  const restarts = readUint32LE(block, block.length - 4);
-  const end = block.length - 4 * (restarts + 1);
-  const cursor = new LittleEndianReader(block);
+  const restartCount = readUint32LE(block, block.length - 4);
+  const end = block.length - 4 * (restartCount + 1);
+  const reader = new LittleEndianReader(block);
   const entries: StoredEntry[] = [];
   let previousKey = new Uint8Array(0);
-  while (cursor.offset < end) {
-    const sharedBytes = cursor.varint();
-    const restBytes = cursor.varint();
-    const valueBytes = cursor.varint();
+  while (reader.offset < end) {
+    const sharedBytes = reader.varint();
+    const restBytes = reader.varint();
+    const valueBytes = reader.varint();
     const key = new Uint8Array(sharedBytes + restBytes);
     key.set(previousKey.subarray(0, sharedBytes));
-    key.set(cursor.take(restBytes), sharedBytes);
-    entries.push([key, cursor.take(valueBytes)]);
+    key.set(reader.take(restBytes), sharedBytes);
+    entries.push([key, reader.take(valueBytes)]);
     previousKey = key;
   }
   return entries;
@@ -111,21 +114,21 @@ function decodeBlock(block: Uint8Array): StoredEntry[] {
 
 /** Decompresses a Snappy block, which consists of literals and back-references to earlier output. */
 function decompressSnappy(compressed: Uint8Array): Uint8Array {
-  const cursor = new LittleEndianReader(compressed);
-  const bytes = new Uint8Array(cursor.varint());
+  const reader = new LittleEndianReader(compressed);
+  const bytes = new Uint8Array(reader.varint());
   let outputOffset = 0;
-  while (!cursor.isAtEnd) {
-    const tag = cursor.uintLE(1);
+  while (!reader.isAtEnd) {
+    const tag = reader.uintLE(1);
     const kind = tag & 3;
     if (kind === 0) {
       const inlineLength = tag >>> 2;
-      const length = 1 + (inlineLength < 60 ? inlineLength : cursor.uintLE(inlineLength - 59));
-      bytes.set(cursor.take(length), outputOffset);
+      const length = 1 + (inlineLength < 60 ? inlineLength : reader.uintLE(inlineLength - 59));
+      bytes.set(reader.take(length), outputOffset);
       outputOffset += length;
       continue;
     }
     const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
-    const distance = kind === 1 ? (tag >>> 5) * 256 + cursor.uintLE(1) : cursor.uintLE(kind === 2 ? 2 : 4);
+    const distance = kind === 1 ? (tag >>> 5) * 256 + reader.uintLE(1) : reader.uintLE(kind === 2 ? 2 : 4);
     // Copy byte by byte, because the source and destination may overlap.
     for (const end = outputOffset + length; outputOffset < end; outputOffset++)
       bytes[outputOffset] = bytes[outputOffset - distance] ?? 0;

@@ -170,14 +170,14 @@ async function describeUnseenPeers(
   node: ClusterNode,
   nodes: readonly ClusterNode[],
 ): Promise<string | undefined> {
-  let peersUp: readonly string[];
+  let livePeerIds: readonly string[];
   try {
-    peersUp = await new KeyClient(node.address).fetchLivePeers();
+    livePeerIds = await new KeyClient(node.address).fetchLivePeers();
   } catch (error) {
     if (error instanceof AuthFailure) throw error;
     return `${formatNode(node)} did not report which peers are up: ${errorMessageOf(error)}`;
   }
-  const unseenIds = nodes.filter(({ id }) => id !== node.id && !peersUp.includes(id)).map(({ id }) => id);
+  const unseenIds = nodes.filter(({ id }) => id !== node.id && !livePeerIds.includes(id)).map(({ id }) => id);
   if (unseenIds.length === 0) return undefined;
   return `${formatNode(node)} does not see ${unseenIds.join(', ')} yet`;
 }
@@ -191,6 +191,9 @@ async function waitForResponse(
     timeoutMs: waitMs,
   });
   if (isResponding) return { ok: true };
-  const logs = formatCommandLine('logs', node.id, ...cluster.cliArgs);
-  return { ok: false, message: `${formatNode(node)} is running but not responding. Read its log: ${logs}` };
+  const logsCommand = formatCommandLine('logs', node.id, ...cluster.cliArgs);
+  return {
+    ok: false,
+    message: `${formatNode(node)} is running but not responding. Read its log: ${logsCommand}`,
+  };
 }

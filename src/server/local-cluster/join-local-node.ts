@@ -25,16 +25,16 @@ export interface JoinOptions {
 export async function joinLocalNode(cluster: LocalCluster, id: string, options: JoinOptions): Promise<void> {
   if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is not a valid node id.`);
   const workers = await planNewNode(cluster, id, options);
-  const [first] = workers;
-  if (first === undefined) return;
-  const dataDirectory = dataDirectoryOf(cluster, first);
+  const [firstWorker] = workers;
+  if (firstWorker === undefined) return;
+  const dataDirectory = dataDirectoryOf(cluster, firstWorker);
   if (await hasData(dataDirectory)) {
     throw new CommandFailure(
       `${dataDirectory} contains obsolete data from an earlier node named ${id}. Move the directory away, then try again.`,
     );
   }
-  const zone = options.zone ?? (first.zone === '' ? undefined : first.zone);
-  const certificate = resolvePeerTls(first, cluster.settings.peerTls, {});
+  const zone = options.zone ?? (firstWorker.zone === '' ? undefined : firstWorker.zone);
+  const certificate = resolvePeerTls(firstWorker, cluster.settings.peerTls, {});
   await joinCluster(workers, {
     seed: await findLiveMember(cluster),
     zone,
@@ -46,13 +46,13 @@ export async function joinLocalNode(cluster: LocalCluster, id: string, options: 
 
 /** The workers of the new node: from its entry in the nodes file if it has one, or else a single process on the next free port. */
 async function planNewNode(
-  { file, settings }: LocalCluster,
+  { fileSettings, settings }: LocalCluster,
   id: NodeId,
   { weight = 1 }: JoinOptions,
 ): Promise<readonly ClusterNode[]> {
-  const listedNode = file.nodes.find((node) => node.id === id);
-  if (listedNode !== undefined) return listWorkers(file, listedNode);
-  const usedPorts = [...file.nodes, ...settings.nodes].flatMap((node) => [
+  const listedNode = fileSettings.nodes.find((node) => node.id === id);
+  if (listedNode !== undefined) return listWorkers(fileSettings, listedNode);
+  const usedPorts = [...fileSettings.nodes, ...settings.nodes].flatMap((node) => [
     node.address.port,
     clientAddressOf(node).port,
     node.peerAddress?.port ?? 0,

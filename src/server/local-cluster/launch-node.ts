@@ -44,13 +44,13 @@ export async function checkPorts(cluster: LocalCluster, node: ClusterNode): Prom
   for (const address of [node.worker?.sharedAddress, ...workerAddresses]) {
     if (address === undefined) continue;
     const code = await tryBind(address);
-    const text = formatAddress(address);
+    const addressText = formatAddress(address);
     if (code === undefined) continue;
     const problem =
       code === 'EADDRINUSE'
         ? `is in use by another program: stop it, or give ${node.id} another address (${code})`
         : `cannot be bound on this machine (${code}): every node of a local cluster needs a local address`;
-    return `${text}, the address of ${node.id}, ${problem}`;
+    return `${addressText}, the address of ${node.id}, ${problem}`;
   }
   return undefined;
 }
@@ -111,14 +111,14 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logOffset: 
 
 function spawnNode(cluster: LocalCluster, node: ClusterNode, dataDirectory: string): ChildProcess {
   // The nodes of a local cluster share this machine's memory.
-  const heap = chooseHeapOptions(cluster.settings.nodes.length);
-  const env = { ...childEnvironment(), ...heap.env };
-  const log = openSync(logPathOf(dataDirectory), 'a');
+  const heapOptions = chooseHeapOptions(cluster.settings.nodes.length);
+  const env = { ...childEnvironment(), ...heapOptions.env };
+  const logFd = openSync(logPathOf(dataDirectory), 'a');
   try {
     const child = spawn(
       process.execPath,
       [
-        ...heap.flags,
+        ...heapOptions.flags,
         mainPath(),
         'serve',
         '--id',
@@ -128,13 +128,13 @@ function spawnNode(cluster: LocalCluster, node: ClusterNode, dataDirectory: stri
         '--data-dir',
         dataDirectory,
       ],
-      { detached: true, windowsHide: true, stdio: ['ignore', log, log], env },
+      { detached: true, windowsHide: true, stdio: ['ignore', logFd, logFd], env },
     );
     child.on('error', () => undefined);
     child.unref();
     return child;
   } finally {
-    closeSync(log);
+    closeSync(logFd);
   }
 }
 

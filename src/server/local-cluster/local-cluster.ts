@@ -30,7 +30,7 @@ export interface LocalCluster {
   /** The cluster settings, with the current members as `nodes` (see `local-members.ts`). */
   readonly settings: ClusterSettings;
   /** The settings of the nodes file alone, without later membership changes. */
-  readonly file: ClusterSettings;
+  readonly fileSettings: ClusterSettings;
   /**
    * The newest cluster record on this machine; undefined while the nodes file alone defines the
    * members.
@@ -56,13 +56,17 @@ export async function openLocalCluster(location: ClusterLocation): Promise<Local
   const [configPath, dataRoot] = [resolve(path), resolve(location.dataDir)];
   const isDefault =
     resolve(location.config) === resolve(defaultConfigPath) && dataRoot === resolve(defaultDataRoot);
-  const file = await readNodesFile(path);
-  const { nodes, record } = await readLocalMembers(file, dataRoot, computeInitialFingerprint(file));
+  const fileSettings = await readNodesFile(path);
+  const { nodes, record } = await readLocalMembers(
+    fileSettings,
+    dataRoot,
+    computeInitialFingerprint(fileSettings),
+  );
   return {
-    settings: { ...file, nodes },
-    file,
+    settings: { ...fileSettings, nodes },
+    fileSettings,
     record,
-    driftWarning: record && describeMemberMismatch(file, record),
+    driftWarning: record && describeMemberMismatch(fileSettings, record),
     configPath,
     dataRoot,
     cliArgs: isDefault ? [] : ['--config', configPath, '--data-dir', dataRoot],
@@ -92,9 +96,12 @@ export function selectNodes(cluster: LocalCluster, ids: readonly string[]): read
 }
 
 /** Finds a member by its id. Throws `CONFIG_INVALID` if the id is unknown or the member has left the cluster. */
-export function findLocalNode({ settings, file, dataRoot, cliArgs }: LocalCluster, id: string): ClusterNode {
+export function findLocalNode(
+  { settings, fileSettings, dataRoot, cliArgs }: LocalCluster,
+  id: string,
+): ClusterNode {
   const isListedIn = ({ nodes }: ClusterSettings): boolean => nodes.some((node) => node.id === id);
-  if (isListedIn(settings) || !isListedIn(file)) return findNode(settings, id);
+  if (isListedIn(settings) || !isListedIn(fileSettings)) return findNode(settings, id);
   throw new StoreError(
     'CONFIG_INVALID',
     `${id} is no longer a member of the cluster. To add it again, move ${join(dataRoot, id)} away, then run: ` +

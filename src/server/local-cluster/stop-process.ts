@@ -23,9 +23,9 @@ export async function stopNode(
   processes: readonly RunningProcess[],
   timeoutMs: number,
 ): Promise<StopOutcome> {
-  const [first] = processes;
-  if (first === undefined) return 'not-running';
-  sendSignal(first.pid, 'SIGTERM');
+  const [mainProcess] = processes;
+  if (mainProcess === undefined) return 'not-running';
+  sendSignal(mainProcess.pid, 'SIGTERM');
   if (await waitForExit(processes, timeoutMs)) return 'stopped';
   return kill(processes);
 }
@@ -45,9 +45,9 @@ function waitForExit(processes: readonly RunningProcess[], timeoutMs: number): P
   );
 }
 
-function sendSignal(pid: number, name: 'SIGTERM' | 'SIGKILL'): void {
+function sendSignal(pid: number, signal: 'SIGTERM' | 'SIGKILL'): void {
   try {
-    process.kill(pid, name);
+    process.kill(pid, signal);
   } catch (error) {
     // The process exited just before the signal.
     if (errnoOf(error) === 'ESRCH') return;
