@@ -116,7 +116,7 @@ async function ask(sides: readonly Side[]): Promise<void> {
   for (let request = 0; request < requests;) {
     const due = Math.min(requests, Math.floor(((performance.now() - beganAtMs) * rate) / 1_000));
     for (; request < due; request++) {
-      const key = keyOf(zipf.draw(random));
+      const key = keyOf(zipf.drawIndex(random));
       const isCounted = request >= requests / 3;
       for (const side of sides) {
         const asked: Promise<unknown> = side.ask(key, isCounted).finally(() => underWay.delete(asked));

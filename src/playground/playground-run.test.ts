@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { inMacrotask } from '../sim/kernel/drain.ts';
-import { playStory } from '../sim/stories/play-story.ts';
+import { runStory } from '../sim/stories/play-story.ts';
 import type { RunReport } from './run-report.ts';
 import { PlaygroundRun } from './playground-run.ts';
 
@@ -11,7 +11,7 @@ import { PlaygroundRun } from './playground-run.ts';
  * Plays the steps. Returns the reports by their steps, the last one for repeated steps, and the report of the last step as ''.
  */
 async function watch(story: string, seed = 7): Promise<Map<string, RunReport>> {
-  const run = new PlaygroundRun({ seed, nextTick: turn });
+  const run = new PlaygroundRun({ seed, nextMacrotask: turn });
   const reports = new Map<string, RunReport>();
   for (const step of story.split('\n').filter((line) => /^\w/.test(line))) {
     const report = await run.step(step);
@@ -27,7 +27,7 @@ function captionsOf(report: RunReport | undefined): string {
 test('watching a run does not change it, and shows hints, handoff and tombstones', async () => {
   const story = readFileSync(new URL('../sim/stories/delete.story', import.meta.url), 'utf8');
   const reports = await watch(story);
-  const { traceHash } = await inMacrotask(() => playStory(story));
+  const { traceHash } = await inMacrotask(() => runStory(story));
   assert.equal(reports.get('')?.traceHash, traceHash);
 
   const deleted = reports.get('delete n1 cart/1');

@@ -45,7 +45,7 @@ export class PlaygroundRun {
   /** The copies that each node had when it was last up. */
   readonly #copiesByNode = new Map<string, readonly TimestampedCopy[]>();
 
-  constructor(options: { readonly seed: number; readonly nextTick: NextMacrotask }) {
+  constructor(options: { readonly seed: number; readonly nextMacrotask: NextMacrotask }) {
     const traceLog = new TraceLog((line) => {
       const parsed = JSON.parse(line) as TraceLine;
       if (parsed.kind === 'disk') return;
@@ -69,7 +69,7 @@ export class PlaygroundRun {
     let output: readonly string[] = [];
     let problem: string | undefined;
     try {
-      output = await this.#run.play(() => executeCommand(this.#cluster, command));
+      output = await this.#run.runScenario(() => executeCommand(this.#cluster, command));
       if (name === 'replace-disk' || name === 'roll-back-disk')
         for (const id of ids) this.#copiesByNode.delete(id);
     } catch (error) {
@@ -85,7 +85,7 @@ export class PlaygroundRun {
     const { isCreated } = this.#cluster;
     const nodes = isCreated ? this.#cluster.nodes : [];
     const regions = isCreated ? this.#cluster.regions : [];
-    const partitions = regions[0]?.[1].placement.partitions ?? 0;
+    const partitionCount = regions[0]?.[1].placement.partitions ?? 0;
     const key = [...this.#keys].at(-1);
     for (const node of nodes)
       if (node.store !== undefined) this.#copiesByNode.set(node.id, this.#listCopies(node));
@@ -100,12 +100,12 @@ export class PlaygroundRun {
       rings: regions.map(([name, { nodes: regionNodes, placement }]) => ({
         region: regions.length > 1 ? name : '',
         nodes: regionNodes.map(({ id }) => id),
-        primaries: Array.from({ length: partitions }, (_, index) => placement.replicaIds(index)[0] ?? ''),
+        primaries: Array.from({ length: partitionCount }, (_, index) => placement.replicaIds(index)[0] ?? ''),
       })),
       remoteRegion:
         regions.length > 1 ? { latencyMs: regionLatencyMs, lagMs: this.#computeLagMs(regions) } : undefined,
       key,
-      partition: key === undefined ? undefined : partitionOf(murmurHash(encodeUtf8(key)), partitions),
+      partition: key === undefined ? undefined : partitionOf(murmurHash(encodeUtf8(key)), partitionCount),
       micros: scheduler.nowMicros,
       traceHash: scheduler.trace.toString(),
     };
@@ -113,10 +113,10 @@ export class PlaygroundRun {
 
   /** The replication lag: the age of the oldest update that some region still lacks, among the keys used so far. */
   #computeLagMs(regions: StoryCluster['regions']): number {
-    const copies = regions.map(([, { nodes }]) =>
+    const copiesByRegion = regions.map(([, { nodes }]) =>
       nodes.flatMap(({ id }) => this.#copiesByNode.get(id) ?? []),
     );
-    const allCopies = copies.flat();
+    const allCopies = copiesByRegion.flat();
     let oldestMicros = Infinity;
     for (const key of this.#keys) {
       const newestTimestamp = (regionCopies: readonly TimestampedCopy[]): string =>
@@ -125,7 +125,7 @@ export class PlaygroundRun {
           '',
         );
       const newest = newestTimestamp(allCopies);
-      if (copies.some((regionCopies) => newestTimestamp(regionCopies) !== newest))
+      if (copiesByRegion.some((regionCopies) => newestTimestamp(regionCopies) !== newest))
         oldestMicros = Math.min(oldestMicros, this.#storedAtMicros.get(`${newest} ${key}`) ?? Infinity);
     }
     return oldestMicros === Infinity ? 0 : (this.#run.world.scheduler.nowMicros - oldestMicros) / 1_000;
@@ -137,9 +137,9 @@ export class PlaygroundRun {
   }
 
   #buildViews(nodes: readonly SimNode[]): NodeView[] {
-    const newest = new Map<string, string>();
+    const newestByKey = new Map<string, string>();
     for (const { key, timestamp } of [...this.#copiesByNode.values()].flat()) {
-      if (timestamp > (newest.get(key) ?? '')) newest.set(key, timestamp);
+      if (timestamp > (newestByKey.get(key) ?? '')) newestByKey.set(key, timestamp);
     }
     return nodes.map((node) => ({
       id: node.id,
@@ -147,7 +147,7 @@ export class PlaygroundRun {
       copies: (this.#copiesByNode.get(node.id) ?? []).map(({ key, timestamp }): KeyCopy => ({
         key,
         value: this.#values.get(`${timestamp} ${key}`),
-        isNewest: newest.get(key) === timestamp,
+        isNewest: newestByKey.get(key) === timestamp,
       })),
       hints: node.store?.hints().map(({ target, count }) => ({ target, count })) ?? [],
     }));

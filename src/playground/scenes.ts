@@ -73,19 +73,19 @@ class SceneSequencer {
   #firstOpenIndex = 0;
   #lastMicros = 0;
 
-  /** Returns the scene to which a node's current action belongs. If the action sends a message, `message` identifies it. */
-  builderFor(node: string, micros: number, message?: string): SceneBuilder {
+  /** Returns the scene to which a node's current action belongs. If the action sends a message, `messageKey` identifies it. */
+  builderFor(node: string, micros: number, messageKey?: string): SceneBuilder {
     if (micros - this.#lastMicros > sceneGapMicros) this.#firstOpenIndex = this.#builders.length;
     this.#lastMicros = micros;
     const index = Math.max(this.#firstOpenIndex, (this.#lastReceivedScene.get(node) ?? -1) + 1);
-    if (message !== undefined) this.#sceneByMessage.set(message, index);
+    if (messageKey !== undefined) this.#sceneByMessage.set(messageKey, index);
     return (this.#builders[index] ??= new SceneBuilder(micros));
   }
 
-  markReceived(node: string, message: string): void {
+  markReceived(node: string, messageKey: string): void {
     this.#lastReceivedScene.set(
       node,
-      Math.max(this.#lastReceivedScene.get(node) ?? -1, this.#sceneByMessage.get(message) ?? -1),
+      Math.max(this.#lastReceivedScene.get(node) ?? -1, this.#sceneByMessage.get(messageKey) ?? -1),
     );
   }
 

@@ -35,7 +35,7 @@ let run: PlaygroundRun | undefined;
 let queueTail = Promise.resolve();
 
 self.addEventListener('message', ({ data }) => {
-  if (typeof data === 'number') run = new PlaygroundRun({ seed: data, nextTick: yieldToEventLoop });
+  if (typeof data === 'number') run = new PlaygroundRun({ seed: data, nextMacrotask: yieldToEventLoop });
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a worker is no window
   else queueTail = queueTail.then(async () => self.postMessage(await run?.step(String(data))));
 });

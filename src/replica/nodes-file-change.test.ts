@@ -22,7 +22,7 @@ async function fill({ node, world }: SimHarness): Promise<void> {
 
 /** Restarts the cluster with another nodes file, and returns true if all its nodes start. */
 function restartWith({ cluster }: SimHarness, numbers: readonly number[]): Promise<boolean> {
-  cluster.powerLoss('lose');
+  cluster.cutPower('lose');
   cluster.changeMembers(numbers.map((number) => ({ id: `n${number}` as NodeId, weight: 1, zone: '' })));
   return cluster.startAll(2 * second);
 }

@@ -65,8 +65,8 @@ async function readCopy(
 }
 
 /** The Merkle root hash of each partition, on each of its replicas. */
-export function collectPartitionHashes(cluster: SimCluster, partitions: number): PartitionHashes[] {
-  return Array.from({ length: partitions }, (_, partition) => ({
+export function collectPartitionHashes(cluster: SimCluster, partitionCount: number): PartitionHashes[] {
+  return Array.from({ length: partitionCount }, (_, partition) => ({
     partition,
     hashes: cluster.placement.replicaIds(partition).flatMap((replicaId) => {
       const hash = cluster.nodes.find(({ id }) => id === replicaId)?.store?.partitionHash(partition);

@@ -14,7 +14,7 @@ export function createDefaultCluster(
   world: World,
   options: {
     /** The number of nodes; 3 by default. */
-    readonly nodes?: number;
+    readonly nodeCount?: number;
     readonly names?: readonly string[];
     /** Another cluster's network to share, so that the two clusters can be linked as regions. */
     readonly network?: SimNetwork;
@@ -24,24 +24,24 @@ export function createDefaultCluster(
     readonly startsNearWraparound?: boolean;
   } = {},
 ): SimCluster {
-  const { nodes = 3, network } = options;
-  const { names = Array.from({ length: nodes }, (_, index) => `n${index + 1}`) } = options;
+  const { nodeCount = 3, network } = options;
+  const { names = Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`) } = options;
   return new SimCluster(world, {
     members: names.map(createMember),
     startsNearWraparound: options.startsNearWraparound,
     ...(network === undefined ? {} : { network }),
     config: {
       clusterName: 'simulated',
-      partitions: choosePartitionCount(nodes, 16),
+      partitions: choosePartitionCount(nodeCount, 16),
       quorum: { n: 3, r: 2, w: 2 },
       quorumMode: 'sloppy',
       valueBytesMax: storageLimits.valueBytesDefault,
       timing: defaultTiming,
       ...options.config,
     },
-    openStore: ({ config: { partitions, partitioner, valueBytesMax }, ...ports }) =>
+    openStore: ({ config: { partitions, partitioner, valueBytesMax }, ...dependencies }) =>
       openLogStore({
-        ...ports,
+        ...dependencies,
         checksum: crc32,
         partitions,
         partitioner,

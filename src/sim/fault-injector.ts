@@ -53,7 +53,7 @@ export class FaultInjector {
   /** The number of stepped clocks, including corrected clocks that other nodes may still believe to be wrong. */
   #wrongClockCount = 0;
   #hasLaggedClock = false;
-  readonly #cancelReadErrors = new Map<NodeId, () => void>();
+  readonly #readErrorCancels = new Map<NodeId, () => void>();
 
   /** `randomLabel` is the label of the random number stream. Give a second cluster a different label, so that it gets different faults. */
   constructor(options: {
@@ -81,13 +81,13 @@ export class FaultInjector {
       armedCrashes: () => this.#armCrash(),
       // Torn writes have no loop of their own, because they are injected as part of power losses.
       tornWrites: undefined,
-      partitions: () => void this.#partition(),
+      partitions: () => void this.#partitionNetwork(),
       oneWayPartitions: () => void this.#blockOneWay(),
-      slowLinks: () => void this.#slowLink(),
-      slowOwners: () => void this.#slowReplica(),
+      slowLinks: () => void this.#slowDownLink(),
+      slowOwners: () => void this.#slowDownNode(),
       resets: () => this.#resetConnection(),
       pauses: () => void this.#pause(),
-      slowDisks: () => void this.#slowDisk(),
+      slowDisks: () => void this.#slowDownDisk(),
       diskErrors: () => this.#failDisk(),
       readErrors: () => void this.#failReads(),
       fullDisks: () => void this.#fillDisk(),
@@ -192,7 +192,7 @@ export class FaultInjector {
   }
 
   #crashAll(): void {
-    this.#cluster.powerLoss(this.#drawPowerLoss().unsynced);
+    this.#cluster.cutPower(this.#drawPowerLoss().unsynced);
   }
 
   #armCrash(): void {
@@ -208,9 +208,9 @@ export class FaultInjector {
   /** The workers of the machine on which `node` runs. */
   #workersOnSameMachine(node: SimNode): readonly SimNode[] {
     const { nodes } = this.#cluster;
-    const { workers } = this.#plan;
-    const first = nodes.indexOf(node) - (nodes.indexOf(node) % workers);
-    return nodes.slice(first, first + workers);
+    const { workers: workerCount } = this.#plan;
+    const first = nodes.indexOf(node) - (nodes.indexOf(node) % workerCount);
+    return nodes.slice(first, first + workerCount);
   }
 
   #wipeDisk(): void {
@@ -282,12 +282,15 @@ export class FaultInjector {
     if (!this.#stopped) for (const node of nodes) this.#resetClock(node);
   }
 
-  async #partition(): Promise<void> {
+  async #partitionNetwork(): Promise<void> {
     const { network, nodes } = this.#cluster;
     const ids = nodes.map((node) => node.id);
-    const { workers } = this.#plan;
-    const isLeft = Array.from({ length: Math.ceil(ids.length / workers) }, () => this.#random.below(2) === 0);
-    const left = ids.filter((_, index) => isLeft[Math.floor(index / workers)]);
+    const { workers: workerCount } = this.#plan;
+    const isLeftByMachine = Array.from(
+      { length: Math.ceil(ids.length / workerCount) },
+      () => this.#random.below(2) === 0,
+    );
+    const left = ids.filter((_, index) => isLeftByMachine[Math.floor(index / workerCount)]);
     const right = ids.filter((id) => !left.includes(id));
     const mode = this.#random.below(2) === 0 ? 'drop' : 'hold';
     this.#world.note(`partition [${left.join()}] | [${right.join()}] (${mode})`);
@@ -306,7 +309,7 @@ export class FaultInjector {
     this.#cluster.network.unblock(from, to);
   }
 
-  async #slowLink(): Promise<void> {
+  async #slowDownLink(): Promise<void> {
     const [from, to] = [this.#pickNode().id, this.#pickNode().id];
     const { network } = this.#cluster;
     const delayMicrosMax = this.#random.between(1_000, slowLinkMicrosMax);
@@ -320,7 +323,7 @@ export class FaultInjector {
     network.setLink(from, to, undefined);
   }
 
-  async #slowReplica(): Promise<void> {
+  async #slowDownNode(): Promise<void> {
     const { network, nodes } = this.#cluster;
     const slowId = this.#pickNode().id;
     const delayMicrosMax = this.#random.between(10_000, slowReplicaMicrosMax);
@@ -379,8 +382,8 @@ export class FaultInjector {
     const readFault = { operation: 'read', pathIncludes: 'log/' } as const;
     if (this.#random.below(2) === 0) {
       // Cancel any read failures that are still pending, since startup tolerates only a few read errors.
-      this.#cancelReadErrors.get(id)?.();
-      this.#cancelReadErrors.set(id, disk.failNext({ ...readFault, times: this.#random.between(1, 3) }));
+      this.#readErrorCancels.get(id)?.();
+      this.#readErrorCancels.set(id, disk.failNext({ ...readFault, times: this.#random.between(1, 3) }));
       return;
     }
     this.#world.note(`the disk of ${id} cannot be read`);
@@ -425,7 +428,7 @@ export class FaultInjector {
     node.disk.capacityBytes = Number.POSITIVE_INFINITY;
   }
 
-  async #slowDisk(): Promise<void> {
+  async #slowDownDisk(): Promise<void> {
     const node = this.#pickNode();
     node.diskLatency = slowDisk;
     await this.#world.sleep(this.#random.skewed(0, pauseMicrosMax));

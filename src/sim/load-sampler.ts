@@ -33,14 +33,14 @@ export class LoadSampler {
   }
 
   /** For each node and metric, the sample with the maximum value. */
-  get samples(): LoadSample[] {
+  get peakSamples(): LoadSample[] {
     return [...this.#peaks.values()];
   }
 
   /** Takes samples until `stop` is called. */
   async run(): Promise<void> {
     while (!this.#stopped) {
-      for (const sample of this.sample()) this.#recordPeak(sample);
+      for (const sample of this.sampleNow()) this.#recordPeak(sample);
       await this.#world.sleep(sampleIntervalMicros);
     }
   }
@@ -50,7 +50,7 @@ export class LoadSampler {
   }
 
   /** The current load of every serving node. */
-  sample(): LoadSample[] {
+  sampleNow(): LoadSample[] {
     const micros = this.#world.scheduler.nowMicros;
     return this.#cluster.nodes.flatMap(({ id, load }) =>
       load === undefined ? [] : [{ node: id, micros, load }],

@@ -23,18 +23,18 @@ export function withNarration(node: NodeId, store: Store, { narrator, traceLog }
     const value = version === undefined || version.tombstone ? undefined : formatValue(version.value);
     traceLog.add('store', node, { key: formatKey(key), text, value });
   };
-  const reportMerged = ({ key, version }: StoredRecord, result: MergeResult): void => {
+  const reportMerge = ({ key, version }: StoredRecord, result: MergeResult): void => {
     const outcome = result.changed ? 'kept' : `superseded by ${describeVersion(result.stored)}`;
     report(key, `${describeVersion(version)} merged and durable: ${outcome}`, version);
   };
   return withOverrides(store, {
-    merge: (record) => tap(store.merge(record), (result) => reportMerged(record, result)),
+    merge: (record) => tap(store.merge(record), (result) => reportMerge(record, result)),
     mergeRun: (run, path) =>
       tap(store.mergeRun(run, path), (results) => {
         for (const [index, record] of run.records.entries()) {
           const result = results[index];
           if (result === undefined) continue;
-          if ('changed' in result) reportMerged(record, result);
+          if ('changed' in result) reportMerge(record, result);
           else report(record.key, `${describeVersion(record.version)} ${result.code}`);
         }
       }),

@@ -28,7 +28,7 @@ export class Narrator {
   readonly #requestIds = new Set<string>();
   #scheduler: Scheduler | undefined;
   #lastEventLabel = '';
-  #repeats = 0;
+  #repeatCount = 0;
 
   constructor(key: Uint8Array) {
     this.#key = key;
@@ -56,10 +56,10 @@ export class Narrator {
   /** Adds a line from a node's log, and collapses repeated events. */
   logNodeEvent(node: NodeId, event: string, message: string): void {
     const eventLabel = `${node} says ${event}`;
-    this.#repeats = eventLabel === this.#lastEventLabel ? this.#repeats + 1 : 0;
+    this.#repeatCount = eventLabel === this.#lastEventLabel ? this.#repeatCount + 1 : 0;
     this.#lastEventLabel = eventLabel;
-    if (this.#repeats < repeatsMax) this.log(`${eventLabel}: ${message}`);
-    else if (this.#repeats === repeatsMax) this.log(`${eventLabel} (further repeats omitted)`);
+    if (this.#repeatCount < repeatsMax) this.log(`${eventLabel}: ${message}`);
+    else if (this.#repeatCount === repeatsMax) this.log(`${eventLabel} (further repeats omitted)`);
   }
 
   logFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void {

@@ -25,7 +25,7 @@ export interface NodeLoad {
 
 /** Returns the current load of a node, or undefined if the node is not serving. */
 export function measureLoad(
-  incarnation: {
+  nodeProcess: {
     readonly node: DynamoNode | undefined;
     readonly store: Store | undefined;
     readonly clock: SimClock;
@@ -33,7 +33,7 @@ export function measureLoad(
   },
   disk: SimDisk,
 ): NodeLoad | undefined {
-  const { node, store, clock, scope } = incarnation;
+  const { node, store, clock, scope } = nodeProcess;
   if (node === undefined || store === undefined) return undefined;
   const { segments, queuedBytes } = store.status();
   return {

@@ -150,7 +150,7 @@ describe('a node that comes back with an old disk', () => {
       crash(n3);
       const snapshot = n3.snapshotDisk();
       await stage.start(n3);
-      stage.cluster.powerLoss('lose');
+      stage.cluster.cutPower('lose');
       n3.rollBackDisk(snapshot);
       await stage.start(n1, n2, n3);
       assert.equal(n3.api?.incarnation, 3);
@@ -198,7 +198,7 @@ describe('a copy of the disk from the most recent incarnation', () => {
       const snapshot = n3.snapshotDisk();
       await stage.put(n3, 'a', 'one');
       await world.sleep(storageLimits.knownPeersSaveIntervalMs * 1_000 + 2 * heartbeatMicros);
-      stage.cluster.powerLoss('lose');
+      stage.cluster.cutPower('lose');
       n3.rollBackDisk(snapshot);
       await stage.start(n1, n2, n3);
       assert.equal(lossReasonOf(n3), 'rolled-back');
@@ -370,7 +370,7 @@ describe('a node that comes back with an empty disk', () => {
 test('empty disks of new nodes and ordinary restarts do not count as rolled back', () =>
   withFixture(async (stage) => {
     for (let round = 0; round < 3; round++) {
-      stage.cluster.powerLoss('lose');
+      stage.cluster.cutPower('lose');
       await stage.start(...stage.cluster.nodes);
     }
     assert.deepEqual(

@@ -23,22 +23,22 @@ export async function takeBackup({
   const random = world.random.fork('backup');
   const client = new SimClient({ world, history: new History(), random });
   const disks = await Promise.all(cluster.nodes.map((node) => backUpNode(client, node)));
-  const copies = new Map(
+  const diskByNode = new Map(
     cluster.nodes.flatMap(({ id }, index) =>
       disks[index] === undefined ? [] : [[id, disks[index]] as const],
     ),
   );
-  if (cluster.nodes.length - copies.size >= plan.quorum.w) return undefined;
+  if (cluster.nodes.length - diskByNode.size >= plan.quorum.w) return undefined;
   const { scheduler } = world;
   const scope = new ProcessScope('backup', scheduler);
   const clock = new SimClock({ hardware: new SimClockHardware({ scheduler }), scheduler, random, scope });
-  const { partitions } = plan;
-  const replicaTable = Array.from({ length: partitions }, (_, partition) =>
+  const { partitions: partitionCount } = plan;
+  const replicaTable = Array.from({ length: partitionCount }, (_, partition) =>
     cluster.placement.replicaIds(partition),
   );
-  const backup = await BackupRecords.open(copies, { replicaTable, checksum: crc32, clock, random });
+  const backup = await BackupRecords.open(diskByNode, { replicaTable, checksum: crc32, clock, random });
   const records: StoredRecord[] = [];
-  for (let partition = 0; partition < partitions; partition++) {
+  for (let partition = 0; partition < partitionCount; partition++) {
     for await (const batch of backup.readBatches(partition)) records.push(...batch);
   }
   await backup[Symbol.asyncDispose]();

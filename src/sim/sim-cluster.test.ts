@@ -26,9 +26,9 @@ function withCluster(
   options: { readonly nodes: number; readonly quorumMode: NodeConfig['quorumMode'] },
   story: (stage: Fixture) => Promise<void>,
 ): Promise<void> {
-  const { nodes, quorumMode } = options;
+  const { nodes: nodeCount, quorumMode } = options;
   const body = async (world: World): Promise<void> => {
-    const cluster = createDefaultCluster(world, { nodes, config: { partitions: 4, quorumMode } });
+    const cluster = createDefaultCluster(world, { nodeCount, config: { partitions: 4, quorumMode } });
     const client = new SimClient({ world, history: new History(), random: world.random.fork('client') });
     assert.equal(await cluster.startAll(10 * second), true);
     await world.sleep(2 * second);
@@ -68,7 +68,7 @@ describe('SimCluster', () => {
     withCluster({ nodes: 3, quorumMode: 'sloppy' }, async ({ world, cluster, client, nodes }) => {
       const put = await client.put(at(nodes, 0), key, 500);
       assert.equal(put.end?.outcome.kind, 'stored');
-      cluster.powerLoss('lose');
+      cluster.cutPower('lose');
       assert.deepEqual(
         nodes.map((node) => node.isRunning),
         [false, false, false],

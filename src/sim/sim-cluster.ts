@@ -67,7 +67,7 @@ export class SimCluster {
     this.#isMixedVersion = upgrade !== undefined;
     const foundingLevel = upgrade?.from.level ?? latestLevel;
     const config = { foundingLevel, upgrade: 'automatic', ...options.config } as const;
-    if (upgrade !== undefined) world.scheduler.at(upgrade.atMicros, () => this.#endUpgrade());
+    if (upgrade !== undefined) world.scheduler.at(upgrade.atMicros, () => this.#completeUpgrade());
     this.#options = { ...options, config };
     this.network =
       network ??
@@ -168,7 +168,7 @@ export class SimCluster {
    */
   async waitForUpgrade(timeoutMicros: number, startJoinedNodes?: () => void): Promise<readonly string[]> {
     if (this.#options.upgrade === undefined) return [];
-    if (this.#isMixedVersion) this.#endUpgrade();
+    if (this.#isMixedVersion) this.#completeUpgrade();
     const isUpgraded = (): boolean => {
       startJoinedNodes?.();
       for (const node of this.nodes) this.start(node);
@@ -180,7 +180,7 @@ export class SimCluster {
   }
 
   /** Ends the mixed-version phase. Every node that still runs an earlier release is restarted with the current release. */
-  #endUpgrade(): void {
+  #completeUpgrade(): void {
     this.#isMixedVersion = false;
     for (const node of this.nodes.filter(
       ({ runsEarlierRelease, isRunning }) => runsEarlierRelease && isRunning,
@@ -214,7 +214,7 @@ export class SimCluster {
   }
 
   /** Cuts the power of all nodes simultaneously. */
-  powerLoss(unsynced: CrashMode['unsynced']): void {
+  cutPower(unsynced: CrashMode['unsynced']): void {
     for (const node of this.nodes) {
       if (node.isRunning) node.crash({ kind: 'powerLost', unsynced });
       else node.losePowerWhileDown(unsynced);
@@ -227,9 +227,9 @@ export class SimCluster {
     timeoutMicros: number,
     intervalMicros = pollMicros,
   ): Promise<boolean> {
-    const deadline = this.#world.scheduler.nowMicros + timeoutMicros;
+    const deadlineMicros = this.#world.scheduler.nowMicros + timeoutMicros;
     while (!condition()) {
-      if (this.#world.scheduler.nowMicros >= deadline) return false;
+      if (this.#world.scheduler.nowMicros >= deadlineMicros) return false;
       await this.#world.sleep(intervalMicros);
     }
     return true;

@@ -257,7 +257,7 @@ export class SimNode {
     const disk = this.disk.session();
     // Caches were introduced at the same compatibility level as transactions.
     const hasCaches = config.caches !== undefined && maxLevel >= featureLevels.transactions;
-    const cacheTrimmer = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
+    const storeCaches = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
     return {
       config,
       disk,
@@ -280,9 +280,9 @@ export class SimNode {
           observer,
           onFailed,
           otherRelease: release,
-          caches: cacheTrimmer,
+          caches: storeCaches,
         });
-        const store = await (cacheTrimmer?.open(storePromise) ?? storePromise);
+        const store = await (storeCaches?.open(storePromise) ?? storePromise);
         const { narrator, traceLog } = this.#world;
         const isObserved = narrator !== undefined || traceLog !== undefined;
         incarnation.store = isObserved ? withNarration(this.id, store, { narrator, traceLog }) : store;
@@ -298,9 +298,9 @@ export class SimNode {
           maxLevel,
         }),
         startFrontends: async (node, closers) => {
-          if (cacheTrimmer !== undefined)
+          if (storeCaches !== undefined)
             incarnation.cacheTrimmer = await release.serveCaches(
-              { node, caches: cacheTrimmer, config, clock, observer },
+              { node, caches: storeCaches, config, clock, observer },
               closers,
             );
           incarnation.servingSinceMicros ??= this.#world.scheduler.nowMicros;
@@ -369,24 +369,24 @@ export class SimNode {
 
   /** Replaces the disk with an empty disk. If the node is running, it loses power first. */
   replaceDisk(): void {
-    this.#replaceDisk('disk.replaced', 'gets an empty disk');
+    this.#swapDiskContent('disk.replaced', 'gets an empty disk');
   }
 
   /** Restores the disk from an earlier snapshot, as from a backup. If the node is running, it loses power first. */
   rollBackDisk(snapshot: DiskSnapshot): void {
-    this.#replaceDisk('disk.rolled-back', 'has its disk rolled back', snapshot);
+    this.#swapDiskContent('disk.rolled-back', 'has its disk rolled back', snapshot);
   }
 
-  #replaceDisk(event: string, text: string, content?: DiskSnapshot): void {
+  #swapDiskContent(event: string, text: string, content?: DiskSnapshot): void {
     this.crash({ kind: 'powerLost', unsynced: 'lose' });
     this.#world.coverage.count(event);
     this.#report(event, text);
     this.disk.replace(content);
   }
 
-  /** Schedules a crash just before the nth disk operation or send from now, where n is `operations`. */
-  armCrash(operations: number, mode: CrashMode): void {
-    this.#crashCountdown = { operations, mode };
+  /** Schedules a crash just before the nth disk operation or send from now, where n is `operationCount`. */
+  armCrash(operationCount: number, mode: CrashMode): void {
+    this.#crashCountdown = { operations: operationCount, mode };
   }
 
   disarmCrash(): void {

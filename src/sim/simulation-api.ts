@@ -105,26 +105,26 @@ function resolveSettings(options: SimulationOptions): Settings {
   const n = options.n ?? Math.min(nodes, 3);
   const majority = Math.floor(n / 2) + 1;
   const { r = majority, w = majority } = options;
-  const check = (name: string, value: number, max: number): void => {
+  const checkRange = (name: string, value: number, max: number): void => {
     if (Number.isSafeInteger(value) && value >= 1 && value <= max) return;
     throw new StoreError('CONFIG_INVALID', `${name} is ${value}, but must be an integer from 1 to ${max}`);
   };
-  check('nodes', nodes, nodesMax);
-  check('n', n, nodes);
-  check('r', r, n);
-  check('w', w, n);
+  checkRange('nodes', nodes, nodesMax);
+  checkRange('n', n, nodes);
+  checkRange('r', r, n);
+  checkRange('w', w, n);
   // An invalid duration would keep virtual time from advancing.
   for (const [name, ms] of Object.entries(options.timing ?? {})) {
     if (!Object.hasOwn(defaultTiming, name))
       throw new StoreError('CONFIG_INVALID', `unknown option timing.${name}`);
-    check(`timing.${name}`, ms, dayMs);
+    checkRange(`timing.${name}`, ms, dayMs);
   }
   return { nodes, quorum: { n, r, w }, quorumMode, timing: { ...defaultTiming, ...options.timing } };
 }
 
 async function startCluster(world: World, settings: Settings): Promise<SimCluster> {
-  const { nodes, ...config } = settings;
-  const cluster = createDefaultCluster(world, { nodes, config });
+  const { nodes: nodeCount, ...config } = settings;
+  const cluster = createDefaultCluster(world, { nodeCount, config });
   const isUp = await cluster.startAll(startTimeoutMicros);
   // Until a new node has synced with the other nodes, it has a `lossReason`: its "not found" does not count toward a read quorum.
   const isReady = (): boolean =>

@@ -95,7 +95,7 @@ const idsOf = (nodes: readonly SimNode[]): readonly NodeId[] => nodes.map(({ id 
 
 for (const nodes of [3, 5, 9, 30]) {
   test(`${nodes} nodes name the same healthy node after a kill, a freeze, a partition and a stop`, async () => {
-    await play({ nodes }, async (stage, first) => {
+    await play({ nodeCount: nodes }, async (stage, first) => {
       const { cluster } = stage;
       const witness = cluster.nodes.at(-1);
       const events = await stage.follow(witness);
@@ -138,14 +138,14 @@ for (const nodes of [3, 5, 9, 30]) {
 }
 
 test('one broken link moves no client, and both its ends agree', async () => {
-  await play({ nodes: 5 }, async (stage, named) => {
+  await play({ nodeCount: 5 }, async (stage, named) => {
     stage.cluster.network.partition([named], idsOf(stage.others(named).slice(0, 1)));
     await stage.keep(stage.cluster.nodes, 10_000, named);
   });
 });
 
 test('a minority names no node, and moves no client when it returns', async () => {
-  await play({ nodes: 5 }, async (stage, named) => {
+  await play({ nodeCount: 5 }, async (stage, named) => {
     const minority = stage.others(named).slice(0, 2);
     const majority = stage.others(...idsOf(minority));
     stage.cluster.network.partition(idsOf(minority), idsOf(majority));
@@ -158,7 +158,7 @@ test('a minority names no node, and moves no client when it returns', async () =
 });
 
 test('a node that has lost its quorum is not named, even by a node that reaches it', async () => {
-  await play({ nodes: 5 }, async (stage, named) => {
+  await play({ nodeCount: 5 }, async (stage, named) => {
     stage.cluster.network.partition([named], idsOf(stage.others(named).slice(1)));
     const next = await stage.agree(stage.cluster.nodes, 4_000, named);
     await stage.keep(stage.cluster.nodes, 5_000, next);
@@ -166,7 +166,7 @@ test('a node that has lost its quorum is not named, even by a node that reaches 
 });
 
 test('a node is still named when two of nine are down, and so none is ready', async () => {
-  await play({ nodes: 9 }, async (stage, named) => {
+  await play({ nodeCount: 9 }, async (stage, named) => {
     const { owners } = stage.node(named).api?.placementOf(Buffer.from('key')) ?? assert.fail();
     const lost = owners.filter((id) => id !== named).slice(0, 2);
     for (const id of lost) stage.node(id).crash({ kind: 'killed', unsynced: 'lose' });
@@ -211,7 +211,7 @@ test('a node without a quorum disconnects its clients, but only where Sentinel i
 
 for (const nodes of [3, 9]) {
   test(`forced failovers move the master through all ${nodes} nodes, and each former master disconnects its clients once`, async () => {
-    await play({ nodes }, async (stage, first) => {
+    await play({ nodeCount: nodes }, async (stage, first) => {
       const naming = stage.node('n2').api?.master ?? assert.fail();
       const hungUp: string[] = [];
       for (const node of stage.cluster.nodes) stage.connect(node).session.hangUp = () => hungUp.push(node.id);
@@ -232,7 +232,7 @@ for (const nodes of [3, 9]) {
 }
 
 test('a forced failover skips unhealthy nodes, and is refused without a quorum', async () => {
-  await play({ nodes: 3 }, async (stage, named) => {
+  await play({ nodeCount: 3 }, async (stage, named) => {
     const naming = stage.node(named).api?.master ?? assert.fail();
     const [lost, other] = stage.others(named);
     lost?.crash({ kind: 'killed', unsynced: 'lose' });
@@ -247,7 +247,7 @@ test('a forced failover skips unhealthy nodes, and is refused without a quorum',
 });
 
 test('the term keeps rising across a restart of the whole cluster', async () => {
-  await play({ nodes: 3 }, async (stage) => {
+  await play({ nodeCount: 3 }, async (stage) => {
     const { cluster } = stage;
     stage.node('n1').api?.master.failOver();
     const before = stage.node('n1').api?.master.term ?? assert.fail();
@@ -302,7 +302,7 @@ test('workers name a node whose workers are all healthy, if there is one', async
 });
 
 test('below level 5 nothing new is sent, and all name the first node that is up', async () => {
-  await play({ nodes: 5, config: { foundingLevel: 4, upgrade: 'manual' } }, async (stage, named) => {
+  await play({ nodeCount: 5, config: { foundingLevel: 4, upgrade: 'manual' } }, async (stage, named) => {
     const { cluster } = stage;
     assert.equal(named, 'n1');
     assert.equal(stage.node('n2').api?.master.failOver(), 'level-too-low');

@@ -50,10 +50,10 @@ function playOutage(
   },
   story: (outage: Outage) => Promise<void>,
 ): Promise<void> {
-  const { nodes = 3, seed = 1, before = [], ...config } = options;
+  const { nodes: nodeCount = 3, seed = 1, before = [], ...config } = options;
   const body = async (world: World): Promise<void> => {
     const store = { segmentBytesMax: 2 ** 16, preallocatedBytes: 0 };
-    const cluster = createDefaultCluster(world, { nodes, config: { timing, ...config }, store });
+    const cluster = createDefaultCluster(world, { nodeCount, config: { timing, ...config }, store });
     const redis = new SimulatedRedis(world);
     const [first, next, ...others] = cluster.nodes;
     const absent = others.pop();

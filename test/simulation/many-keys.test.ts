@@ -194,7 +194,7 @@ async function keysUnder(node: NodeApi, prefix: string): Promise<string[]> {
 /** Writes and deletes in rounds, each of which ends with a power loss. The compatibility level rises half way. */
 async function listThroughUpgrade(world: World): Promise<void> {
   const cluster = createDefaultCluster(world, {
-    nodes: 5,
+    nodeCount: 5,
     config: { foundingLevel: featureLevels.keyFilters - 1, upgrade: 'manual', partitions: 16 },
     store: {
       segmentBytesMax: 2_000,
@@ -206,7 +206,7 @@ async function listThroughUpgrade(world: World): Promise<void> {
   const random = world.random.fork('keys');
   const anyNode = (): NodeApi => random.pick(cluster.nodes).api ?? assert.fail('a node is down');
   const restart = async (): Promise<void> => {
-    cluster.powerLoss('lose');
+    cluster.cutPower('lose');
     assert.ok(await cluster.startAll(20 * second));
     await world.sleep(3 * second);
   };

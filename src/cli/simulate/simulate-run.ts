@@ -25,7 +25,7 @@ const rerunEvery = 20;
  * that the injected faults are too weak.
  */
 const coverageSeedsMin = 200;
-const coveragePoints = scenarios.flatMap((scenario) => scenario.rarePaths);
+const coveragePoints = scenarios.flatMap((scenario) => scenario.coveragePoints);
 /** The interval between progress lines. It is shorter if standard error is a terminal. */
 const ttyProgressIntervalMs = 500;
 const logProgressIntervalMs = 10_000;

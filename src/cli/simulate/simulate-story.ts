@@ -8,7 +8,7 @@ import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { lessons } from '../../playground/lessons.ts';
 import { parseRunLink, type SharedRun } from '../../playground/run-link.ts';
 import { inMacrotask } from '../../sim/kernel/drain.ts';
-import { playStory, type StoryResult } from '../../sim/stories/play-story.ts';
+import { runStory as playStory, type StoryResult } from '../../sim/stories/play-story.ts';
 import { storySeed } from '../../sim/stories/story-script.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { readJsonText } from '../../program/json/json-file.ts';

@@ -49,7 +49,7 @@ test('a nodes file with a size that would empty an existing cache is refused', (
     await fill(stage);
     const members = cluster.nodes.map(({ id }) => ({ id, weight: 1, zone: '' }));
     const restartWith = (size: number): Promise<boolean> => {
-      cluster.powerLoss('lose');
+      cluster.cutPower('lose');
       cluster.changeMembers(members, { caches: [{ prefix: 'cache:', bytes: size }] });
       return cluster.startAll(2 * second);
     };

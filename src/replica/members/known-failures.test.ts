@@ -69,7 +69,7 @@ test('a partition that is given away and regained brings back nothing from the o
     await apply(stage);
     await until(stage, () => !stage.machine(4).isRunning);
     stage.cluster.removeMachine(id(4));
-    stage.cluster.powerLoss('lose');
+    stage.cluster.cutPower('lose');
     assert.ok(await stage.cluster.startAll(10 * second));
     await stage.world.sleep(10 * second);
     assert.equal(copiesIn(stage), 0);
@@ -281,7 +281,7 @@ test('a node that lost its disk has a vote again before the next one dies', () =
 test('former owners delete nothing that a new owner lacks, across restarts and with one node down', () =>
   withJoinedNode({}, async (stage) => {
     await apply(stage);
-    stage.cluster.powerLoss('lose');
+    stage.cluster.cutPower('lose');
     for (const number of [1, 2, 3]) stage.cluster.start(stage.machine(number));
     await until(stage, () =>
       [1, 2, 3].every((number) => stage.machine(number).api?.readiness().ready === true),

@@ -80,7 +80,7 @@ test('misplaced records go to all their replicas, and only then are deleted here
       handedOver: 10,
       lastError: '',
     });
-    cluster.powerLoss('lose');
+    cluster.cutPower('lose');
     assert.equal(await cluster.startAll(10 * second), true);
     await world.sleep(5 * second);
     assert.equal(await storedOn(stranger, records), 0);
@@ -159,7 +159,7 @@ test('a promise at a remaining owner does not keep new owners from voting for ev
     machine(1).crash({ kind: 'killed', unsynced: 'lose' });
     await Promise.all(keys.map((key) => node(2).put({ key, value: key })));
     await world.sleep(3 * second);
-    cluster.powerLoss('lose');
+    cluster.cutPower('lose');
     cluster.changeMembers(Array.from({ length: 7 }, (_, at) => createMember(`n${at + 1}`)));
     assert.equal(await cluster.startAll(10 * second), true);
     const touchAll = (): Promise<readonly { readonly kind: string }[]> =>

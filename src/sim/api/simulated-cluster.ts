@@ -75,7 +75,7 @@ export class SimulatedCluster {
 
   /** Cuts the power of `node`. If `node` is omitted, cuts the power of all nodes simultaneously. Unsynced data is lost. */
   losePower(node?: string): void {
-    if (node === undefined) this.#cluster.powerLoss('lose');
+    if (node === undefined) this.#cluster.cutPower('lose');
     else this.#getNode(node).crash({ kind: 'powerLost', unsynced: 'lose' });
   }
 

@@ -22,21 +22,21 @@ export interface BTreeReport {
 const deadRatioMax = 1 / 2;
 const deadPagesMin = 8;
 
-export async function inspectBTrees(store: PageStore, partitions: number): Promise<BTreeReport> {
+export async function inspectBTrees(store: PageStore, partitionCount: number): Promise<BTreeReport> {
   const incomplete: TreeName[] = [];
-  const livePages = new Map<TreeName, number>();
-  for (let partition = 0; partition < partitions; partition++) {
+  const livePageCounts = new Map<TreeName, number>();
+  for (let partition = 0; partition < partitionCount; partition++) {
     for (const record of await listRoots(store, partition)) {
       const value = decodeTreeValue(record.version.value);
       const name = formatTreeName(record.token, value.createdBy);
       const count = await countPages(store, name, rootChildIds(value));
       if (count === undefined) incomplete.push(name);
-      else livePages.set(name, count);
+      else livePageCounts.set(name, count);
     }
   }
   const bloated = store
     .stored()
-    .filter(({ tree, pages }) => pages > (livePages.get(tree) ?? 0) * (1 + deadRatioMax) + deadPagesMin);
+    .filter(({ tree, pages }) => pages > (livePageCounts.get(tree) ?? 0) * (1 + deadRatioMax) + deadPagesMin);
   return { incomplete, bloated: bloated.map(({ tree }) => tree) };
 }
 

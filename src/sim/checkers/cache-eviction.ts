@@ -45,10 +45,10 @@ export function checkCacheSize(input: {
 }
 
 export function checkHotKeysRetained(input: {
-  readonly missing: readonly string[];
+  readonly missingKeys: readonly string[];
   readonly isFull: boolean;
 }): Violation[] {
-  const violations = input.missing.map((key) => ({
+  const violations = input.missingKeys.map((key) => ({
     guarantee: 'used-keys-stay',
     key,
     message: 'the key was evicted although it was read constantly',

@@ -19,9 +19,9 @@ export function checkIndexSurvivesRestarts(input: {
 }): Violation[] {
   const violations: Violation[] = [];
   for (const { node, lines } of input.before) {
-    const current = input.after.find((index) => index.node === node)?.lines ?? [];
-    const removed = lines.filter((line) => !current.includes(line));
-    const added = current.filter((line) => !lines.includes(line));
+    const linesAfter = input.after.find((index) => index.node === node)?.lines ?? [];
+    const removed = lines.filter((line) => !linesAfter.includes(line));
+    const added = linesAfter.filter((line) => !lines.includes(line));
     if (removed.length + added.length === 0) continue;
     const message =
       `after a restart from ${input.recoverySource}, the index of ${node} ` +

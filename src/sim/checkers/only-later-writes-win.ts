@@ -122,9 +122,9 @@ class KeyHistory {
       }
     }
     for (const { id, kind, outcome, observedList } of this.#writes) {
-      const last = observedList?.at(-1);
+      const lastId = observedList?.at(-1);
       const endsList = outcome === 'acknowledged' && (kind === 'replace' || kind === 'remove');
-      if (endsList && last !== undefined) recordSuccessor(last, id);
+      if (endsList && lastId !== undefined) recordSuccessor(lastId, id);
     }
     return [...messages];
   }
@@ -150,9 +150,9 @@ class KeyHistory {
     const hadTakenEffect = this.#effectiveByMicros(write) < observer.startMicros;
     if (!hadTakenEffect && !(observer.isSettled === true && isAcknowledgedBefore(write, observer)))
       return false;
-    const head = this.#operations.get(list[0] ?? 0);
-    if (head === undefined) return !this.#mayBeAbsent(write, observer);
-    if (hadTakenEffect) return !this.#mayReplace(head, write);
+    const headWrite = this.#operations.get(list[0] ?? 0);
+    if (headWrite === undefined) return !this.#mayBeAbsent(write, observer);
+    if (hadTakenEffect) return !this.#mayReplace(headWrite, write);
     // A weak write that no request has observed loses to any write with a later timestamp. The exception is a weak delete, which does not
     // lose to an update that only sets an expiry.
     const updates = this.#writes.filter(
@@ -165,14 +165,14 @@ class KeyHistory {
 
   /** Finds a request that saw the key as absent after this list was created and before this observation of it. */
   #findEarlierAbsence({ observer, list }: Observation): MixedOperation | undefined {
-    const head = this.#operations.get(list[0] ?? 0);
-    if (head === undefined) return undefined;
+    const headWrite = this.#operations.get(list[0] ?? 0);
+    if (headWrite === undefined) return undefined;
     return this.#observations.find(({ observer: earlier, list: earlierList }) => {
       if (earlierList.length > 0 || earlier.endMicros >= observer.startMicros) return false;
       // An eviction or expiry does not take effect on all nodes simultaneously, so the key may be absent on only some of them.
       if (this.#isEvictable || this.#writes.some((write) => this.#mayHaveExpired(write, earlier)))
         return false;
-      return this.#effectiveByMicros(head) < earlier.startMicros;
+      return this.#effectiveByMicros(headWrite) < earlier.startMicros;
     })?.observer;
   }
 
@@ -198,10 +198,10 @@ class KeyHistory {
    * contains `write`.
    */
   #mayReplace(winner: MixedOperation, write: MixedOperation): boolean {
-    const head = this.#observedWrites.get(write.id)?.head;
-    if (head === winner.id || write.observedList?.[0] === winner.id) return false;
+    const headId = this.#observedWrites.get(write.id)?.head;
+    if (headId === winner.id || write.observedList?.[0] === winner.id) return false;
     const lastObservedMicros = Math.max(
-      this.#lastObservedMicros.get(head ?? 0) ?? -Infinity,
+      this.#lastObservedMicros.get(headId ?? 0) ?? -Infinity,
       isPlain(write) ? -Infinity : write.startMicros,
     );
     return this.#effectiveByMicros(winner) >= lastObservedMicros && this.#mayBeLater(winner, write);

@@ -17,15 +17,15 @@ export function checkReplicaCount(input: {
   return [...groupByKey(copies)].flatMap(([key, keyCopies]) => {
     const nodes = keyCopies.map(({ node }) => node);
     const replicas = input.replicasOf(key);
-    const missing = replicas.filter((replica) => !nodes.includes(replica));
-    const extras = nodes.filter((node) => !replicas.includes(node));
-    if (missing.length === 0 && extras.length === 0) return [];
+    const missingNodes = replicas.filter((replica) => !nodes.includes(replica));
+    const extraNodes = nodes.filter((node) => !replicas.includes(node));
+    if (missingNodes.length === 0 && extraNodes.length === 0) return [];
     const formatIds = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'none' : ids.join(', '));
     return [
       {
         guarantee: 'copies-are-exactly-n',
         key,
-        message: `the replicas are ${formatIds(replicas)}; missing on: ${formatIds(missing)}; extra copies on: ${formatIds(extras)}`,
+        message: `the replicas are ${formatIds(replicas)}; missing on: ${formatIds(missingNodes)}; extra copies on: ${formatIds(extraNodes)}`,
       },
     ];
   });

@@ -13,7 +13,7 @@ const quiet: NodeLoad = {
   logBytes: 0,
   segments: 3,
 };
-const bounds = { clients: 4, nodes: 3 };
+const bounds = { clientCount: 4, nodeCount: 3 };
 const calm = { connections: 3, heldBytes: 0, events: 20 };
 
 function sample(load: Partial<NodeLoad>): LoadSample[] {

@@ -23,13 +23,13 @@ export interface LoadSample {
 
 export interface LoadBounds {
   /** The number of clients. Each sends one request at a time. */
-  readonly clients: number;
+  readonly clientCount: number;
   /**
    * The maximum number of requests in flight per client. It exceeds one because nodes may still be executing a request after its client has
    * timed out and sent the next.
    */
   readonly requestsPerClient?: number;
-  readonly nodes: number;
+  readonly nodeCount: number;
   /** Whether the nodes run a Redis frontend and have a cache. */
   readonly hasFrontends?: boolean;
 }
@@ -44,19 +44,19 @@ export interface NetworkLoad {
 }
 
 /** Maximum timers on an idle node: one per background loop, one for its clock, and hinted-handoff timers for each member. */
-const quietTimersMax = (nodes: number): number => 8 + 3 * nodes;
+const quietTimersMax = (nodeCount: number): number => 8 + 3 * nodeCount;
 /**
  * Maximum watches on an idle node. A Redis frontend stores its settings in keys, and watches the replicas of those keys for changes. Each
  * watch is a pending peer call with timers on both nodes.
  */
-const watchesMax = (nodes: number): number => 2 * nodes;
+const watchesMax = (nodeCount: number): number => 2 * nodeCount;
 const timersPerWatch = 3;
 /** Maximum peer calls in flight on an idle node: heartbeats and anti-entropy. */
-const quietCallsMax = (nodes: number): number => 4 * nodes;
+const quietCallsMax = (nodeCount: number): number => 4 * nodeCount;
 /**
  * Maximum pending events other than timers in an idle cluster: frames, connection timeouts, disk operations and the scenario's own events.
  */
-const quietEventsMax = (nodes: number): number => 20 + 4 * nodes * nodes;
+const quietEventsMax = (nodeCount: number): number => 20 + 4 * nodeCount * nodeCount;
 /** Maximum bytes queued for the log on an idle node. A heartbeat or a new floor may cause a small write. */
 const quietLogBytesMax = 4_096;
 /** Maximum open files other than segments, such as the lock file and a checkpoint being written. */
@@ -76,13 +76,13 @@ export function checkLoadBounds(input: {
   readonly samples: readonly LoadSample[];
   readonly bounds: LoadBounds;
 }): Violation[] {
-  const { clients, nodes, requestsPerClient = defaultRequestsPerClient } = input.bounds;
-  const requests = requestsPerClient * clients;
-  const calls = Math.min(replicaLimits.peerRequestsInFlightMax * nodes, callsPerClient * clients);
+  const { clientCount, nodeCount, requestsPerClient = defaultRequestsPerClient } = input.bounds;
+  const requests = requestsPerClient * clientCount;
+  const calls = Math.min(replicaLimits.peerRequestsInFlightMax * nodeCount, callsPerClient * clientCount);
   return checkSamples(input.samples, 'during faults', {
     requests,
     calls,
-    timers: quietTimersMax(nodes) + 2 * calls,
+    timers: quietTimersMax(nodeCount) + 2 * calls,
     waiting: queuedEventsMax,
     hintBytes: limits.hintBytesMax,
     logBytes: storageLimits.logQueueBytesMax,
@@ -97,12 +97,12 @@ export function checkNoLeaks(input: {
   readonly bounds: LoadBounds;
 }): Violation[] {
   const { samples, network, bounds } = input;
-  const { nodes } = bounds;
-  const watches = bounds.hasFrontends === true ? watchesMax(nodes) : 0;
+  const { nodeCount } = bounds;
+  const watchCount = bounds.hasFrontends === true ? watchesMax(nodeCount) : 0;
   const violations = checkSamples(samples, 'in the quiet phase', {
     requests: 0,
-    calls: quietCallsMax(nodes) + watches,
-    timers: quietTimersMax(nodes) + timersPerWatch * watches,
+    calls: quietCallsMax(nodeCount) + watchCount,
+    timers: quietTimersMax(nodeCount) + timersPerWatch * watchCount,
     waiting: 0,
     hintBytes: 0,
     logBytes: quietLogBytesMax,
@@ -113,10 +113,10 @@ export function checkNoLeaks(input: {
     const message = `in the quiet phase there were ${actual} ${label}; expected at most ${bound}`;
     violations.push({ guarantee, key: undefined, message });
   };
-  checkBound('connections', network.connections, (nodes * (nodes - 1)) / 2);
+  checkBound('connections', network.connections, (nodeCount * (nodeCount - 1)) / 2);
   checkBound('bytes held back by the network', network.heldBytes, 0);
   const timers = samples.reduce((sum, { load }) => sum + load.timers, 0);
-  checkBound('events in the scheduler', network.events, timers + quietEventsMax(nodes));
+  checkBound('events in the scheduler', network.events, timers + quietEventsMax(nodeCount));
   return violations;
 }
 
@@ -148,8 +148,8 @@ function checkSamples(
     checkBound(sample, 'segments', load.segments, bounds.segments);
     // A segment that compaction has replaced stays open while it is being read. If many are replaced together, they are closed one by one,
     // so the bound uses the peak segment count.
-    const segments = peakSegments.get(sample.node) ?? 0;
-    checkBound(sample, 'open files', load.openFiles, 2 * segments + nonSegmentFilesMax);
+    const peakSegmentCount = peakSegments.get(sample.node) ?? 0;
+    checkBound(sample, 'open files', load.openFiles, 2 * peakSegmentCount + nonSegmentFilesMax);
   }
   return violations;
 }

@@ -8,9 +8,9 @@ import { checkRestartsAdmitted } from './restarts-are-admitted.ts';
 const plan: SwarmPlan = { ...benchmarkPlan, durability: { mode: 'always' }, frailNodes: 0, faults: noFaults };
 
 test('restarts-are-let-in detects a node that was refused although its disk had lost nothing', () => {
-  assert.deepEqual(checkRestartsAdmitted({ plan, rejections: 0 }), []);
+  assert.deepEqual(checkRestartsAdmitted({ plan, rejectionCount: 0 }), []);
   assert.match(
-    checkRestartsAdmitted({ plan, rejections: 2 })[0]?.message ?? '',
+    checkRestartsAdmitted({ plan, rejectionCount: 2 })[0]?.message ?? '',
     /rejected a restarted node 2 times/,
   );
 });
@@ -21,6 +21,6 @@ test('restarts-are-let-in reports nothing if a disk may have lost data that peer
     { durability: { mode: 'interval', intervalMs: 20 } },
     { frailNodes: 1, faults: { ...noFaults, oldDisks: true } },
   ] as const) {
-    assert.deepEqual(checkRestartsAdmitted({ plan: { ...plan, ...changes }, rejections: 2 }), []);
+    assert.deepEqual(checkRestartsAdmitted({ plan: { ...plan, ...changes }, rejectionCount: 2 }), []);
   }
 });

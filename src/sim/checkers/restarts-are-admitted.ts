@@ -6,13 +6,13 @@
 import { canLoseDurableData, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { Violation } from './violation.ts';
 
-/** `rejections` is the number of times that a peer rejected a node because its disk seemed to be rolled back. */
+/** `rejectionCount` is the number of times that a peer rejected a node because its disk seemed to be rolled back. */
 export function checkRestartsAdmitted(input: {
   readonly plan: SwarmPlan;
-  readonly rejections: number;
+  readonly rejectionCount: number;
 }): Violation[] {
-  const { plan, rejections } = input;
-  if (rejections === 0 || plan.durability.mode !== 'always' || canLoseDurableData(plan)) return [];
-  const message = `peers rejected a restarted node ${rejections} times, although no disk had lost durable data`;
+  const { plan, rejectionCount } = input;
+  if (rejectionCount === 0 || plan.durability.mode !== 'always' || canLoseDurableData(plan)) return [];
+  const message = `peers rejected a restarted node ${rejectionCount} times, although no disk had lost durable data`;
   return [{ guarantee: 'restarts-are-let-in', key: undefined, message }];
 }

@@ -62,9 +62,10 @@ function findForks(operations: readonly ListOperation[]): string[] {
     const { list, dot } = operation.result;
     const previousList = previous?.result.list ?? [];
     const extendsPrevious = previousList.every((id, index) => list[index] === id);
-    const first = byId.get(list[0] ?? -1);
+    const firstUpdate = byId.get(list[0] ?? -1);
     // A list need not extend the previous list if it is new: either empty, or started by an operation that is not in the previous list.
-    const isNewList = list.length === 0 || (first !== undefined && !previousList.includes(first.id));
+    const isNewList =
+      list.length === 0 || (firstUpdate !== undefined && !previousList.includes(firstUpdate.id));
     if (!extendsPrevious && !isNewList) {
       messages.push(
         `#${operation.id} returned [${list.join(' ')}] at ${formatDot(dot)}, which does not extend the previous list [${previousList.join(' ')}] ` +
@@ -110,9 +111,9 @@ function findLostUpdates(operations: readonly ListOperation[]): string[] {
   /** The time at which each list was first seen; a list is identified by its first update. */
   const firstSeenMicros = new Map<number, number>();
   for (const { result, endMicros } of observed) {
-    const [first] = result.list;
-    if (first !== undefined)
-      firstSeenMicros.set(first, Math.min(endMicros, firstSeenMicros.get(first) ?? Infinity));
+    const [firstId] = result.list;
+    if (firstId !== undefined)
+      firstSeenMicros.set(firstId, Math.min(endMicros, firstSeenMicros.get(firstId) ?? Infinity));
   }
   return operations.flatMap(({ id, kind, startMicros, endMicros, result }) => {
     if (kind === 'read' || endMicros === undefined || result !== undefined) return [];

@@ -13,7 +13,7 @@ function expired(expiresAtMs: number, tombstone = false): ReadOutcome {
 
 /** Counts the violations of a read during which its coordinator's clock moved between the two given times. */
 function findViolations(outcome: ReadOutcome, from: number, to: number): number {
-  const shown = { ...read(2, [0, 1], outcome), wallMs: { from, to } };
+  const shown = { ...read(2, [0, 1], outcome), wallRangeMs: { from, to } };
   return checkValuesExpireOnTime({ history: [written, shown] }).length;
 }
 

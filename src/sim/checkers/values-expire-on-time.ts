@@ -27,11 +27,11 @@ export function checkValuesExpireOnTime(input: { readonly history: readonly Oper
 
 function findProblem(read: ReadOperation, byId: ReadonlyMap<number, Operation>): string | undefined {
   const outcome = read.end?.outcome;
-  const { wallMs } = read;
+  const { wallRangeMs } = read;
   const [firstMs, lastMs] =
-    wallMs === undefined
+    wallRangeMs === undefined
       ? [-Infinity, Infinity]
-      : [Math.min(wallMs.from, wallMs.to), Math.max(wallMs.from, wallMs.to)];
+      : [Math.min(wallRangeMs.from, wallRangeMs.to), Math.max(wallRangeMs.from, wallRangeMs.to)];
   if (outcome?.kind === 'found') {
     const { dot, expiresAtMs, value } = outcome.version;
     const write = byId.get(parseWriterId(value) ?? 0);

@@ -65,13 +65,13 @@ export class AtomicClient {
   async update<Result>(
     operation: ListOperation,
     counterPrefix: string,
-    request: (api: NodeApi, retry: { readonly retryOf?: readonly Dot[] }) => Promise<UpdateOutcome<Result>>,
+    send: (api: NodeApi, retry: { readonly retryOf?: readonly Dot[] }) => Promise<UpdateOutcome<Result>>,
   ): Promise<(UpdateOutcome<Result> & { readonly kind: 'done' | 'repeated' }) | undefined> {
     const { coverage } = this.#run.world;
     let retryOf: readonly Dot[] = [];
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const outcome = await this.client.call(this.pickCoordinator(operation.key), (api) =>
-        request(api, retryOf.length === 0 ? {} : { retryOf }),
+        send(api, retryOf.length === 0 ? {} : { retryOf }),
       );
       if (outcome.kind === 'done') return outcome;
       if (outcome.kind === 'repeated' || outcome.kind === 'unknown') {

@@ -34,7 +34,7 @@ export interface WriteOperation extends OperationBase {
 export interface ReadOperation extends OperationBase {
   readonly kind: 'get';
   /** The node's wall-clock time when the read arrived and when it was answered; undefined if the node's clock jumped in between. */
-  wallMs?: { readonly from: number; readonly to: number };
+  wallRangeMs?: { readonly from: number; readonly to: number };
   end: { readonly micros: number; readonly outcome: ReadOutcome | NoReply } | undefined;
 }
 

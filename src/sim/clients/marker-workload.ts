@@ -49,15 +49,15 @@ export class MarkerWorkload {
     this.#cluster = cluster;
   }
 
-  /** Sends `bursts` bursts of transactions at random times, each followed by a read. */
-  async send(bursts: number, durationMicros: number, random: SimRandom): Promise<void> {
+  /** Sends `burstCount` bursts of transactions at random times, each followed by a read. */
+  async send(burstCount: number, durationMicros: number, random: SimRandom): Promise<void> {
     const sendBurst = async (): Promise<void> => {
       const [pool, count] = [random.pick(keyPools), random.between(1, burstMax)];
       await this.#cluster.sleep(random.below(durationMicros));
       await Promise.all(Array.from({ length: count }, () => this.#sendTransaction(pool, random)));
       await this.#read(pool, { isSettled: false });
     };
-    await Promise.all(Array.from({ length: bursts }, sendBurst));
+    await Promise.all(Array.from({ length: burstCount }, sendBurst));
   }
 
   /** Reads all keys after the last fault. Resolves to the keys that could not be read. */
@@ -71,13 +71,13 @@ export class MarkerWorkload {
 
   async #sendTransaction(pool: readonly string[], random: SimRandom): Promise<void> {
     const id = ++this.#lastId;
-    const first = random.below(pool.length);
-    const keys = [...pool.slice(first), ...pool.slice(0, first)].slice(0, random.between(2, 3));
+    const startIndex = random.below(pool.length);
+    const keys = [...pool.slice(startIndex), ...pool.slice(0, startIndex)].slice(0, random.between(2, 3));
     const commands = keys.flatMap((key) => [
       ['HSET', key, String(id), 'x'],
       ['EXPIRE', key, ttlSeconds],
     ]);
-    const reply = await this.#cluster.redis(
+    const reply = await this.#cluster.sendRedis(
       random.below(2) === 0
         ? [['MULTI'], ...commands, ['EXEC']]
         : [['EVAL', markScript, String(keys.length), ...keys, String(id), ttlSeconds]],
@@ -86,7 +86,7 @@ export class MarkerWorkload {
   }
 
   async #read(keys: readonly string[], { isSettled }: Pick<MarkerRead, 'isSettled'>): Promise<boolean> {
-    const reply = await this.#cluster.redis([['MULTI'], ...keys.map((key) => ['HKEYS', key]), ['EXEC']]);
+    const reply = await this.#cluster.sendRedis([['MULTI'], ...keys.map((key) => ['HKEYS', key]), ['EXEC']]);
     const lists: readonly unknown[] = Array.isArray(reply) ? reply : [];
     if (lists.length === 0 || !lists.every((list) => Array.isArray(list))) return false;
     const marks = new Map(keys.map((key, index) => [key, new Set(lists[index]?.map(Number))]));

@@ -21,7 +21,7 @@ export interface MixedCluster {
    * Sends Redis commands over one connection and resolves to the last reply: null, a number, a string, an array or `{ error }`. A lost
    * connection is reported as the error `UNKNOWN`.
    */
-  readonly redis: (commands: Commands) => Promise<unknown>;
+  readonly sendRedis: (commands: Commands) => Promise<unknown>;
   /** Sends a plain write with `w=1`, or a delete if `value` is undefined. */
   readonly writeWithW1: (key: string, value: string | undefined) => Promise<Outcome>;
   /** Called with each finished operation and the name of its request. */
@@ -195,7 +195,7 @@ export class MixedClient {
       return { outcome, effects: [{ kind: name === 'set-w1' ? 'set' : 'delete' }], hasTtl: false };
     }
     const request: RedisRequest = redisRequests[name];
-    const reply = await this.cluster.redis(request.commands(args));
+    const reply = await this.cluster.sendRedis(request.commands(args));
     const outcome = classifyReply(reply);
     const actualEffects = outcome === 'acknowledged' ? request.effects?.(reply) : undefined;
     return {
@@ -217,13 +217,13 @@ export class MixedClient {
     const { cluster } = this;
     const id = ++this.#lastId;
     const startMicros = cluster.nowMicros();
-    if ((await cluster.redis([['SET', key, String(id), 'NX', 'PX', String(ttlMs)]])) !== 'OK') return;
+    if ((await cluster.sendRedis([['SET', key, String(id), 'NX', 'PX', String(ttlMs)]])) !== 'OK') return;
     const acquisition: LockAcquisition = { id, key, ttlMs, startMicros, endMicros: cluster.nowMicros() };
     this.lockAcquisitions.push(acquisition);
     if (random.below(2) === 0) return;
     await cluster.sleep(random.skewed(0, ttlMs * 2_000));
     acquisition.releasedMicros = cluster.nowMicros();
-    await cluster.redis([['EVAL', releaseScript, '1', key, String(id)]]);
+    await cluster.sendRedis([['EVAL', releaseScript, '1', key, String(id)]]);
   }
 }
 

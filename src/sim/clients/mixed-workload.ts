@@ -22,7 +22,7 @@ const extraKindsMax = 3;
  * Upper bounds for the pause between the requests of a burst. Each pause uses one of these bounds, chosen at random. The bounds cover the
  * round-trip times of fast and slow networks, and typical clock skew.
  */
-const gapsMicros = [1_000, 10_000, 100_000, 1_000_000];
+const gapBoundsMicros = [1_000, 10_000, 100_000, 1_000_000];
 const verifyDelayMicrosMax = 1_000_000;
 const extraBurstWindowMicros = 1_000_000;
 /** Most TTLs outlast the run, like the TTLs of sessions. That includes the two days by which a long outage may advance the clocks. */
@@ -108,7 +108,7 @@ class KeyWorkload {
     const inFlight = random.below(2) === 0 ? [this.send('get')] : [];
     for (let remaining = random.between(1, writesPerBurstMax); remaining > 0; remaining--) {
       if (random.below(3) === 0) await Promise.all(inFlight);
-      await sleep(random.below(random.pick(gapsMicros)));
+      await sleep(random.below(random.pick(gapBoundsMicros)));
       inFlight.push(this.send(random.pick(this.#requestNames)));
     }
     await Promise.all(inFlight);

@@ -30,9 +30,10 @@ export function attributePurgedDeletes<Op extends Operation>(
   otherOperations: readonly Operation[] = [],
 ): Op[] {
   const historyByKey = groupByKey(history);
-  const allByKey = otherOperations.length === 0 ? historyByKey : groupByKey([...history, ...otherOperations]);
+  const operationsByKey =
+    otherOperations.length === 0 ? historyByKey : groupByKey([...history, ...otherOperations]);
   const timelines = new Map<string, VersionTimeline>();
-  const newestBefore = (key: string, micros: number): ReturnType<VersionTimeline['newestBefore']> => {
+  const newestVersionBefore = (key: string, micros: number): ReturnType<VersionTimeline['newestBefore']> => {
     let timeline = timelines.get(key);
     if (timeline === undefined) {
       const observedDot = (operation: Operation): Dot | undefined =>
@@ -44,10 +45,10 @@ export function attributePurgedDeletes<Op extends Operation>(
   };
   return operations.flatMap((operation) => {
     if (!isEmptyRead(operation)) return [operation];
-    const knownVersion = newestBefore(operation.key, operation.startMicros);
+    const knownVersion = newestVersionBefore(operation.key, operation.startMicros);
     if (knownVersion === undefined) return [operation];
     if (isDeleteOrExpiring(knownVersion.operation)) return [asTombstoneRead(operation, knownVersion.dot)];
-    const keyOperations = allByKey.get(operation.key) ?? [];
+    const keyOperations = operationsByKey.get(operation.key) ?? [];
     if (keyOperations.some((write) => isDeleteWithUnknownDot(write, operation))) return [];
     const dot = findEarliestDeleteAfter(knownVersion.dot, operation, keyOperations);
     if (dot !== undefined) return [asTombstoneRead(operation, dot)];
@@ -91,8 +92,8 @@ function mayBeDeletedLate(observedDot: Dot, read: Operation, operations: readonl
   const acknowledgedDots = operations
     .flatMap((write) => acknowledgedDot(write) ?? [])
     .filter((dot) => compareDots(dot, observedDot) < 0);
-  const lastAcknowledged = acknowledgedDots.toSorted(compareDots).at(-1) ?? noDot;
-  return !isClientVersion && findEarliestDeleteAfter(lastAcknowledged, read, operations) !== undefined;
+  const lastAckedDot = acknowledgedDots.toSorted(compareDots).at(-1) ?? noDot;
+  return !isClientVersion && findEarliestDeleteAfter(lastAckedDot, read, operations) !== undefined;
 }
 
 function findEarliestDeleteAfter(

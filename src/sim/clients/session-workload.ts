@@ -44,7 +44,7 @@ export class SessionWorkload {
         : ['HPEXPIRE', key, longTtlMs, 'FIELDS', '1', 'field0'],
     ];
     if (fieldCount > 0 && random.below(2) === 0)
-      await cluster.redis([['HPEXPIRE', key, '300', 'FIELDS', '1', 'field1']]);
+      await cluster.sendRedis([['HPEXPIRE', key, '300', 'FIELDS', '1', 'field1']]);
     await cluster.sleep(skewMarginMicros + random.skewed(0, 4_000_000));
     if (random.below(3) === 0) await this.#delete(cluster, session);
     else if (random.below(2) === 0) {
@@ -52,7 +52,7 @@ export class SessionWorkload {
       if ((await cluster.writeWithW1(key, undefined)) === 'acknowledged')
         this.#recordDelete(cluster, session);
     }
-    if (random.below(2) === 0) await cluster.redis([random.pick(ttlCommands)]);
+    if (random.below(2) === 0) await cluster.sendRedis([random.pick(ttlCommands)]);
   }
 
   /** Runs the life of an active-active key: its TTL is extended soon after the write, and it is then deleted in any region. */
@@ -65,7 +65,7 @@ export class SessionWorkload {
     const session = await this.#write(cluster, prefix, (key) => ['SET', key, 'in', 'PX', longTtlMs]);
     if (session.state !== 'written') return;
     await cluster.sleep(random.skewed(0, 8_000_000));
-    await cluster.redis([['PEXPIRE', session.key, longTtlMs]]);
+    await cluster.sendRedis([['PEXPIRE', session.key, longTtlMs]]);
     if (random.below(4) !== 0) await this.#delete(random.pick(regions), session);
   }
 
@@ -76,7 +76,7 @@ export class SessionWorkload {
   ): Promise<SessionKey> {
     const session: SessionKey = { key: `${prefix}${this.sessions.length}`, state: 'uncertain' };
     this.sessions.push(session);
-    if (classifyReply(await cluster.redis([command(session.key)])) === 'acknowledged')
+    if (classifyReply(await cluster.sendRedis([command(session.key)])) === 'acknowledged')
       session.state = 'written';
     return session;
   }
@@ -84,7 +84,7 @@ export class SessionWorkload {
   async #delete(cluster: MixedCluster, session: SessionKey): Promise<void> {
     session.state = 'uncertain';
     // `DEL` reads the key first, and may skip the write if that read misses the value.
-    if ((await cluster.redis([['DEL', session.key]])) === 1) this.#recordDelete(cluster, session);
+    if ((await cluster.sendRedis([['DEL', session.key]])) === 1) this.#recordDelete(cluster, session);
   }
 
   #recordDelete(cluster: MixedCluster, session: SessionKey): void {
@@ -98,7 +98,7 @@ export class SessionWorkload {
       let count: unknown;
       for (let attempt = 0; attempt < finalReadAttemptsMax && typeof count !== 'number'; attempt++) {
         if (attempt > 0) await cluster.sleep(finalReadRetryMicros);
-        count = await cluster.redis([['EXISTS', key]]);
+        count = await cluster.sendRedis([['EXISTS', key]]);
       }
       if (typeof count !== 'number')
         return [{ guarantee: 'everything-is-served', key, message: 'the key cannot be read' }];

@@ -195,7 +195,7 @@ export class SiblingToggleWorkload {
   }
 
   /** The version of the cluster record in which siblings were switched on for the last time. */
-  get #siblingsSinceVersion(): number {
+  get #siblingsEnabledVersion(): number {
     const disabledVersions = [...this.#hasSiblingsByVersion].flatMap(([version, hasSiblings]) =>
       hasSiblings ? [] : [version],
     );
@@ -207,15 +207,15 @@ export class SiblingToggleWorkload {
     const maybeReplacedIds = new Set(writes.flatMap(({ readIds }) => readIds));
     return writes.filter((write) => {
       if (write.outcome !== 'stored' || write.isDelete || maybeReplacedIds.has(write.id)) return false;
-      if (write.isSibling && write.recordVersion >= this.#siblingsSinceVersion) return true;
+      if (write.isSibling && write.recordVersion >= this.#siblingsEnabledVersion) return true;
       // A single-value read returns only the newest sibling, but the reader's next write replaces all siblings of that version.
-      const isInReadVersion = ({ readVersion }: Write): boolean => isLater(readVersion, write.dot);
-      if (write.isSibling && writes.some(isInReadVersion)) return false;
+      const hasReadLaterVersion = ({ readVersion }: Write): boolean => isLater(readVersion, write.dot);
+      if (write.isSibling && writes.some(hasReadLaterVersion)) return false;
       // Unless another plain write competes, every write must survive a change of the setting.
       const competitors = writes.filter(
         (other) =>
           other !== write &&
-          !(other.isSibling && (write.isSibling || other.recordVersion >= this.#siblingsSinceVersion)),
+          !(other.isSibling && (write.isSibling || other.recordVersion >= this.#siblingsEnabledVersion)),
       );
       return write.isSibling
         ? competitors.every(({ endMicros, outcome }) => outcome === 'stored' && endMicros < write.startMicros)
@@ -228,14 +228,14 @@ export class SiblingToggleWorkload {
     const storedWrites = this.#writes.filter(({ outcome }) => outcome === 'stored');
     const earlierSiblings = this.#writes.filter(
       ({ isSibling, recordVersion, outcome }) =>
-        isSibling && recordVersion < this.#siblingsSinceVersion && outcome !== 'refused',
+        isSibling && recordVersion < this.#siblingsEnabledVersion && outcome !== 'refused',
     );
     const forbiddenIds = new Map<number, string>();
     for (const write of this.#writes) {
       const { id, isSibling, dot } = write;
       if (write.outcome === 'refused') forbiddenIds.set(id, 'which was refused');
-      const reader = storedWrites.find((other) => other.isSibling && other.readIds.includes(id));
-      if (reader !== undefined) forbiddenIds.set(id, `which ${reader.id} replaced`);
+      const replacer = storedWrites.find((other) => other.isSibling && other.readIds.includes(id));
+      if (replacer !== undefined) forbiddenIds.set(id, `which ${replacer.id} replaced`);
       const supersedes = (other: Write): boolean =>
         isSibling
           ? // A plain write replaces all earlier siblings, unless one of them has a later timestamp.
@@ -266,18 +266,18 @@ async function writeAtomically(api: NodeApi, value: Uint8Array | undefined): Pro
       result: 0,
     }),
   });
-  const noReplicas = { acknowledged: 0, required: 0 };
+  const zeroAcks = { acknowledged: 0, required: 0 };
   switch (outcome.kind) {
     case 'refused':
       return outcome;
     case 'done':
-      if (outcome.dot !== undefined) return { kind: 'stored', dot: outcome.dot, ...noReplicas };
+      if (outcome.dot !== undefined) return { kind: 'stored', dot: outcome.dot, ...zeroAcks };
       return {
         kind: 'unknown',
         code: 'QUORUM_NOT_MET',
         dot: unknownDot,
         message: 'no version',
-        ...noReplicas,
+        ...zeroAcks,
       };
     default:
       return {
@@ -285,7 +285,7 @@ async function writeAtomically(api: NodeApi, value: Uint8Array | undefined): Pro
         code: 'QUORUM_NOT_MET',
         dot: unknownDot,
         message: outcome.kind,
-        ...noReplicas,
+        ...zeroAcks,
       };
   }
 }

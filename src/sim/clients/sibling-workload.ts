@@ -63,7 +63,9 @@ export class SiblingWorkload {
   /** Compares the copies of all replicas, and the result of a client's read, with the expected values. */
   async check(): Promise<Violation[]> {
     const writes = this.#writes;
-    const readIds = await this.createWriter(this.#run.world.random.fork('last reader of siblings')).readIds();
+    const readIds = await this.createWriter(
+      this.#run.world.random.fork('last reader of siblings'),
+    ).fetchIds();
     const maybeReplacedIds = new Set(writes.flatMap(({ replacedIds }) => replacedIds));
     const supersededIds = new Set(
       writes.flatMap(({ isAcknowledged, replacedIds }) => (isAcknowledged ? replacedIds : [])),
@@ -126,7 +128,7 @@ export class SiblingWriter {
     else await this.#readModifyWrite(choice === 7);
   }
 
-  async readIds(): Promise<readonly number[] | undefined> {
+  async fetchIds(): Promise<readonly number[] | undefined> {
     const outcome = await this.#read();
     if (outcome?.kind === 'missing') return [];
     return outcome?.kind === 'found' ? outcome.siblings.map(({ value }) => decodeId(value)) : undefined;

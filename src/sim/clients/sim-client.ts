@@ -113,7 +113,7 @@ export class SimClient {
       const hasClockJumped =
         Math.abs(endWallMs - startWallMs - (scheduler.nowMicros - requestMicros) / 1_000) >
         clockJumpThresholdMs;
-      if (!hasClockJumped) operation.wallMs = { from: startWallMs, to: endWallMs };
+      if (!hasClockJumped) operation.wallRangeMs = { from: startWallMs, to: endWallMs };
       return result;
     });
     operation.end = { micros: this.#world.scheduler.nowMicros, outcome };
@@ -124,7 +124,7 @@ export class SimClient {
   async #write(
     node: SimNode,
     fields: Pick<WriteOperation, 'kind' | 'key' | 'valueBytes' | 'context' | 'expiresAtMs'>,
-    request: (api: NodeApi, client: WaitingClient, id: number) => Promise<WriteOutcome>,
+    send: (api: NodeApi, client: WaitingClient, id: number) => Promise<WriteOutcome>,
   ): Promise<WriteOperation> {
     const operation = this.#history.add<WriteOperation>({
       id: this.#history.nextId,
@@ -134,7 +134,7 @@ export class SimClient {
       end: undefined,
     });
     this.#traceStart(operation);
-    const outcome = await this.call(node, (api, client) => request(api, client, operation.id));
+    const outcome = await this.call(node, (api, client) => send(api, client, operation.id));
     operation.end = { micros: this.#world.scheduler.nowMicros, outcome };
     this.#traceOutcome(operation, outcome);
     return operation;
@@ -146,7 +146,7 @@ export class SimClient {
    */
   call<Outcome extends { readonly kind: string }>(
     node: SimNode,
-    request: (api: NodeApi, client: WaitingClient) => Promise<Outcome>,
+    send: (api: NodeApi, client: WaitingClient) => Promise<Outcome>,
   ): Promise<Outcome | NoReply> {
     const { scheduler } = this.#world;
     const connection = { isDisconnected: false };
@@ -170,7 +170,7 @@ export class SimClient {
           scheduler.after(this.#random.below(crashDetectionMicrosMax), () => settle({ kind: 'lost' }));
         });
         scope.enter(() => {
-          request(api, connection).then((outcome) => {
+          send(api, connection).then((outcome) => {
             // The code of a crashed process may still compute a reply, but the reply must not be delivered.
             if (scope.isAlive) scheduler.after(this.#drawLatencyMicros(), () => settle(outcome));
           }, reject);

@@ -26,7 +26,7 @@ const observer = { log: () => {}, count: () => {} };
 export class SimRedis {
   readonly #world: World;
   /** The frontend of each running node. A restarted node gets a new frontend. */
-  readonly #servers = new WeakMap<NodeApi, DatabaseContext>();
+  readonly #frontends = new WeakMap<NodeApi, DatabaseContext>();
   readonly #storeErrors: StoreErrorInjector | undefined;
 
   constructor(world: World, storeErrors?: StoreErrorInjector) {
@@ -38,7 +38,7 @@ export class SimRedis {
   openSession(node: NodeApi, scope: ProcessScope): Session {
     return new Session({
       id: 1,
-      server: this.#serverOf(node, scope),
+      server: this.#frontendOf(node, scope),
       address: 'client:1',
       localAddress: 'node:1',
     });
@@ -47,19 +47,19 @@ export class SimRedis {
   /** Starts the frontend of each serving node, as a real node does. A worker needs it to run the updates that others forward. */
   startAll(nodes: readonly SimNode[]): void {
     for (const { api, scope, isServing } of nodes) {
-      if (isServing && api !== undefined && scope !== undefined && !this.#servers.has(api))
-        scope.enter(() => void this.#serverOf(api, scope));
+      if (isServing && api !== undefined && scope !== undefined && !this.#frontends.has(api))
+        scope.enter(() => void this.#frontendOf(api, scope));
     }
   }
 
-  #serverOf(node: NodeApi, scope: ProcessScope): DatabaseContext {
+  #frontendOf(node: NodeApi, scope: ProcessScope): DatabaseContext {
     const server =
-      this.#servers.get(node) ?? this.#createServer(this.#storeErrors?.wrap(node) ?? node, scope);
-    this.#servers.set(node, server);
+      this.#frontends.get(node) ?? this.#createFrontend(this.#storeErrors?.wrap(node) ?? node, scope);
+    this.#frontends.set(node, server);
     return server;
   }
 
-  #createServer(node: NodeApi, scope: ProcessScope): DatabaseContext {
+  #createFrontend(node: NodeApi, scope: ProcessScope): DatabaseContext {
     const { scheduler, random } = this.#world;
     const wallNow = (): number => node.wallNow();
     const after = (delayMs: number, callback: () => void): (() => void) =>

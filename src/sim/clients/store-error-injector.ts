@@ -7,8 +7,8 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { withOverrides } from '../with-overrides.ts';
 
-/** An access fails with a probability of 1 / `failureOneIn`. */
-const failureOneIn = 16;
+/** An access fails with a probability of 1 / `accessesPerFailure`. */
+const accessesPerFailure = 16;
 
 const errorFactories: readonly (() => Error)[] = [
   () => new StoreError('NOT_READY', 'injected'),
@@ -41,7 +41,7 @@ export class StoreErrorInjector {
   #injectErrors(readKey: UpdateInput): UpdateInput {
     const readKeyOrThrow = (key: Uint8Array): ReturnType<UpdateInput> => {
       const value = readKey(key);
-      if (this.#random.below(failureOneIn) !== 0) return value;
+      if (this.#random.below(accessesPerFailure) !== 0) return value;
       this.#world.coverage.count('fault.storeErrors');
       const error = this.#random.pick(errorFactories)();
       if (value === undefined || this.#random.below(2) === 0) throw error;

@@ -37,7 +37,7 @@ const initialBalance = 100;
 const openRetryMicros = 500_000;
 const backoffMicrosMax = 200_000;
 /** One transfer in this many renames the log, which alternates between two keys. */
-const renameOneIn = 7;
+const transfersPerRename = 7;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -51,17 +51,17 @@ interface BankSnapshot {
 
 export class TransferWorkload {
   readonly operations: ListOperation[] = [];
-  readonly #options: AtomicRun;
+  readonly #run: AtomicRun;
   readonly #snapshots: { readonly id: number; readonly key: string; readonly snapshot: BankSnapshot }[] = [];
 
   constructor(options: AtomicRun) {
-    this.#options = options;
+    this.#run = options;
   }
 
   /** Creates all accounts, before key groups are enabled. */
   async openAccounts(): Promise<void> {
-    const { world, cluster } = this.#options;
-    const client = new SimClient({ ...this.#options, random: world.random.fork('first amounts') });
+    const { world, cluster } = this.#run;
+    const client = new SimClient({ ...this.#run, random: world.random.fork('first amounts') });
     const value = encoder.encode(String(initialBalance));
     const decide: UpdateRequest<undefined>['decide'] = () => ({
       mutation: { kind: 'put', value },
@@ -70,8 +70,8 @@ export class TransferWorkload {
     for (const bank of banks) {
       for (let account = 0; account < accountCount; account++) {
         const key = bankKey(bank, `account ${account}`);
-        const openAccounts = (api: NodeApi): Promise<UpdateOutcome<undefined>> => api.update({ key, decide });
-        while ((await client.call(world.random.pick(cluster.nodes), openAccounts)).kind !== 'done')
+        const openAccount = (api: NodeApi): Promise<UpdateOutcome<undefined>> => api.update({ key, decide });
+        while ((await client.call(world.random.pick(cluster.nodes), openAccount)).kind !== 'done')
           await world.sleep(openRetryMicros);
       }
     }
@@ -80,22 +80,22 @@ export class TransferWorkload {
   /** Waits until key groups are enabled on some node. Resolves to false on timeout. */
   async waitForGroups(timeoutMicros: number): Promise<boolean> {
     const [bank] = banks;
-    const { cluster } = this.#options;
+    const { cluster } = this.#run;
     const hasGroups = (): boolean =>
       cluster.nodes.some(({ api }) => api?.groupOf(bankKey(bank, 'log')) !== undefined);
     return await cluster.waitUntil(hasGroups, timeoutMicros);
   }
 
   createClient(random: SimRandom): TransferClient {
-    return new TransferClient(this.#options, random, {
+    return new TransferClient(this.#run, random, {
       begin: (key, kind) => {
-        const startMicros = this.#options.world.scheduler.nowMicros;
+        const startMicros = this.#run.world.scheduler.nowMicros;
         const operation: ListOperation = { id: this.operations.length + 1, key, kind, startMicros };
         this.operations.push(operation);
         return operation;
       },
       end: (operation, snapshot) => {
-        operation.endMicros = this.#options.world.scheduler.nowMicros;
+        operation.endMicros = this.#run.world.scheduler.nowMicros;
         if (snapshot === undefined) return;
         operation.result = snapshot;
         this.#snapshots.push({ id: operation.id, key: operation.key, snapshot });
@@ -167,11 +167,11 @@ export class TransferClient {
       async (api) => {
         // Key groups are unavailable until the cluster has raised its compatibility level.
         if (!hasKeyGroups(api)) return { kind: 'not-sent' } as const;
-        const read = await api.readSnapshot(this.#pickDeclaredKeys(bank));
-        if (read.kind !== 'read') return read;
-        const bankRead = await withPages(read.pages, () => readBank(read.stored, bank));
+        const snapshotOutcome = await api.readSnapshot(this.#pickDeclaredKeys(bank));
+        if (snapshotOutcome.kind !== 'read') return snapshotOutcome;
+        const bankRead = await withPages(snapshotOutcome.pages, () => readBank(snapshotOutcome.stored, bank));
         snapshot = bankRead?.result;
-        return read;
+        return snapshotOutcome;
       },
     );
     if (outcome.kind !== 'read' || snapshot === undefined) return false;
@@ -222,9 +222,9 @@ function deriveTransfer(id: number): { readonly from: number; readonly to: numbe
   return { from, to: (from + 1 + (id % (accountCount - 1))) % accountCount, amount: 1 + (id % 9) };
 }
 
-function computeBalances(list: readonly number[]): number[] {
+function computeBalances(transferIds: readonly number[]): number[] {
   const balances = Array.from({ length: accountCount }, () => initialBalance);
-  for (const { from, to, amount } of list.map(deriveTransfer)) {
+  for (const { from, to, amount } of transferIds.map(deriveTransfer)) {
     balances[from] = (balances[from] ?? 0) - amount;
     balances[to] = (balances[to] ?? 0) + amount;
   }
@@ -257,27 +257,27 @@ function applyTransfer(
     key: bankKey(bank, `account ${account}`),
     mutation: { kind: 'put', value: encoder.encode(String(balances[account])) },
   });
-  const currentLog = logNames.find((name) => readKey(bankKey(bank, name)) !== undefined) ?? 'log';
-  const nextLog = id % renameOneIn === 0 ? logNames.find((name) => name !== currentLog) : currentLog;
-  const log = {
-    key: bankKey(bank, nextLog ?? currentLog),
-    mutation: buildLogUpdate(readKey, { bank, currentLog, list }),
+  const logName = logNames.find((name) => readKey(bankKey(bank, name)) !== undefined) ?? 'log';
+  const nextLogName = id % transfersPerRename === 0 ? logNames.find((name) => name !== logName) : logName;
+  const logWrite = {
+    key: bankKey(bank, nextLogName ?? logName),
+    mutation: buildLogUpdate(readKey, { bank, logName, list }),
   };
   const deletions =
-    nextLog === currentLog ? [] : [{ key: bankKey(bank, currentLog), mutation: { kind: 'delete' } as const }];
-  return { mutations: [put(from), put(to), log, ...deletions], result: { dot, list, balances } };
+    nextLogName === logName ? [] : [{ key: bankKey(bank, logName), mutation: { kind: 'delete' } as const }];
+  return { mutations: [put(from), put(to), logWrite, ...deletions], result: { dot, list, balances } };
 }
 
 function buildLogUpdate(
   readKey: KeyValues,
   {
     bank,
-    currentLog,
+    logName,
     list,
-  }: { readonly bank: Bank; readonly currentLog: string; readonly list: readonly number[] },
+  }: { readonly bank: Bank; readonly logName: string; readonly list: readonly number[] },
 ): Mutation {
   if (bank === '{bank}') return { kind: 'put', value: encoder.encode(list.join(',')) };
-  const [tree = BTree.of([], noPages, tinyPageLimits)] = readKey(bankKey(bank, currentLog))?.trees ?? [];
+  const [tree = BTree.of([], noPages, tinyPageLimits)] = readKey(bankKey(bank, logName))?.trees ?? [];
   return {
     kind: 'put-trees',
     trees: [tree.insertAt(tree.length, list.slice(-1).map(encodeEntry))],

@@ -23,11 +23,11 @@ export const shortTimeoutMicrosMin = 100_000;
 const shortTimeoutMicrosMax = 1_000_000;
 
 /** The maximum number of requests in one pipeline. */
-const pipelineMax = 12;
+const pipelineDepthMax = 12;
 
 /** The maximum number of requests in flight across all clients. */
 export function inFlightRequestsMax({ clients, pipelinePerMillion }: Workload): number {
-  return pipelinePerMillion > 0 ? clients * pipelineMax : clients;
+  return pipelinePerMillion > 0 ? clients * pipelineDepthMax : clients;
 }
 
 /** The name of the key with this index. */
@@ -87,7 +87,7 @@ async function runClient(
       continue;
     }
     const node = random.pick(cluster.nodes);
-    const key = keyName(options.keys.draw(random));
+    const key = keyName(options.keys.drawIndex(random));
     const contextDot = random.chance(workload.contextPerMillion) ? lastDots.get(key) : undefined;
     const context = contextDot === undefined ? {} : { context: contextDot };
     const roll = random.below(1_000_000);
@@ -124,8 +124,8 @@ async function runPipeline(options: {
   const { cluster, workload, client, batcher, random } = options;
   const node = random.pick(cluster.nodes);
   const keys = new Set<string>();
-  for (let remaining = random.between(1, pipelineMax); remaining > 0; remaining--) {
-    keys.add(keyName(options.keys.draw(random)));
+  for (let remaining = random.between(1, pipelineDepthMax); remaining > 0; remaining--) {
+    keys.add(keyName(options.keys.drawIndex(random)));
   }
   const operations = [...keys].map(async (key) => {
     if (!random.chance(workload.putPerMillion)) return await client.get(node, key, { batcher });

@@ -10,7 +10,7 @@ function sharesOf(keys: number, exponent: number): number[] {
   const random = new SimRandom(5);
   const counts = Array.from({ length: keys }, () => 0);
   for (let drawn = 0; drawn < draws; drawn++) {
-    const index = zipf.draw(random);
+    const index = zipf.drawIndex(random);
     counts[index] = (counts[index] ?? 0) + 1;
   }
   return counts.map((count) => count / draws);

@@ -25,7 +25,7 @@ export class ZipfKeys {
   }
 
   /** Draws the index of a key. */
-  draw(random: SimRandom): number {
+  drawIndex(random: SimRandom): number {
     const sample = random.below(this.#cumulativeWeights.at(-1) ?? 1);
     let low = 0;
     let high = this.#cumulativeWeights.length - 1;

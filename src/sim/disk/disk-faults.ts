@@ -62,7 +62,7 @@ export class DiskFaults {
   }
 
   /** Returns the failure to inject into this operation, if any, and decrements that fault's remaining count. */
-  take(operation: DiskOperation, path: string): InjectedFailure | undefined {
+  takeFailure(operation: DiskOperation, path: string): InjectedFailure | undefined {
     for (const [index, entry] of this.#pendingFaults.entries()) {
       const { fault } = entry;
       if (entry.remaining <= 0 || fault.operation !== operation) continue;

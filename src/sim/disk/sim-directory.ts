@@ -23,7 +23,7 @@ export class SimDirectory {
   readonly #durableEntries = new Map<string, SimEntry>();
   #unsyncedChanges: EntryChange[] = [];
   /** The number of changes removed from the front of `#unsyncedChanges`, so that positions returned by `syncMark` stay valid. */
-  #takenCount = 0;
+  #dequeuedCount = 0;
 
   get(name: string): SimEntry | undefined {
     return this.#entries.get(name);
@@ -52,7 +52,7 @@ export class SimDirectory {
 
   /** The current position in the sequence of changes. An fsync that begins now covers all changes up to this position. */
   syncMark(): number {
-    return this.#takenCount + this.#unsyncedChanges.length;
+    return this.#dequeuedCount + this.#unsyncedChanges.length;
   }
 
   /** Makes the changes up to position `mark` (from `syncMark`) durable. */
@@ -76,7 +76,7 @@ export class SimDirectory {
   /** Recursively applies a crash to this folder. `visited` ensures that a file with several hard links is processed only once. */
   crash(unsyncedPolicy: UnsyncedPolicy, random: Random, visited: Set<SimEntry>): void {
     if (unsyncedPolicy !== 'keep') {
-      if (unsyncedPolicy === 'tear') this.#tear(random);
+      if (unsyncedPolicy === 'tear') this.#persistRandomChanges(random);
       this.#unsyncedChanges = [];
       this.#entries = new Map(this.#durableEntries);
     }
@@ -89,8 +89,8 @@ export class SimDirectory {
   }
 
   #takeUnsynced(mark: number): EntryChange[] {
-    const count = Math.max(0, mark - this.#takenCount);
-    this.#takenCount += count;
+    const count = Math.max(0, mark - this.#dequeuedCount);
+    this.#dequeuedCount += count;
     return this.#unsyncedChanges.splice(0, count);
   }
 
@@ -99,7 +99,7 @@ export class SimDirectory {
     this.#unsyncedChanges.push(change);
   }
 
-  #tear(random: Random): void {
+  #persistRandomChanges(random: Random): void {
     const mode = random.below(3);
     if (mode === 0) return;
     const prefixLength = random.below(this.#unsyncedChanges.length + 1);

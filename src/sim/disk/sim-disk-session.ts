@@ -22,7 +22,7 @@ export interface DiskSessionOptions {
   /** Whether the fsync of a file succeeds without making anything durable. */
   readonly ignoresSync: (path: string) => boolean;
   /** Counts the operation and returns the failure to inject into it, if any. May trigger a crash, which kills this session. */
-  readonly takeFault: (operation: DiskOperation, path: string) => InjectedFailure | undefined;
+  readonly takeFailure: (operation: DiskOperation, path: string) => InjectedFailure | undefined;
 }
 
 export class DiskSession implements Disk, FileSession {
@@ -40,7 +40,7 @@ export class DiskSession implements Disk, FileSession {
   }
 
   lock(): Promise<ReleaseLock> {
-    return this.#run({ operation: 'lock', path: '', effect: () => this.#takeLock() });
+    return this.#run({ operation: 'lock', path: '', effect: () => this.#acquireLock() });
   }
 
   makeDirectory(path: string): Promise<void> {
@@ -52,7 +52,7 @@ export class DiskSession implements Disk, FileSession {
 
   list(path: string): Promise<readonly DiskEntry[]> {
     const effect = (): readonly DiskEntry[] => {
-      const folder = this.#options.namespace.entry(path);
+      const folder = this.#options.namespace.findEntry(path);
       if (folder === undefined) return [];
       if (folder.kind === 'file') throw new StoreError('DISK_READ_FAILED', `${path}: is not a folder`);
       return Array.from(folder.entries(), ([name, entry]) => ({
@@ -100,7 +100,7 @@ export class DiskSession implements Disk, FileSession {
   async link(from: string, to: string): Promise<void> {
     checkDiskPath(to);
     const effect = (): void => {
-      const inode = this.#options.namespace.file(from);
+      const inode = this.#options.namespace.findFile(from);
       const target = this.#options.namespace.locate(to);
       if (inode === undefined) throw new StoreError('DISK_NOT_FOUND', `${from}: no such file`);
       if (target.parent.get(target.name) !== undefined) {
@@ -113,7 +113,7 @@ export class DiskSession implements Disk, FileSession {
 
   remove(path: string): Promise<void> {
     const effect = (): void => {
-      const entry = this.#options.namespace.entry(path);
+      const entry = this.#options.namespace.findEntry(path);
       if (entry === undefined) return;
       if (entry.kind === 'directory') throw new StoreError('DISK_WRITE_FAILED', `${path}: is a folder`);
       const { parent, name } = this.#options.namespace.locate(path);
@@ -124,7 +124,7 @@ export class DiskSession implements Disk, FileSession {
 
   syncDirectory(path: string): Promise<void> {
     // The fsync covers only changes that had completed when it was requested.
-    const folder = this.#options.namespace.entry(path);
+    const folder = this.#options.namespace.findEntry(path);
     const mark = folder?.kind === 'directory' ? folder.syncMark() : 0;
     return this.#run({
       operation: 'syncDirectory',
@@ -152,7 +152,7 @@ export class DiskSession implements Disk, FileSession {
   /** Runs one operation synchronously. Throws if a fault is injected into it. */
   performSync<Result>(step: DiskStep<Result>): Result {
     if (!this.#isAlive) throw this.crashedError(step.path);
-    const failure = this.#options.takeFault(step.operation, step.path);
+    const failure = this.#options.takeFailure(step.operation, step.path);
     if (!this.isAlive) throw this.crashedError(step.path);
     if (failure !== undefined) throw failure.error;
     this.#options.observe(step.operation, step.path, step.position ?? 0, step.bytes ?? 0);
@@ -188,7 +188,7 @@ export class DiskSession implements Disk, FileSession {
   async #run<Result>(step: DiskStep<Result>): Promise<Result> {
     if (!this.#isAlive) return await this.failAfterCrash(step.path);
     checkDiskPath(step.path);
-    const failure = this.#options.takeFault(step.operation, step.path);
+    const failure = this.#options.takeFailure(step.operation, step.path);
     return await new Promise((resolve, reject) => {
       if (!this.isAlive) return;
       this.#options.schedule(step.operation, step.bytes ?? 0, () => {
@@ -207,7 +207,7 @@ export class DiskSession implements Disk, FileSession {
     });
   }
 
-  #takeLock(): ReleaseLock {
+  #acquireLock(): ReleaseLock {
     if (this.#isLocked) {
       throw new StoreError('DIRECTORY_LOCKED', 'the data directory is held by another simulated process');
     }

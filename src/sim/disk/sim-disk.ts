@@ -136,12 +136,12 @@ export class SimDisk implements Disk {
 
   /** The file's content as a read would see it now; undefined if there is no such file. */
   readNow(path: string): Uint8Array | undefined {
-    return this.#namespace.file(path)?.written.toBytes();
+    return this.#namespace.findFile(path)?.written.toBytes();
   }
 
   /** The file's content that would survive a power loss now. */
   readDurable(path: string): Uint8Array | undefined {
-    return this.#namespace.file(path)?.durable.toBytes();
+    return this.#namespace.findFile(path)?.durable.toBytes();
   }
 
   /** Writes a file, creating its parent folders. The change is durable immediately. */
@@ -219,7 +219,7 @@ export class SimDisk implements Disk {
   }
 
   #requireFile(path: string): SimInode {
-    const inode = this.#namespace.file(path);
+    const inode = this.#namespace.findFile(path);
     if (inode === undefined) throw new StoreError('DISK_NOT_FOUND', `${path}: no such file`);
     return inode;
   }
@@ -235,12 +235,12 @@ export class SimDisk implements Disk {
       afterCrash: this.#options.afterCrash ?? 'reject',
       freeBytes: () => this.#freeBytes(),
       ignoresSync: (path) => this.ignoredSyncFolder !== undefined && path.startsWith(this.ignoredSyncFolder),
-      takeFault: (operation, path) => this.#takeFault(operation, path),
+      takeFailure: (operation, path) => this.#takeFailure(operation, path),
     });
   }
 
   /** Counts an operation, calls `beforeOperation`, and returns the failure to inject, if any. */
-  #takeFault(operation: DiskOperation, path: string): ReturnType<DiskFaults['take']> {
+  #takeFailure(operation: DiskOperation, path: string): ReturnType<DiskFaults['takeFailure']> {
     const index = this.#operationCount++;
     try {
       this.beforeOperation?.(operation, path, index);
@@ -249,7 +249,7 @@ export class SimDisk implements Disk {
       else if (error instanceof StoreError) return { error, bytesWritten: 0 };
       else throw error;
     }
-    return this.#faults.take(operation, path);
+    return this.#faults.takeFailure(operation, path);
   }
 
   #freeBytes(): number {

@@ -38,7 +38,7 @@ export class SimInode {
    * The number of changes removed from the front of `#unsyncedChanges`. Counting them keeps the positions returned by `syncMark` valid while other
    * fsyncs finish.
    */
-  #takenCount = 0;
+  #dequeuedCount = 0;
   readonly #inFlight = new Set<WriteInFlight>();
   readonly #nowMicros: () => number;
   /** Time of the first write that will never become durable because its fsync failed. */
@@ -70,7 +70,7 @@ export class SimInode {
 
   /** The current position in the sequence of changes. An fsync that begins now covers all changes up to this position. */
   syncMark(): number {
-    return this.#takenCount + this.#unsyncedChanges.length;
+    return this.#dequeuedCount + this.#unsyncedChanges.length;
   }
 
   /** Makes the changes up to position `mark` (from `syncMark`) durable. */
@@ -80,8 +80,8 @@ export class SimInode {
 
   /** Handles a failed fsync: the changes up to position `mark` stay readable but never become durable. */
   abandonTo(mark: number): void {
-    const first = this.#takeUnsynced(mark)[0];
-    this.#abandonedSinceMicros ??= first?.atMicros;
+    const firstChange = this.#takeUnsynced(mark)[0];
+    this.#abandonedSinceMicros ??= firstChange?.atMicros;
   }
 
   crash(policy: UnsyncedPolicy, random: Random): void {
@@ -123,8 +123,8 @@ export class SimInode {
   }
 
   #takeUnsynced(mark: number): FileChange[] {
-    const count = Math.max(0, mark - this.#takenCount);
-    this.#takenCount += count;
+    const count = Math.max(0, mark - this.#dequeuedCount);
+    this.#dequeuedCount += count;
     return this.#unsyncedChanges.splice(0, count);
   }
 }
@@ -136,9 +136,12 @@ function applyTornWrites(content: PagedBytes, changes: readonly FileChange[], ra
   if (mode === 1) {
     const intactCount = random.below(changes.length + 1);
     for (const change of changes.slice(0, intactCount)) applyChange(content, change);
-    const last = changes[intactCount];
-    if (last?.kind === 'write') {
-      content.write(last.bytes.subarray(0, random.below(last.bytes.length + 1)), last.position);
+    const tornChange = changes[intactCount];
+    if (tornChange?.kind === 'write') {
+      content.write(
+        tornChange.bytes.subarray(0, random.below(tornChange.bytes.length + 1)),
+        tornChange.position,
+      );
     }
     return;
   }

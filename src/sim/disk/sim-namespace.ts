@@ -37,18 +37,18 @@ export class SimNamespace {
     return { parent, name };
   }
 
-  entry(path: string): SimEntry | undefined {
+  findEntry(path: string): SimEntry | undefined {
     let entry: SimEntry = this.root;
     for (const part of splitPath(path)) {
-      const next: SimEntry | undefined = entry.kind === 'directory' ? entry.get(part) : undefined;
-      if (next === undefined) return undefined;
-      entry = next;
+      const child: SimEntry | undefined = entry.kind === 'directory' ? entry.get(part) : undefined;
+      if (child === undefined) return undefined;
+      entry = child;
     }
     return entry;
   }
 
-  file(path: string): SimInode | undefined {
-    const entry = this.entry(path);
+  findFile(path: string): SimInode | undefined {
+    const entry = this.findEntry(path);
     return entry?.kind === 'file' ? entry : undefined;
   }
 

@@ -23,7 +23,7 @@ export function withDeterminismGuard<Result>(body: () => Result): Result {
 /** Disables real clocks, randomness, timers and `fetch` until the returned function is called. */
 export function installDeterminismGuard(): Restore {
   const restoreFunctions = [
-    ...globalNames.map((name) => replaceProperty(globalThis, name, throwingStub(name))),
+    ...guardedGlobals.map((name) => replaceProperty(globalThis, name, throwingStub(name))),
     replaceProperty(globalThis, 'Date', guardedDate(Date)),
     ...guardedMethods().map(([path, target, name]) => replaceProperty(target, name, throwingStub(path))),
     ...Object.keys(operationClock).map((name) => replaceProperty(operationClock, name, () => 0)),
@@ -33,7 +33,7 @@ export function installDeterminismGuard(): Restore {
   };
 }
 
-const globalNames = ['setTimeout', 'setInterval', 'setImmediate', 'fetch'] as const;
+const guardedGlobals = ['setTimeout', 'setInterval', 'setImmediate', 'fetch'] as const;
 
 function guardedMethods(): [path: string, holder: object, name: string][] {
   const entries: [string, object, string][] = [

@@ -1,7 +1,7 @@
 /**
  * Runs all pending microtasks synchronously, so that a whole simulation can be a single call.
  *
- * `process._tickCallback` does this in every Node.js version so far. It also runs the `process.nextTick` queue and reports unhandled
+ * `process._tickCallback` does this in every Node.js version so far. It also runs the `process.nextMacrotask` queue and reports unhandled
  * rejections. Because it is undocumented, `findWorkingDrain` tests it on a chain of 40 awaits before every run, and falls back to V8's
  * `%PerformMicrotaskCheckpoint` if the test fails. Neither works inside a microtask, so a simulation must start from a macrotask
  * (`inMacrotask`). This is the only file in this folder that depends on Node.js.
@@ -11,7 +11,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
 import { StoreError } from '../../core/errors.ts';
 
-export type Drain = () => void;
+export type DrainMicrotasks = () => void;
 
 const chainLength = 40;
 
@@ -29,7 +29,7 @@ export function inMacrotask<Result>(body: () => Result): Promise<Result> {
 }
 
 /** Returns a function that drains the microtask queue, after testing that it works. Throws if no method works, e.g. inside a microtask. */
-export function findWorkingDrain(): Drain {
+export function findWorkingDrain(): DrainMicrotasks {
   const tickCallback = tickCallbackDrain();
   if (tickCallback !== undefined && canDrain(tickCallback)) return tickCallback;
   const checkpoint = checkpointDrain();
@@ -61,18 +61,18 @@ export function withRejectionHandler<Result>(
 }
 
 /** Whether one call of `drain` finishes a chain of awaits. */
-export function canDrain(drain: Drain): boolean {
-  let steps = 0;
+export function canDrain(drain: DrainMicrotasks): boolean {
+  let stepCount = 0;
   const chain = async (): Promise<void> => {
-    for (; steps < chainLength; steps++) await Promise.resolve();
+    for (; stepCount < chainLength; stepCount++) await Promise.resolve();
   };
   void chain();
   drain();
-  return steps === chainLength;
+  return stepCount === chainLength;
 }
 
 /** Returns a drain function based on `process._tickCallback`; undefined if Node.js lacks that function. */
-export function tickCallbackDrain(): Drain | undefined {
+export function tickCallbackDrain(): DrainMicrotasks | undefined {
   const tickCallback: unknown = Reflect.get(process, '_tickCallback');
   if (typeof tickCallback !== 'function') return undefined;
   return () => {
@@ -81,10 +81,10 @@ export function tickCallbackDrain(): Drain | undefined {
 }
 
 /**
- * Returns the fallback drain function, V8's microtask checkpoint. It neither runs the `process.nextTick` queue nor reports unhandled
+ * Returns the fallback drain function, V8's microtask checkpoint. It neither runs the `process.nextMacrotask` queue nor reports unhandled
  * rejections.
  */
-export function checkpointDrain(): Drain | undefined {
+export function checkpointDrain(): DrainMicrotasks | undefined {
   setFlagsFromString('--allow-natives-syntax');
   try {
     // The `%` syntax parses only after the flag is set, so the function is compiled from a string at run time.

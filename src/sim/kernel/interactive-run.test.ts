@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { playStory } from '../stories/play-story.ts';
+import { runStory } from '../stories/play-story.ts';
 import { StoryCluster } from '../stories/story-cluster.ts';
 import { executeCommand } from '../stories/story-commands.ts';
 import { parseStory, renderStory } from '../stories/story-script.ts';
@@ -13,12 +13,12 @@ import { TraceLog } from './trace-log.ts';
 import type { World } from './world.ts';
 
 async function playPaced(text: string, seed: number): Promise<{ text: string; traceHash: string }> {
-  const run = new InteractiveRun({ seed, nextTick: turn, traceLog: new TraceLog(() => undefined) });
+  const run = new InteractiveRun({ seed, nextMacrotask: turn, traceLog: new TraceLog(() => undefined) });
   const cluster = new StoryCluster(run.world);
   const lines = parseStory(text);
   const outputs: (readonly string[])[] = [];
   for (const { kind, text: command } of lines) {
-    if (kind === 'command') outputs.push(await run.play(() => executeCommand(cluster, command)));
+    if (kind === 'command') outputs.push(await run.runScenario(() => executeCommand(cluster, command)));
     await turn();
   }
   return { text: renderStory(lines, outputs), traceHash: run.world.scheduler.trace.toString() };
@@ -27,7 +27,7 @@ async function playPaced(text: string, seed: number): Promise<{ text: string; tr
 for (const name of ['partition', 'power-loss', 'write-back']) {
   test(`${name}.story has the same history with a viewer as without`, async () => {
     const text = readFileSync(new URL(`../stories/${name}.story`, import.meta.url), 'utf8');
-    assert.deepEqual(await playPaced(text, 7), await inMacrotask(() => playStory(text, 7)));
+    assert.deepEqual(await playPaced(text, 7), await inMacrotask(() => runStory(text, 7)));
   });
 }
 
@@ -51,14 +51,14 @@ test("the next step starts after all effects of the previous step's last event, 
       }),
     async () => void order.push('the next step'),
   ];
-  const run = new InteractiveRun({ seed: 1, nextTick: turn });
+  const run = new InteractiveRun({ seed: 1, nextMacrotask: turn });
   const watched: string[] = [];
-  for (const step of stepsIn(run.world, watched)) await run.play(step);
+  for (const step of stepsIn(run.world, watched)) await run.runScenario(step);
   const { result: alone } = await inMacrotask(() =>
     runWorld({ seed: 1 }, async (world) => {
       const order: string[] = [];
       for (const step of stepsIn(world, order)) {
-        await world.afterEvent();
+        await world.waitForEventEnd();
         await step();
       }
       return order;
@@ -69,9 +69,9 @@ test("the next step starts after all effects of the previous step's last event, 
 });
 
 test('a flow that can never finish fails with an error instead of hanging', async () => {
-  const run = new InteractiveRun({ seed: 1, nextTick: turn });
+  const run = new InteractiveRun({ seed: 1, nextMacrotask: turn });
   const never = (): Promise<never> => new Promise(() => undefined);
-  await assert.rejects(run.play(never), /no events are left/);
+  await assert.rejects(run.runScenario(never), /no events are left/);
   run.world.scheduler.after(7_200_000_000, () => undefined);
-  await assert.rejects(run.play(never), /limit of one hour of virtual time/);
+  await assert.rejects(run.runScenario(never), /limit of one hour of virtual time/);
 });

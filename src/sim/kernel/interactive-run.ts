@@ -3,7 +3,7 @@
  *
  * Pending microtasks run during that tick, whereas `runWorld` (simulation.ts) drains them synchronously. No other code touches the
  * simulation between events, so `InteractiveRun` and `runWorld` produce the same history. `InteractiveRun` is ten times slower. Virtual time does not
- * advance between calls of `play`.
+ * advance between calls of `runScenario`.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -19,11 +19,11 @@ export class InteractiveRun {
 
   constructor(options: {
     readonly seed: number;
-    readonly nextTick: NextMacrotask;
+    readonly nextMacrotask: NextMacrotask;
     readonly traceLog?: TraceLog;
   }) {
     this.#world = new SimulatedWorld({ ...options, drain: () => undefined });
-    this.#nextMacrotask = options.nextTick;
+    this.#nextMacrotask = options.nextMacrotask;
   }
 
   get world(): World {
@@ -31,7 +31,7 @@ export class InteractiveRun {
   }
 
   /** Runs events until the async function `scenario` has settled, and returns its result or throws its error. Calls must not overlap. */
-  async play<Result>(scenario: () => Promise<Result>): Promise<Result> {
+  async runScenario<Result>(scenario: () => Promise<Result>): Promise<Result> {
     let isSettled = false;
     const result = scenario().finally(() => (isSettled = true));
     // Avoids an unhandled rejection. The error is rethrown by the `await` after the loop.

@@ -10,7 +10,7 @@ function withScheduler<Result>(seed: number, body: (scheduler: Scheduler) => Res
   return inMacrotask(() =>
     body(
       new Scheduler({
-        tieBreakers: new SimRandom(seed).fork('ties'),
+        random: new SimRandom(seed).fork('ties'),
         drain: findWorkingDrain(),
         trace: new TraceHash(),
       }),

@@ -7,7 +7,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import type { Drain } from './drain.ts';
+import type { DrainMicrotasks } from './drain.ts';
 import type { SimRandom } from './sim-random.ts';
 import type { TraceHash } from './trace-hash.ts';
 
@@ -25,12 +25,12 @@ interface SimEvent {
 /** Maximum number of events at the same virtual time. Exceeding it is reported as a livelock. */
 const eventsPerMicrosecondMax = 100_000;
 /** Cancelled events are removed from the heap in bulk only once there are more than this many. */
-const sweepThreshold = 1_024;
+const cancelledCountMax = 1_024;
 
 export class Scheduler {
   readonly trace: TraceHash;
-  readonly #tieBreakers: SimRandom;
-  readonly #drain: Drain;
+  readonly #random: SimRandom;
+  readonly #drain: DrainMicrotasks;
   #heap: SimEvent[] = [];
   #cancelledCount = 0;
   #sequence = 0;
@@ -39,11 +39,11 @@ export class Scheduler {
   #stopped = false;
 
   constructor(options: {
-    readonly tieBreakers: SimRandom;
-    readonly drain: Drain;
+    readonly random: SimRandom;
+    readonly drain: DrainMicrotasks;
     readonly trace: TraceHash;
   }) {
-    this.#tieBreakers = options.tieBreakers;
+    this.#random = options.random;
     this.#drain = options.drain;
     this.trace = options.trace;
   }
@@ -72,7 +72,7 @@ export class Scheduler {
   at(timeMicros: number, callback: () => void): CancelEvent {
     const event: SimEvent = {
       atMicros: Math.max(timeMicros, this.#nowMicros),
-      tieBreaker: this.#tieBreakers.next(),
+      tieBreaker: this.#random.next(),
       sequence: this.#sequence++,
       callback,
     };
@@ -81,8 +81,8 @@ export class Scheduler {
       if (event.callback === undefined) return;
       event.callback = undefined;
       this.#cancelledCount += 1;
-      if (this.#cancelledCount > sweepThreshold && this.#cancelledCount * 2 > this.#heap.length)
-        this.#sweep();
+      if (this.#cancelledCount > cancelledCountMax && this.#cancelledCount * 2 > this.#heap.length)
+        this.#removeCancelled();
     };
   }
 
@@ -133,7 +133,7 @@ export class Scheduler {
     }
   }
 
-  #sweep(): void {
+  #removeCancelled(): void {
     const liveEvents = this.#heap.filter((event) => event.callback !== undefined);
     // A sorted array is a valid heap, and sorting is simpler than sifting each event.
     this.#heap = liveEvents.sort((left, right) => (isBefore(left, right) ? -1 : 1));

@@ -21,7 +21,7 @@ function withClock(
   return inMacrotask(() => {
     const random = new SimRandom(1);
     const scheduler = new Scheduler({
-      tieBreakers: random.fork('ties'),
+      random: random.fork('ties'),
       drain: findWorkingDrain(),
       trace: new TraceHash(),
     });

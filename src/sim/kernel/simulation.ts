@@ -51,9 +51,9 @@ export function runWorld<Result>(
           (error: unknown) => outcomes.push({ ok: false, error }),
         );
         const isDone = (): boolean => outcomes.length > 0 || unhandledRejections.length > 0;
-        const until = (): boolean => isDone() || world.hasWaiters;
+        const shouldPause = (): boolean => isDone() || world.hasWaiters;
         for (;;) {
-          const stopReason = scheduler.run({ until, deadlineMicros: virtualMicrosMax });
+          const stopReason = scheduler.run({ until: shouldPause, deadlineMicros: virtualMicrosMax });
           if (stopReason !== 'done') {
             const rule =
               'A run must finish within an hour of virtual time. It may await only simulated events, not real I/O or a promise ' +

@@ -69,7 +69,7 @@ export class TraceLog {
   addFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
     const node = event === 'arrived' ? to : from;
     // A trace shows no tokens, so any partitioner will do.
-    const fields = traceFields(decodeMessage(frame, murmur3));
+    const fields = describeMessage(decodeMessage(frame, murmur3));
     this.add('frame', node, { what: event, from, to, bytes: frame.length, ...fields });
   }
 }
@@ -84,7 +84,7 @@ export function formatValue(value: Uint8Array): string {
   return decoder.decode(value.subarray(0, tracedValueBytesMax));
 }
 
-function traceFields(message: Message): TraceFields {
+function describeMessage(message: Message): TraceFields {
   const id = `${message.header.incarnation}/${message.header.sequence}`;
   if (message.type === 'reply') {
     const { reply } = message;

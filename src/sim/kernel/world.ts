@@ -8,7 +8,7 @@
 import type { Narrator } from '../narrator.ts';
 import type { OtherRelease } from '../other-release.ts';
 import { Coverage } from '../coverage.ts';
-import type { Drain } from './drain.ts';
+import type { DrainMicrotasks } from './drain.ts';
 import { Scheduler } from './scheduler.ts';
 import { SimRandom } from './sim-random.ts';
 import { TraceHash } from './trace-hash.ts';
@@ -34,7 +34,7 @@ export interface World {
    * Resolves after all effects of the current event, and before the next event. This keeps a run deterministic even if the caller then
    * waits for user input.
    */
-  afterEvent(): Promise<void>;
+  waitForEventEnd(): Promise<void>;
 }
 
 /** The limit on a run's virtual time: one hour, which is more than any scenario needs. */
@@ -52,7 +52,7 @@ export class SimulatedWorld implements World {
 
   constructor(options: {
     readonly seed: number;
-    readonly drain: Drain;
+    readonly drain: DrainMicrotasks;
     readonly narrator?: Narrator | undefined;
     readonly traceLog?: TraceLog | undefined;
     readonly coverage?: Coverage | undefined;
@@ -61,7 +61,7 @@ export class SimulatedWorld implements World {
     const { seed, drain, narrator, traceLog } = options;
     this.seed = seed;
     this.random = new SimRandom(seed);
-    this.scheduler = new Scheduler({ tieBreakers: this.random.fork('ties'), drain, trace: new TraceHash() });
+    this.scheduler = new Scheduler({ random: this.random.fork('ties'), drain, trace: new TraceHash() });
     this.coverage = options.coverage ?? new Coverage();
     this.narrator = narrator;
     this.traceLog = traceLog;
@@ -81,18 +81,18 @@ export class SimulatedWorld implements World {
     });
   }
 
-  afterEvent(): Promise<void> {
+  waitForEventEnd(): Promise<void> {
     return new Promise((resolve) => {
       this.#waiters.push(resolve);
     });
   }
 
-  /** Whether any caller is waiting in `afterEvent`. */
+  /** Whether any caller is waiting in `waitForEventEnd`. */
   get hasWaiters(): boolean {
     return this.#waiters.length > 0;
   }
 
-  /** Resumes the first caller waiting in `afterEvent`. The driver calls this between events. */
+  /** Resumes the first caller waiting in `waitForEventEnd`. The driver calls this between events. */
   resumeNextWaiter(): void {
     this.#waiters.shift()?.();
   }

@@ -37,12 +37,12 @@ export function checkByZones(operations: readonly RegisterOperation[]): Register
     const cluster = clusters.get(read.value);
     if (cluster === undefined) return violation([read, read], `#${read.id} read a value that nobody wrote`);
     const { write } = cluster;
-    if (write !== undefined && endOf(read) < write.startMicros) {
+    if (write !== undefined && endMicrosOf(read) < write.startMicros) {
       return violation([read, write], `#${read.id} read the value of #${write.id} before that write started`);
     }
     extendZone(cluster, read);
   }
-  return checkClusters([...clusters.values()]);
+  return findZoneConflict([...clusters.values()]);
 }
 
 function buildClusters(operations: readonly RegisterOperation[]): Map<string | undefined, ValueCluster> {
@@ -60,7 +60,7 @@ function buildClusters(operations: readonly RegisterOperation[]): Map<string | u
     clusters.set(write.value, {
       value: write.value,
       write,
-      earliestEnd: { micros: endOf(write), operation: write },
+      earliestEnd: { micros: endMicrosOf(write), operation: write },
       latestStart: { micros: write.startMicros, operation: write },
     });
   }
@@ -68,8 +68,8 @@ function buildClusters(operations: readonly RegisterOperation[]): Map<string | u
 }
 
 function extendZone(cluster: ValueCluster, read: RegisterOperation): void {
-  const end = endOf(read);
-  if (end < cluster.earliestEnd.micros) cluster.earliestEnd = { micros: end, operation: read };
+  const endMicros = endMicrosOf(read);
+  if (endMicros < cluster.earliestEnd.micros) cluster.earliestEnd = { micros: endMicros, operation: read };
   if (read.startMicros > cluster.latestStart.micros) {
     cluster.latestStart = { micros: read.startMicros, operation: read };
   }
@@ -80,9 +80,9 @@ function extendZone(cluster: ValueCluster, read: RegisterOperation): void {
  * form a prefix. Within that prefix, only the cluster with the latest start needs checking. If that cluster is C itself, C can be skipped,
  * because any conflict is also found from the other side of the pair.
  */
-function checkClusters(clusters: ValueCluster[]): RegisterVerdict {
+function findZoneConflict(clusters: ValueCluster[]): RegisterVerdict {
   clusters.sort((left, right) => left.earliestEnd.micros - right.earliestEnd.micros);
-  const latestByPrefix = computePrefixLatest(clusters);
+  const latestByPrefix = findLatestByPrefix(clusters);
   for (const cluster of clusters) {
     const other = latestByPrefix[countEndingBefore(clusters, cluster.latestStart.micros) - 1];
     if (other === undefined || other === cluster) continue;
@@ -92,7 +92,7 @@ function checkClusters(clusters: ValueCluster[]): RegisterVerdict {
 }
 
 /** Element i is the cluster with the latest start among clusters 0 to i. */
-function computePrefixLatest(clusters: readonly ValueCluster[]): ValueCluster[] {
+function findLatestByPrefix(clusters: readonly ValueCluster[]): ValueCluster[] {
   const latestByPrefix: ValueCluster[] = [];
   for (const cluster of clusters) {
     const latest = latestByPrefix.at(-1);
@@ -143,6 +143,6 @@ function violation(
   return { linearizable: false, pair: [first?.id ?? 0, second?.id ?? 0], message };
 }
 
-function endOf(operation: RegisterOperation): number {
+function endMicrosOf(operation: RegisterOperation): number {
   return operation.endMicros ?? Number.POSITIVE_INFINITY;
 }

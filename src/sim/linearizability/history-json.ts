@@ -22,11 +22,11 @@ import { parseWriterId } from '../clients/unique-value.ts';
 
 /** Serialises a history with one line per operation. The output is deterministic. */
 export function formatHistoryJson(operations: readonly Operation[]): string {
-  const clients = assignClients(operations);
+  const clientByOperation = assignClients(operations);
   const lines = operations.map((operation) =>
     JSON.stringify({
       id: operation.id,
-      client: clients.get(operation.id),
+      client: clientByOperation.get(operation.id),
       node: operation.node,
       key: operation.key,
       call: operation.startMicros,
@@ -41,16 +41,16 @@ export function formatHistoryJson(operations: readonly Operation[]): string {
 /** Assigns client numbers: each operation goes to the first client that is idle when the operation starts. */
 function assignClients(operations: readonly Operation[]): Map<number, number> {
   const idleSinceMicros: number[] = [];
-  const clients = new Map<number, number>();
+  const clientByOperation = new Map<number, number>();
   for (const operation of operations) {
     const idleIndex = idleSinceMicros.findIndex((micros) => micros < operation.startMicros);
     const client = idleIndex < 0 ? idleSinceMicros.length : idleIndex;
     idleSinceMicros[client] = mayStillTakeEffect(operation)
       ? Number.POSITIVE_INFINITY
       : (operation.end?.micros ?? Number.POSITIVE_INFINITY);
-    clients.set(operation.id, client);
+    clientByOperation.set(operation.id, client);
   }
-  return clients;
+  return clientByOperation;
 }
 
 function mayStillTakeEffect(operation: Operation): boolean {

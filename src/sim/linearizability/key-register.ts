@@ -45,9 +45,9 @@ export class KeyRegister {
   readonly #timeline: VersionTimeline;
 
   constructor(operations: readonly Operation[]) {
-    const answeredReads = operations.filter(isAnsweredRead);
-    this.#writes = collectTimestampedWrites(operations, answeredReads);
-    this.#reads = answeredReads.map((read) => ({
+    const successfulReads = operations.filter(isSuccessfulRead);
+    this.#writes = collectTimestampedWrites(operations, successfulReads);
+    this.#reads = successfulReads.map((read) => ({
       id: read.id,
       kind: 'read',
       value: formatOptionalDot(returnedDot(read)),
@@ -87,7 +87,7 @@ export class KeyRegister {
   }
 }
 
-function isAnsweredRead(operation: Operation): operation is ReadOperation {
+function isSuccessfulRead(operation: Operation): operation is ReadOperation {
   const kind = operation.end?.outcome.kind;
   return !isWrite(operation) && (kind === 'found' || kind === 'missing');
 }
@@ -97,22 +97,27 @@ function collectTimestampedWrites(
   reads: readonly ReadOperation[],
 ): TimestampedWrite[] {
   const writes = operations.filter(isWrite).filter(mayHaveTakenEffect);
-  const byDot = new Map<string, TimestampedWrite>();
+  const writesByDot = new Map<string, TimestampedWrite>();
   for (const write of writes) {
     const dot = assignedDot(write);
     if (dot === undefined) continue;
     const endMicros = acknowledgedDot(write) === undefined ? undefined : write.end?.micros;
-    byDot.set(formatDot(dot), { id: write.id, dot, startMicros: write.startMicros, endMicros });
+    writesByDot.set(formatDot(dot), { id: write.id, dot, startMicros: write.startMicros, endMicros });
   }
   const writesWithoutDot = writes.filter((write) => assignedDot(write) === undefined);
   for (const read of reads) {
     const dot = returnedDot(read);
-    if (dot === undefined || byDot.has(formatDot(dot))) continue;
+    if (dot === undefined || writesByDot.has(formatDot(dot))) continue;
     const write = findWriteByDot(read, dot, writesWithoutDot);
     if (write === undefined) continue;
-    byDot.set(formatDot(dot), { id: write.id, dot, startMicros: write.startMicros, endMicros: undefined });
+    writesByDot.set(formatDot(dot), {
+      id: write.id,
+      dot,
+      startMicros: write.startMicros,
+      endMicros: undefined,
+    });
   }
-  return [...byDot.values()];
+  return [...writesByDot.values()];
 }
 
 /** Finds the unanswered write that produced the version `dot`, which `read` returned. If several writes match, returns the first. */

@@ -28,19 +28,21 @@ interface WireRecord {
 }
 
 /**
- * Whether a release that supports compatibility levels up to `level` can read the frame. Throws if that release would silently misread the
+ * Whether a release that supports compatibility levels up to `maxLevel` can read the frame. Throws if that release would silently misread the
  * frame, because nodes must not send such a frame until every member supports a later level.
  */
-export function canEarlierReleaseRead(frame: Uint8Array, level: number): boolean {
+export function canEarlierReleaseRead(frame: Uint8Array, maxLevel: number): boolean {
   const isRequest = frame[1] === clusterRecordKinds.request;
   if (!isRequest && frame[1] !== clusterRecordKinds.reply) return true;
   const text = new TextDecoder().decode(frame.subarray(headerBytes + (isRequest ? timeoutFieldBytes : 0)));
   const { record, accepted } = JSON.parse(text) as { readonly [name in 'record' | 'accepted']?: WireRecord };
   const records = [record, accepted].map((wireRecord) => wireRecord?.later ?? wireRecord ?? {});
   const isRejected = (wireRecord: WireRecord | undefined): boolean =>
-    level === firstLevel ? wireRecord?.later !== undefined : (wireRecord?.later?.level ?? firstLevel) > level;
+    maxLevel === firstLevel
+      ? wireRecord?.later !== undefined
+      : (wireRecord?.later?.level ?? firstLevel) > maxLevel;
   if (isRejected(record) || isRejected(accepted)) return false;
-  const knownFields = fieldsByLevel.slice(0, level).flat();
+  const knownFields = fieldsByLevel.slice(0, maxLevel).flat();
   const unknownField = records
     .flatMap((fields) => Object.keys(fields))
     .find((field) => !knownFields.includes(field));

@@ -59,7 +59,7 @@ export interface Endpoint {
 }
 
 export interface ConnectionEnd {
-  readonly transport: Endpoint;
+  readonly endpoint: Endpoint;
   isOpen: boolean;
   /** When this end learns that the connection is open. */
   opensAtMicros: number;
@@ -97,12 +97,12 @@ export class SimConnection {
     return bytes;
   }
 
-  hasEndpoint(transport: Endpoint): boolean {
-    return this.ends[0].transport === transport || this.ends[1].transport === transport;
+  hasEndpoint(endpoint: Endpoint): boolean {
+    return this.ends[0].endpoint === endpoint || this.ends[1].endpoint === endpoint;
   }
 
   hasNode(id: NodeId): boolean {
-    return this.ends[0].transport.id === id || this.ends[1].transport.id === id;
+    return this.ends[0].endpoint.id === id || this.ends[1].endpoint.id === id;
   }
 
   connects(left: NodeId, right: NodeId): boolean {
@@ -115,53 +115,53 @@ export class SimConnection {
    */
   establish(): void {
     const [dialer, acceptor] = this.ends;
-    const forwardDelay = (): number =>
-      this.#network.drawDelayMicros(dialer.transport.id, acceptor.transport.id);
-    const returnDelay = (): number =>
-      this.#network.drawDelayMicros(acceptor.transport.id, dialer.transport.id);
+    const drawForwardDelay = (): number =>
+      this.#network.drawDelayMicros(dialer.endpoint.id, acceptor.endpoint.id);
+    const drawReturnDelay = (): number =>
+      this.#network.drawDelayMicros(acceptor.endpoint.id, dialer.endpoint.id);
     const { scheduler } = this.#network;
-    scheduler.after(limits.handshakeTimeoutMs * 1_000, () => this.#fail());
-    this.#sendHello(dialer, acceptor, forwardDelay(), () => {
-      this.#sendHello(acceptor, dialer, returnDelay(), () => {
-        scheduler.after(forwardDelay(), () => this.#open(returnDelay()));
+    scheduler.after(limits.handshakeTimeoutMs * 1_000, () => this.#failHandshake());
+    this.#sendHello(dialer, acceptor, drawForwardDelay(), () => {
+      this.#sendHello(acceptor, dialer, drawReturnDelay(), () => {
+        scheduler.after(drawForwardDelay(), () => this.#open(drawReturnDelay()));
       });
     });
   }
 
   /**
-   * Delivers the hello message of `from` after a delay. The receiver validates and stores the sender's incarnation, and then `next` is
+   * Delivers the hello message of `from` after a delay. The receiver validates and stores the sender's incarnation, and then `onAccepted` is
    * called.
    */
-  #sendHello(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, next: () => void): void {
+  #sendHello(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, onAccepted: () => void): void {
     const { scheduler } = this.#network;
     scheduler.after(delayMicros, () => {
-      const { transport } = to;
-      if (!this.#canConnect(to)) return this.#fail();
-      const delay = this.#network.drawDelayMicros(transport.id, from.transport.id);
+      const { endpoint } = to;
+      if (!this.#canConnect(to)) return this.#failHandshake();
+      const delay = this.#network.drawDelayMicros(endpoint.id, from.endpoint.id);
       if (to === this.ends[1])
-        transport.considerOffer(from.transport, from.transport.createOffer(transport), 'inbound');
-      if (!transport.isSameCluster(from.transport)) {
-        const offer = transport.createOffer(from.transport);
+        endpoint.considerOffer(from.endpoint, from.endpoint.createOffer(endpoint), 'inbound');
+      if (!endpoint.isSameCluster(from.endpoint)) {
+        const offer = endpoint.createOffer(from.endpoint);
         if (to === this.ends[1])
-          scheduler.after(delay, () => from.transport.considerOffer(transport, offer, 'outbound'));
-        return this.#fail();
+          scheduler.after(delay, () => from.endpoint.considerOffer(endpoint, offer, 'outbound'));
+        return this.#failHandshake();
       }
-      const isMember = transport.isMember(from.transport.id);
-      const { region, since: recordVersion } = isMember ? {} : transport.classifyNonMember(from.transport);
+      const isMember = endpoint.isMember(from.endpoint.id);
+      const { region, since: recordVersion } = isMember ? {} : endpoint.classifyNonMember(from.endpoint);
       if (!isMember && region === undefined) {
         if (recordVersion !== undefined)
-          scheduler.after(delay, () => from.transport.onUnknownToPeer(transport.id, recordVersion));
-        return this.#fail();
+          scheduler.after(delay, () => from.endpoint.onUnknownToPeer(endpoint.id, recordVersion));
+        return this.#failHandshake();
       }
-      if (!transport.isCompatibleWith(from.transport)) return this.#fail();
-      const refusal = transport.checkIncarnation(from.transport.self);
+      if (!endpoint.isCompatibleWith(from.endpoint)) return this.#failHandshake();
+      const refusal = endpoint.checkIncarnation(from.endpoint.self);
       if (refusal !== undefined) {
-        scheduler.after(delay, () => from.transport.onRefused(transport.id, refusal));
-        return this.#fail();
+        scheduler.after(delay, () => from.endpoint.onRefused(endpoint.id, refusal));
+        return this.#failHandshake();
       }
-      const pendingWrite = isMember ? transport.recordIncarnation(from.transport.self) : undefined;
-      if (pendingWrite === undefined) next();
-      else void pendingWrite.then(next);
+      const pendingWrite = isMember ? endpoint.recordIncarnation(from.endpoint.self) : undefined;
+      if (pendingWrite === undefined) onAccepted();
+      else void pendingWrite.then(onAccepted);
     });
   }
 
@@ -170,17 +170,17 @@ export class SimConnection {
     const { scheduler } = this.#network;
     // Set this before notifying the acceptor, which may send immediately. Its frames must not arrive before the dialer's end is open.
     dialer.opensAtMicros = scheduler.nowMicros + returnDelayMicros;
-    const isOpen = this.#canConnect(dialer) && acceptor.transport.accept(this, acceptor, dialer.transport);
-    if (!isOpen) return this.#fail();
+    const isOpen = this.#canConnect(dialer) && acceptor.endpoint.accept(this, acceptor, dialer.endpoint);
+    if (!isOpen) return this.#failHandshake();
     this.#isEstablished = true;
     scheduler.at(dialer.opensAtMicros, () => {
-      if (acceptor.isOpen && dialer.transport.accept(this, dialer, acceptor.transport)) return;
+      if (acceptor.isOpen && dialer.endpoint.accept(this, dialer, acceptor.endpoint)) return;
       this.#abortHalfOpen();
     });
   }
 
   #canConnect(end: ConnectionEnd): boolean {
-    return !this.#hasFailed && !this.#network.isPairBlocked(this) && end.transport.isListening;
+    return !this.#hasFailed && !this.#network.isPairBlocked(this) && end.endpoint.isListening;
   }
 
   /** If set, the connection is reset halfway through the next frame. The sender's `send` still succeeds. */
@@ -192,21 +192,21 @@ export class SimConnection {
   send(from: ConnectionEnd, frame: Uint8Array): boolean {
     const network = this.#network;
     const to = this.#otherEnd(from);
-    const link = network.getLinkConditions(from.transport.id, to.transport.id);
+    const link = network.getLinkConditions(from.endpoint.id, to.endpoint.id);
     if (link.refusePerMillion > 0 && network.random.chance(link.refusePerMillion)) return false;
     network.framesSent += 1;
     if (this.#cutsNextFrame) {
       this.#cutsNextFrame = false;
-      network.traceFrame('cut', from.transport.id, to.transport.id, frame);
+      network.traceFrame('cut', from.endpoint.id, to.endpoint.id, frame);
       network.onFrameCut(this);
       return true;
     }
     if (link.lossPerMillion > 0 && network.random.chance(link.lossPerMillion)) {
-      network.traceFrame('lost', from.transport.id, to.transport.id, frame);
+      network.traceFrame('lost', from.endpoint.id, to.endpoint.id, frame);
       return true;
     }
-    const blockMode = network.getBlockMode(from.transport.id, to.transport.id);
-    network.traceFrame(blockMode ?? 'sent', from.transport.id, to.transport.id, frame);
+    const blockMode = network.getBlockMode(from.endpoint.id, to.endpoint.id);
+    network.traceFrame(blockMode ?? 'sent', from.endpoint.id, to.endpoint.id, frame);
     if (blockMode === 'hold') to.heldFrames.push(frame);
     if (blockMode !== undefined) return true;
     this.#deliver(from, to, frame);
@@ -219,27 +219,27 @@ export class SimConnection {
   /** Delivers the held frames that `from` sent during a network partition. Called when the partition heals. */
   releaseHeldFrames(from: NodeId): void {
     for (const end of this.ends) {
-      if (end.transport.id === from) continue;
+      if (end.endpoint.id === from) continue;
       for (const frame of end.heldFrames.splice(0)) this.#deliver(this.#otherEnd(end), end, frame);
     }
   }
 
   /** Notifies one end that the connection is closed. */
   close(end: ConnectionEnd, reason: string): void {
-    if (!this.#isEstablished) return this.#fail();
+    if (!this.#isEstablished) return this.#failHandshake();
     if (end.isOpen) {
       end.isOpen = false;
       end.heldFrames = [];
-      end.transport.onConnectionLost(this, this.#otherEnd(end).transport, reason);
+      end.endpoint.onConnectionLost(this, this.#otherEnd(end).endpoint, reason);
     }
     if (!this.ends[0].isOpen && !this.ends[1].isOpen) this.#network.removeConnection(this);
   }
 
   /** Closes the connection's end that belongs to a dead process, without notifying the other end. */
-  abandon(transport: Endpoint): void {
+  abandon(endpoint: Endpoint): void {
     this.#isAbandoned = true;
     for (const end of this.ends) {
-      if (end.transport === transport) end.isOpen = false;
+      if (end.endpoint === endpoint) end.isOpen = false;
     }
   }
 
@@ -247,7 +247,7 @@ export class SimConnection {
   closeFrom(end: ConnectionEnd, reason: string): void {
     const otherEnd = this.#otherEnd(end);
     end.isOpen = false;
-    const delay = this.#network.drawDelayMicros(end.transport.id, otherEnd.transport.id);
+    const delay = this.#network.drawDelayMicros(end.endpoint.id, otherEnd.endpoint.id);
     this.#network.scheduler.after(delay, () => this.close(otherEnd, reason));
   }
 
@@ -258,8 +258,8 @@ export class SimConnection {
   #deliver(from: ConnectionEnd, to: ConnectionEnd, frame: Uint8Array): void {
     const network = this.#network;
     const { scheduler, random } = network;
-    const link = network.getLinkConditions(from.transport.id, to.transport.id);
-    const delay = network.drawDelayMicros(from.transport.id, to.transport.id);
+    const link = network.getLinkConditions(from.endpoint.id, to.endpoint.id);
+    const delay = network.drawDelayMicros(from.endpoint.id, to.endpoint.id);
     let arrivalMicros = Math.max(scheduler.nowMicros + delay, to.opensAtMicros + 1);
     if (link.reorderPerMillion > 0 && random.chance(link.reorderPerMillion)) {
       arrivalMicros += random.below(reorderDelayFactorMax * delay + 1);
@@ -268,18 +268,18 @@ export class SimConnection {
       to.lastArrivalMicros = arrivalMicros;
     }
     scheduler.at(arrivalMicros, () => {
-      to.transport.scope.enter(() => {
+      to.endpoint.scope.enter(() => {
         if (!to.isOpen) return;
         network.framesDelivered += 1;
         scheduler.trace.addBytes(frame);
-        network.traceFrame('arrived', from.transport.id, to.transport.id, frame);
-        to.transport.onFrame(from.transport, frame.slice());
+        network.traceFrame('arrived', from.endpoint.id, to.endpoint.id, frame);
+        to.endpoint.onFrame(from.endpoint, frame.slice());
       });
     });
   }
 
   /** Aborts a failed handshake; has no effect on an open connection. */
-  #fail(): void {
+  #failHandshake(): void {
     if (this.#hasFailed || this.#isEstablished) return;
     this.#hasFailed = true;
     this.#abortDial();
@@ -294,10 +294,10 @@ export class SimConnection {
   #abortDial(): void {
     const [dialer, acceptor] = this.ends;
     this.#network.removeConnection(this);
-    dialer.transport.onDialFailed(acceptor.transport.id);
+    dialer.endpoint.onDialFailed(acceptor.endpoint.id);
   }
 }
 
-function createEnd(transport: Endpoint): ConnectionEnd {
-  return { transport, isOpen: false, opensAtMicros: 0, lastArrivalMicros: 0, heldFrames: [] };
+function createEnd(endpoint: Endpoint): ConnectionEnd {
+  return { endpoint, isOpen: false, opensAtMicros: 0, lastArrivalMicros: 0, heldFrames: [] };
 }

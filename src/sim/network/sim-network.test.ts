@@ -57,7 +57,7 @@ class World {
   constructor(conditions: LinkConditions) {
     const random = new SimRandom(1);
     this.scheduler = new Scheduler({
-      tieBreakers: random.fork('ties'),
+      random: random.fork('ties'),
       drain: findWorkingDrain(),
       trace: new TraceHash(),
     });

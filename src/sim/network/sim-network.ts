@@ -19,7 +19,7 @@ import type { TraceLog } from '../kernel/trace-log.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 
 /** The range of the random timeout after which a silent connection is closed. */
-const silenceRangeMicros = { min: 1_000_000, max: 6_000_000 };
+const idleTimeoutMicros = { min: 1_000_000, max: 6_000_000 };
 /** The connections of a dead process are reset within this time. */
 const resetMicrosMax = 2_000;
 /** After a machine restarts, the connections of its previous process are reset within this time. */
@@ -76,7 +76,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     const { peers = this.members.filter((member) => member !== id) } = options;
     const transport = new SimTransport({ ...options, network: this, peers });
     this.#transports.set(id, transport);
-    for (const connection of this.#staleConnections(id, transport)) {
+    for (const connection of this.#findOldConnections(id, transport)) {
       if (!this.isPairBlocked(connection)) {
         this.#closeSoon(connection, staleResetMicrosMax, 'reset by a restarted peer');
       }
@@ -165,8 +165,8 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   isPairBlocked(connection: SimConnection): boolean {
     const [left, right] = connection.ends;
     return (
-      this.getBlockMode(left.transport.id, right.transport.id) !== undefined ||
-      this.getBlockMode(right.transport.id, left.transport.id) !== undefined
+      this.getBlockMode(left.endpoint.id, right.endpoint.id) !== undefined ||
+      this.getBlockMode(right.endpoint.id, left.endpoint.id) !== undefined
     );
   }
 
@@ -242,7 +242,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return this.random.skewed(delayMicrosMin, delayMicrosMax);
   }
 
-  #staleConnections(id: NodeId, excludedTransport: SimTransport): SimConnection[] {
+  #findOldConnections(id: NodeId, excludedTransport: SimTransport): SimConnection[] {
     return [...this.#connections].filter(
       (connection) => connection.hasNode(id) && !connection.hasEndpoint(excludedTransport),
     );
@@ -256,7 +256,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
 
   #closeOnTimeout(connection: SimConnection): void {
     for (const end of connection.ends) {
-      const silenceTimeoutMicros = this.random.between(silenceRangeMicros.min, silenceRangeMicros.max);
+      const silenceTimeoutMicros = this.random.between(idleTimeoutMicros.min, idleTimeoutMicros.max);
       this.scheduler.after(silenceTimeoutMicros, () => {
         const isSilent = connection.isAbandoned || this.isPairBlocked(connection);
         if (isSilent)

@@ -276,28 +276,28 @@ export class SimTransport implements Transport, Endpoint {
    */
   onConnectionLost(connection: SimConnection, peer: Endpoint, reason: string): void {
     this.scope.enter(() => {
-      const existing = this.#openPeers.get(peer.id);
-      if (existing?.connection !== connection) return;
+      const openPeer = this.#openPeers.get(peer.id);
+      if (openPeer?.connection !== connection) return;
       this.#openPeers.delete(peer.id);
-      this.#handler?.onDisconnected(existing.identity, reason);
+      this.#handler?.onDisconnected(openPeer.identity, reason);
       this.#dialLater(peer.id, redialRangeMicros.min);
     });
   }
 
   onFrame(from: Endpoint, frame: Uint8Array): void {
-    const existing = this.#openPeers.get(from.id);
-    if (existing === undefined || !this.isListening) return;
+    const openPeer = this.#openPeers.get(from.id);
+    if (openPeer === undefined || !this.isListening) return;
     if (this.maxLevel < latestLevel && !canEarlierReleaseRead(frame, this.maxLevel)) return;
-    existing.lastFrameMicros = this.#network.scheduler.nowMicros;
-    this.#handler?.onFrame(existing.identity, frame);
+    openPeer.lastFrameMicros = this.#network.scheduler.nowMicros;
+    this.#handler?.onFrame(openPeer.identity, frame);
   }
 
   onDialFailed(peer: NodeId): void {
     this.#diallingPeers.delete(peer);
     if (!this.isListening || this.#openPeers.has(peer)) return;
-    const backoff = this.#backoffMicros.get(peer) ?? redialRangeMicros.min;
-    this.#backoffMicros.set(peer, Math.min(2 * backoff, redialRangeMicros.max));
-    this.#dialLater(peer, backoff);
+    const backoffMicros = this.#backoffMicros.get(peer) ?? redialRangeMicros.min;
+    this.#backoffMicros.set(peer, Math.min(2 * backoffMicros, redialRangeMicros.max));
+    this.#dialLater(peer, backoffMicros);
   }
 
   #dialLater(peer: NodeId, meanDelayMicros: number): void {

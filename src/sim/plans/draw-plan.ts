@@ -27,7 +27,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     scenario: 'durable-writes',
     nodes,
     workers,
-    zones: workers > 1 ? 1 : drawZones(random.fork('zones'), nodes),
+    zones: workers > 1 ? 1 : drawZoneCount(random.fork('zones'), nodes),
     partitions: random.pick([1, 4, 16]),
     ...(random.fork('partitioner').below(3) === 0 ? { partitioner: 'redis-slots' } : {}),
     quorum,
@@ -48,7 +48,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     workload: drawWorkload(random),
     mixedKeys: 0,
     transactionBursts: 10,
-    conditions: drawConditions(random),
+    conditions: drawLinkConditions(random),
     disk: random.below(4) === 0 ? { ...typicalDisk, syncMicrosMax: 30_000 } : typicalDisk,
     clockOffsetMsMax: random.pick([0, 20, 200]),
     clockDriftPerMillionMax: random.pick([0, 50, 1_000]),
@@ -92,8 +92,8 @@ function drawUpgrade(random: SimRandom): Pick<SwarmPlan, 'upgradedAtMicros'> {
 }
 
 /** Picks the number of zones, usually 1. The caller passes a forked generator, so that existing seeds keep their plans. */
-function drawZones(random: SimRandom, nodes: number): number {
-  return nodes >= 4 && random.below(3) === 0 ? random.between(2, nodes - 1) : 1;
+function drawZoneCount(random: SimRandom, nodeCount: number): number {
+  return nodeCount >= 4 && random.below(3) === 0 ? random.between(2, nodeCount - 1) : 1;
 }
 
 /** Picks R and W such that R + W > N, favouring majority reads and the smallest such W. */
@@ -110,7 +110,7 @@ function drawDurability(random: SimRandom): Durability {
 }
 
 function drawWorkload(random: SimRandom): Workload {
-  const isLarge = random.below(8) === 0;
+  const hasLargeValues = random.below(8) === 0;
   const clients = random.pick([2, 4, 8, 16]);
   return {
     clients,
@@ -120,7 +120,7 @@ function drawWorkload(random: SimRandom): Workload {
     putPerMillion: random.pick([150_000, 300_000, 500_000, 800_000]),
     deletePerMillion: random.pick([0, 50_000, 150_000]),
     valueBytesMin: uniqueValueBytesMin,
-    valueBytesMax: isLarge ? 20_000 : 400,
+    valueBytesMax: hasLargeValues ? 20_000 : 400,
     expiryPerMillion: random.pick([0, 0, 200_000, 600_000]),
     expiryMsMax: random.pick([300, 3_000, 30_000]),
     contextPerMillion: random.pick([0, 500_000, 1_000_000]),
@@ -131,7 +131,7 @@ function drawWorkload(random: SimRandom): Workload {
   };
 }
 
-function drawConditions(random: SimRandom): LinkConditions {
+function drawLinkConditions(random: SimRandom): LinkConditions {
   const rateOrZero = (perMillion: number): number => (random.below(2) === 0 ? perMillion : 0);
   return {
     delayMicrosMin: healthyLink.delayMicrosMin,

@@ -38,11 +38,11 @@ export function createPlannedCluster(
   const clockRandom = world.random.fork(network === undefined ? 'clocks' : `clocks ${namePrefix}`);
   /** Draws a value around 0 for each machine. Members that join later are machines of their own. */
   const drawPerMachine = (max: number): ((id: NodeId) => number) => {
-    const values = new Map<NodeId, number>();
+    const valueByMachine = new Map<NodeId, number>();
     return (id) => {
       const machine = members.find((member) => member.id === id)?.node ?? id;
-      const value = values.get(machine) ?? clockRandom.between(-max, max);
-      values.set(machine, value);
+      const value = valueByMachine.get(machine) ?? clockRandom.between(-max, max);
+      valueByMachine.set(machine, value);
       return value;
     };
   };

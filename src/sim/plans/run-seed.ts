@@ -53,7 +53,7 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
     const { result, traceHash, virtualMicros } = runWorld(
       { seed, narrator, traceLog, coverage, otherRelease },
       (world) =>
-        getScenario(plan.scenario).play({ world, plan, openStore: createStoreOpener(plan), history }),
+        getScenario(plan.scenario).runScenario({ world, plan, openStore: createStoreOpener(plan), history }),
     );
     assert(
       coverage.read('agreement.bugs') === 0,

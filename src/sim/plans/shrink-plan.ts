@@ -68,16 +68,16 @@ export async function shrinkPlan(options: {
 /** Lists all single reductions of a plan, the most effective first. Each yields a strictly smaller plan. */
 export function listReductions(plan: SwarmPlan): Reduction[] {
   const reductions: Reduction[] = [];
-  const add = (description: string, change: Partial<SwarmPlan>): void => {
-    reductions.push({ description, plan: { ...plan, ...change } });
+  const add = (description: string, overrides: Partial<SwarmPlan>): void => {
+    reductions.push({ description, plan: { ...plan, ...overrides } });
   };
   addFaultReductions(plan, add);
   addSizeReductions(plan, add);
-  addConditionReductions(plan, add);
+  addEnvironmentReductions(plan, add);
   return reductions;
 }
 
-type AddReduction = (description: string, change: Partial<SwarmPlan>) => void;
+type AddReduction = (description: string, overrides: Partial<SwarmPlan>) => void;
 
 /** Adds the fault reductions: disabling all kinds of faults, keeping only one kind, or disabling one kind. */
 function addFaultReductions(plan: SwarmPlan, add: AddReduction): void {
@@ -140,7 +140,7 @@ function addSizeReductions(plan: SwarmPlan, add: AddReduction): void {
   if (plan.partitions > 1) add('one partition', { partitions: 1 });
 }
 
-function addConditionReductions(plan: SwarmPlan, add: AddReduction): void {
+function addEnvironmentReductions(plan: SwarmPlan, add: AddReduction): void {
   const { conditions, disk, timing } = plan;
   if (!isJsonEqual(conditions, healthyLink)) add('a healthy network', { conditions: healthyLink });
   for (const field of [

@@ -34,7 +34,7 @@ test('no fault loses, duplicates or reorders atomic updates', async () => {
     conditions: { ...benchmarkPlan.conditions, delayMicrosMax: 30_000 },
     workload: { ...benchmarkPlan.workload, pauseMicrosMax: 30_000 },
   });
-  await coverRarePaths(plan, { paths: atomicUpdates.rarePaths, firstSeed: 1 });
+  await coverRarePaths(plan, { paths: atomicUpdates.coveragePoints, firstSeed: 1 });
 });
 
 test('with little contention between nodes, most atomic updates take the fast path', async () => {

@@ -32,7 +32,7 @@ import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { toViolations, runWithFaults, startTimeoutMicros } from './fault-phase.ts';
 
-const rarePaths = [
+const coveragePoints = [
   'agreement.claims-abandoned',
   'agreement.quick',
   'changes.repeated',
@@ -52,9 +52,9 @@ const encoder = new TextEncoder();
 
 export const atomicUpdates: Scenario = {
   name: 'agreed-changes',
-  rarePaths,
+  coveragePoints,
   adaptPlan,
-  play,
+  runScenario,
 };
 
 /**
@@ -75,7 +75,7 @@ function adaptPlan(plan: SwarmPlan): SwarmPlan {
   return { ...safePlan, scenario: 'agreed-changes', durability: plan.durability, frailNodes, timing, faults };
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   await cluster.startAll(startTimeoutMicros);
   const random = world.random.fork('changing clients');
@@ -92,14 +92,14 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const mixedLoad = new MixedLoad(run);
   // Update each key through Paxos first. Until a key has had a Paxos update, blind writes to it have weaker guarantees.
   const setupClient = new ListClient(run, random.fork('first changes'));
-  for (let key = 0; key < keyCount; key++) await setupClient.performUntilDone(keyName(key), 'append');
+  for (let index = 0; index < keyCount; index++) await setupClient.performUntilDone(keyName(index), 'append');
   const runClient = (_: unknown, index: number): Promise<void> =>
     new ListClient(run, random.fork(`client ${index}`)).runWorkload();
   let isDone = false;
   const groupRandom = world.random.fork('group');
   const delayMicrosMax = groupDelayMicrosMax;
   const addsGroup = groupRandom.below(2) === 0;
-  const options = {
+  const groupOptions = {
     world,
     cluster,
     random: groupRandom,
@@ -107,19 +107,19 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     hasDefaultGroups: false,
     isDone: () => isDone,
   };
-  const groupAdded = addsGroup ? addKeyGroup('', options) : undefined;
+  const groupAddition = addsGroup ? addKeyGroup('', groupOptions) : undefined;
   const faultCount = await runWithFaults(run, () =>
     mixedLoad.runAlongside(() => Promise.all(Array.from({ length: clientCount }, runClient))),
   );
   isDone = true;
-  await groupAdded;
+  await groupAddition;
   const errors = [...(await cluster.waitForUpgrade(upgradeTimeoutMicros)), ...(await awaitQuiescence(run))];
   const finalClient = new ListClient(run, random.fork('last changes'));
-  for (let key = 0; key < keyCount; key++) {
+  for (let index = 0; index < keyCount; index++) {
     for (const kind of ['read', 'append', 'read'] as const) {
-      const operation = await finalClient.perform(keyName(key), kind);
+      const operation = await finalClient.perform(keyName(index), kind);
       if (operation.endMicros === undefined)
-        errors.push(`the final ${kind} on ${keyName(key)} did not succeed`);
+        errors.push(`the final ${kind} on ${keyName(index)} did not succeed`);
     }
   }
   errors.push(...(await awaitQuiescence(run)));
@@ -237,12 +237,12 @@ export class ListClient {
     const node = this.#random.pick(this.#run.cluster.nodes);
     let list: readonly number[] | undefined;
     const outcome = await this.#atomicClient.client.call(node, async (api) => {
-      const read = await api.get({ key: encoder.encode(key), quorumMode: 'strict' });
-      if (read.kind !== 'found') return read;
-      const pages = api.pagesOf(read);
-      const listRead = await withPages(pages, () => decodeList(read.version.value, pages?.trees));
+      const readOutcome = await api.get({ key: encoder.encode(key), quorumMode: 'strict' });
+      if (readOutcome.kind !== 'found') return readOutcome;
+      const pages = api.pagesOf(readOutcome);
+      const listRead = await withPages(pages, () => decodeList(readOutcome.version.value, pages?.trees));
       list = listRead?.result;
-      return read;
+      return readOutcome;
     });
     if (outcome.kind === 'found') {
       // If some pages of the value are unavailable, the read is recorded as unanswered.

@@ -29,7 +29,7 @@ import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { toViolations, startTimeoutMicros, runWithFaults } from './fault-phase.ts';
 
-const rarePaths = ['caches.trimmed', 'caches.kept', 'caches.away', 'reads.past-versions'];
+const coveragePoints = ['caches.trimmed', 'caches.kept', 'caches.away', 'reads.past-versions'];
 
 const decoder = new TextDecoder();
 const second = 1_000_000;
@@ -47,7 +47,7 @@ const keysPerFill = 30;
 const readPauseMicros = second / 2;
 const pollMicros = second / 20;
 
-export const caches: Scenario = { name: 'caches', rarePaths, adaptPlan, play };
+export const caches: Scenario = { name: 'caches', coveragePoints, adaptPlan, runScenario };
 
 function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   const plan = withFastTombstoneGc(basePlan);
@@ -62,7 +62,7 @@ function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   return { ...plan, scenario: 'caches', workload };
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, {
     caches: [{ prefix, bytes: bytesMax }, ...(mixedCacheConfig(plan).caches ?? [])],
   });
@@ -86,8 +86,8 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   reader.isStopped = false;
   readerDone = reader.run();
   const client = new SimClient({ world, history, random: random.fork('filling') });
-  for (let key = 0; key < finalKeyCount; key++) {
-    await client.put(random.pick(cluster.nodes), `${prefix}later-${key}`, valueBytes);
+  for (let index = 0; index < finalKeyCount; index++) {
+    await client.put(random.pick(cluster.nodes), `${prefix}later-${index}`, valueBytes);
     await world.sleep(writePauseMicros);
   }
   await world.sleep(10 * second);
@@ -102,10 +102,10 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       ...checkEvictedKeysStayEvicted({
         history: history.operations,
         cutoffs: tracker.cutoffs,
-        isCached: (key) => key.startsWith(prefix),
+        isCached: (index) => index.startsWith(prefix),
       }),
       ...checkCacheSize({ bytes, bytesMax }),
-      ...checkHotKeysRetained({ missing: await reader.findMissing(), isFull: bytes > bytesMax / 2 }),
+      ...checkHotKeysRetained({ missingKeys: await reader.findMissingKeys(), isFull: bytes > bytesMax / 2 }),
       ...checkReplicasConverge({ copies: [], hashes: collectPartitionHashes(cluster, plan.partitions) }),
       ...(await mixedLoad.check()),
     ],
@@ -126,8 +126,8 @@ async function isolateOneNode(world: World, cluster: SimCluster, history: Histor
   const isolatedNode = random.pick(cluster.nodes);
   const otherNodes = cluster.nodes.filter((node) => node !== isolatedNode);
   const fill = async (name: string): Promise<void> => {
-    for (let key = 0; key < keysPerFill; key++) {
-      await client.put(random.pick(otherNodes), `${prefix}${name}-${key}`, valueBytes);
+    for (let index = 0; index < keysPerFill; index++) {
+      await client.put(random.pick(otherNodes), `${prefix}${name}-${index}`, valueBytes);
     }
   };
   await fill('before');
@@ -140,7 +140,7 @@ async function isolateOneNode(world: World, cluster: SimCluster, history: Histor
   await world.sleep(10 * second);
   cluster.network.rejoin(...sides);
   world.coverage.count('caches.away');
-  for (let read = 0; read < 4 * keysPerFill; read++) {
+  for (let index = 0; index < 4 * keysPerFill; index++) {
     await world.sleep(random.between(1, second / 10));
     await client.get(random.pick(cluster.nodes), `${prefix}before-${random.below(keysPerFill)}`);
   }
@@ -174,7 +174,7 @@ class HotKeyReader {
     }
   }
 
-  async findMissing(): Promise<readonly string[]> {
+  async findMissingKeys(): Promise<readonly string[]> {
     const reads = await Promise.all(
       hotKeys.map((key) => this.#client.get(this.#random.pick(this.#cluster.nodes), key)),
     );
@@ -188,14 +188,14 @@ class CutoffTracker {
   readonly cutoffs: EvictionCutoff[] = [];
   readonly #world: World;
   readonly #cluster: SimCluster;
-  readonly #requiredNodes: number;
+  readonly #requiredNodeCount: number;
   /** The latest cutoff known to each node. Entries are kept while a node is down, because the node stores its cutoff on disk. */
   readonly #cutoffByNode = new Map<string, number>();
 
   constructor(world: World, cluster: SimCluster, { nodes, quorum }: SwarmPlan) {
     this.#world = world;
     this.#cluster = cluster;
-    this.#requiredNodes = nodes - quorum.r + 1;
+    this.#requiredNodeCount = nodes - quorum.r + 1;
   }
 
   async run(): Promise<void> {
@@ -206,7 +206,7 @@ class CutoffTracker {
         this.#cutoffByNode.set(id, Math.max(cutoffMs, this.#cutoffByNode.get(id) ?? 0));
       }
       const sortedCutoffs = [...this.#cutoffByNode.values()].toSorted((left, right) => right - left);
-      const cutoffMs = sortedCutoffs[this.#requiredNodes - 1] ?? 0;
+      const cutoffMs = sortedCutoffs[this.#requiredNodeCount - 1] ?? 0;
       const micros = this.#world.scheduler.nowMicros;
       if (cutoffMs > (this.cutoffs.at(-1)?.cutoffMs ?? 0)) this.cutoffs.push({ micros, cutoffMs });
       await this.#world.sleep(pollMicros);

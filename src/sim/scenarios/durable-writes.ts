@@ -74,7 +74,7 @@ import { checkNoInventedValues } from '../checkers/no-invented-values.ts';
 import { checkRestartsAdmitted } from '../checkers/restarts-are-admitted.ts';
 import { checkValuesExpireOnTime } from '../checkers/values-expire-on-time.ts';
 
-const rarePaths: readonly string[] = [
+const coveragePoints: readonly string[] = [
   'anti-entropy.fetched',
   'clock.lagging',
   'clock.refused',
@@ -133,9 +133,9 @@ const repairWaitMicros = 5_000_000;
 
 export const durableWrites: Scenario = {
   name: 'durable-writes',
-  rarePaths,
+  coveragePoints,
   adaptPlan: (basePlan) => basePlan,
-  play: (run) => new DurableWritesScenario(run).run(),
+  runScenario: (run) => new DurableWritesScenario(run).run(),
 };
 
 class DurableWritesScenario {
@@ -175,18 +175,18 @@ class DurableWritesScenario {
     // Capture the replicas' state before any read can repair it. Anti-entropy alone must have delivered all versions that hinted handoff
     // missed.
     const afterAntiEntropy = await this.#captureState();
-    const firstReads = await this.#readAll({});
+    const firstReads = await this.#readAllKeys({});
     const hints = this.#cluster.nodes.map((node) => ({ node: node.id, hints: node.store?.hints() ?? [] }));
-    await this.#readAll({ r: this.#plan.quorum.n });
+    await this.#readAllKeys({ r: this.#plan.quorum.n });
     await this.#world.sleep(repairWaitMicros);
     const afterReadRepair = await this.#captureState();
     const leaks = checkNoLeaks({ ...this.#sampleLoad(), bounds });
     await this.#powerCycleAll();
     const afterPowerLoss = await this.#captureState();
-    const postCrashReads = await this.#readAll({});
+    const postCrashReads = await this.#readAllKeys({});
     const rebuiltIndexes = await this.#restartWithoutCheckpoints();
     const finalReads = [...firstReads, ...postCrashReads];
-    this.#countRarePaths();
+    this.#countCoverage();
     const mayBeLost = (write: WriteOperation): boolean =>
       mayBeLostInPowerLoss(write, powerLosses, this.#unreliableIds);
     return {
@@ -205,7 +205,7 @@ class DurableWritesScenario {
         ...checkHintsDrained({ hints }),
         ...checkRestartsAdmitted({
           plan: this.#plan,
-          rejections: this.#world.coverage.read('log node.rolled-back'),
+          rejectionCount: this.#world.coverage.read('log node.rolled-back'),
         }),
         ...[afterAntiEntropy, afterReadRepair, afterPowerLoss].flatMap((state) =>
           checkReplicasConverge(state),
@@ -261,12 +261,12 @@ class DurableWritesScenario {
     // While a node is paused, a client with a short timeout may time out repeatedly. Each timeout leaves a pending request on the node.
     const retryBounds = hasShortTimeouts ? { requestsPerClient: pauseMicrosMax / shortTimeoutMicrosMin } : {};
     const bounds = {
-      clients: inFlightRequestsMax(workload) + 2 * this.#plan.mixedKeys,
-      nodes: this.#plan.nodes,
+      clientCount: inFlightRequestsMax(workload) + 2 * this.#plan.mixedKeys,
+      nodeCount: this.#plan.nodes,
       hasFrontends: this.#plan.mixedKeys > 0,
       ...retryBounds,
     };
-    return { bounds, samples: sampler.samples, faults: injector.faultCount };
+    return { bounds, samples: sampler.peakSamples, faults: injector.faultCount };
   }
 
   /** Checks the guarantees that need only the history. */
@@ -278,7 +278,7 @@ class DurableWritesScenario {
     // A disk that fakes fsyncs or is rolled back also loses the persisted upper bound on its node's timestamps. The node notices the loss
     // only when it connects to a peer, so its timestamps may go backwards until then.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
-    const rewindableIds: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#unreliableIds : new Set();
+    const clockRewindIds: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#unreliableIds : new Set();
     return [
       ...checkNoInventedValues({ history }),
       ...checkValuesExpireOnTime({ history }),
@@ -295,7 +295,7 @@ class DurableWritesScenario {
         ? checkNoWritesAfterDisconnect({ history, toleranceMs: clockLeadMsMax })
         : []),
       ...checkCausalOrder({ history }),
-      ...checkClocksMonotonic({ history: history.filter(({ node }) => !rewindableIds.has(node)) }),
+      ...checkClocksMonotonic({ history: history.filter(({ node }) => !clockRewindIds.has(node)) }),
     ];
   }
 
@@ -372,7 +372,7 @@ class DurableWritesScenario {
       await Promise.all(nodes.map(async (node) => await node.store?.sync()));
     }
     this.#world.narrator?.log('all nodes lose power once more');
-    this.#cluster.powerLoss('lose');
+    this.#cluster.cutPower('lose');
     await this.#awaitQuiescence();
   }
 
@@ -409,7 +409,7 @@ class DurableWritesScenario {
     };
   }
 
-  #readAll(options: { readonly r?: number }): Promise<ReadOperation[]> {
+  #readAllKeys(options: { readonly r?: number }): Promise<ReadOperation[]> {
     const random = this.#world.random.fork(`final reads ${this.#history.nextId}`);
     return Promise.all(
       keyNames(this.#plan.workload).map((key) =>
@@ -422,11 +422,11 @@ class DurableWritesScenario {
     const [world, cluster] = [this.#world, this.#cluster];
     const { connectionCount, heldBytes } = cluster.network;
     const network = { connections: connectionCount, heldBytes, events: world.scheduler.pendingCount };
-    return { samples: new LoadSampler({ world, cluster }).sample(), network };
+    return { samples: new LoadSampler({ world, cluster }).sampleNow(), network };
   }
 
   /** Adds coverage counts for rare events that are visible only in the simulated network or the client history. */
-  #countRarePaths(): void {
+  #countCoverage(): void {
     const { coverage } = this.#world;
     coverage.count('network.frame-cut', this.#cluster.network.framesCut);
     for (const { end } of this.#history.operations) {

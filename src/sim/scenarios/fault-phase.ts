@@ -29,7 +29,7 @@ export interface ClientScenarioContext extends ScenarioContext {
 }
 
 /** Injects faults until the work is done; resolves to the number of faults. */
-export async function injectFaultsDuring(
+export async function runWithFaultsNoRepair(
   context: ScenarioContext,
   work: () => Promise<unknown>,
 ): Promise<number> {
@@ -43,7 +43,7 @@ export async function injectFaultsDuring(
 /** Injects faults until the work is done, and then repairs disks and clocks; resolves to the number of faults. */
 export async function runWithFaults(context: ScenarioContext, work: () => Promise<unknown>): Promise<number> {
   const { world, cluster, plan } = context;
-  const faultCount = await injectFaultsDuring(context, work);
+  const faultCount = await runWithFaultsNoRepair(context, work);
   await world.sleep(settleMicros);
   // Let time catch up with clocks that jumped ahead, because anti-entropy skips versions whose timestamps are in the future.
   if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) skipPastClockSteps(world, cluster);

@@ -52,10 +52,10 @@ export class ForcedFailover {
   }
 
   async run(): Promise<void> {
-    await Promise.all([this.#updatePair(), this.#failOver()]);
+    await Promise.all([this.#updateKeyPair(), this.#failOver()]);
   }
 
-  async #updatePair(): Promise<void> {
+  async #updateKeyPair(): Promise<void> {
     const { eu, us } = this.#regionPair;
     const random = this.#random.fork('pair');
     for (let id = 1; id <= transactionCount; id++) {
@@ -126,10 +126,13 @@ export class ForcedFailover {
   }
 
   /** Checks the final version of each list. Call it once both regions are quiescent. */
-  async check(operations: readonly ListOperation[], executedInUs: ReadonlySet<number>): Promise<Violation[]> {
+  async check(
+    operations: readonly ListOperation[],
+    idsAppliedInUs: ReadonlySet<number>,
+  ): Promise<Violation[]> {
     const lists = new Map(operations.flatMap(({ key, result }) => (result ? [[key, result.list]] : [])));
     const lostUpdates = operations.filter(
-      ({ id, key }) => executedInUs.has(id) && !lists.get(key)?.includes(id),
+      ({ id, key }) => idsAppliedInUs.has(id) && !lists.get(key)?.includes(id),
     );
     return [
       ...lostUpdates.map(({ id, key }) => {

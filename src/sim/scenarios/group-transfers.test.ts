@@ -29,5 +29,5 @@ test('transactions on the keys of a group are atomic under any faults', async ()
     conditions: { ...benchmarkPlan.conditions, delayMicrosMax: 20_000 },
     workload: { ...benchmarkPlan.workload, pauseMicrosMax: 300_000 },
   });
-  await coverRarePaths(plan, { paths: groupTransfers.rarePaths, firstSeed: 93, seedsMin: 2 });
+  await coverRarePaths(plan, { paths: groupTransfers.coveragePoints, firstSeed: 93, seedsMin: 2 });
 });

@@ -16,7 +16,7 @@ import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { runWithFaults, startTimeoutMicros } from './fault-phase.ts';
 
-const rarePaths = [
+const coveragePoints = [
   'agreement.quick',
   'groups.repeated',
   'groups.unknown',
@@ -32,20 +32,20 @@ const rarePaths = [
 /** Maximum retries of each final verification request, which may fail on a slow network. */
 const finalAttemptsMax = 30;
 const retryMicros = 300_000;
-const lossyAbovePerMillion = 20_000;
+const lossPerMillionMax = 20_000;
 const clientCount = 5;
 const stepsPerClient = 40;
 const groupsTimeoutMicros = 60_000_000;
 
 export const groupTransfers: Scenario = {
   name: 'group-transfers',
-  rarePaths,
+  coveragePoints,
   adaptPlan: (basePlan) => {
     // Remove the plan's rolling upgrade, because key groups require all nodes to run the current release.
     const { upgradedAtMicros: _, ...plan } = atomicUpdates.adaptPlan(basePlan);
     return { ...plan, scenario: 'group-transfers' };
   },
-  play,
+  runScenario,
 };
 
 /**
@@ -53,10 +53,10 @@ export const groupTransfers: Scenario = {
  * if the network is lossy and writes need all replicas.
  */
 function mayFinalRequestFail({ quorum: { n, w }, conditions }: SwarmPlan, bank: string): boolean {
-  return !bank.startsWith('{') && w === n && conditions.lossPerMillion > lossyAbovePerMillion;
+  return !bank.startsWith('{') && w === n && conditions.lossPerMillion > lossPerMillionMax;
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, { groups: ['{}'], ...mixedCacheConfig(plan) });
   await cluster.startAll(startTimeoutMicros);
   const transfers = new TransferWorkload({
@@ -87,11 +87,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   if (!hasGroups) errors.push('key groups were not enabled in time');
   const finalClient = transfers.createClient(random.fork('last'));
   for (const bank of banks) {
-    for (const request of ['read', 'transfer', 'read'] as const) {
+    for (const method of ['read', 'transfer', 'read'] as const) {
       let attemptsLeft = bank.startsWith('{') ? 0 : finalAttemptsMax;
-      while (!(await finalClient[request](bank)) && attemptsLeft-- > 0) await world.sleep(retryMicros);
+      while (!(await finalClient[method](bank)) && attemptsLeft-- > 0) await world.sleep(retryMicros);
       if (attemptsLeft < 0 && !mayFinalRequestFail(plan, bank))
-        errors.push(`the final ${request} on ${bank} did not succeed`);
+        errors.push(`the final ${method} on ${bank} did not succeed`);
     }
   }
   errors.push(...(await awaitQuiescence(context)));

@@ -18,5 +18,5 @@ test('an update that is forwarded to the home region takes effect at most once, 
     faultPauseMicros: 3_000_000,
     restartMicrosMax: 400_000,
   });
-  await coverRarePaths(plan, { paths: homeRequests.rarePaths, firstSeed: 1 });
+  await coverRarePaths(plan, { paths: homeRequests.coveragePoints, firstSeed: 1 });
 });

@@ -19,7 +19,7 @@ import { ForcedFailover } from './forced-failover.ts';
 import { RegionPair } from './region-pair.ts';
 import { toViolations } from './fault-phase.ts';
 
-const rarePaths = [
+const coveragePoints = [
   'home.answered',
   'home.away',
   'home.unknown',
@@ -34,13 +34,13 @@ const rarePaths = [
 const keys = ['list-0', 'list-1'] as const;
 const clientsPerRegion = 3;
 const updatesPerClient = 30;
-const moveAttempts = 8;
+const moveAttemptCount = 8;
 const finalAttemptsMax = 60;
 /** Timeout for a forwarded update. It is longer than any update takes in its home region. */
 const replyTimeoutMs = 6_000;
 const service = 'lists';
 
-export const homeRequests: Scenario = { name: 'home-requests', rarePaths, adaptPlan, play };
+export const homeRequests: Scenario = { name: 'home-requests', coveragePoints, adaptPlan, runScenario };
 
 /**
  * Removes upgrades and large clock jumps from the random plan. A list can change its home region only after the new region's clocks have
@@ -53,7 +53,7 @@ function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   return { ...plan, scenario: 'home-requests', timing, faults };
 }
 
-async function play(run: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
   const regionPair = new RegionPair(run);
   const lists = new CrossRegionLists(run, regionPair);
   const failover =
@@ -69,12 +69,12 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     { hasPartitions: failover === undefined },
   );
   errors.push(...(await regionPair.awaitQuiescence()), ...(await lists.checkFinalUpdates()));
-  const { operations, executedInUs } = lists;
+  const { operations, idsAppliedInUs } = lists;
   return {
     violations: [
       ...(failover === undefined
         ? checkUpdatesLinearizable(operations)
-        : await failover.check(operations, executedInUs)),
+        : await failover.check(operations, idsAppliedInUs)),
       ...toViolations('requests-reach-their-home', errors),
       ...(await regionPair.mixedLoad.check()),
     ],
@@ -88,7 +88,7 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
 class CrossRegionLists {
   readonly operations: ListOperation[] = [];
   /** The ids of the updates that were executed in the region `us`. */
-  readonly executedInUs = new Set<number>();
+  readonly idsAppliedInUs = new Set<number>();
   readonly #run: ScenarioRun;
   readonly #regionPair: RegionPair;
   readonly #nodesWithHandler = new WeakSet<NodeApi>();
@@ -126,7 +126,7 @@ class CrossRegionLists {
     const { eu, us } = this.#regionPair;
     const random = this.#regionPair.random.fork('moves');
     const client = new SimClient({ ...this.#run, random: random.fork('travel') });
-    for (let attempts = 0; attempts < moveAttempts; attempts++) {
+    for (let attempt = 0; attempt < moveAttemptCount; attempt++) {
       await world.sleep(random.skewed(0, 3_000_000));
       const [sourceCluster, targetRegion] = random.below(2) === 0 ? [eu, 'us'] : [us, 'eu'];
       const outcome = await client.call(random.pick(sourceCluster.nodes), (api) =>
@@ -148,8 +148,8 @@ class CrossRegionLists {
       for (const key of keys) {
         let isDone = false;
         // Retry, because after a move the new home region may need a moment before it accepts updates.
-        for (let attempts = 0; attempts < finalAttemptsMax && !isDone; attempts++) {
-          if (attempts > 0) await this.#run.world.sleep(500_000);
+        for (let attempt = 0; attempt < finalAttemptsMax && !isDone; attempt++) {
+          if (attempt > 0) await this.#run.world.sleep(500_000);
           isDone = (await client.perform(key, 'append')).result !== undefined;
         }
         if (!isDone) errors.push(`the final update of ${key} did not succeed`);
@@ -203,7 +203,7 @@ class CrossRegionLists {
   async #execute(api: NodeApi, request: ListRequest): Promise<UpdateOutcome<readonly number[]>> {
     const outcome = await updateList(api, request);
     const isInUs = this.#regionPair.us.nodes.some((node) => node.api === api);
-    if (outcome.kind === 'done' && isInUs) this.executedInUs.add(request.id);
+    if (outcome.kind === 'done' && isInUs) this.idsAppliedInUs.add(request.id);
     return outcome;
   }
 

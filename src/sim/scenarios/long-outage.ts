@@ -19,7 +19,7 @@ import { awaitQuiescence } from './quiescence.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { toViolations, startTimeoutMicros, runWithFaults, type ScenarioContext } from './fault-phase.ts';
 
-const rarePaths = ['outage.minutes', 'outage.hours', 'outage.disk-lost', 'outage.backup-merged'];
+const coveragePoints = ['outage.minutes', 'outage.hours', 'outage.disk-lost', 'outage.backup-merged'];
 
 const second = 1_000_000;
 const hourMs = 3_600_000;
@@ -32,7 +32,7 @@ const fillerValue = 'x'.repeat(1_200);
 const phaseMicros = 12 * second;
 const sessionsPerPhase = 24;
 
-export const longOutage: Scenario = { name: 'long-outage', rarePaths, adaptPlan, play };
+export const longOutage: Scenario = { name: 'long-outage', coveragePoints, adaptPlan, runScenario };
 
 /** Keeps the clocks right, since deletes must get later timestamps than their writes. A machine may lose its disk if the quorum allows. */
 function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
@@ -48,7 +48,7 @@ function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   return { ...plan, scenario: 'long-outage', timing: { ...plan.timing, floorMs: 2_000 }, frailNodes, faults };
 }
 
-async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<ScenarioReport> {
   const caches = [{ prefix: cachePrefix, bytes: cacheBytes }, ...(mixedCacheConfig(plan).caches ?? [])];
   const cluster = createPlannedCluster(world, plan, openStore, { caches });
   const context = { world, cluster, plan };
@@ -88,10 +88,10 @@ async function runOutage(context: ScenarioContext, load: SessionLoad): Promise<v
     load.runPhase(),
     random.below(3) === 0 ? undefined : backUpAndMerge(context, load, random),
   ]);
-  const duration = random.pick(['seconds', 'minutes', 'hours', 'hours'] as const);
-  world.coverage.count(`outage.${duration}`);
-  if (duration === 'minutes') await world.sleep(random.between(60, 180) * second);
-  if (duration === 'hours') {
+  const outageLength = random.pick(['seconds', 'minutes', 'hours', 'hours'] as const);
+  world.coverage.count(`outage.${outageLength}`);
+  if (outageLength === 'minutes') await world.sleep(random.between(60, 180) * second);
+  if (outageLength === 'hours') {
     // Simulating hours of heartbeats would take too long, so only the wall clocks advance.
     const deltaMs = random.between(hourMs, 48 * hourMs);
     for (const { hardware } of cluster.nodes) hardware.jump(deltaMs);
@@ -148,7 +148,7 @@ class SessionLoad {
     };
     const fill = async (_: unknown, index: number): Promise<void> => {
       await clients.sleep(Math.floor((index * phaseMicros) / fillerCount));
-      await clients.redis([['SET', `${cachePrefix}filler-${index}`, fillerValue]]);
+      await clients.sendRedis([['SET', `${cachePrefix}filler-${index}`, fillerValue]]);
     };
     await Promise.all([
       ...Array.from({ length: sessionsPerPhase }, runSession),

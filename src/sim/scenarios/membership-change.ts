@@ -29,7 +29,7 @@ import { startTimeoutMicros, runWithFaults, type ClientScenarioContext } from '.
 import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
 import { checkLiveness } from '../checkers/liveness.ts';
 
-const rarePaths = [
+const coveragePoints = [
   'members.changed-with-hints',
   'members.joined',
   'members.taken-out',
@@ -54,9 +54,9 @@ const operationsWhileDegraded = 15;
 
 export const membershipChange: Scenario = {
   name: 'members-change',
-  rarePaths,
+  coveragePoints,
   adaptPlan,
-  play,
+  runScenario,
 };
 
 /**
@@ -77,7 +77,7 @@ function adaptPlan(plan: SwarmPlan): SwarmPlan {
   };
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   const random = world.random.fork('members change');
   const errors: string[] = [];
@@ -91,7 +91,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       mixedLoad.runAlongside(() => runWorkload({ world, cluster, workload: plan.workload, history })),
     );
   let faultCount = await runUnderFaults();
-  for (let change = 0; change < changeCount; change++) {
+  for (let round = 0; round < changeCount; round++) {
     // Let the replicas converge before each change, as the documentation instructs operators to do.
     errors.push(...(await awaitQuiescence({ world, cluster, plan })));
     members = await changeMembers({ world, cluster, plan, history, random }, members);
@@ -139,17 +139,17 @@ async function changeMembers(
   }
   // Remove the dead member only if its keys have other replicas and at least N members remain.
   const { n } = plan.quorum;
-  const removesDead = n > 1 && members.length > n && random.below(2) === 0;
+  const removesDeadNode = n > 1 && members.length > n && random.below(2) === 0;
   const memberNumbers = members.map(({ id }) => Number(id.slice(1)));
   const addedMembers = Array.from(
-    { length: random.below(addedMembersMax) + (removesDead ? 0 : 1) },
+    { length: random.below(addedMembersMax) + (removesDeadNode ? 0 : 1) },
     (_, index) => createPlannedMember(plan, Math.max(...memberNumbers) + 1 + index),
   );
-  const newMembers = [...members.filter(({ id }) => !removesDead || id !== deadNode.id), ...addedMembers];
-  cluster.powerLoss('lose');
+  const newMembers = [...members.filter(({ id }) => !removesDeadNode || id !== deadNode.id), ...addedMembers];
+  cluster.cutPower('lose');
   cluster.changeMembers(newMembers);
   world.note(`the nodes file now lists ${newMembers.map(({ id }) => id).join(', ')}`);
-  world.coverage.count(removesDead ? 'members.taken-out' : 'members.joined');
+  world.coverage.count(removesDeadNode ? 'members.taken-out' : 'members.joined');
   await cluster.startAll(startTimeoutMicros);
   return newMembers;
 }
@@ -159,8 +159,8 @@ async function removeIsolatedMembers(context: ClientScenarioContext): Promise<re
   const { world, cluster, plan, history, random } = context;
   const { network, nodes } = cluster;
   const { r, w } = plan.quorum;
-  const first = random.below(nodes.length);
-  const rotatedNodes = [...nodes.slice(first), ...nodes.slice(0, first)];
+  const firstIndex = random.below(nodes.length);
+  const rotatedNodes = [...nodes.slice(firstIndex), ...nodes.slice(0, firstIndex)];
   const [isolatedNodes, remainingNodes] = [
     rotatedNodes.slice(0, (nodes.length - 1) >> 1),
     rotatedNodes.slice((nodes.length - 1) >> 1),

@@ -9,5 +9,5 @@ import { messages } from './messages.ts';
 test('no pub/sub message is delivered twice or out of order, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, partitions: true, slowLinks: true, resets: true, pauses: true };
   const plan = messages.adaptPlan({ ...benchmarkPlan, faults, faultPauseMicros: 1_000_000 });
-  await coverRarePaths(plan, { paths: messages.rarePaths, firstSeed: 1 });
+  await coverRarePaths(plan, { paths: messages.coveragePoints, firstSeed: 1 });
 });

@@ -18,7 +18,7 @@ import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { toViolations, startTimeoutMicros, runWithFaults } from './fault-phase.ts';
 
-const rarePaths = ['messages.missed', 'messages.heard'];
+const coveragePoints = ['messages.missed', 'messages.heard'];
 
 const channel = new TextEncoder().encode('news');
 const publisherCount = 4;
@@ -35,13 +35,13 @@ interface Inbox {
   readonly texts: string[];
 }
 
-export const messages: Scenario = { name: 'messages', rarePaths, adaptPlan, play };
+export const messages: Scenario = { name: 'messages', coveragePoints, adaptPlan, runScenario };
 
 function adaptPlan(plan: SwarmPlan): SwarmPlan {
   return { ...plan, scenario: 'messages' };
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   await cluster.startAll(startTimeoutMicros);
   const random = world.random.fork('publishers');

@@ -52,7 +52,7 @@ export class MixedLoad {
   readonly #context: ScenarioContext;
   readonly #storeErrors: StoreErrorInjector;
   readonly #markerWorkload: MarkerWorkload;
-  #rounds = 0;
+  #roundCount = 0;
   #endMicros = 0;
 
   /** Set `changesMembership` if the scenario adds nodes, or removes nodes along with their data. */
@@ -80,7 +80,7 @@ export class MixedLoad {
       cluster.nodes.every(({ api }) => api?.members.record.level === latestLevel);
     const runMixedLoad = async (): Promise<void> => {
       if (this.keys.length === 0) return;
-      if (this.#rounds > 0 || (await cluster.waitUntil(isAtLatestLevel, levelTimeoutMicros)))
+      if (this.#roundCount > 0 || (await cluster.waitUntil(isAtLatestLevel, levelTimeoutMicros)))
         await this.send(backgroundDurationMicros);
     };
     await Promise.all([work(), runMixedLoad()]);
@@ -89,13 +89,15 @@ export class MixedLoad {
   /** Sends requests on all workload keys for `durationMicros`, while writing filler values to the cache to force evictions. */
   async send(
     durationMicros: number,
-    extraBurst: { readonly extraBurstAfterMicros?: number } = {},
+    burstOptions: { readonly extraBurstAfterMicros?: number } = {},
   ): Promise<void> {
     const { world } = this.#context;
-    const random = world.random.fork(`mixed writes ${++this.#rounds}`);
+    const random = world.random.fork(`mixed writes ${++this.#roundCount}`);
     const fill = async (_: unknown, index: number): Promise<void> => {
       await world.sleep(Math.floor((index * durationMicros) / fillerCount));
-      await this.client.cluster.redis([['SET', `${cachePrefix}filler-${index}`, 'x'.repeat(fillerBytes)]]);
+      await this.client.cluster.sendRedis([
+        ['SET', `${cachePrefix}filler-${index}`, 'x'.repeat(fillerBytes)],
+      ]);
     };
     this.#storeErrors.isEnabled = this.#context.plan.faults.storeErrors;
     await Promise.all([
@@ -104,7 +106,7 @@ export class MixedLoad {
         durationMicros,
         random.fork('transactions'),
       ),
-      sendMixedRequests(this.client, { keys: this.keys, durationMicros, random, ...extraBurst }),
+      sendMixedRequests(this.client, { keys: this.keys, durationMicros, random, ...burstOptions }),
       ...Array.from({ length: fillerCount }, fill),
     ]);
     this.#storeErrors.isEnabled = false;
@@ -113,7 +115,7 @@ export class MixedLoad {
 
   /** Waits until the cluster is quiescent, reads every key, and checks all requests. Call it after the last fault. */
   async check(): Promise<Violation[]> {
-    if (this.#rounds === 0) return [];
+    if (this.#roundCount === 0) return [];
     const errors = await awaitQuiescence(this.#context);
     const unreadableKeys = errors.length === 0 ? await readFinalState(this.client, this.keys) : [];
     if (errors.length === 0) unreadableKeys.push(...(await this.#markerWorkload.readFinalState()));
@@ -182,7 +184,7 @@ export function connectClients(
     isSloppy: changesMembership ? plan.quorumMode === 'sloppy' : isSloppy(plan),
     nowMicros: () => world.scheduler.nowMicros,
     sleep: (micros) => world.sleep(micros),
-    redis: async (commands) => {
+    sendRedis: async (commands) => {
       const node = pickNode();
       const outcome = await client.call(node, async (api) => {
         if (node.scope === undefined) return { kind: 'not-sent' } as const;

@@ -21,7 +21,7 @@ import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { toViolations, startTimeoutMicros, runWithFaults, type ScenarioContext } from './fault-phase.ts';
 
-const rarePaths = [
+const coveragePoints = [
   'mixed.script',
   'mixed.transaction',
   'mixed.set-w1',
@@ -43,7 +43,7 @@ const upgradeTimeoutMicros = 120 * second;
 const newGroupPrefixes = ['mixed:', 'mixed:', 'mixed:1', 'mixed:3', 'mixed-cache:2'];
 const lockKeys = ['lock', '{0}lock'];
 
-export const mixedWrites: Scenario = { name: 'mixed-writes', rarePaths, adaptPlan, play };
+export const mixedWrites: Scenario = { name: 'mixed-writes', coveragePoints, adaptPlan, runScenario };
 
 /**
  * Adjusts the random plan, leaving its quorums unchanged. All writes are fsynced. Disk rollbacks are disabled, because a rolled-back node
@@ -68,7 +68,7 @@ function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   };
 }
 
-async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, { groups: ['{}'], ...mixedCacheConfig(plan) });
   await cluster.startAll(startTimeoutMicros);
   const random = world.random.fork('mixed writes');
@@ -78,7 +78,7 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
   const errors = await finishUpgrade(context, mixedLoad);
   const fromMicros = random.below(durationMicros / 2);
   const toMicros = random.between(fromMicros + 2 * second, durationMicros);
-  const takeLocks = async (): Promise<void> => {
+  const runLockPhase = async (): Promise<void> => {
     await world.sleep(random.below(durationMicros - lockPhaseMicros));
     await contendForLocks(mixedLoad.client, { keys: lockKeys, durationMicros: lockPhaseMicros, random });
   };
@@ -86,7 +86,7 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
     Promise.all([
       mixedLoad.send(durationMicros, { extraBurstAfterMicros: toMicros }),
       isolateMinority(context, { fromMicros, toMicros, random }),
-      takeLocks(),
+      runLockPhase(),
       addGroupDuringPartition(context, { fromMicros, toMicros }),
     ]),
   );

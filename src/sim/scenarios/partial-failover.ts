@@ -19,7 +19,7 @@ import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { RegionPair } from './region-pair.ts';
 import { toViolations } from './fault-phase.ts';
 
-const rarePaths = ['failover.second-prefix', 'failover.sessions'];
+const coveragePoints = ['failover.second-prefix', 'failover.sessions'];
 
 const second = 1_000_000;
 const durationMicros = 30 * second;
@@ -37,7 +37,7 @@ const retryMicros = second / 2;
 const finalReadAttemptsMax = 10;
 const convergeTimeoutMicros = 60 * second;
 
-export const partialFailover: Scenario = { name: 'partial-failover', rarePaths, adaptPlan, play };
+export const partialFailover: Scenario = { name: 'partial-failover', coveragePoints, adaptPlan, runScenario };
 
 /** Keeps the clocks right, because a region can take over keys only once its clocks have passed their timestamps. */
 function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
@@ -47,7 +47,7 @@ function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   return { ...plan, scenario: 'partial-failover', timing, faults };
 }
 
-async function play(run: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
   const { world, plan } = run;
   const regionPair = new RegionPair(run);
   const { eu, us, random } = regionPair;
@@ -66,7 +66,7 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     () =>
       Promise.all([
         failOver(run, regionPair),
-        ...writers.flatMap((writer) => [writer.append(euClients), writer.runNoOpUpdates(usClients)]),
+        ...writers.flatMap((writer) => [writer.runAppends(euClients), writer.runNoOpUpdates(usClients)]),
         ...Array.from({ length: isActiveActive ? sessionCount : 0 }, runSession),
       ]),
     { hasPartitions: false },
@@ -152,26 +152,28 @@ class ListWriter {
     this.#random = random;
   }
 
-  append(cluster: MixedCluster): Promise<void> {
+  runAppends(cluster: MixedCluster): Promise<void> {
     return this.#repeat(cluster, this.#list.pauseMicrosMax, async () => {
       const id = ++this.sentCount;
-      if (classifyReply(await cluster.redis([['RPUSH', this.#list.key, String(id)]])) === 'acknowledged')
+      if (classifyReply(await cluster.sendRedis([['RPUSH', this.#list.key, String(id)]])) === 'acknowledged')
         this.acknowledgedIds.push(id);
     });
   }
 
   runNoOpUpdates(cluster: MixedCluster): Promise<void> {
-    return this.#repeat(cluster, 4 * second, () => cluster.redis([['LREM', this.#list.key, '0', 'absent']]));
+    return this.#repeat(cluster, 4 * second, () =>
+      cluster.sendRedis([['LREM', this.#list.key, '0', 'absent']]),
+    );
   }
 
   async #repeat(
     { nowMicros, sleep }: MixedCluster,
     pauseMicrosMax: number,
-    request: () => Promise<unknown>,
+    send: () => Promise<unknown>,
   ): Promise<void> {
     for (const endMicros = nowMicros() + durationMicros; nowMicros() < endMicros;) {
       await sleep(this.#random.between(1, pauseMicrosMax));
-      await request();
+      await send();
     }
   }
 
@@ -180,7 +182,7 @@ class ListWriter {
     let reply: unknown;
     // The plan may make memory scarce, which can refuse this read too.
     for (let attempt = 0; attempt < finalReadAttemptsMax && !Array.isArray(reply); attempt++) {
-      reply = await cluster.redis([['LRANGE', key, '0', '-1']]);
+      reply = await cluster.sendRedis([['LRANGE', key, '0', '-1']]);
     }
     const ids = Array.isArray(reply) ? reply.map(Number) : [];
     if (ids.filter((id) => this.acknowledgedIds.includes(id)).join() === this.acknowledgedIds.join())

@@ -30,10 +30,10 @@ export async function awaitQuiescence(context: ScenarioContext): Promise<string[
   let lastTimestampMs = latestWallMs(cluster);
   const record = cluster.nodes[0]?.api?.members.record;
   if (record !== undefined) cluster.placement = toPlacement(record, plan.quorum.n);
-  const deadline = world.scheduler.nowMicros + quiescenceTimeoutMicros;
+  const deadlineMicros = world.scheduler.nowMicros + quiescenceTimeoutMicros;
   for (;;) {
     const pendingWork = await findPendingWork(context, lastTimestampMs);
-    if (pendingWork.length === 0 || world.scheduler.nowMicros >= deadline)
+    if (pendingWork.length === 0 || world.scheduler.nowMicros >= deadlineMicros)
       return [...pendingWork, ...takeFailedStarts()];
     const hasHints = cluster.nodes.some(({ store }) => (store?.hints().length ?? 0) > 0);
     await world.sleep(pollMicros);
@@ -50,7 +50,7 @@ async function findPendingWork(
   const pendingWork = cluster.nodes.flatMap((node) => {
     const { id, api, store } = node;
     if (api === undefined || store === undefined) return [`${id} is down`];
-    const reasons = new Set(api.floor().partitions.map(({ reason }) => reason));
+    const floorReasons = new Set(api.floor().partitions.map(({ reason }) => reason));
     return [
       ...api.peers().flatMap((peer) => (peer.up ? [] : [`${id} considers ${peer.id} down`])),
       ...store.hints().map(({ target }) => `${id} still has hints for ${target}`),
@@ -59,7 +59,7 @@ async function findPendingWork(
         : [`${id} is not yet authoritative for its partitions (cause: ${store.status().lossReason})`]),
       ...(!hasFastFloors || hasFloorPassed(node, lastTimestampMs)
         ? []
-        : [`the tombstone floor of ${id} has not passed the last write (${[...reasons].join(', ')})`]),
+        : [`the tombstone floor of ${id} has not passed the last write (${[...floorReasons].join(', ')})`]),
     ];
   });
   if (pendingWork.length > 0) return pendingWork;

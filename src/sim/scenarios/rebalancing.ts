@@ -52,7 +52,7 @@ import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-
 import { checkLiveness } from '../checkers/liveness.ts';
 import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 
-const rarePaths = [
+const coveragePoints = [
   'moves.applied',
   'groups.named',
   'moves.joined',
@@ -84,7 +84,7 @@ const awaitRemovedMs = 15_000;
 const isolationMicrosMax = 20_000_000;
 const replyTimeoutMicros = 15_000_000;
 
-export const rebalancing: Scenario = { name: 'owners-move', rarePaths, adaptPlan, play };
+export const rebalancing: Scenario = { name: 'owners-move', coveragePoints, adaptPlan, runScenario };
 
 /** Adjusts the seed's plan: the tombstone floor advances fast, and the workload is slowed down to span several membership changes. */
 function adaptPlan(plan: SwarmPlan): SwarmPlan {
@@ -106,7 +106,7 @@ function adaptPlan(plan: SwarmPlan): SwarmPlan {
   };
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   // Only a third of the runs have transfers, because they are slow to simulate.
   const hasTransfers = world.random.fork('has transfers').below(3) === 0;
   const cluster = createPlannedCluster(world, plan, openStore, {
@@ -137,7 +137,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   injector.start();
   const operator = new MembershipOperator(world, cluster, plan);
   const random = world.random.fork('groups');
-  const groupAdded = addKeyGroup(random.pick([keyName(0).slice(0, 1), '']), {
+  const groupAddition = addKeyGroup(random.pick([keyName(0).slice(0, 1), '']), {
     world,
     cluster,
     random,
@@ -160,7 +160,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   operator.stop();
   await Promise.all([
     operatorDone,
-    groupAdded,
+    groupAddition,
     ...listClientsDone,
     ...siblingClientsDone,
     ...transferClientsDone,
@@ -263,7 +263,7 @@ class MembershipOperator {
   }
 
   async run(): Promise<void> {
-    const watcherDone = this.#watch();
+    const watcherDone = this.#watchRecords();
     // Wait for the first anti-entropy round on all nodes. Until then, a node that dies permanently may be the only replica that is
     // authoritative for a partition.
     const authoritativeNodes = new Set<NodeId>();
@@ -317,11 +317,11 @@ class MembershipOperator {
   }
 
   #describeStuckChange(): string {
-    const records = this.#cluster.nodes.map(({ id, api }) => {
+    const nodeStates = this.#cluster.nodes.map(({ id, api }) => {
       const { version, next } = api?.members.record ?? { version: 0, next: undefined };
       return `${id} at version ${version}${next === undefined ? '' : ', change in progress'}`;
     });
-    return `a membership change did not finish: ${records.join('; ')}`;
+    return `a membership change did not finish: ${nodeStates.join('; ')}`;
   }
 
   /** Removes members that are dead or were never started, since they keep the tombstone floor from advancing. */
@@ -334,9 +334,9 @@ class MembershipOperator {
         const coordinator = this.#pickServingNode();
         if (coordinator === undefined) throw new Error('no node is serving');
         await this.#withTimeout(this.#stageRemovals(coordinator, isMissing));
-        const members = coordinator.api?.members;
-        if (members === undefined) throw new Error(`${coordinator.id} has exited`);
-        await this.#withTimeout(members.apply({ version: members.plan().version, acceptLoss: false }));
+        const membership = coordinator.api?.members;
+        if (membership === undefined) throw new Error(`${coordinator.id} has exited`);
+        await this.#withTimeout(membership.apply({ version: membership.plan().version, acceptLoss: false }));
         break;
       } catch (error) {
         // Retry, because these failures are transient:
@@ -359,25 +359,26 @@ class MembershipOperator {
 
   /** Stages the removal of the missing members. First adds new members, if too few would remain for a quorum. */
   async #stageRemovals(coordinator: SimNode, isMissing: (member: ClusterMember) => boolean): Promise<void> {
-    const members = coordinator.api?.members;
-    if (members === undefined) return;
-    if (members.record.members.some(({ wish: stagedChange }) => stagedChange !== undefined)) {
+    const membership = coordinator.api?.members;
+    if (membership === undefined) return;
+    if (membership.record.members.some(({ wish: stagedChange }) => stagedChange !== undefined)) {
       // The cancellation may fail, because another node may already have cancelled the staged changes without this node's knowledge.
-      await this.#tryChange(async () => void (await members.cancel()));
+      await this.#tryChange(async () => void (await membership.cancel()));
     }
     const { r, w } = this.#plan.quorum;
-    const countRemaining = (): number => members.record.members.filter((member) => !isMissing(member)).length;
-    while (countRemaining() < Math.max(r, w)) await this.#join(coordinator);
+    const countRemaining = (): number =>
+      membership.record.members.filter((member) => !isMissing(member)).length;
+    while (countRemaining() < Math.max(r, w)) await this.#addMember(coordinator);
     await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
-    const unstagedMembers = members.record.members.filter(
+    const unstagedMembers = membership.record.members.filter(
       (member) => isMissing(member) && !isLeaving(member),
     );
     if (unstagedMembers.length > 0)
-      await members.wish(new Map(unstagedMembers.map(({ id }) => [id, { go: 'remove' }])));
+      await membership.wish(new Map(unstagedMembers.map(({ id }) => [id, { go: 'remove' }])));
   }
 
   /** Periodically inspects the cluster records of all nodes. */
-  async #watch(): Promise<void> {
+  async #watchRecords(): Promise<void> {
     while (!this.isStopped) {
       this.#pollRecords();
       await this.#world.sleep(20_000);
@@ -431,12 +432,12 @@ class MembershipOperator {
     );
   }
 
-  /** Waits for `outcome`, but rejects after a timeout, since a node that dies never replies. */
-  async #withTimeout(outcome: Promise<unknown>): Promise<void> {
+  /** Waits for `promise`, but rejects after a timeout, since a node that dies never replies. */
+  async #withTimeout(promise: Promise<unknown>): Promise<void> {
     const timeout = this.#world.sleep(replyTimeoutMicros).then(() => {
       throw new Error('timed out waiting for a reply');
     });
-    await Promise.race([outcome, timeout]);
+    await Promise.race([promise, timeout]);
   }
 
   async #changeMembership(coordinator: SimNode): Promise<void> {
@@ -458,7 +459,7 @@ class MembershipOperator {
       case 0:
       case 1:
         if (this.#cluster.nodes.length >= Math.max(nodesMax, this.#plan.nodes + 1)) return;
-        await this.#join(coordinator);
+        await this.#addMember(coordinator);
         break;
       case 2:
         await this.#stageChange(coordinator, memberId, { go: 'leave' });
@@ -479,7 +480,7 @@ class MembershipOperator {
     await coordinator.api?.members.wish(new Map([[id, stagedChange]]));
   }
 
-  async #join(coordinator: SimNode): Promise<NodeId | undefined> {
+  async #addMember(coordinator: SimNode): Promise<NodeId | undefined> {
     const member = createPlannedMember(this.#plan, ++this.#lastNodeNumber);
     const newMember: ClusterMember = { ...member, address: '', clients: '', disk: '' };
     const record = await coordinator.api?.members.join([newMember]);
@@ -501,7 +502,7 @@ class MembershipOperator {
     const hasAllReplicas =
       this.#unreachableIds.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);
     const toleratesNodeLoss = n - Math.min(r, w, Math.floor(n / 2) + 1) + 1 < n && hasAllReplicas;
-    const replacedBy = this.#random.below(2) === 0 ? await this.#join(coordinator) : undefined;
+    const replacedBy = this.#random.below(2) === 0 ? await this.#addMember(coordinator) : undefined;
     const node = nodes.find((candidate) => candidate.id === id);
     // The remaining voters must form a majority, so that they can commit the removal.
     const voters = coordinator.api === undefined ? [] : listVoters(coordinator.api.members.record);

@@ -19,7 +19,7 @@ import { awaitQuiescence } from './quiescence.ts';
 import type { ScenarioRun } from './scenario.ts';
 import { startTimeoutMicros, runWithFaults } from './fault-phase.ts';
 
-const partitionsMax = 2;
+const networkPartitionsMax = 2;
 const [shortPartitionMicros, longPartitionMicros] = [8_000_000, 120_000_000];
 const linkTimeoutMicros = 60_000_000;
 const linkRetryMicros = 500_000;
@@ -66,13 +66,14 @@ export class RegionPair {
     const { conditions } = network;
     // Suspend network faults. The new region must prove that it has no keys, which may need a reply from every replica of each partition.
     network.conditions = healthyLink;
-    const deadline = world.scheduler.nowMicros + linkTimeoutMicros;
+    const deadlineMicros = world.scheduler.nowMicros + linkTimeoutMicros;
     try {
       for (;;) {
-        const names = home === this.eu ? (['eu', 'us'] as const) : (['us', 'eu'] as const);
-        const problem = await linkRegions(home, follower, names).then(() => undefined, errorMessageOf);
+        const regionNames = home === this.eu ? (['eu', 'us'] as const) : (['us', 'eu'] as const);
+        const problem = await linkRegions(home, follower, regionNames).then(() => undefined, errorMessageOf);
         if (problem === undefined) return [];
-        if (world.scheduler.nowMicros >= deadline) return [`the regions could not be linked: ${problem}`];
+        if (world.scheduler.nowMicros >= deadlineMicros)
+          return [`the regions could not be linked: ${problem}`];
         await world.sleep(linkRetryMicros);
       }
     } finally {
@@ -105,7 +106,7 @@ export class RegionPair {
 
   async #partitionAtRandom(): Promise<void> {
     const random = this.random.fork('cuts');
-    for (let remaining = random.below(partitionsMax + 1); remaining > 0; remaining--) {
+    for (let remaining = random.below(networkPartitionsMax + 1); remaining > 0; remaining--) {
       await this.#world.sleep(random.skewed(0, 10_000_000));
       const isLong = random.below(4) === 0;
       if (isLong) this.#world.coverage.count('regions.cut-for-long');
@@ -127,7 +128,7 @@ export class RegionPair {
   }
 
   /** The Merkle hashes of each partition, on its replicas in both regions. */
-  partitionHashes(): ReturnType<typeof collectPartitionHashes> {
+  collectMerkleHashes(): ReturnType<typeof collectPartitionHashes> {
     const usHashes = collectPartitionHashes(this.us, this.#plan.partitions);
     return collectPartitionHashes(this.eu, this.#plan.partitions).map(({ partition, hashes }) => ({
       partition,
@@ -136,7 +137,7 @@ export class RegionPair {
   }
 
   areInSync(): boolean {
-    return checkReplicasConverge({ copies: [], hashes: this.partitionHashes() }).length === 0;
+    return checkReplicasConverge({ copies: [], hashes: this.collectMerkleHashes() }).length === 0;
   }
 
   /** Waits until both regions are quiescent; resolves to a message for each problem. */

@@ -35,7 +35,7 @@ import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { RegionPair } from './region-pair.ts';
 import { startTimeoutMicros } from './fault-phase.ts';
 
-const rarePaths = [
+const coveragePoints = [
   'regions.cut-for-long',
   'regions.follower-lost-disks',
   'regions.follower-lost-all',
@@ -51,7 +51,7 @@ const lossKinds = ['follower', 'none', 'home', 'none', 'some disks', 'none', 'no
 const convergeTimeoutMicros = 60_000_000;
 const exitTimeoutMicros = 60_000_000;
 
-export const regions: Scenario = { name: 'regions', rarePaths, adaptPlan, play };
+export const regions: Scenario = { name: 'regions', coveragePoints, adaptPlan, runScenario };
 
 /** Adjusts the seed's plan for two clusters of equal size, with a fast-advancing tombstone floor. All nodes run the current release. */
 function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
@@ -61,11 +61,11 @@ function adaptPlan(basePlan: SwarmPlan): SwarmPlan {
   return { ...plan, scenario: 'regions', workload: { ...workload, operationsPerClient } };
 }
 
-async function play(run: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
   const { world, plan, history } = run;
-  const regionPair = new RegionScenario(run);
-  const { eu, us } = regionPair;
-  const errors = await regionPair.link();
+  const scenario = new RegionScenario(run);
+  const { eu, us } = scenario;
+  const errors = await scenario.link();
   const followerHistory = new History();
   const activeActiveRandom = world.random.fork('free keys');
   const activeActivePrefix =
@@ -82,13 +82,13 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     }),
   ];
   const { workload } = plan;
-  const faultCount = await regionPair.runUnderFaults(() =>
+  const faultCount = await scenario.runUnderFaults(() =>
     Promise.all([
       runWorkload({ world, cluster: eu, workload, history }),
       ...(activeActivePrefix === undefined
-        ? [regionPair.runReads(us, followerHistory)]
+        ? [scenario.runReads(us, followerHistory)]
         : [
-            regionPair.makeActiveActive(activeActivePrefix, activeActiveRandom),
+            scenario.makeActiveActive(activeActivePrefix, activeActiveRandom),
             runWorkload({ world, cluster: us, workload, history: followerHistory }),
             ...clients.map((client) => client.writeAndAwaitReplication(20)),
             clients[0]?.runUpdates(20),
@@ -96,21 +96,21 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     ]),
   );
   let [home, follower, homeHistory] = [eu, us, history];
-  const loss = regionPair.random.pick(lossKinds);
+  const loss = scenario.random.pick(lossKinds);
   let atRiskOperations: readonly Operation[] = [];
   if (loss === 'follower' || loss === 'some disks') {
     atRiskOperations = followerHistory.operations;
-    errors.push(...(await regionPair.wipeFollowerDisks(loss === 'follower')));
+    errors.push(...(await scenario.wipeFollowerDisks(loss === 'follower')));
   } else if (loss === 'home') {
     atRiskOperations = history.operations;
-    errors.push(...(await regionPair.failOverToFollower()));
-    errors.push(...(await regionPair.checkRemovedHomeExits()));
+    errors.push(...(await scenario.failOverToFollower()));
+    errors.push(...(await scenario.checkRemovedHomeExits()));
     [home, follower, homeHistory] = [us, eu, new History()];
     await runWorkload({ world, cluster: us, workload, history: homeHistory });
-    errors.push(...(await regionPair.rebuildFollower(us, eu)));
+    errors.push(...(await scenario.rebuildFollower(us, eu)));
   }
-  errors.push(...(await regionPair.awaitQuiescence()));
-  const mayBeLost = new Set(
+  errors.push(...(await scenario.awaitQuiescence()));
+  const losableOperations = new Set(
     atRiskOperations.filter(
       (operation) => !clients.some(({ replicatedWrites }) => replicatedWrites.has(operation)),
     ),
@@ -122,13 +122,13 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     originalHistory: history,
     followerHistory,
     activeActivePrefix,
-    mayBeLost,
+    losableOperations,
     errors,
   };
   return {
     violations: [
-      ...(await regionPair.check(checkInput)),
-      ...(home === eu ? await regionPair.mixedLoad.check() : []),
+      ...(await scenario.check(checkInput)),
+      ...(home === eu ? await scenario.mixedLoad.check() : []),
     ],
     operations: history.operations.length,
     acknowledged: history.operations.filter(({ end }) => end?.outcome.kind === 'stored').length,
@@ -171,7 +171,7 @@ class RegionScenario extends RegionPair {
     const random = this.random.fork('reads');
     const client = new SimClient({ world: this.#world, history, random: random.fork('travel') });
     const keys = keyNames(this.#plan.workload);
-    for (let read = 0; read < 60; read++) {
+    for (let index = 0; index < 60; index++) {
       await this.#world.sleep(random.skewed(0, 600_000));
       await client.get(random.pick(cluster.nodes), random.pick(keys));
     }
@@ -198,7 +198,7 @@ class RegionScenario extends RegionPair {
     // Let replication run for a random time. Writes that are still unreplicated after that are lost with the home region.
     await this.us.startAll(startTimeoutMicros);
     await this.#world.sleep(this.random.skewed(0, 10_000_000));
-    this.eu.powerLoss('lose');
+    this.eu.cutPower('lose');
     const regions = this.us.nodes[0]?.api?.members.regions;
     try {
       await regions?.remove({ name: 'eu', acceptLoss: true });
@@ -226,7 +226,7 @@ class RegionScenario extends RegionPair {
     originalHistory,
     followerHistory,
     activeActivePrefix,
-    mayBeLost,
+    losableOperations,
     errors,
   }: {
     readonly home: SimCluster;
@@ -238,14 +238,14 @@ class RegionScenario extends RegionPair {
     /** The prefix of active-active keys. */
     readonly activeActivePrefix: string | undefined;
     /** Operations in the region that lost its data, except writes that had already reached the other region. */
-    readonly mayBeLost: ReadonlySet<Operation>;
+    readonly losableOperations: ReadonlySet<Operation>;
     readonly errors: readonly string[];
   }): Promise<Violation[]> {
     const { quorum } = this.#plan;
     const allOperations = [...new Set([originalHistory, followerHistory, homeHistory])].flatMap(
       ({ operations }) => operations,
     );
-    const durableOperations = allOperations.filter((operation) => !mayBeLost.has(operation));
+    const durableOperations = allOperations.filter((operation) => !losableOperations.has(operation));
     const otherOperations = allOperations.filter((operation) => !homeHistory.operations.includes(operation));
     const readQuorumsIntersect = 2 * quorum.r > quorum.n;
     const homeReads = await this.#readAll(home, homeHistory);
@@ -268,7 +268,7 @@ class RegionScenario extends RegionPair {
     return [
       ...checkAcknowledgedWritesSurvive({
         history: durableOperations,
-        finalReads: attributePurgedDeletes(homeReads, durableOperations, [...mayBeLost]),
+        finalReads: attributePurgedDeletes(homeReads, durableOperations, [...losableOperations]),
       }),
       ...(isSloppy(this.#plan)
         ? []
@@ -278,8 +278,8 @@ class RegionScenario extends RegionPair {
             ...checkMonotonicReads({ history: checkedFollowerHistory, readQuorumsIntersect }),
             ...checkFollowerMonotonicReads({ reads: followerHistory.operations, writes: allOperations }),
           ]),
-      ...checkReplicasConverge({ copies: [], hashes: this.partitionHashes() }),
-      ...checkRegionsAgree(homeReads, followerReads),
+      ...checkReplicasConverge({ copies: [], hashes: this.collectMerkleHashes() }),
+      ...checkRegionsMatch(homeReads, followerReads),
       ...checkLiveness({
         startErrors: errors,
         finalOperations: [...homeReads, ...followerReads],
@@ -297,7 +297,7 @@ class RegionScenario extends RegionPair {
   }
 }
 
-function checkRegionsAgree(
+function checkRegionsMatch(
   homeReads: readonly ReadOperation[],
   followerReads: readonly ReadOperation[],
 ): readonly Violation[] {

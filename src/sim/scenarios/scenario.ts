@@ -12,10 +12,10 @@ export interface Scenario {
    * Names of the coverage counters for rare code paths. Each counter must be nonzero after about two hundred seeds. Otherwise the runs
    * cover too little to prove anything.
    */
-  readonly rarePaths: readonly string[];
+  readonly coveragePoints: readonly string[];
   /** Adapts the random plan that was generated from the seed to this scenario. */
   readonly adaptPlan: (basePlan: SwarmPlan) => SwarmPlan;
-  readonly play: (run: ScenarioRun) => Promise<ScenarioReport>;
+  readonly runScenario: (run: ScenarioRun) => Promise<ScenarioReport>;
 }
 
 export interface ScenarioRun {

@@ -7,5 +7,9 @@ import { settingsChangePlan } from '../../../test/support/sim/settings-change-pl
 import { settingsChange } from './settings-change.ts';
 
 test('siblings are switched on and off while clients write a key, and no value is lost or comes back', async () => {
-  await coverRarePaths(settingsChangePlan, { paths: settingsChange.rarePaths, firstSeed: 1, seedsMin: 3 });
+  await coverRarePaths(settingsChangePlan, {
+    paths: settingsChange.coveragePoints,
+    firstSeed: 1,
+    seedsMin: 3,
+  });
 });

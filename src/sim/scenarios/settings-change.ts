@@ -24,10 +24,10 @@ import {
   startTimeoutMicros,
   settleMicros,
   skipPastClockSteps,
-  injectFaultsDuring,
+  runWithFaultsNoRepair,
 } from './fault-phase.ts';
 
-const rarePaths = ['settings.changed', 'settings.changed-in-files', 'settings.changed-with-moves'];
+const coveragePoints = ['settings.changed', 'settings.changed-in-files', 'settings.changed-with-moves'];
 
 const clientCount = 4;
 const stepsPerClient = 40;
@@ -39,12 +39,12 @@ const nodesMax = 6;
 
 export const settingsChange: Scenario = {
   name: 'settings-change',
-  rarePaths,
+  coveragePoints,
   adaptPlan: (plan) => ({ ...siblings.adaptPlan(withoutWorkers(plan)), scenario: 'settings-change' }),
-  play,
+  runScenario,
 };
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   const random = world.random.fork('settings');
   const workload = new SiblingToggleWorkload({ world, cluster, plan, history });
@@ -60,7 +60,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     const clientRandoms = Array.from({ length: clientCount }, (_, index) =>
       random.fork(`${phase} of client ${index}`),
     );
-    return injectFaultsDuring({ world, cluster, plan }, () =>
+    return runWithFaultsNoRepair({ world, cluster, plan }, () =>
       mixedLoad.runAlongside(() => Promise.all(clientRandoms.map(runClient))),
     );
   };
@@ -71,7 +71,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   cluster.failedStarts.length = 0;
   if (random.below(2) === 0) {
     // Some replicas lack the latest writes at this point, because the faults kept their nodes down.
-    cluster.powerLoss('lose');
+    cluster.cutPower('lose');
     cluster.changeMembers(members, siblingSettings.siblings);
     await cluster.startAll(startTimeoutMicros);
     world.coverage.count('settings.changed-in-files');
@@ -162,20 +162,20 @@ class SettingsOperator {
 
   /** Enables siblings for the final check, and waits until all nodes have the new setting. Resolves to a message for each problem. */
   async finish(): Promise<readonly string[]> {
-    const isIdle = (): boolean => {
+    const isMembershipIdle = (): boolean => {
       this.startJoinedNodes();
       for (const node of this.#cluster.nodes) this.#cluster.start(node);
       return this.#cluster.nodes.every(
         ({ api }) => api !== undefined && api.members.record.next === undefined,
       );
     };
-    if (!(await this.#cluster.waitUntil(isIdle, settledTimeoutMicros)))
+    if (!(await this.#cluster.waitUntil(isMembershipIdle, settledTimeoutMicros)))
       return ['a membership change did not finish'];
-    const isSettled = (): boolean =>
+    const hasSettingSpread = (): boolean =>
       this.#cluster.nodes.every(({ api }) => api?.siblings.keys.prefixes.length === 1);
     for (let attempt = 0; attempt < 5; attempt++) {
       const isSet = await this.#changeSetting('siblings');
-      if (isSet && (await this.#cluster.waitUntil(isSettled, settledTimeoutMicros))) return [];
+      if (isSet && (await this.#cluster.waitUntil(hasSettingSpread, settledTimeoutMicros))) return [];
       await this.#world.sleep(settleMicros);
     }
     return ['the setting did not reach all members'];

@@ -21,5 +21,5 @@ test('no concurrent write of a key with siblings is lost, while a plain key lose
     emptyDisks: true,
   };
   const plan = siblings.adaptPlan({ ...benchmarkPlan, faults, frailNodes: 1, faultPauseMicros: 2_000_000 });
-  await coverRarePaths(plan, { paths: siblings.rarePaths, firstSeed: 1, seedsMin: 6 });
+  await coverRarePaths(plan, { paths: siblings.coveragePoints, firstSeed: 1, seedsMin: 6 });
 });

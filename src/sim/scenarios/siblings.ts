@@ -15,13 +15,13 @@ import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { toViolations, runWithFaults, startTimeoutMicros } from './fault-phase.ts';
 
-const rarePaths = ['siblings.several', 'plain-set.lost'];
+const coveragePoints = ['siblings.several', 'plain-set.lost'];
 
 const lwwKey = new TextEncoder().encode('plain/cart');
 const clientCount = 4;
 const stepsPerClient = 25;
 
-export const siblings: Scenario = { name: 'siblings', rarePaths, adaptPlan, play };
+export const siblings: Scenario = { name: 'siblings', coveragePoints, adaptPlan, runScenario };
 
 /**
  * Adjusts the seed's plan: the tombstone floor advances fast, and clocks may jump by hours. Disks may lose data, but only on as many
@@ -36,7 +36,7 @@ function adaptPlan(plan: SwarmPlan): SwarmPlan {
   return { ...basePlan, scenario: 'siblings', frailNodes, faults };
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   await cluster.startAll(startTimeoutMicros);
   const random = world.random.fork('writers of siblings');
@@ -58,7 +58,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   );
   const errors = await awaitQuiescence({ world, cluster, plan });
   world.coverage.count('plain-set.added', lwwSet.acknowledgedIds.size);
-  world.coverage.count('plain-set.lost', await lwwSet.countLost());
+  world.coverage.count('plain-set.lost', await lwwSet.countLostAdditions());
   return {
     violations: [
       ...toViolations('siblings-come-to-rest', errors),
@@ -99,7 +99,7 @@ class LwwSet {
     if (outcome.kind === 'stored') this.acknowledgedIds.add(id);
   }
 
-  async countLost(): Promise<number> {
+  async countLostAdditions(): Promise<number> {
     const node = this.#random.pick(this.#run.cluster.nodes);
     const read = await this.#client.call(node, (api) => api.get({ key: lwwKey }));
     const ids = new Set(read.kind === 'found' ? parseIds(read.version.value) : []);

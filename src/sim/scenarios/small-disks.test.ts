@@ -9,5 +9,5 @@ import { smallDisks } from './small-disks.ts';
 test('full disks regain space when values are deleted, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, armedCrashes: true, tornWrites: true };
   const plan = smallDisks.adaptPlan({ ...benchmarkPlan, nodes: 3, faults, faultPauseMicros: 2_000_000 });
-  await coverRarePaths(plan, { paths: smallDisks.rarePaths, firstSeed: 1 });
+  await coverRarePaths(plan, { paths: smallDisks.coveragePoints, firstSeed: 1 });
 });

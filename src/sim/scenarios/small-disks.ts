@@ -22,7 +22,7 @@ import {
   type ClientScenarioContext,
 } from './fault-phase.ts';
 
-const rarePaths = ['log log.full', 'log log.writable', 'store.compacted'];
+const coveragePoints = ['log log.full', 'log log.writable', 'store.compacted'];
 
 const segmentBytesMax = 8_192;
 /** Free space on each disk once its node has started. */
@@ -38,7 +38,7 @@ const attemptsMax = 200;
 const attemptPauseMicros = 250_000;
 const recoveryTimeoutMicros = 120_000_000;
 
-export const smallDisks: Scenario = { name: 'small-disks', rarePaths, adaptPlan, play };
+export const smallDisks: Scenario = { name: 'small-disks', coveragePoints, adaptPlan, runScenario };
 
 function adaptPlan(plan: SwarmPlan): SwarmPlan {
   const { faults } = plan;
@@ -66,7 +66,7 @@ function adaptPlan(plan: SwarmPlan): SwarmPlan {
   };
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   const random = world.random.fork('small disks');
   await cluster.startAll(startTimeoutMicros);
@@ -99,8 +99,8 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     );
   }
   // `keyCount` includes writes that reached no disk because of faults, so it can exceed the capacity.
-  const valuesThatFit = (freeBytes * plan.nodes) / (plan.quorum.n * valueBytes);
-  const firstFillCount = Math.floor(Math.min(keyCount, valuesThatFit));
+  const valueCapacity = (freeBytes * plan.nodes) / (plan.quorum.n * valueBytes);
+  const firstFillCount = Math.floor(Math.min(keyCount, valueCapacity));
   // Expect only a third as many values to fit again, because the tombstones still occupy space.
   const expectedCount = Math.floor(firstFillCount / 3);
   const refillCount = await writer.fill('again', expectedCount);
@@ -145,12 +145,12 @@ class Writer {
   }
 
   /** Writes values to new keys until the disks are full, or `countMax` keys have been tried. Returns the number of keys tried. */
-  async fill(name: string, countMax = valuesMax): Promise<number> {
+  async fill(keyPrefix: string, countMax = valuesMax): Promise<number> {
     const isFull = (): boolean => this.#cluster.nodes.some(({ store }) => store?.status().state === 'full');
     let consecutiveRefusals = 0;
     let index = 0;
     for (; index < countMax && (consecutiveRefusals < refusalsMax || !isFull()); index++) {
-      const isStored = await this.#write('put', `${name}-${index}`);
+      const isStored = await this.#write('put', `${keyPrefix}-${index}`);
       consecutiveRefusals = isStored ? 0 : consecutiveRefusals + 1;
       if (!isStored) await this.#world.sleep(attemptPauseMicros);
     }

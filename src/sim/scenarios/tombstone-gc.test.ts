@@ -19,5 +19,5 @@ test('tombstones are purged, and the keys stay deleted when old disks come back'
 test('hints for former owners reach the new owners after the nodes file changes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true };
   const plan = membershipChange.adaptPlan({ ...benchmarkPlan, nodes: 4, faults });
-  await coverRarePaths(plan, { paths: membershipChange.rarePaths, firstSeed: 4 });
+  await coverRarePaths(plan, { paths: membershipChange.coveragePoints, firstSeed: 4 });
 });

@@ -31,7 +31,7 @@ import { checkNoResurrection } from '../checkers/no-resurrection.ts';
 import { checkLiveness } from '../checkers/liveness.ts';
 import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
 
-const rarePaths = [
+const coveragePoints = [
   'away.old-disk',
   'away.own-disk',
   'floor.blocked',
@@ -53,9 +53,9 @@ const purgeTimeoutMicros = 60_000_000;
 
 export const tombstoneGc: Scenario = {
   name: 'deletes-stay',
-  rarePaths,
+  coveragePoints,
   adaptPlan: withFastTombstoneGc,
-  play,
+  runScenario,
 };
 
 /** Adjusts the random plan to have many deletes, a fast-advancing tombstone floor, and no faults that destroy durable data. */
@@ -93,7 +93,7 @@ export function withFastTombstoneGc(plan: SwarmPlan): SwarmPlan {
   };
 }
 
-async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
+async function runScenario({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   const cluster = createPlannedCluster(world, plan, openStore, mixedCacheConfig(plan));
   const random = world.random.fork('deletes stay');
   await cluster.startAll(startTimeoutMicros);
@@ -110,7 +110,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const hashes = collectPartitionHashes(cluster, plan.partitions);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   const finalReads = await readAll(cluster, client, { plan, random });
-  const nodes = await findTombstones(cluster, finalReads, plan);
+  const nodeTombstones = await findTombstones(cluster, finalReads, plan);
   const checkedHistory = isSloppy(plan) ? [] : attributePurgedDeletes(history.operations);
   const checkedReads = attributePurgedDeletes(finalReads, history.operations);
   const readQuorumsIntersect = 2 * plan.quorum.r > plan.quorum.n;
@@ -126,7 +126,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
         ? []
         : checkMonotonicReads({ history: checkedHistory, readQuorumsIntersect })),
       ...checkReplicasConverge({ copies: [], hashes }),
-      ...checkTombstonesPurged({ nodes }),
+      ...checkTombstonesPurged({ nodes: nodeTombstones }),
       ...checkLiveness({ startErrors: errors, finalOperations: finalReads, timeoutMicros: 10_000_000 }),
       ...(await mixedLoad.check()),
     ],
@@ -178,7 +178,7 @@ class NodeIsolation {
     this.#world.note(`${node.id} is back`);
     this.#world.coverage.count(snapshot === undefined ? 'away.own-disk' : 'away.old-disk');
     network.rejoin(...sides);
-    for (let read = 0; snapshot !== undefined && read < 4 * purgedKeys.length; read++) {
+    for (let index = 0; snapshot !== undefined && index < 4 * purgedKeys.length; index++) {
       await this.#world.sleep(this.#random.between(1, 400_000));
       await this.#client.get(this.#random.pick(nodes), this.#random.pick(purgedKeys));
     }

@@ -27,7 +27,8 @@ async function findViolations(claimed: SwarmPlan, actual = claimed): Promise<rea
   for (let seed = 1; seed <= seeds; seed++) {
     const run = (): readonly Violation[] => {
       const planned = { plan: claimed, openStore: createStoreOpener(actual), history: new History() };
-      return runWorld({ seed }, (world) => durableWrites.play({ world, ...planned })).result.violations;
+      return runWorld({ seed }, (world) => durableWrites.runScenario({ world, ...planned })).result
+        .violations;
     };
     violations.push(...(await inMacrotask(run)));
   }

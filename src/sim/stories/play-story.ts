@@ -1,7 +1,7 @@
 /**
  * Runs a story on a simulated cluster of real nodes, and records the output of every command.
  *
- * A story runs deterministically from one seed, so its output is the same each time. Call `playStory` from a macrotask.
+ * A story runs deterministically from one seed, so its output is the same each time. Call `runStory` from a macrotask.
  */
 
 import { runWorld } from '../kernel/simulation.ts';
@@ -16,14 +16,14 @@ export interface StoryResult {
 }
 
 /** Runs a story. Throws for an unknown or invalid command. */
-export function playStory(text: string, seed = storySeed): StoryResult {
+export function runStory(text: string, seed = storySeed): StoryResult {
   const lines = parseStory(text);
   const commands = lines.filter((line) => line.kind === 'command').map((line) => line.text);
   const { result, traceHash } = runWorld({ seed }, async (world) => {
     const cluster = new StoryCluster(world);
     const outputs: (readonly string[])[] = [];
     for (const command of commands) {
-      await world.afterEvent();
+      await world.waitForEventEnd();
       outputs.push(await executeCommand(cluster, command));
     }
     return outputs;

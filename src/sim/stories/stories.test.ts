@@ -8,7 +8,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { inMacrotask } from '../kernel/drain.ts';
-import { playStory } from './play-story.ts';
+import { runStory } from './play-story.ts';
 
 const folder = import.meta.dirname;
 const isUpdate = process.argv.includes('--update');
@@ -21,7 +21,7 @@ for (const name of stories) {
   const text = readFileSync(file, 'utf8');
   const title = text.slice(2, text.indexOf('\n'));
   test(title, async () => {
-    const { text: played } = await inMacrotask(() => playStory(text));
+    const { text: played } = await inMacrotask(() => runStory(text));
     if (isUpdate) writeFileSync(file, played);
     else assert.equal(played, text, `${name} tells something else now; npm run stories:update shows what`);
   });
@@ -29,12 +29,12 @@ for (const name of stories) {
 
 test('a story fails if it has an unknown command, or if its recorded output differs', async () => {
   await assert.rejects(
-    inMacrotask(() => playStory('cluster 3 n=3 r=2 w=2\nfly n1\n')),
+    inMacrotask(() => runStory('cluster 3 n=3 r=2 w=2\nfly n1\n')),
     /"fly n1": there is no such command/,
   );
   const wrong = 'cluster 3 n=3 r=2 w=2\nput n1 a b w=3\n    lost\nheld a\n';
   assert.equal(
-    (await inMacrotask(() => playStory(wrong))).text,
+    (await inMacrotask(() => runStory(wrong))).text,
     'cluster 3 n=3 r=2 w=2\nput n1 a b w=3\n    stored\nheld a\n    n1: b\n    n2: b\n    n3: b\n',
   );
 });

@@ -51,10 +51,10 @@ export class StoryCluster {
   /** Creates the nodes n1, n2, … and starts them. */
   async create(options: StoryClusterOptions): Promise<void> {
     if (this.isCreated) throw new StoreError('BAD_REQUEST', 'there is a cluster already');
-    const { nodes, quorumMode, ...quorum } = options;
-    const partitions = choosePartitionCount(nodes, partitionsPerNodeMin);
+    const { nodes: nodeCount, quorumMode, ...quorum } = options;
+    const partitions = choosePartitionCount(nodeCount, partitionsPerNodeMin);
     this.#config = { clusterName: 'story', partitions, quorum, quorumMode };
-    this.#cluster = createDefaultCluster(this.world, { nodes, config: this.#config });
+    this.#cluster = createDefaultCluster(this.world, { nodeCount, config: this.#config });
     await this.startAll();
   }
 
@@ -132,9 +132,9 @@ export class StoryCluster {
     await this.world.sleep(connectWaitMicros);
   }
 
-  powerLoss(unsynced: 'lose' | 'tear'): void {
-    this.firstCluster.powerLoss(unsynced);
-    this.#follower?.powerLoss(unsynced);
+  cutPower(unsynced: 'lose' | 'tear'): void {
+    this.firstCluster.cutPower(unsynced);
+    this.#follower?.cutPower(unsynced);
   }
 
   #clusterOf(node: SimNode): SimCluster {

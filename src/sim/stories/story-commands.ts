@@ -24,7 +24,7 @@ type Lines = readonly string[];
 /** Runs a command, and returns its output lines, if any. */
 type StoryCommand = (cluster: StoryCluster, args: Lines) => Promise<Lines | void> | Lines | void;
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, min: 60_000, h: 3_600_000 };
+const msByUnit: Readonly<Record<string, number>> = { ms: 1, s: 1_000, min: 60_000, h: 3_600_000 };
 
 /** Maximum cluster size, as in other simulations. More nodes would not fit on the playground's page. */
 const nodesMax = 9;
@@ -44,14 +44,14 @@ export async function executeCommand(cluster: StoryCluster, command: string): Pr
 
 async function executeArgs(cluster: StoryCluster, argv: Lines): Promise<Lines> {
   const [name = '', ...args] = argv;
-  const run = storyCommands.get(name);
+  const handler = storyCommands.get(name);
   const problem = validateArgs(argv);
-  if (run === undefined) {
+  if (handler === undefined) {
     const knownCommands = [...storyCommands.keys()].join(', ');
     throw new StoreError('BAD_REQUEST', `there is no such command; available commands: ${knownCommands}`);
   }
   if (problem !== undefined) throw new StoreError('BAD_REQUEST', problem);
-  return (await run(cluster, args)) ?? [];
+  return (await handler(cluster, args)) ?? [];
 }
 
 const commands: Readonly<Record<string, StoryCommand>> = {
@@ -166,7 +166,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   'power-loss': (cluster, [unsynced]) => {
     if (unsynced !== 'lose' && unsynced !== 'tear')
       throw new StoreError('BAD_REQUEST', 'expected lose or tear');
-    cluster.powerLoss(unsynced);
+    cluster.cutPower(unsynced);
   },
   start: async (cluster, ids) => {
     const nodes = cluster.selectNodes(ids);
@@ -190,7 +190,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   /** `sleep 2s`: sleeps in short intervals, so that one long sleep produces the same run as the playground's many short sleeps. */
   sleep: async ({ world }, [duration = '']) => {
     for (let remainingMs = parseDurationMs(duration); remainingMs > 0; remainingMs -= sleepSliceMs) {
-      await world.afterEvent();
+      await world.waitForEventEnd();
       await world.sleep(Math.min(remainingMs, sleepSliceMs) * 1_000);
     }
   },
@@ -270,7 +270,7 @@ async function describeLocalCopy(node: SimNode, key: string): Promise<string> {
 function sendRequest(
   cluster: StoryCluster,
   id: string | undefined,
-  request: (api: NodeApi) => Promise<Lines>,
+  send: (api: NodeApi) => Promise<Lines>,
 ): Promise<Lines> {
   const node = cluster.node(id);
   const api = cluster.api(id);
@@ -279,7 +279,7 @@ function sendRequest(
   }
   return new Promise((resolve, reject) => {
     node.scope?.onKilled(() => resolve([`no answer: ${node.id} died`]));
-    request(api).then(resolve, reject);
+    send(api).then(resolve, reject);
   });
 }
 
@@ -313,7 +313,7 @@ function parseNumberOptions(args: readonly string[]): Partial<Record<'n' | 'r' |
 /** Parses a duration such as `+1h`, `-200ms` or `2s`. */
 function parseDurationMs(text: string): number {
   const [, count = '', unit = ''] = /^([+-]?\d+)(ms|s|min|h)$/.exec(text) ?? [];
-  const factor = unitMs[unit];
+  const factor = msByUnit[unit];
   if (factor === undefined)
     throw new StoreError('BAD_REQUEST', `${text} is not a duration like 200ms, 2s or +1h`);
   return Number(count) * factor;

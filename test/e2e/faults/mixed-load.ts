@@ -59,7 +59,7 @@ export class MixedLoad {
       isSloppy: cluster.isSloppy,
       nowMicros,
       sleep: (micros) => sleep(micros / 1_000),
-      redis: (commands) =>
+      sendRedis: (commands) =>
         this.#atSomeNode(commands.flat(), (id) => this.#redis.send(cluster.node(id).address, commands)),
       writeWithW1: (key, value) => this.#atSomeNode([key], (id) => this.#writeAtOne(id, key, value)),
     });

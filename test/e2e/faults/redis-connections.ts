@@ -1,4 +1,4 @@
-/** A pool of Redis connections that never retries a command. Replies have the form that `MixedCluster.redis` requires. */
+/** A pool of Redis connections that never retries a command. Replies have the form that `MixedCluster.sendRedis` requires. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 

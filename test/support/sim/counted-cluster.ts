@@ -102,12 +102,12 @@ export class CountedCluster {
 }
 
 export async function withCountedCluster(
-  { nodes, config, roundTripMs, syncMs, hasTracking = false }: CountedOptions,
+  { nodes: nodeCount, config, roundTripMs, syncMs, hasTracking = false }: CountedOptions,
   run: (counted: CountedCluster) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const cluster = createDefaultCluster(world, {
-      nodes,
+      nodeCount,
       config: hasTracking ? { ...config, caches: [{ prefix: 'cache:', bytes: 1e6 }] } : { ...config },
     });
     assert.ok(await cluster.startAll(60e6));

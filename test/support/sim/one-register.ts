@@ -17,7 +17,7 @@ import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import type { World } from '../../../src/sim/kernel/simulation.ts';
 import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
 import { keyName } from '../../../src/sim/clients/workload.ts';
-import { startTimeoutMicros, injectFaultsDuring } from '../../../src/sim/scenarios/fault-phase.ts';
+import { startTimeoutMicros, runWithFaultsNoRepair } from '../../../src/sim/scenarios/fault-phase.ts';
 
 /**
  * How clients send writes:
@@ -56,7 +56,7 @@ export async function runRegisterScenario(
   const newestDots = new Map<string, Dot>();
   const run = { world, cluster, plan, discipline, history, newestDots };
   const random = world.random.fork('register clients');
-  await injectFaultsDuring(run, () =>
+  await runWithFaultsNoRepair(run, () =>
     Promise.all(
       Array.from({ length: clients }, (_, index) => runClient(run, random.fork(`client ${index}`))),
     ),
