@@ -31,7 +31,6 @@ export interface Held {
   readonly signal: AbortSignal;
 }
 
-/** The signal and timeout of a request for the lock's key. */
 interface LockRequestOptions {
   readonly signal: AbortSignal;
   /** Default: the client's timeout. */

@@ -41,7 +41,6 @@ export class StoreError extends Error {
   }
 }
 
-/** Copies an error with a different outcome. */
 export function withOutcome(
   error: StoreError,
   outcome: StoreErrorOutcome,

@@ -49,7 +49,6 @@ export type NewValues<Values extends readonly unknown[]> = {
   readonly [Index in keyof Values]: Storable<Exclude<Values[Index], undefined>> | undefined;
 };
 
-/** The result of a read for one key. */
 export interface KeyRead {
   readonly key: Key;
   /** The stored value and its version; undefined if the key does not exist. */

@@ -2,7 +2,6 @@
 
 import { StoreError } from './store-error.ts';
 
-/** How a value is decoded. */
 export type Decoding = 'json' | 'text' | 'bytes';
 
 export interface EncodedValue {

@@ -26,7 +26,6 @@ export function engineWarnings(engine: Engine | undefined): string[] {
   ];
 }
 
-/** TLS between peers. */
 export interface PeerTlsSettings {
   /** Paths of PEM files; `{id}` in a path stands for the id of the node. */
   readonly ca: string;

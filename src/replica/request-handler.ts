@@ -51,7 +51,6 @@ interface RequestHandlerOptions {
   readonly partitioner: Partitioner;
   readonly replica: Replica;
   readonly rpc: RemoteCalls;
-  /** Serves anti-entropy requests. */
   readonly antiEntropy: Pick<AntiEntropyRequests, 'onPing' | 'handle'>;
   /** Serves requests from the nodes that advance the tombstone GC watermarks. */
   readonly floor: Pick<FloorAdvancer, 'handle'>;

@@ -1,5 +1,3 @@
-/** Determines which certificate names are accepted for each peer. */
-
 import type { NodeId } from '../core/config.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { createNameLookup, type NodeNames } from '../platform/tls/peer-certificate.ts';

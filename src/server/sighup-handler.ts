@@ -14,7 +14,6 @@ export class SighupHandler {
    */
   #isReloadPending = false;
 
-  /** Installs the signal handler. */
   constructor(logFile: LogFile, observer: Observer) {
     this.#logFile = logFile;
     this.#observer = observer;

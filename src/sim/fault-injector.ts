@@ -68,7 +68,6 @@ export class FaultInjector {
     this.#random = options.world.random.fork(options.randomLabel ?? 'faults');
   }
 
-  /** The number of faults injected so far. */
   get faultCount(): number {
     return this.#faultCount;
   }

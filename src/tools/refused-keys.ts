@@ -2,7 +2,6 @@
 
 import { toPropertyName } from '../frontends/values/json-key.ts';
 
-/** Maximum number of rejected keys to print. */
 const listedKeysMax = 1_000;
 
 export class RefusedKeys {

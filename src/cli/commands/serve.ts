@@ -199,7 +199,6 @@ async function runServer(options: ServeOptions): Promise<void> {
   process.exit(exitCodes.ok);
 }
 
-/** The logger and the SIGHUP handler of this process. */
 interface ProcessContext {
   readonly observer: Observer;
   readonly sighup: SighupHandler;

@@ -65,7 +65,6 @@ export function certificateExpiryMs(cert: string): number {
   return Date.parse(new X509Certificate(cert).validTo);
 }
 
-/** The certificates in a PEM file, each as PEM. */
 export function splitCertificates(text: string): readonly string[] {
   return Array.from(
     text.matchAll(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g),

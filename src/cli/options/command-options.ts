@@ -71,7 +71,6 @@ export function parseHeaderText(text: string): string {
   throw new InvalidArgumentError('It must be printable ASCII.');
 }
 
-/** Parses the weight of a member. */
 export function parseWeight(text: string): number {
   const value = Number(text);
   if (!(value > 0 && value <= 1000))

@@ -166,7 +166,6 @@ export function parseScenario(text: string, path: string): Scenario {
   return result.data;
 }
 
-/** Serialises a scenario in the format of a scenario file. */
 export function formatScenario(scenario: Scenario): string {
   return JSON.stringify(scenario, undefined, 2);
 }

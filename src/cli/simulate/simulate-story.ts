@@ -46,7 +46,6 @@ async function play(text: string, seed: number): Promise<StoryResult> {
   return await inMacrotask(() => withUsageErrors(() => playStory(text, seed)));
 }
 
-/** Turns a `BAD_REQUEST` into a `UsageFailure`. */
 function withUsageErrors<Result>(body: () => Result): Result {
   try {
     return body();

@@ -14,7 +14,6 @@ export function tryAsync<Value>(call: () => MaybePromise<Value>): MaybePromise<V
   }
 }
 
-/** A promise that is rejected with this error. */
 export function rejectWith(error: unknown): Promise<never> {
   return Promise.reject(isError(error) ? error : new Error(String(error)));
 }

@@ -85,7 +85,6 @@ export function isInnerPage(page: Uint8Array): boolean {
   return page[0] === kinds.indexOf('inner');
 }
 
-/** Whether a page is a leaf or an inner page. */
 export function isTreePage(page: Page): page is TreePage {
   return page.kind === 'leaf' || page.kind === 'inner';
 }

@@ -18,7 +18,6 @@ export function encodedLength<Value>({ bytes }: Field<Value>, value: Value): num
   return typeof bytes === 'number' ? bytes : bytes(value);
 }
 
-/** Encodes a value into a new array. */
 export function encodeField<Value>(field: Field<Value>, value: Value): Uint8Array {
   const writer = new FieldWriter(new Uint8Array(encodedLength(field, value)));
   field.write(writer, value);

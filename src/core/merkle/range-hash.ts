@@ -122,7 +122,6 @@ export class RunningHash implements RangeHash {
     this.#count = 0;
   }
 
-  /** Returns a snapshot of the current sum. */
   snapshot(): RangeHash {
     return { high: this.high, low: this.low, count: this.#count };
   }

@@ -128,7 +128,6 @@ export function nextToken(token: Token): Token | undefined {
   return token.high < 0xffff_ffff ? { high: token.high + 1, low: 0 } : undefined;
 }
 
-/** Whether a token lies in a range. */
 export function isInRange(token: Token, range: TokenRange): boolean {
   return compareTokens(token, range.first) >= 0 && compareTokens(token, range.last) <= 0;
 }

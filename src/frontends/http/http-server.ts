@@ -223,7 +223,6 @@ function admitBrowser(exchange: ClientReply, { path }: RequestTarget, config: Ht
   return error === undefined;
 }
 
-/** Fills in the defaults of the configuration. */
 function withDefaults(
   { node, config, observer }: Pick<Parameters<typeof createHttpFrontend>[0], 'node' | 'config' | 'observer'>,
   wallNow: () => number,

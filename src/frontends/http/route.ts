@@ -10,7 +10,6 @@ import type * as z from 'zod';
 import type { Permission } from '../access/permission.ts';
 import type { ClientReply } from './connection/client-reply.ts';
 
-/** The arguments of a handler. */
 interface RouteRequest<Body = undefined> {
   /** The raw path, not percent-decoded. */
   readonly path: string;

@@ -17,7 +17,6 @@ export interface GatewayRequest {
   readonly reservation?: Reservation;
 }
 
-/** The help for one command. */
 export interface CommandHelp {
   /** The command name, in lower case. */
   readonly name: string;

@@ -1,5 +1,3 @@
-/** The interface for reading the status of the caches and setting their size limits. */
-
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';
 
 export interface CacheStatus extends CacheLimit {

@@ -47,7 +47,6 @@ export function canUseFastPath(
 /** How long to wait for the remaining replicas when all replies so far have been refusals. */
 const refusalGraceMs = 20;
 
-/** A proposed version of one key. */
 export interface ProposedVersion {
   readonly record: StoredRecord;
   /** The new pages, if the value is a large collection that is stored as a B+tree. */

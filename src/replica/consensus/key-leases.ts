@@ -27,7 +27,6 @@ export class KeyLeases {
     this.#replicaSetOf = replicaSetOf;
   }
 
-  /** Marks a record as contended. */
   markContended({ name }: NamedKey): void {
     const nowMs = this.#getNodeContext().clock.monotonicNow();
     this.#contendedUntilMs.delete(name);

@@ -58,7 +58,6 @@ interface PendingPrepare {
   readonly onReply: (replicaId: NodeId, prepareResult: PrepareResult | undefined, isRefused: boolean) => void;
 }
 
-/** A proposed version, with the replicas of its key. */
 export interface AcceptRequest extends ProposedVersion {
   readonly replicaSet: ReplicaSet;
 }

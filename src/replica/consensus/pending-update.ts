@@ -151,7 +151,6 @@ export class PendingUpdate {
     return this.records.length > 1;
   }
 
-  /** Adds records to the update. */
   addRecords(keys: readonly Uint8Array[]): void {
     this.records = sortDistinct([
       ...this.records,

@@ -1,5 +1,3 @@
-/** The options, results and intermediate values of a Paxos round (`round.ts`). */
-
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { Dot } from '../../core/record/dot.ts';

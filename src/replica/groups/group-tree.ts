@@ -92,7 +92,6 @@ export interface CopyBatch {
   readonly entries: readonly Entry[];
 }
 
-/** One key in a listing of a group. */
 export interface ListedKey {
   readonly key: Uint8Array;
   readonly expiresAtMs: number;
@@ -148,7 +147,6 @@ export class GroupTree {
     return entry !== undefined && !isMigrating(entry);
   }
 
-  /** The migration state of a key. */
   getMigrationState(key: Uint8Array): MigrationState {
     const entry = this.#tree.find(key);
     if (entry === undefined) return { isInGroup: false, mayHaveUngroupedCopy: true };

@@ -20,7 +20,6 @@ import type { GroupWrites } from './group-writes.ts';
 import type { KeySnapshot, readSnapshot } from './snapshot-read.ts';
 
 export interface GroupedRequestsOptions {
-  /** The next layer. */
   readonly nextLayer: () => ClientRequests;
   readonly keys: Pick<GroupKeys, 'hasGroups'>;
   readonly writes: GroupWrites;
@@ -29,7 +28,6 @@ export interface GroupedRequestsOptions {
 }
 
 interface GroupBatch<Request> {
-  /** The key of the group's record. */
   readonly groupKey: Uint8Array;
   readonly requests: Request[];
 }

@@ -151,7 +151,6 @@ export class KeyMigration {
     );
   }
 
-  /** Copies a key from outside into its group. */
   async #copyIntoGroup(groupKey: Uint8Array, key: Uint8Array): Promise<MigrationResult> {
     const markOutcome = await this.#updateGroup(groupKey, (tree, dot) => {
       const state = tree.getMigrationState(key);
@@ -265,7 +264,6 @@ export class UnmigratedKeys {
   readonly #migratedKeys = new Map<string, boolean>();
   readonly #pendingKeys = new Map<string, { readonly key: Uint8Array; readonly deletesOrExpires: boolean }>();
 
-  /** `isMigrationComplete` is true if the migration is complete, so that no key is outside. */
   constructor(groupKey: Uint8Array, isMigrationComplete: boolean) {
     this.#groupKey = groupKey;
     this.#isMigrationComplete = isMigrationComplete;

@@ -19,7 +19,6 @@ export class OfflinePages implements PageSources {
     this.#otherStores = otherStores;
   }
 
-  /** The pages of a record whose value is a B+tree; undefined for any other record. */
   pagesOf(record: StoredRecord | undefined): TreePages | undefined {
     return openTreePages(record, this);
   }

@@ -53,7 +53,6 @@ export class PageExchange implements PageSources {
     this.limits = options.config.pageLimits ?? pageLimits;
   }
 
-  /** The pages of a record whose value is a B+tree; undefined for any other record. */
   pagesOf(record: StoredRecord | undefined): TreePages | undefined {
     return openTreePages(record, this);
   }

@@ -45,7 +45,6 @@ const unreservedBytesMax = 60 * 1024;
 
 /** The sources of pages: the local disk, the cache and other nodes. */
 export interface PageSources {
-  /** The local page store. */
   readonly store: Pick<PageStore, 'get'>;
   readonly cache: PageCache;
   /** The size limits of new pages. */

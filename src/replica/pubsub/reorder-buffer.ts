@@ -37,7 +37,6 @@ export class ReorderBuffer<Item> {
     );
   }
 
-  /** The number of buffered out-of-order items. */
   get bufferedCount(): number {
     return this.#buffered.size;
   }

@@ -12,7 +12,6 @@ export class HomeSyncProgress {
   readonly #quorumSize: number;
   readonly #syncedReplicas: ReadonlyMap<number, Set<NodeId>>;
 
-  /** `ownedPartitions` are the partitions that this node owns. */
   constructor(ownedPartitions: readonly number[], quorum: QuorumSettings) {
     this.#quorumSize = quorumSizes(quorum).prepare;
     this.#syncedReplicas = new Map(ownedPartitions.map((partition) => [partition, new Set()]));

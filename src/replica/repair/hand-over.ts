@@ -13,7 +13,6 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import type { PutRequest, RefusedRecord } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 
-/** The result of handing over records. */
 export type HandOverResult =
   /**
    * The receiver replied. `refusals` has an error code for each record, or undefined if the receiver now has that version or a later one.

@@ -22,7 +22,6 @@ export interface RepairOptions {
   readonly antiEntropy: AntiEntropy;
   /** The partitions to compare; undefined for all partitions that this node owns. */
   readonly partitions: readonly number[] | undefined;
-  /** Called repeatedly with the progress. */
   readonly onProgress: (report: RepairReport) => void;
   /** Stops the wait for the result. Anti-entropy sessions that have already started keep running. */
   readonly signal: AbortSignal;

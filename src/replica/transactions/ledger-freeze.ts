@@ -19,7 +19,6 @@ export function supportsCoordinatedBackup(operator: object): operator is Coordin
 }
 
 export class LedgerFreeze {
-  /** The number of ledger writes in flight. */
   #inFlightCount = 0;
   #onIdle: () => void = () => undefined;
   #activeFreeze: Promise<void> | undefined;

@@ -37,7 +37,6 @@ export type WorkerReply =
   | { readonly kind: 'declined' };
 
 export interface WorkerRequest extends ForwardedRequest {
-  /** The number of updates in the request. */
   readonly updateCount: number;
   readonly client: WaitingClient;
 }

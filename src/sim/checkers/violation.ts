@@ -3,7 +3,6 @@
 import type { Operation } from '../clients/history.ts';
 
 export interface Violation {
-  /** The name of the guarantee. */
   readonly guarantee: string;
   readonly key: string | undefined;
   readonly message: string;

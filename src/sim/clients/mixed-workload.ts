@@ -64,7 +64,6 @@ export async function sendMixedRequests(
   await Promise.all(bursts);
 }
 
-/** Generates and sends the requests for one key. */
 class KeyWorkload {
   readonly #client: MixedClient;
   readonly #key: string;

@@ -7,7 +7,6 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { withOverrides } from '../with-overrides.ts';
 
-/** An access fails with a probability of 1 / `accessesPerFailure`. */
 const accessesPerFailure = 16;
 
 const errorFactories: readonly (() => Error)[] = [

@@ -42,7 +42,6 @@ const transfersPerRename = 7;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A snapshot of a bank. */
 interface BankSnapshot {
   readonly dot: Dot;
   readonly list: readonly number[];

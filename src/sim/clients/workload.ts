@@ -22,7 +22,6 @@ const expiryWaitMicrosMax = 1_000_000;
 export const shortTimeoutMicrosMin = 100_000;
 const shortTimeoutMicrosMax = 1_000_000;
 
-/** The maximum number of requests in one pipeline. */
 const pipelineDepthMax = 12;
 
 /** The maximum number of requests in flight across all clients. */
@@ -30,7 +29,6 @@ export function inFlightRequestsMax({ clients, pipelinePerMillion }: Workload): 
   return pipelinePerMillion > 0 ? clients * pipelineDepthMax : clients;
 }
 
-/** The name of the key with this index. */
 export function keyName(index: number): string {
   return `key-${index}`;
 }

@@ -24,7 +24,6 @@ export class ZipfKeys {
     }
   }
 
-  /** Draws the index of a key. */
   drawIndex(random: SimRandom): number {
     const sample = random.below(this.#cumulativeWeights.at(-1) ?? 1);
     let low = 0;

@@ -80,7 +80,6 @@ export class DiskFaults {
   }
 }
 
-/** The default error code for a failure of `operation`. */
 export function defaultErrorCode(operation: DiskOperation): ErrorCode {
   switch (operation) {
     case 'read':

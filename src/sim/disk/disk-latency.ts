@@ -1,5 +1,3 @@
-/** How long the operations of a simulated disk take. */
-
 import type { DiskOperation } from './disk-faults.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 

@@ -23,7 +23,6 @@ type FileChange = { readonly atMicros: number } & (
   | { readonly kind: 'truncate'; readonly length: number }
 );
 
-/** A write that has begun and not completed. */
 export interface WriteInFlight {
   readonly chunks: readonly Uint8Array[];
   readonly position: number;
@@ -178,7 +177,6 @@ function concatenate(chunks: readonly Uint8Array[], bytesMax: number): Uint8Arra
   return bytes;
 }
 
-/** The total length of the chunks. */
 export function totalBytes(chunks: readonly Uint8Array[]): number {
   let count = 0;
   for (const chunk of chunks) count += chunk.length;

@@ -53,7 +53,6 @@ export class Scheduler {
     return this.#nowMicros;
   }
 
-  /** The number of events run so far. */
   get eventCount(): number {
     return this.#eventCount;
   }

@@ -74,7 +74,6 @@ export class TraceLog {
   }
 }
 
-/** A key as text for a trace. */
 export function formatKey(key: Uint8Array): string {
   return decoder.decode(key);
 }

@@ -1,5 +1,3 @@
-/** The delays and faults of a simulated network link. */
-
 /** The latency and fault rates of one direction of a link. */
 export interface LinkConditions {
   readonly delayMicrosMin: number;

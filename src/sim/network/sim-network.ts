@@ -217,7 +217,6 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return true;
   }
 
-  /** Called once both ends of a connection are closed. */
   removeConnection(connection: SimConnection): void {
     this.#connections.delete(connection);
   }
@@ -230,13 +229,11 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     }
   }
 
-  /** Reports what happened to a frame to the run's readable log (the narrator) and its JSON trace. */
   traceFrame(event: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
     this.narrator?.logFrame(event, from, to, frame);
     this.traceLog?.addFrame(event, from, to, frame);
   }
 
-  /** Returns a random one-way delay for a frame. */
   drawDelayMicros(from: NodeId, to: NodeId): number {
     const { delayMicrosMin, delayMicrosMax } = this.getLinkConditions(from, to);
     return this.random.skewed(delayMicrosMin, delayMicrosMax);

@@ -11,7 +11,6 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 /** The inputs for deciding whether a plan enables a kind of fault. */
 interface DrawOptions {
   readonly random: SimRandom;
-  /** A coin flip. */
   readonly coinFlip: () => boolean;
   /**
    * Like `coinFlip`, but always false in a quarter of the runs. Those runs have no crashes, so hinted handoff alone must make the replicas

@@ -51,7 +51,6 @@ export async function runWithFaults(context: ScenarioContext, work: () => Promis
   return faultCount;
 }
 
-/** Reports each problem as a violation of the named guarantee. */
 export function toViolations(guarantee: string, errors: readonly string[]): Violation[] {
   return errors.map((message) => ({ guarantee, key: undefined, message }));
 }

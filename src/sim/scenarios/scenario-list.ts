@@ -54,7 +54,6 @@ export function getScenario(name: string): Scenario {
   return match;
 }
 
-/** Picks the scenario for a seed. */
 export function drawScenario(random: SimRandom): Scenario {
   const choice = choices.find(({ oneIn, randomLabel }) => random.fork(randomLabel).below(oneIn) === 0);
   return choice?.scenario ?? durableWrites;

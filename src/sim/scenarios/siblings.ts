@@ -73,7 +73,6 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
 
 /** A set stored under a last-write-wins key. Clients update it by read-modify-write, without any concurrency control. */
 class LwwSet {
-  /** Additions that were acknowledged. */
   readonly acknowledgedIds = new Set<number>();
   readonly #run: SiblingRun;
   readonly #random: SimRandom;

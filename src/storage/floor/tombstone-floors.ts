@@ -25,7 +25,6 @@ import type { MergePath } from '../store.ts';
 import { writeEssentialFile } from '../node-files/atomic-write.ts';
 import type { Quarantine } from '../recovery/quarantine.ts';
 
-/** A new floor for one partition. */
 export interface FloorRaise {
   readonly partition: number;
   readonly floorMs: number;
@@ -181,7 +180,6 @@ function applyRaises(floorsMs: Float64Array, raises: readonly FloorRaise[]): voi
   }
 }
 
-/** The size of the floors file, in bytes. */
 function floorsFileBytes(partitionCount: number): number {
   return headerBytes + partitionCount * 6 + 4;
 }

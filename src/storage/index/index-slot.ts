@@ -126,12 +126,10 @@ export function slotFlags(record: { readonly tombstone: boolean; readonly expire
   return occupiedFlag | (record.tombstone ? tombstoneFlag : 0) | (record.expiresAtMs === 0 ? 0 : expiresFlag);
 }
 
-/** Whether a slot with these flags holds a write intent. */
 export function isIntentSlot(flags: number): boolean {
   return (flags & intentFlags) === intentFlags;
 }
 
-/** Whether a slot with these flags holds a tombstone. */
 export function isTombstoneSlot(flags: number): boolean {
   return (flags & tombstoneFlag) !== 0 && !isIntentSlot(flags);
 }
@@ -227,7 +225,6 @@ export function isIntactAndOlder(
   return isEarlier && ((stored[storedStart + 7] ?? outOfRange()) & corruptFlag) === 0;
 }
 
-/** Copies the words of a slot. */
 export function copySlot(
   source: Uint32Array,
   sourceStart: number,

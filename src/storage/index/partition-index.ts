@@ -112,7 +112,6 @@ export class PartitionIndex {
     return this.#count;
   }
 
-  /** Number of corrupt entries. */
   get corruptCount(): number {
     return this.#corruptCount;
   }
@@ -408,12 +407,10 @@ export class PartitionIndex {
     return readBranch(this.#words, slot * slotWords);
   }
 
-  /** Whether the version was written through consensus. */
   isConsensusAt(slot: number): boolean {
     return (this.#slotWord(slot, flagsWord) & consensusFlag) !== 0;
   }
 
-  /** Whether the version is a write intent. */
   isIntentAt(slot: number): boolean {
     return isIntentSlot(this.#slotWord(slot, flagsWord));
   }

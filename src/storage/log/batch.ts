@@ -75,7 +75,6 @@ export class Batch<Entry = unknown, Rows = unknown> {
     return this.#usedBytes + this.#externalBytes;
   }
 
-  /** Number of entries appended. */
   get count(): number {
     return this.#count;
   }

@@ -205,7 +205,6 @@ export function replacePayload(header: Uint8Array, payload: Uint8Array, checksum
   return bytes;
 }
 
-/** Encodes the payload of a drop entry. */
 export function encodeDrop(drop: Drop): Uint8Array {
   const { key, dot } = drop;
   const bytes = new Uint8Array(11 + key.length + dot.actor.length);

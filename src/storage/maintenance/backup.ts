@@ -97,7 +97,6 @@ async function checkTarget(disk: Disk, path: string): Promise<void> {
   }
 }
 
-/** Copies a segment up to `end`. */
 async function copySegment(
   disk: Disk,
   segment: Segment,

@@ -54,7 +54,6 @@ export class CpuThrottle {
   }
 }
 
-/** Throws `STORE_CLOSED` once the signal is aborted. */
 export function throwIfStopped(signal: AbortSignal): void {
   if (signal.aborted) throw new StoreError('STORE_CLOSED', 'the store is being closed');
 }

@@ -49,7 +49,6 @@ function tryDecode(bytes: Uint8Array, start: number, end: number, token: Token):
   }
 }
 
-/** Whether a record has the same version as the index slot of its key. */
 function matchesSlot(record: StoredRecord, table: PartitionIndex, slot: number): boolean {
   return (
     record.checksum === table.checksumAt(slot) &&

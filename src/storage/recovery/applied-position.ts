@@ -1,5 +1,3 @@
-/** Tracks how much of the log has been applied to the index. */
-
 import { firstGeneration } from '../log/segment-format.ts';
 import type { SegmentName } from '../log/segment-name.ts';
 

@@ -48,7 +48,6 @@ export interface RecoveredLog {
   readonly position: AppliedPosition;
   /** Highest checkpoint number so far. */
   readonly checkpointNumber: number;
-  /** The loaded checkpoint. */
   readonly checkpoint: Pick<RestoredCheckpoint, 'bytes' | 'format' | 'position'> | undefined;
 }
 

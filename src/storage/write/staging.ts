@@ -219,7 +219,6 @@ export class StagedRows {
     return this.#runs;
   }
 
-  /** The run to which the row at `rowStart` belongs. */
   runAt(rowStart: number): StagedRun | undefined {
     return this.#runs[this.words[rowStart + 13] ?? outOfRange()];
   }

@@ -7,7 +7,6 @@ export function fieldArgs(names: readonly Arg[]): readonly Arg[] {
   return ['FIELDS', String(names.length), ...names];
 }
 
-/** Groups fields by expiry time. */
 export function groupByExpiry<Field>(
   fields: Iterable<readonly [Field, expiresAtMs: number]>,
 ): ReadonlyMap<number, readonly Field[]> {

@@ -66,7 +66,6 @@ export class IncrementalReader {
     }
   }
 
-  /** Skips the next `bytes` bytes. */
   async skip(bytes: number): Promise<void> {
     for await (const _ of this.take(bytes));
   }

@@ -80,7 +80,6 @@ export function checkAtomicOptions({ r, w, quorumMode, context, originalVersion 
   );
 }
 
-/** The client of an atomic update. */
 export type UpdateClient = Pick<KeyRequestContext, 'isDisconnected' | 'clientDeadlineMs' | 'sendError'>;
 
 /** Runs an atomic update under consensus. On failure, sends the error to the client and resolves to undefined. */

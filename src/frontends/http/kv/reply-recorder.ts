@@ -127,7 +127,6 @@ function isApplicationRequest(url: string): boolean {
   return url.startsWith('/k') && !/^\/keys\/(?:tree|about|activity)\b/.test(url);
 }
 
-/** Whether the request is a long poll. */
 function isLongPoll({ requestHeaders }: RecordableRequest): boolean {
   return requestHeaders['prefer'] !== undefined;
 }

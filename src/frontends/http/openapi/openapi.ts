@@ -229,7 +229,6 @@ function toJsonSchema(schema: z.ZodType): Record<string, unknown> {
   return type;
 }
 
-/** Renders the document as HTML. */
 function renderHtml({ paths }: OpenApi): RouteResponse {
   const rows = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { summary, ...details }]) => {

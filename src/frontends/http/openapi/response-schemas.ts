@@ -106,7 +106,6 @@ export type PlanPage = z.infer<typeof planSchema>;
 export const versionSchema = z.object({ version: z.number() });
 export const levelSchema = z.object({ level: z.number() });
 
-/** A page of keys. */
 export const keysSchema = z.object({
   keys: z.array(z.union([z.object({ key: z.string() }), z.object({ key_base64: z.string() })])),
   cursor: z.string().nullable(),

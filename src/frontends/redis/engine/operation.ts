@@ -48,7 +48,7 @@ import {
   writeErrorToReply,
 } from './store-replies.ts';
 
-/** The arguments of an `RedisOperation`. */
+/** The arguments of a `RedisOperation`. */
 export interface OperationRequest<Result = Reply> extends Pick<
   Operation<Result>,
   'graceMs' | 'options' | 'onRead' | 'onWritten'
@@ -78,7 +78,7 @@ type Listings = ReadonlyMap<string, KeyListing>;
 
 const emptyKey = Buffer.alloc(0);
 
-/** Runs an `RedisOperation`, for callers that want a promise. */
+/** Runs a `RedisOperation`, for callers that want a promise. */
 export function runOperation<Result>(
   server: DatabaseContext,
   sessions: readonly Session[],

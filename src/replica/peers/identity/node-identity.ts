@@ -30,7 +30,6 @@ import {
 const nonceBound = 2 ** 32;
 
 export class NodeIdentity {
-  /** This process as its peers see it. */
   readonly self: PeerInfo;
   /** The writer id in every version id that this process creates. */
   readonly actor: string;

@@ -28,7 +28,6 @@ export type JoinableRequest = PutRequest | PrepareRequest | GetRequest | GetFing
 
 export interface JoinOptions {
   readonly checksum: Checksum;
-  /** The compatibility level of the cluster. */
   readonly level: number;
 }
 

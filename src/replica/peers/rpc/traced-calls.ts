@@ -1,5 +1,3 @@
-/** Tracing of RPCs: adds the calls to peers to the trace of the client request that caused them. */
-
 import type { Span } from '../../../ports/tracing.ts';
 import type { PeerCalls } from './batched-calls.ts';
 import type { CallResult } from './remote-calls.ts';

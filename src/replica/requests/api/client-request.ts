@@ -36,7 +36,6 @@ export interface ReadRequest extends ClientRequest<ReadOutcome> {
 export interface WriteRequest extends ClientRequest<WriteOutcome> {
   /** The value; empty for a delete. Its bytes must not be modified after the request is submitted. */
   readonly value: Uint8Array;
-  /** True if the write deletes the key. */
   readonly tombstone?: boolean;
   readonly contentType?: string | undefined;
   /** The expiry time, in wall-clock milliseconds. */
@@ -76,7 +75,6 @@ export function createRead(
   };
 }
 
-/** Sends a single read. */
 export function readOnce(
   partitioner: Partitioner,
   requests: Pick<ClientRequests, 'get'>,

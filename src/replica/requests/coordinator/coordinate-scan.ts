@@ -265,7 +265,6 @@ class PageScan {
     return states;
   }
 
-  /** The authoritative replicas of a partition. */
   #authoritativeReplicas(partition: number, states: ReplicaStates): readonly NodeId[] {
     const replicaIds = currentReplicas(this.#nodeContext.placement, partition);
     return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.authority === 'yes');
