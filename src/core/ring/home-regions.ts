@@ -136,7 +136,7 @@ export class HomeRegions {
       return undefined;
     const entry = this.#findEntry(version);
     // An internal key keeps its home region when its prefix becomes active-active.
-    if (entry?.home === activeActive) return undefined;
+    if (entry?.home === activeActiveHome) return undefined;
     // A version can be late if any node outside this region wrote it, even an unknown node. Such a node may have joined and left the other
     // region during a network partition.
     if (entry === undefined || this.#localNodeIds.has(actorNodeId(version.actor))) return undefined;

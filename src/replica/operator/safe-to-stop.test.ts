@@ -194,5 +194,5 @@ test('a node may not stop while another of its workers has undelivered hints', (
     assert.ok(waitingFor.includes(reason), waitingFor.join());
     slowDown(5, 0);
     await world.sleep(20 * second);
-    assert.equal((await node(1).operator.checkSafeToStop()).spare, true);
+    assert.equal((await node(1).operator.checkSafeToStop()).isSafe, true);
   }));

@@ -107,9 +107,9 @@ export class SafeToStopCheck {
 
   /** Checks another worker of this node. If it does not reply, it can't deliver its hints either, and a restart may be the remedy. */
   async #findWorkerHints(worker: NodeId): Promise<readonly string[]> {
-    const { calls, config } = this.#nodeContext;
+    const { rpc, config } = this.#nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
-    const reply = await calls.callOne(worker, { kind: 'floor-report', timeoutMs }, timeoutMs);
+    const reply = await rpc.callOne(worker, { kind: 'floor-report', timeoutMs }, timeoutMs);
     return reply.kind === 'floor-report' ? this.#describeOldHints(worker, reply.oldestHint) : [];
   }
 

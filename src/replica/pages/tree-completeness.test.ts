@@ -187,7 +187,7 @@ test('the ballot of a rewrite vouches for no page, because a version adopted aft
   const rewrite = copy(first, 3_000, nextHistory(first.root, true));
   const adopted = copy(second, 4_000, { ...nextHistory(rewrite), written: { wallMs: 2_000, counter: 0 } });
   assert.equal(await trees.fill(rewrite), true);
-  trees.recordStored(rewrite);
+  trees.markStored(rewrite);
   assert.equal(trees.isComplete(adopted), false);
   assert.equal(trees.isComplete(copy(second, 5_000, nextHistory(adopted))), false);
 });

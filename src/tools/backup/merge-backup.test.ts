@@ -339,7 +339,14 @@ test('a deleted value on an outdated disk is not merged although its key has a l
 
   const { port, node } = await startHarness(t);
   using client = new RetryingClient({ host: '127.0.0.1', port });
-  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrite: true });
+  await mergeBackup({
+    folder: backup,
+    manifest,
+    client,
+    task: new LongTask(),
+    firstPartition: 0,
+    overwrite: true,
+  });
   const values = [...node.records].map(([key, { version }]) => [key, Buffer.from(version.value).toString()]);
   assert.deepEqual(values, [['cart/1', 'milk']]);
 });

@@ -162,7 +162,7 @@ export class OperationHandles implements OperationContext {
     const { server, runMode, declaredKeys } = this.#operation;
     if (runMode === 'dry run') return new KeyHandle(undefined, this, { name, database });
     // Commands such as `SORT` and `MOVE` reach keys that they do not declare.
-    this.ensureOrdered?.();
+    this.checkWriteOrder?.();
     // An operation that does not use Paxos can access only its declared keys. If it declared just one, `name` has not been read from the
     // store.
     if (!this.#isAtomic && declaredKeys.length < 2) throw new UndeclaredKeyError(name);

@@ -41,7 +41,7 @@ export function instrumentModule(module: Uint8Array, importName: string): Uint8A
   const checkCode = [
     ...[0x23, ...encodeLeb128(counterIndex), 0x41, 1, 0x6b, 0x24, ...encodeLeb128(counterIndex)], // counter -= 1
     ...[0x23, ...encodeLeb128(counterIndex), 0x45, 0x04, 0x40], // if (counter == 0)
-    ...[0x10, ...encodeLeb128(importIndex), 0x1a, 0x0b], // // call the import
+    ...[0x10, ...encodeLeb128(importIndex), 0x1a, 0x0b], // call the import
   ];
 
   const parts: Uint8Array[] = [module.subarray(0, 8)];

@@ -104,13 +104,11 @@ test('a node that restarts with a wrong clock and hears no peer takes writes onc
     const { network } = stage.cluster;
     // A promise that no round has used is cleared by a round of this node.
     stage.slowDown(2, 400);
-    void stage
-      .node(2)
-      .update({
-        key,
-        needsLatestTimestamp: true,
-        decide: () => ({ mutation: { kind: 'delete' }, result: 0 }),
-      });
+    void stage.node(2).update({
+      key,
+      needsLatestTimestamp: true,
+      decide: () => ({ mutation: { kind: 'delete' }, result: 0 }),
+    });
     await stage.world.sleep(300_000);
     network.partition([id(1)], [id(2), id(3)]);
     stage.machine(1).hardware.setOffset(aheadMs);
