@@ -87,7 +87,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-script-memory-ends',
     guarantee: 'a script does not fill the memory of its node',
     file: 'src/frontends/redis/scripts/lua-machine.ts',
-    find: 'if (bytes > clientLimits.scriptMemoryBytesMax) return 0;',
+    find: 'if (bytes > clientLimits.scriptMemoryBytesMax) throw outOfMemoryError();',
     replace: '',
     tests: [scripts],
   },

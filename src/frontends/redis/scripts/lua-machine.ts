@@ -298,7 +298,8 @@ export class LuaMachine {
         this.#memory.bytes.copyWithin(to, moduleName, moduleName + length);
       },
       emscripten_resize_heap: (bytes: number) => {
-        if (bytes > clientLimits.scriptMemoryBytesMax) return 0;
+        // A failed allocation would raise a Lua error, which the script could catch before it commits its writes.
+        if (bytes > clientLimits.scriptMemoryBytesMax) throw outOfMemoryError();
         this.#lua.memory.grow(Math.ceil((bytes - this.#memory.bytes.length) / pageBytes));
         this.#memory.bytes = Buffer.from(this.#lua.memory.buffer);
         return 1;

@@ -46,6 +46,10 @@ test('a runaway script is stopped, and none of its changes take effect', async (
       "local s, t = 'x', {} for i = 1, 22 do s = s .. s end for i = 1, 20 do t[i] = s end return t",
       tooMuchMemory,
     ],
+    // Lua code that catches errors, or raises them again, must not turn the limit into an ordinary error.
+    ["pcall(function() local s = 'x' while true do s = s .. s end end)", tooMuchMemory],
+    ["coroutine.wrap(function() local s = 'x' while true do s = s .. s end end)()", tooMuchMemory],
+    ["local s = 'x' while true do s = string.format('%s%s', s, s) end", tooMuchMemory],
     ['local t = {} t[1] = t return t', tooDeep],
     ["return ('a'):rep(50000):find(('a?'):rep(50000))", tooDeep],
   ] as const) {
