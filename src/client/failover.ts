@@ -543,9 +543,12 @@ function parseFields(text: string): Readonly<Record<string, unknown>> {
 /** Matches the errors with which Node, Deno and Bun report a failure to connect. Browsers and workerd do not report the cause. */
 const connectErrorPattern =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|tcp connect error/;
+/** Matches the errors of an established connection. It also fails with `EHOSTUNREACH` or `ENETUNREACH` if its route is lost. */
+const transferErrorPattern = /\b(?:read|write) E[A-Z]+/;
 
 function wasNeverSent(error: unknown): boolean {
-  return connectErrorPattern.test(formatError(error));
+  const text = formatError(error);
+  return connectErrorPattern.test(text) && !transferErrorPattern.test(text);
 }
 
 /** Joins the messages of an error and its causes, since `fetch failed` alone is not informative. */

@@ -39,6 +39,10 @@ test('a command fails over only if it reads, or was certainly not applied', asyn
   const lost = (kind: 'lost' | 'not-sent') => (): Response => {
     throw lostConnection(kind);
   };
+  const unreachable = (syscall: string) => (): Response => {
+    const cause = Object.assign(new Error(`${syscall} EHOSTUNREACH`), { code: 'EHOSTUNREACH', syscall });
+    throw new TypeError('fetch failed', { cause });
+  };
   const overloaded = (): Response =>
     Response.json({ code: 'OVERLOADED', outcome: 'not-applied' }, { status: 503 });
   const cases: readonly [command: string, first: () => Response, expected: string][] = [
@@ -46,6 +50,8 @@ test('a command fails over only if it reads, or was certainly not applied', asyn
     ['INCR a', overloaded, 'ab done'],
     ['INCR a', error('TRYAGAIN too few owners'), 'ab done'],
     ['INCR a', error('STOPPING the node stops'), 'ab done'],
+    ['INCR a', unreachable('connect'), 'ab done'],
+    ['INCR a', unreachable('read'), 'a unknown'],
     ['INCR a', lost('lost'), 'a unknown'],
     ['INCR a', error('UNKNOWN outcome unknown'), 'a unknown'],
     ['INCR a', () => new Response('Bad Gateway', { status: 502 }), 'a unknown'],
