@@ -75,6 +75,40 @@ test('MSET sets thousands of keys, in batches of the pipeline limit, and stops a
   );
 });
 
+test('a DEL that fails in part reports the keys that it deleted, and never hides an unknown outcome', async (context) => {
+  const { call, node } = await startRedisHarness(context);
+  const updateKeys = node.updateKeys.bind(node);
+  node.updateKeys = async (request) => {
+    const name = Buffer.from(request.key).toString();
+    if (name === 'refused') return { kind: 'refused', code: 'QUORUM_NOT_MET', message: 'too few replicas' };
+    if (name === 'unknown')
+      return { kind: 'unknown', code: 'QUORUM_NOT_MET', message: 'no reply', attempts: [] };
+    return await updateKeys(request);
+  };
+  await call('SET', 'a', '1');
+  assert.equal(await call('DEL', 'refused', 'missing'), '-TRYAGAIN too few replicas\r\n');
+  assert.equal(await call('DEL', 'refused', 'unknown'), '-UNKNOWN outcome unknown: no reply\r\n');
+  assert.equal(
+    await call('DEL', 'refused', 'a'),
+    '-TRYAGAIN too few replicas (1 of 2 keys are known to be deleted)\r\n',
+  );
+});
+
+test('an UNLINK that fails in part reports the keys that it deleted', async (context) => {
+  const { call, node } = await startRedisHarness(context);
+  await call('MSET', 'a', '1', 'refused', '2');
+  node.write = ({ key }) =>
+    Promise.resolve(
+      Buffer.from(key).toString() === 'refused'
+        ? { kind: 'refused', code: 'OVERLOADED', message: 'try again later' }
+        : { kind: 'stored', dot: { wallMs: 1, counter: 0, actor: 'n1.test' }, acknowledged: 2, required: 2 },
+    );
+  assert.equal(
+    await call('UNLINK', 'refused', 'a'),
+    '-BUSY try again later (1 of 2 keys are known to be deleted)\r\n',
+  );
+});
+
 test("MGET holds at most one reply's worth of values, wherever the large values are", async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;

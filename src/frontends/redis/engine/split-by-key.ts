@@ -34,17 +34,25 @@ const tooLargeOutcome = {
   required: 0,
 } as const;
 
-/** Runs the command once for each key. Throws `CommandError`. */
+/** Runs a delete once for each key. Throws `CommandError`; an unknown outcome takes precedence over a refusal. */
 export async function runKeyByKey(
   { command, args }: Call,
   run: (call: Call) => Promise<Reply>,
 ): Promise<Reply> {
-  const replies = await mapInBatches(distinct(args.slice(1)), async (key) => {
+  const keys = distinct(args.slice(1));
+  let hasFailed = false;
+  const runOnKey = async (key: Buffer): Promise<Reply> => {
     const reply = await run({ command, args: [...args.slice(0, 1), key] });
-    if (reply.kind === 'error') throw new CommandError(reply.text);
+    hasFailed ||= reply.kind === 'error';
     return reply;
-  });
-  return sumReplies(replies);
+  };
+  const replies = await mapInBatches(keys, runOnKey, () => (hasFailed ? 0 : redisKeyConcurrencyMax));
+  const errors = replies.filter((reply) => reply.kind === 'error');
+  const error = errors.find(({ text }) => text.startsWith('UNKNOWN ')) ?? errors[0];
+  const deletedCount = sumReplies(replies);
+  if (error !== undefined)
+    throw new CommandError(error.text + formatDeleteProgress(deletedCount, keys.length));
+  return integerReply(deletedCount);
 }
 
 /** Runs the command as quorum reads or writes without Paxos, in batches of limited size. Throws `CommandError`. */
@@ -104,7 +112,9 @@ async function runBatches(
       options: meter && { memory: meter },
     });
     const progressNote =
-      mergeMode === 'all' ? ` (${storedCount} of ${keyCount} keys are known to be set)` : '';
+      mergeMode === 'all'
+        ? ` (${storedCount} of ${keyCount} keys are known to be set)`
+        : formatDeleteProgress(storedCount, keyCount);
     if (reply.kind === 'error') throw new CommandError(reply.text + progressNote);
     meter?.releaseReads();
     if (reply.kind === 'integer') sum += Number(reply.value);
@@ -118,8 +128,11 @@ async function runBatches(
   return mergeMode === 'list' ? replyBuilder.finish() : mergeMode === 'all' ? okReply : integerReply(sum);
 }
 
-function sumReplies(replies: readonly Reply[]): Reply {
-  return integerReply(
-    replies.reduce((sum, reply) => sum + (reply.kind === 'integer' ? Number(reply.value) : 0), 0),
-  );
+function sumReplies(replies: readonly Reply[]): number {
+  return replies.reduce((sum, reply) => sum + (reply.kind === 'integer' ? Number(reply.value) : 0), 0);
+}
+
+/** The suffix for the error of a delete that has nevertheless deleted some of its keys. */
+function formatDeleteProgress(deletedCount: number, keyCount: number): string {
+  return deletedCount === 0 ? '' : ` (${deletedCount} of ${keyCount} keys are known to be deleted)`;
 }
