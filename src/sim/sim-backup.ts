@@ -1,6 +1,7 @@
 /** Takes a backup of a simulated cluster and merges it back, as `backup` and `restore --merge` do, but without HTTP. */
 
 import { crc32 } from '../core/bytes/crc32.ts';
+import { toOriginalVersion } from '../core/record/history.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { writeUnlessNewer } from '../frontends/http/kv/write-unless-newer.ts';
 import { BackupRecords } from '../replica/backup/backup-records.ts';
@@ -69,8 +70,10 @@ export async function mergeBackup(
 ): Promise<void> {
   const random = world.random.fork('merge');
   const client = new SimClient({ world, history: new History(), random });
-  for (const { key, version } of records.filter(({ isTree }) => !isTree)) {
-    const { dot: originalVersion, tombstone: isDelete, value, contentType, expiresAtMs } = version;
+  for (const record of records.filter(({ isTree }) => !isTree)) {
+    const { key, version } = record;
+    const originalVersion = toOriginalVersion(record);
+    const { tombstone: isDelete, value, contentType, expiresAtMs } = version;
     await client.call(random.pick(cluster.nodes.filter(({ isServing }) => isServing)), (api) =>
       writeUnlessNewer(api, { key, value, contentType, expiresAtMs }, { originalVersion, isDelete }),
     );

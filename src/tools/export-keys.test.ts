@@ -2,6 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
+import { crc32 } from '../core/bytes/crc32.ts';
+import { nextHistory } from '../core/record/history.ts';
+import { encodeRecord } from '../core/record/record.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import { exportKeys } from './export-keys.ts';
 import { formatLine } from './json-line.ts';
 import { LongTask } from './long-task.ts';
@@ -55,4 +59,23 @@ test('an export during a migration into key groups warns that keys may be missin
     write,
   });
   assert.deepEqual([keyCount, wasMigrating], [1, true]);
+});
+
+test('a value that a round rewrote unchanged is exported with its write time, not with its ballot', async (t) => {
+  const { port, node } = await startHarness(t);
+  const dot = { wallMs: 3_000, counter: 0, actor: 'n1.test' };
+  const history = { ...nextHistory(undefined), written: { wallMs: 1_000, counter: 2 } };
+  const fields = { key: Buffer.from('a'), dot, value: Buffer.from('x'), history };
+  node.records.set('a', encodeRecord(fields, crc32, murmur3));
+  using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
+  const versions: (string | undefined)[] = [];
+  await exportKeys({
+    client,
+    task: new LongTask(),
+    prefix: '',
+    from: undefined,
+    onRefused: () => undefined,
+    write: ({ version }) => Promise.resolve(void versions.push(version)),
+  });
+  assert.deepEqual(versions, ['1000-2-n1.test']);
 });

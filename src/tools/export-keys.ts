@@ -187,7 +187,7 @@ function toKeyVersion(
   { headers, body }: HttpReply,
 ): KeyVersion & { readonly value: Uint8Array } {
   const contentType = headers['content-type'] ?? defaultContentType;
-  const [version] = parseEntityTags(headers.etag ?? '') ?? [];
+  const [version] = parseEntityTags(String(headers['x-original-version'] ?? headers.etag ?? '')) ?? [];
   return {
     key,
     value: body,

@@ -13,7 +13,7 @@ import type { ByteRange } from '../bytes/bytes.ts';
 import { crc32 } from '../bytes/crc32.ts';
 import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from './dot.ts';
-import { originalWriteTime } from './imported-dot.ts';
+import { originalWriteTime, withWriteTime } from './imported-dot.ts';
 import type { TaggedFields } from './tagged-fields.ts';
 
 /** An ancestor's dot. The actor is replaced by its CRC-32 to save space. */
@@ -87,6 +87,15 @@ export function lastWriteTime(version: VersionWithHistory): HlcTime {
   if (history === undefined) return originalWriteTime(version);
   // compat(level 4): at this level a rewrite has no `written` field, so use the timestamp of its first ancestor.
   return history.written ?? (history.isRewrite ? history.ancestors[0] : undefined) ?? version;
+}
+
+/**
+ * The id under which a version is exported or merged into a cluster. It carries the write time, because the ballot of a rewrite would
+ * also supersede the writes and deletes that were made between the write and the rewrite.
+ */
+export function toOriginalVersion(version: VersionWithHistory): Dot {
+  const { wallMs, counter, actor } = version;
+  return withWriteTime({ wallMs, counter, actor }, lastWriteTime(version));
 }
 
 /**

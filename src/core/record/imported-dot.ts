@@ -87,6 +87,13 @@ export function originalWriteTime(dot: Dot): HlcTime {
   return { wallMs, counter: 0 };
 }
 
+/** Returns `dot` if `written` is its write time, and otherwise a dot with that write time. */
+export function withWriteTime(dot: Dot, written: HlcTime): Dot {
+  if (compareTimes(originalWriteTime(dot), written) === 0) return dot;
+  const actor = isImported(dot) ? dot.actor.slice(0, -importedSuffix.length) : dot.actor;
+  return { wallMs: written.wallMs, counter: written.counter, actor };
+}
+
 function isImported({ actor }: Dot): boolean {
   return actor.endsWith(importedSuffix);
 }

@@ -9,6 +9,7 @@ import type { Checksum } from '../../core/bytes/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import { isGroupRecord } from '../../core/groups/group-record.ts';
+import { toOriginalVersion } from '../../core/record/history.ts';
 import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -223,7 +224,7 @@ export class BackupRecords implements AsyncDisposable {
     const pages = this.#pages.pagesOf(record);
     return pages !== undefined && isGroupRecord(record)
       ? listGroupKeys(record, pages)
-      : [{ key, version, pages }];
+      : [{ key, version, originalVersion: toOriginalVersion(record), pages }];
   }
 
   /** Whether a key was written or deleted after it joined `group`. `ungroupedRecord` is the key's own record, from before it joined. */

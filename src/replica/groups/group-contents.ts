@@ -3,7 +3,9 @@
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import { lastWriteTime } from '../../core/record/history.ts';
+import { withWriteTime } from '../../core/record/imported-dot.ts';
 import type { StoredRecord, Version } from '../../core/record/record.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';
 import { withPages, type TreePages } from '../pages/tree-pages.ts';
@@ -12,7 +14,9 @@ import { GroupTree } from './group-tree.ts';
 
 export interface KeyContent {
   readonly key: Uint8Array;
-  readonly version: Pick<Version, 'dot' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'value'>;
+  readonly version: Pick<Version, 'tombstone' | 'contentType' | 'expiresAtMs' | 'value'>;
+  /** See `toOriginalVersion`. */
+  readonly originalVersion: Dot;
   /** The B+tree pages of the value, if it is a large collection. */
   readonly pages: TreePages | undefined;
 }
@@ -62,8 +66,10 @@ export async function* listGroupKeys(record: StoredRecord, pages: TreePages): As
         const current = tree.get(key, 0);
         if (current === undefined) return [];
         const { dot, contentType, expiresAtMs, value, trees } = current;
-        const version = { dot, contentType, expiresAtMs, value, tombstone: false };
-        return [{ key, version, pages: trees && pages.within(trees) }];
+        const version = { contentType, expiresAtMs, value, tombstone: false };
+        const { times } = tree.getMigrationState(key);
+        const originalVersion = times === undefined ? dot : withWriteTime(dot, times.written);
+        return [{ key, version, originalVersion, pages: trees && pages.within(trees) }];
       });
       return { contents, lastKey: listedKeys.at(-1)?.key };
     });

@@ -22,7 +22,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { GroupTree } from '../../replica/groups/group-tree.ts';
-import type { KeyMutation } from '../../replica/requests/api/update-request.ts';
+import { createCurrentValue, type KeyMutation } from '../../replica/requests/api/update-request.ts';
 import { cacheFile } from '../../storage/caches/store-caches.ts';
 import { writeChecksummed } from '../../storage/node-files/checksummed-file.ts';
 import { LongTask } from '../long-task.ts';
@@ -349,4 +349,42 @@ test('a deleted value on an outdated disk is not merged although its key has a l
   });
   const values = [...node.records].map(([key, { version }]) => [key, Buffer.from(version.value).toString()]);
   assert.deepEqual(values, [['cart/1', 'milk']]);
+});
+
+test('a version that a round rewrote unchanged is merged with its write time, not with its ballot', async (t) => {
+  const folder = await temporaryFolder(t);
+  const source = await startStoredNode(t, { id: 'n1', folder });
+  const [dot, written] = [
+    { wallMs: 3_000, counter: 0, actor: 'n1.test' },
+    { wallMs: 1_000, counter: 0 },
+  ];
+  const [value, history] = [Buffer.from('old'), { ...nextHistory(undefined), written }];
+  await source.store.merge(encodeRecord({ key: Buffer.from('value'), dot, value, history }, crc32, murmur3));
+  await source.store.merge(
+    encodeRecord({ key: Buffer.from('absent'), dot, tombstone: true, history }, crc32, murmur3),
+  );
+  const group = Buffer.from('{shop}');
+  const migration = GroupTree.open(undefined, group, pageLimits).putMigrated(
+    Buffer.from('{shop}1'),
+    createCurrentValue({ value, contentType: '', expiresAtMs: 0, dot }),
+    dot,
+    { written },
+  );
+  assert.ok(migration.kind === 'put-trees');
+  await source.store.mergeRun(buildBTreeRun(group, dot, migration), 'write');
+  const { backup, manifest } = await backUpNodes(folder, [source]);
+
+  const { port, node } = await startHarness(t);
+  for (const key of ['value', 'absent', '{shop}1'])
+    node.records.set(key, createRecord({ key, value: 'new', wallMs: 2_000 }));
+  using client = new RetryingClient({ host: '127.0.0.1', port });
+  const { counts } = await mergeBackup({
+    folder: backup,
+    manifest,
+    client,
+    task: new LongTask(),
+    firstPartition: 0,
+    overwrite: false,
+  });
+  assert.deepEqual(counts, { ...zeroCounts, newer: 3 });
 });

@@ -62,11 +62,11 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
   const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
   const isMigrating = groups.some((name) => !migratedGroups.includes(name));
   const writeKey = async (content: KeyContent): Promise<void> => {
-    const { key, version: stored } = content;
-    const { dot, tombstone, contentType, expiresAtMs, value } = stored;
+    const { key, version: stored, originalVersion } = content;
+    const { tombstone, contentType, expiresAtMs, value } = stored;
     // With `overwrite`, skip tombstones: an unconditional delete would remove values written after the backup.
     if (tombstone && overwrite) return;
-    const version = overwrite ? undefined : formatDot(dot);
+    const version = overwrite ? undefined : formatDot(originalVersion);
     try {
       // If a key keeps siblings, its tombstone is written as a value, because the tombstone contains the causal
       // context.

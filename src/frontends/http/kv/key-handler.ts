@@ -15,6 +15,7 @@
  * are in `sibling-handler.ts`.
  */
 
+import type { OutgoingHttpHeader } from 'node:http';
 import { hasSiblings } from '../../../core/siblings/sibling-record.ts';
 import { badRequest } from '../../../core/errors.ts';
 import { hasSameValueAs } from '../../../core/record/history.ts';
@@ -50,6 +51,7 @@ import {
   checkWriteHeaders,
   parseContentType,
   hasBody,
+  originalVersionHeaders,
   replicaHeaders,
   versionHeaders,
 } from './key-headers.ts';
@@ -203,7 +205,12 @@ export class KeyHandler {
         return undefined;
       };
       const fullRead = await runMeteredRead(exchange.reservation, sendRange, request.timeoutMs);
-      if (fullRead !== undefined) sendRead(exchange, fullRead);
+      if (fullRead === undefined) return;
+      sendRead(
+        exchange,
+        fullRead,
+        fullRead.kind === 'found' ? originalVersionHeaders(fullRead.record) : undefined,
+      );
     } catch (error) {
       exchange.refuse(toErrorReply(error));
     }
@@ -403,7 +410,11 @@ function isSmallRawValue(version: Version): boolean {
   return version.value.length <= unreservedBytesMax && version.isTree !== true && !isExpiringHash(version);
 }
 
-function sendRead(exchange: KeyRequestContext, outcome: FullRead): void {
+function sendRead(
+  exchange: KeyRequestContext,
+  outcome: FullRead,
+  extraHeaders?: readonly OutgoingHttpHeader[],
+): void {
   if (outcome.kind === 'unavailable') return sendNoValue(exchange, outcome);
   if (outcome.kind === 'missing') return sendNoValue(exchange, outcome, outcome.fingerprint?.dot);
   const { record } = outcome;
@@ -414,7 +425,9 @@ function sendRead(exchange: KeyRequestContext, outcome: FullRead): void {
     const message = "the key's current version does not match If-Match";
     return exchange.sendError({ code: 'CONDITION_FAILED', message }, versionHeaders(version.dot, outcome));
   }
-  sendValue(exchange, version, replicaHeaders(outcome), (tags) => matchesEntityTags(outcome, tags));
+  const headers = replicaHeaders(outcome);
+  if (extraHeaders !== undefined) headers.push(...extraHeaders);
+  sendValue(exchange, version, headers, (tags) => matchesEntityTags(outcome, tags));
 }
 
 /**

@@ -6,7 +6,9 @@
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
-import type { Dot } from '../../../core/record/dot.ts';
+import { compareDots, type Dot } from '../../../core/record/dot.ts';
+import { toOriginalVersion } from '../../../core/record/history.ts';
+import type { StoredRecord } from '../../../core/record/record.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { formatEntityTag, parseLatestEntityTag } from './entity-tag.ts';
 
@@ -81,4 +83,13 @@ export function replicaHeaders(counts: ReplicaCounts): OutgoingHttpHeader[] {
 export function versionHeaders(dot: Dot | undefined, counts: ReplicaCounts): OutgoingHttpHeader[] {
   const headers = replicaHeaders(counts);
   return dot === undefined ? headers : [...headers, 'ETag', formatEntityTag(dot)];
+}
+
+/** `X-Original-Version`, if the record's write time is not that of its `ETag`. */
+export function originalVersionHeaders(record: StoredRecord | undefined): OutgoingHttpHeader[] {
+  if (record === undefined) return [];
+  const originalVersion = toOriginalVersion(record);
+  return compareDots(originalVersion, record) === 0
+    ? []
+    : ['X-Original-Version', formatEntityTag(originalVersion)];
 }

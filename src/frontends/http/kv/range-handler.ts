@@ -32,7 +32,7 @@ import { openLargeValue, toStored, openValue } from '../../values/redis-value.ts
 import { runAtomicUpdate, sendConditionFailed, singleKeyOperation } from './atomic-writes.ts';
 import { parseEntityTags, formatEntityTag } from './entity-tag.ts';
 import type { KeyRequestContext } from './key-request-context.ts';
-import { replicaHeaders, versionHeaders } from './key-headers.ts';
+import { originalVersionHeaders, replicaHeaders, versionHeaders } from './key-headers.ts';
 import { pagesUnavailableError } from '../../values/load-full-value.ts';
 
 type FoundRead = Extract<ReadOutcome, { readonly kind: 'found' }>;
@@ -116,6 +116,7 @@ export class RangeHandler {
     else this.#cacheVersion(cacheKey, found);
     const headers = [...replicaHeaders(found), 'ETag', tag, 'Cache-Control', 'no-store'];
     if (expiresAtMs !== 0) headers.push('X-Expires-At', expiresAtMs);
+    headers.push(...originalVersionHeaders(found.record));
     headers.push('Content-Range', formatContentRange(part, size));
     headers.push('Content-Type', part.contentType, 'Content-Length', part.value.length);
     exchange.send(206, headers, part.value);

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { keyOf, withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
+import { apiOf, keyOf, withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
+import { expire, SplitReplicas } from '../../../../test/support/replica/split-replicas.ts';
+import { toOriginalVersion } from '../../../core/record/history.ts';
 import { contextForDot } from '../../../core/siblings/causal-context.ts';
 import { encodeSiblings, siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
 import { writeUnlessNewer } from './write-unless-newer.ts';
@@ -125,3 +127,24 @@ test('of several imports the newest version wins in whichever order they come, b
       assert.equal(await bring(50, 'friday'), 'newer own');
     }
   }));
+
+for (const change of ['rewritten', 'given an expiry'] as const) {
+  test(`a value that was ${change} while its delete was a hint is not restored after the delete`, () =>
+    withSimCluster({ nodes: 5 }, async (stage) => {
+      const key = new SplitReplicas(stage);
+      const [a] = key.replicas;
+      await key.write(a, 'old');
+      await key.split(key.others);
+      await key.write(key.other(0), undefined);
+      await (change === 'rewritten' ? key.rewrite(a) : key.update(a, expire));
+      const read = await apiOf(a).get({ key: key.key });
+      assert.ok(read.kind === 'found' && read.record !== undefined);
+      assert.equal(await key.healAndRead(), 'missing');
+      const { kind } = await writeUnlessNewer(
+        apiOf(a),
+        { key: key.key, value: read.version.value },
+        { originalVersion: toOriginalVersion(read.record), isDelete: false },
+      );
+      assert.equal(kind, 'newer');
+    }));
+}

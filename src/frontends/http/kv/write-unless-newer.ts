@@ -12,6 +12,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
+import { toOriginalVersion } from '../../../core/record/history.ts';
 import { compareWriteTimes } from '../../../core/record/imported-dot.ts';
 import { badRequest } from '../../../core/errors.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
@@ -56,7 +57,8 @@ export async function writeUnlessNewer(
   const read = await writer.get({ key, client, timeoutMs });
   const { answered, required } = read;
   if (read.kind === 'unavailable') return { kind: 'refused', code: read.code, message: read.message };
-  const dot = newestVersionOf(read)?.dot;
+  const stored = newestVersionOf(read);
+  const dot = stored?.dot;
   if (dot !== undefined) {
     if (compareDots(dot, originalVersion) === 0) return { kind: 'same', dot, answered, required };
     const isMerged = read.record && writer.isAlreadyMerged?.(read.record);
@@ -67,8 +69,10 @@ export async function writeUnlessNewer(
           ? 1
           : -1;
     // If the timestamps are equal, skip the write only if the values are equal too. Otherwise the later import wins.
-    const isAlreadyStored = order === 0 && !isDelete && hasSameValue(read, request);
-    if (order > 0 || isAlreadyStored) return { kind: 'newer', dot, answered, required };
+    const isAlreadyStored = order === 0 && !isDelete && hasSameValue(read, request, originalVersion);
+    // A delete wins a tie, because a hinted delete takes the write time of the expiry update that it supersedes (rule W5).
+    const isDeleted = order === 0 && !isDelete && stored?.tombstone === true;
+    if (order > 0 || isAlreadyStored || isDeleted) return { kind: 'newer', dot, answered, required };
   }
   if (isDelete && read.kind === 'missing') return { kind: 'same', dot: undefined, answered, required };
   const write = { ...request, originalVersion, context: dot ?? request.context };
@@ -83,8 +87,15 @@ function originalDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>
   return time && { ...time, actor: '' };
 }
 
-function hasSameValue(read: ReadOutcome, { value, contentType = '' }: PutRequest): boolean {
+function hasSameValue(
+  read: ReadOutcome,
+  { value, contentType = '' }: PutRequest,
+  originalVersion: Dot,
+): boolean {
   if (read.kind !== 'found' || read.version.contentType !== contentType) return false;
+  // The request may hold only a part of the value that was exported from this record.
+  if (read.record !== undefined && compareDots(toOriginalVersion(read.record), originalVersion) === 0)
+    return true;
   // Comparing a large collection would be slow, so assume that it is equal. The caller has checked that the timestamps match.
   return read.version.isTree === true || equalBytes(read.version.value, value);
 }
