@@ -173,6 +173,14 @@ test('W fresh owners vouch for all: a new cluster serves at once', async () => {
   assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'fresh' }, ['yes']), false);
 });
 
+test('a cluster stays new although a fresh owner has vouched first', async () => {
+  const { vouching } = createAuthority({ w: 2, cause: 'fresh' });
+  for (const peerAuthority of ['fresh', 'yes'] as const)
+    vouching.recordComparison(0, { peer: n2, peerAuthority, startedAtMs: 1_500 });
+  await vouching.promoteSynced((id) => id === n2);
+  assert.equal(vouching.isAuthoritative(0), true);
+});
+
 test('a node that is the only owner needs no comparison', async () => {
   assert.equal(await isAuthoritativeAfter({ n: 1, w: 1, cause: 'fresh' }, []), true);
   assert.equal(await isAuthoritativeAfter({ n: 1, w: 1, cause: 'damaged' }, []), true);

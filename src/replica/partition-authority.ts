@@ -19,7 +19,7 @@
  * **An edited nodes file** reassigns partitions in one go, while all nodes are stopped. Acknowledged writes may then be on former owners,
  * which hand them over (repair/misplaced-data.ts). So if too few replicas are authoritative, this node checks the other members too. A member counts
  * as checked once it has been compared with this node, or has reported that it has no records in the partition. At most W - 1 members may
- * remain unchecked.
+ * remain unchecked; in a new cluster, the workers of one node count as one.
  *
  * **Other regions** (core/ring/regions.ts) may have data that this region has lost, so empty disks do not prove that the cluster is new. If
  * too few local replicas are authoritative for a partition, this node is also compared with N - W + 1 replicas in each other region. A new region is
@@ -30,8 +30,10 @@
  */
 
 import type { NodeConfig, NodeId, Timing } from '../core/config.ts';
+import { featureLevels } from '../core/ring/cluster-level.ts';
 import { requiredSourceCount } from '../core/ring/cluster-record.ts';
 import { ownedPartitions, type OwnedPartition } from '../core/ring/owned-partitions.ts';
+import { countMachines, type MachineByMember } from '../core/ring/placement-machines.ts';
 import type { PlacementTable } from '../core/ring/placement.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { AuthorityState } from '../protocol/anti-entropy-messages.ts';
@@ -73,6 +75,8 @@ interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNewReplica'
   /** True if the nodes file may have reassigned the partition, so that unknown former owners may still hold some of its records. */
   readonly mayHaveFormerOwners: boolean;
   readonly comparisons: Map<NodeId, AuthorityState>;
+  /** The replicas that have reported an empty disk. In a new cluster, they may become authoritative before this node does. */
+  readonly freshPeers: Set<NodeId>;
 }
 
 export class PartitionAuthority {
@@ -128,6 +132,7 @@ export class PartitionAuthority {
         sourcesRequired,
         mayHaveFormerOwners,
         comparisons: new Map(),
+        freshPeers: new Set(),
       });
     }
   }
@@ -193,7 +198,9 @@ export class PartitionAuthority {
     const isReplica =
       syncingPartition.peers.includes(comparison.peer) ||
       remoteReplicas?.(partition)?.some((replicaIds) => replicaIds.includes(comparison.peer)) === true;
-    if (isReplica) syncingPartition.comparisons.set(comparison.peer, comparison.peerAuthority);
+    if (!isReplica) return;
+    syncingPartition.comparisons.set(comparison.peer, comparison.peerAuthority);
+    if (comparison.peerAuthority === 'fresh') syncingPartition.freshPeers.add(comparison.peer);
   }
 
   /** Tells the store which partitions this node is authoritative for. Must run before any record is written to the store. */
@@ -237,7 +244,7 @@ export class PartitionAuthority {
     syncingPartition: SyncingPartition,
     isUp: (node: NodeId) => boolean,
   ): boolean {
-    const { peers, sourcesRequired, comparisons, mayHaveFormerOwners } = syncingPartition;
+    const { peers, sourcesRequired, comparisons, freshPeers, mayHaveFormerOwners } = syncingPartition;
     if (peers.some((replicaId) => !comparisons.has(replicaId) && isUp(replicaId))) return false;
     const countAuthoritative = (replicaIds: readonly NodeId[]): number =>
       replicaIds.filter((replicaId) => comparisons.get(replicaId) === 'yes').length;
@@ -253,14 +260,17 @@ export class PartitionAuthority {
         (areAllCompared && remoteReplicas(partition)?.every(isEnough) === true)
       );
     }
-    const states = [...comparisons.values()];
-    const freshDiskCount =
-      states.filter((state) => state === 'fresh').length + (this.#lossReason === 'fresh' ? 1 : 0);
+    const freshDiskCount = freshPeers.size + (this.#lossReason === 'fresh' ? 1 : 0);
     // One empty disk does not prove that the cluster is new: it may belong to a new member whose data is still on other nodes.
     const isNewCluster = freshDiskCount >= Math.max(this.#options.config.quorum.w, 2);
     if (authoritativeCount >= sourcesRequired) return true;
     if (!isNewCluster && comparisons.size < peers.length) return false;
-    return !mayHaveFormerOwners || this.#isHandedOver(partition, syncingPartition, isUp);
+    // An older cluster may have writes from an earlier release, or from when it had fewer machines than replicas. There each worker may
+    // hold a copy.
+    const { placement } = this.#options;
+    const machines =
+      isNewCluster && placement.level >= featureLevels.separateMachines ? placement.machines : undefined;
+    return !mayHaveFormerOwners || this.#isHandedOver(partition, syncingPartition, isUp, machines);
   }
 
   /**
@@ -271,6 +281,7 @@ export class PartitionAuthority {
     partition: number,
     { peers, comparisons }: SyncingPartition,
     isUp: (node: NodeId) => boolean,
+    machines: MachineByMember | undefined,
   ): boolean {
     const { config } = this.#options;
     const unconfirmedMembers = config.members.filter(
@@ -282,9 +293,11 @@ export class PartitionAuthority {
     const reachableMembers = unconfirmedMembers.filter(({ id }) => isUp(id));
     for (const { id } of reachableMembers) void this.#refreshForeignPartitions(id);
     if (reachableMembers.length > 0) return false;
+    const unconfirmedIds = unconfirmedMembers.map(({ id }) => id);
     // If all unconfirmed members are current owners, read quorums will find their writes.
     return (
-      unconfirmedMembers.length < config.quorum.w || unconfirmedMembers.every(({ id }) => peers.includes(id))
+      countMachines(unconfirmedIds, machines) < config.quorum.w ||
+      unconfirmedIds.every((id) => peers.includes(id))
     );
   }
 

@@ -18,6 +18,11 @@ export function mapMachines(
   return size < members.length && size >= Math.max(2, replicationFactor) ? machines : undefined;
 }
 
+/** The number of separate copies that these members can hold. `machines` is the result of `mapMachines`. */
+export function countMachines(ids: readonly NodeId[], machines: MachineByMember | undefined): number {
+  return new Set(ids.map((id) => machines?.get(id) ?? id)).size;
+}
+
 /**
  * Replaces owners that share a machine with another owner of their partition. Zones prevent that, unless there are fewer zones than
  * replicas, or the workers of a node are in different zones. Owners are indexes into `members`.

@@ -8,6 +8,7 @@
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { countJointly } from '../../core/ring/quorum.ts';
+import { countMachines } from '../../core/ring/placement-machines.ts';
 import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
 
 export interface Readiness {
@@ -60,8 +61,11 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
   }
   const { n, r, w } = config.quorum;
   const isSloppy = config.quorumMode === 'sloppy';
-  const replicas = isSloppy ? Math.min(writableMembers.size, n) : writableReplicasMin;
-  const liveCount = isSloppy ? Math.min(liveMembers.length, n) : liveReplicasMin;
+  // The workers of a machine are one copy, unless they are replicas of the same partition.
+  const countCopies = (ids: readonly NodeId[], replicaCount: number): number =>
+    isSloppy ? Math.max(replicaCount, Math.min(countMachines(ids, placement.machines), n)) : replicaCount;
+  const replicas = countCopies([...writableMembers], writableReplicasMin);
+  const liveCount = countCopies(liveMembers, liveReplicasMin);
   const canRead = refusal === undefined && authoritativeCountMin >= r;
   const canWrite =
     refusal === undefined && writeRefusal === undefined && unreachableHome === undefined && replicas >= w;

@@ -69,6 +69,21 @@ test('with exactly N machines, no worker stands in for a replica', () =>
     assert.equal((await stage.node(kept).get({ key })).kind, 'unavailable');
   }));
 
+test('a new cluster with workers serves reads before its last machine has started', () =>
+  withSimCluster({ nodes: 6, workers: 2, started: 4, seed: 1 }, async (stage) => {
+    await stage.world.sleep(12 * second);
+    for (const key of keys) assert.equal((await stage.node(1).get({ key })).kind, 'missing');
+    assert.equal(stage.node(1).readiness().ready, true);
+  }));
+
+test('readiness counts the workers of a machine as one copy of a write', () =>
+  withSimCluster({ nodes: 6, workers: 2 }, async (stage) => {
+    await killAll(stage, [5, 6]);
+    assert.equal(stage.node(1).readiness().write, true);
+    await killAll(stage, [3, 4]);
+    assert.equal(stage.node(1).readiness().write, false);
+  }));
+
 test('with fewer machines than N, workers count as copies', () =>
   withSimCluster({ nodes: 4, workers: 2 }, async (stage) => {
     await killAll(stage, [3, 4]);
