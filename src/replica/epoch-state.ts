@@ -310,9 +310,9 @@ export class EpochState {
 /** Creates the receiver for records from other regions. It reports each record to `keyNotifications`, which invalidates client-side caches. */
 function createRegionReceiver(
   nodeContext: NodeContext,
-  { messages, groupKeys }: Pick<NodeServices, 'messages' | 'groupKeys'>,
+  { messages, groupKeys, health }: Pick<NodeServices, 'messages' | 'groupKeys' | 'health'>,
 ): RegionReceiver {
-  return new RegionReceiver(nodeContext, (records) =>
+  return new RegionReceiver(nodeContext, health, (records) =>
     messages.keyNotifications.onRemoteRecords(records, (record) => groupKeys.has(record)),
   );
 }

@@ -161,6 +161,31 @@ test('a write of the former home is applied although the new home has rewritten 
       assert.deepEqual(await ask(nodes[1], `MGET ${keys.join(' ')}`), ['2', '2', '1']);
   }));
 
+test('a node that has missed the failover does not let writes of the former home replace those of the new home', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, world } = regions;
+    const ask = await linked(regions);
+    const keys = Array.from({ length: 10 }, (_, at) => `order:${at}`);
+    const usIds = us.nodes.map(({ id }) => id);
+    const sides = [usIds.slice(0, 2), [...usIds.slice(2), ...eu.nodes.map(({ id }) => id)]] as const;
+    eu.network.partition(...sides);
+    await world.sleep(3 * second);
+    await first(us).members.regions.moveKeys(new Map([['order:', 'us']]), { acceptLoss: true });
+    await world.sleep(3 * second);
+    const write = (node: SimNode | undefined, value: string): Promise<unknown> =>
+      ask(node, `MSET ${keys.map((key) => `${key} ${value}`).join(' ')}`);
+    assert.equal(await write(us.nodes[0], 'us'), 'OK');
+    await world.sleep(second);
+    assert.equal(await write(eu.nodes[0], 'eu'), 'OK');
+    await world.sleep(second);
+    eu.network.rejoin(...sides);
+    // The node is back in contact with its region some time before it learns of the failover.
+    while ((await write(eu.nodes[0], 'eu')) === 'OK') await world.sleep(20_000);
+    await reconcile(regions);
+    for (const { nodes } of [us, eu])
+      assert.deepEqual(await ask(nodes[2], `MGET ${keys.join(' ')}`), keys.map(() => 'us'));
+  }));
+
 test('a function library that the new home has loaded survives a later one of the former home', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;

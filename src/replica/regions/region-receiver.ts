@@ -6,6 +6,9 @@
  * merged directly: they are applied through a consensus round. A late write that is part of a multi-key transaction is dropped, because
  * some of the transaction's keys may have changed in this region.
  *
+ * A node that is cut off from its own region may have missed a forced failover, and would then merge late writes by timestamp. So it stores
+ * no records of keys whose home is the other region.
+ *
  * Write intents are not stored. An intent and its transaction record may arrive in either order, so storing the intent could make a key
  * revert to an older value. Instead, the key keeps its value from before the transaction until the transaction's outcome for that key
  * arrives.
@@ -15,9 +18,12 @@ import type { NodeId } from '../../core/config.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { buildRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
+import { currentReplicas } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { PutRequest, RefusedRecord, PutReply } from '../../protocol/messages.ts';
+import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
+import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 
 /** A record to be stored on one replica, with its index in the received batch. */
 interface IndexedRecord {
@@ -32,15 +38,22 @@ interface StoreResult {
   readonly refusals: readonly RefusedRecord[];
 }
 
+const cutOffRefusal = {
+  code: 'QUORUM_NOT_MET',
+  message: 'this node is cut off from its region, which may have taken over the key',
+} as const;
+
 export class RegionReceiver {
   /** The number of late writes so far that could be neither applied nor overridden. */
   unresolvedCount = 0;
   readonly #nodeContext: NodeContext;
+  readonly #health: Pick<PeerHealth, 'currentStatusOf'>;
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
   /** `onStored` is called with each batch of records after the batch has been sent to the local replicas. */
-  constructor(nodeContext: NodeContext, onStored: (records: readonly StoredRecord[]) => void) {
+  constructor(nodeContext: NodeContext, health: Pick<PeerHealth, 'currentStatusOf'>, onStored: (records: readonly StoredRecord[]) => void) {
     this.#nodeContext = nodeContext;
+    this.#health = health;
     this.#onStored = onStored;
   }
 
@@ -79,7 +92,9 @@ export class RegionReceiver {
     const lateVersions = incomingRecords.map((record) =>
       siblingKeys.has(record) ? undefined : homes?.detectLateVersion(record),
     );
+    const deferredIndexes = this.#findDeferred(incomingRecords);
     const mergeableIndexes = incomingRecords.flatMap((record, index) => {
+      if (deferredIndexes.has(index)) return [];
       const isExcluded = !siblingKeys.has(record) && homes?.awaitsReconciliation(record) === true;
       return isExcluded || lateVersions[index]?.isMergeable === false ? [] : index;
     });
@@ -97,8 +112,35 @@ export class RegionReceiver {
     );
     return {
       replicaCounts: incomingRecords.map((_, index) => countsByIndex.get(index) ?? 0),
-      refusals: refusals.map((refusal) => ({ ...refusal, index: mergeableIndexes[refusal.index] ?? 0 })),
+      refusals: [
+        ...refusals.map((refusal) => ({ ...refusal, index: mergeableIndexes[refusal.index] ?? 0 })),
+        ...[...deferredIndexes].map((index) => ({ index, ...cutOffRefusal })),
+      ],
     };
+  }
+
+  /** The indexes of the records that must wait until this node knows whether its region has taken over their keys. */
+  #findDeferred(records: readonly StoredRecord[]): ReadonlySet<number> {
+    if (!this.#mayHaveMissedFailover()) return new Set();
+    const { homes } = this.#nodeContext;
+    const canFailOver = (record: StoredRecord): boolean => {
+      const kind = homes?.getHome(record).kind;
+      return kind === 'remote' || kind === 'moving';
+    };
+    return new Set(records.flatMap((record, index) => (canFailOver(record) ? index : [])));
+  }
+
+  /** A forced failover needs a quorum of every partition's replicas (home-moves.ts). Nodes that are still in this epoch had no part in one. */
+  #mayHaveMissedFailover(): boolean {
+    const { config, placement, clock } = this.#nodeContext;
+    const { prepare, accept } = quorumSizes(config.quorum);
+    const nowMs = clock.monotonicNow();
+    const mayBeAhead = (nodeId: NodeId): boolean =>
+      nodeId !== config.id && (this.#health.currentStatusOf(nodeId, nowMs)?.epoch ?? Infinity) > placement.epoch;
+    for (let partition = 0; partition < placement.partitions; partition++) {
+      if (currentReplicas(placement, partition).filter(mayBeAhead).length < Math.max(prepare, accept)) return false;
+    }
+    return true;
   }
 
   async #storeOnReplicas(

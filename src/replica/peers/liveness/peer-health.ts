@@ -19,6 +19,8 @@ interface PeerState {
   /** When the oldest unanswered probe was sent; undefined if no probe is outstanding. */
   probedAtMs: number | undefined;
   status: NodeStatus | undefined;
+  /** Whether the peer has been up, and this node has not stalled, since the peer reported `status`. */
+  isStatusCurrent: boolean;
 }
 
 export class PeerHealth {
@@ -49,6 +51,7 @@ export class PeerHealth {
         lastHeardMs: undefined,
         probedAtMs: undefined,
         status: undefined,
+        isStatusCurrent: false,
       });
     }
   }
@@ -59,6 +62,7 @@ export class PeerHealth {
     if (state.incarnation !== peer.incarnation) state.status = undefined;
     state.incarnation = peer.incarnation;
     state.isConnected = true;
+    state.isStatusCurrent = false;
     this.onMessage(peer.id, nowMs);
   }
 
@@ -91,7 +95,9 @@ export class PeerHealth {
 
   onStatus(peer: NodeId, status: NodeStatus): void {
     const state = this.#peers.get(peer);
-    if (state !== undefined) state.status = status;
+    if (state === undefined) return;
+    state.status = status;
+    state.isStatusCurrent = true;
   }
 
   /** The status that a peer last reported; undefined before its first report, and for peers that never send one. */
@@ -99,11 +105,20 @@ export class PeerHealth {
     return this.#peers.get(peer)?.status;
   }
 
+  /** Like `statusOf`, but undefined if this node has lost contact with the peer at any time since the report. */
+  currentStatusOf(peer: NodeId, nowMs: number): NodeStatus | undefined {
+    const state = this.#peers.get(peer);
+    const isInContact = this.isUp(peer, nowMs) && this.#silenceEndMs(nowMs) === nowMs;
+    return isInContact && state?.isStatusCurrent === true ? state.status : undefined;
+  }
+
   /** Called every `heartbeatMs`. A late call shows that this node itself has stalled. */
   tick(nowMs: number): void {
     const lateMs = this.#lastTickMs === undefined ? 0 : nowMs - this.#lastTickMs - this.#heartbeatMs;
     this.#lastTickMs = nowMs;
-    if (lateMs <= this.#heartbeatMs) return;
+    const hasStalled = lateMs > this.#heartbeatMs;
+    for (const [peer, state] of this.#peers) state.isStatusCurrent &&= !hasStalled && this.isUp(peer, nowMs);
+    if (!hasStalled) return;
     this.#stalledUntilMs = nowMs;
     for (const state of this.#peers.values()) {
       if (state.lastHeardMs !== undefined) state.lastHeardMs = Math.min(nowMs, state.lastHeardMs + lateMs);
