@@ -111,6 +111,11 @@ export function startTransfers(
         `${currentHome} is the home region of ${description}: send this request to a node in that region`,
       );
     }
+    // A move would end the reconciliation, and the former home region's late writes would then win by their timestamps.
+    if (current?.isReconciling === true) {
+      const message = `${description} were failed over to ${currentHome}: wait until it has fetched the last writes of their former home region`;
+      throw new StoreError('BAD_REQUEST', message, { retryable: true });
+    }
     const group = home === anyRegion ? groups.find((name) => groupOverlaps(name, prefix)) : undefined;
     if (group !== undefined) {
       throw badRequest(

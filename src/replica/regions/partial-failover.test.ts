@@ -183,7 +183,34 @@ test('a node that has missed the failover does not let writes of the former home
     while ((await write(eu.nodes[0], 'eu')) === 'OK') await world.sleep(20_000);
     await reconcile(regions);
     for (const { nodes } of [us, eu])
-      assert.deepEqual(await ask(nodes[2], `MGET ${keys.join(' ')}`), keys.map(() => 'us'));
+      assert.deepEqual(
+        await ask(nodes[2], `MGET ${keys.join(' ')}`),
+        keys.map(() => 'us'),
+      );
+  }));
+
+test('keys move back to the former home only after its late writes have been reconciled', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, world } = regions;
+    const ask = await linked(regions);
+    regions.partition();
+    await takeOver(regions, 'order:');
+    assert.equal(await ask(us.nodes[0], 'SET order:1 us'), 'OK');
+    // This prolongs the reconciliation, which waits until the clocks of the new home reach the write's timestamp.
+    for (const { hardware } of eu.nodes) hardware.setOffset(15_000);
+    await world.sleep(2 * second);
+    assert.equal(await ask(eu.nodes[0], 'SET order:1 eu'), 'OK');
+    regions.heal();
+    const moveBack = (): Promise<unknown> =>
+      first(us)
+        .members.regions.moveKeys(new Map([['order:', 'eu']]))
+        .catch(() => undefined);
+    for (let attempt = 0; (await moveBack()) === undefined; attempt++) {
+      assert.ok(attempt < 100, 'the move is accepted in the end');
+      await world.sleep(second / 2);
+    }
+    await reconcile(regions);
+    for (const { nodes } of [us, eu]) assert.equal(await ask(nodes[1], 'GET order:1'), 'us');
   }));
 
 test('a function library that the new home has loaded survives a later one of the former home', () =>

@@ -51,7 +51,11 @@ export class RegionReceiver {
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
   /** `onStored` is called with each batch of records after the batch has been sent to the local replicas. */
-  constructor(nodeContext: NodeContext, health: Pick<PeerHealth, 'currentStatusOf'>, onStored: (records: readonly StoredRecord[]) => void) {
+  constructor(
+    nodeContext: NodeContext,
+    health: Pick<PeerHealth, 'currentStatusOf'>,
+    onStored: (records: readonly StoredRecord[]) => void,
+  ) {
     this.#nodeContext = nodeContext;
     this.#health = health;
     this.#onStored = onStored;
@@ -136,9 +140,11 @@ export class RegionReceiver {
     const { prepare, accept } = quorumSizes(config.quorum);
     const nowMs = clock.monotonicNow();
     const mayBeAhead = (nodeId: NodeId): boolean =>
-      nodeId !== config.id && (this.#health.currentStatusOf(nodeId, nowMs)?.epoch ?? Infinity) > placement.epoch;
+      nodeId !== config.id &&
+      (this.#health.currentStatusOf(nodeId, nowMs)?.epoch ?? Infinity) > placement.epoch;
     for (let partition = 0; partition < placement.partitions; partition++) {
-      if (currentReplicas(placement, partition).filter(mayBeAhead).length < Math.max(prepare, accept)) return false;
+      if (currentReplicas(placement, partition).filter(mayBeAhead).length < Math.max(prepare, accept))
+        return false;
     }
     return true;
   }
