@@ -19,7 +19,7 @@
  * **An edited nodes file** reassigns partitions in one go, while all nodes are stopped. Acknowledged writes may then be on former owners,
  * which hand them over (repair/misplaced-data.ts). So if too few replicas are authoritative, this node checks the other members too. A member counts
  * as checked once it has been compared with this node, or has reported that it has no records in the partition. At most W - 1 members may
- * remain unchecked; in a new cluster, the workers of one node count as one.
+ * remain unchecked. Workers count singly here, because the former cluster may have been the workers of one machine.
  *
  * **Other regions** (core/ring/regions.ts) may have data that this region has lost, so empty disks do not prove that the cluster is new. If
  * too few local replicas are authoritative for a partition, this node is also compared with N - W + 1 replicas in each other region. A new region is
@@ -30,10 +30,8 @@
  */
 
 import type { NodeConfig, NodeId, Timing } from '../core/config.ts';
-import { featureLevels } from '../core/ring/cluster-level.ts';
 import { requiredSourceCount } from '../core/ring/cluster-record.ts';
 import { ownedPartitions, type OwnedPartition } from '../core/ring/owned-partitions.ts';
-import { countMachines, type MachineByMember } from '../core/ring/placement-machines.ts';
 import type { PlacementTable } from '../core/ring/placement.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { AuthorityState } from '../protocol/anti-entropy-messages.ts';
@@ -265,12 +263,7 @@ export class PartitionAuthority {
     const isNewCluster = freshDiskCount >= Math.max(this.#options.config.quorum.w, 2);
     if (authoritativeCount >= sourcesRequired) return true;
     if (!isNewCluster && comparisons.size < peers.length) return false;
-    // An older cluster may have writes from an earlier release, or from when it had fewer machines than replicas. There each worker may
-    // hold a copy.
-    const { placement } = this.#options;
-    const machines =
-      isNewCluster && placement.level >= featureLevels.separateMachines ? placement.machines : undefined;
-    return !mayHaveFormerOwners || this.#isHandedOver(partition, syncingPartition, isUp, machines);
+    return !mayHaveFormerOwners || this.#isHandedOver(partition, syncingPartition, isUp);
   }
 
   /**
@@ -281,7 +274,6 @@ export class PartitionAuthority {
     partition: number,
     { peers, comparisons }: SyncingPartition,
     isUp: (node: NodeId) => boolean,
-    machines: MachineByMember | undefined,
   ): boolean {
     const { config } = this.#options;
     const unconfirmedMembers = config.members.filter(
@@ -293,11 +285,9 @@ export class PartitionAuthority {
     const reachableMembers = unconfirmedMembers.filter(({ id }) => isUp(id));
     for (const { id } of reachableMembers) void this.#refreshForeignPartitions(id);
     if (reachableMembers.length > 0) return false;
-    const unconfirmedIds = unconfirmedMembers.map(({ id }) => id);
     // If all unconfirmed members are current owners, read quorums will find their writes.
     return (
-      countMachines(unconfirmedIds, machines) < config.quorum.w ||
-      unconfirmedIds.every((id) => peers.includes(id))
+      unconfirmedMembers.length < config.quorum.w || unconfirmedMembers.every(({ id }) => peers.includes(id))
     );
   }
 

@@ -16,7 +16,7 @@ export const membersMutations: readonly Mutation[] = [
     guarantee:
       'after an edited nodes file, a new owner reports no key as missing or stale that an old owner has yet to hand off',
     file: 'src/replica/partition-authority.ts',
-    find: 'return !mayHaveFormerOwners || this.#isHandedOver(partition, syncingPartition, isUp, machines);',
+    find: 'return !mayHaveFormerOwners || this.#isHandedOver(partition, syncingPartition, isUp);',
     replace: 'return true;',
     tests: ['src/replica/nodes-file-change.test.ts'],
   },

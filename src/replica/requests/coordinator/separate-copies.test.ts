@@ -69,11 +69,10 @@ test('with exactly N machines, no worker stands in for a replica', () =>
     assert.equal((await stage.node(kept).get({ key })).kind, 'unavailable');
   }));
 
-test('a new cluster with workers serves reads before its last machine has started', () =>
+test('empty machines report no key as missing while the workers of another machine may hold it', () =>
   withSimCluster({ nodes: 6, workers: 2, started: 4, seed: 1 }, async (stage) => {
     await stage.world.sleep(12 * second);
-    for (const key of keys) assert.equal((await stage.node(1).get({ key })).kind, 'missing');
-    assert.equal(stage.node(1).readiness().ready, true);
+    for (const key of keys) assert.equal((await stage.node(1).get({ key })).kind, 'unavailable');
   }));
 
 test('readiness counts the workers of a machine as one copy of a write', () =>
