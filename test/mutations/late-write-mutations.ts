@@ -350,4 +350,12 @@ export const lateWriteMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/replica/repair/rebuilding-replicas.test.ts'],
   },
+  {
+    name: 'replay-when-siblings-change',
+    guarantee: 'a hinted write is not lost when its key starts or stops keeping siblings',
+    file: 'src/replica/repair/replay-writes.ts',
+    find: 'if (siblingKeys.has(hint) === hasSiblings(hint)) return needsQuorum(nodeContext, hint);',
+    replace: 'if (hint.length > 0) return needsQuorum(nodeContext, hint);',
+    tests: ['src/replica/repair/replay-across-siblings.test.ts'],
+  },
 ];

@@ -24,7 +24,7 @@ import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import { splitIntoBatches, handOver, canDeleteCopy } from './hand-over.ts';
-import { needsQuorum, replayWrites } from './replay-writes.ts';
+import { needsReplay, replayWrites } from './replay-writes.ts';
 import type { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
 
 /** The interval between checks for misplaced records. Refused or undelivered records are retried at the next check. */
@@ -136,7 +136,7 @@ export class MisplacedDataMover {
     signal: AbortSignal,
   ): Promise<readonly StoredRecord[]> {
     const { placement, isUp } = this.#nodeContext;
-    const writes = records.filter((record) => needsQuorum(this.#nodeContext, record));
+    const writes = records.filter((record) => needsReplay(this.#nodeContext, record));
     const replayRefusals = await replayWrites(this.#nodeContext, { signal }, writes);
     // Handle the replicas that are down first. If there is no room to store hints for them, the records are skipped. Otherwise the records
     // would be resent to the live replicas at every check.

@@ -15,7 +15,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { getReplicaSet } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { hasSiblings } from '../../core/siblings/sibling-record.ts';
+import { hasSiblings, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
 import { plainWriteQuorum } from '../consensus/quorum-sizes.ts';
 import type { NodeContext } from '../node-context.ts';
 import { handOver, canDeleteCopy, type HandOverResult } from './hand-over.ts';
@@ -41,6 +41,17 @@ export function needsQuorum(
   );
 }
 
+/** Whether a hint is replayed to all replicas: it needs a quorum, or its key has started or stopped keeping siblings since (W7). */
+export function needsReplay(nodeContext: NodeContext, hint: StoredRecord): boolean {
+  const { siblingKeys, homes, placement } = nodeContext;
+  if (siblingKeys.has(hint) === hasSiblings(hint)) return needsQuorum(nodeContext, hint);
+  return (
+    !hint.isConsensus &&
+    placement.level >= featureLevels.lateWrites &&
+    homes?.runsConsensusFor(hint) !== false
+  );
+}
+
 /**
  * Delivers hints to their target, like `handOver`. A plain write that is not settled yet is reported as refused, even if the target has
  * stored it.
@@ -50,7 +61,7 @@ export async function deliverHints(
   { target, signal }: { readonly target: NodeId; readonly signal: AbortSignal },
   hints: readonly StoredRecord[],
 ): Promise<HandOverResult> {
-  const plainWrites = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
+  const plainWrites = new Set(hints.filter((hint) => needsReplay(nodeContext, hint)));
   // compat(level 4): below this protocol level, replicas don't fsync a replayed write, so the write is also sent to the target with
   // `handOver`.
   const supportsReplay = nodeContext.placement.level >= featureLevels.lateWrites;
@@ -75,7 +86,7 @@ export async function replayWrites(
   { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
   writes: readonly StoredRecord[],
 ): Promise<RefusalsByRecord> {
-  const { config, placement, consensus, groupKeys, rpc } = nodeContext;
+  const { config, placement, consensus, groupKeys, siblingKeys, rpc, clock, checksum } = nodeContext;
   const replicaSetOf = ({ token }: StoredRecord): ReplicaSet =>
     getReplicaSet(placement, partitionOf(token, placement.partitions));
   const replies = await sendToReplicas(nodeContext, writes, replicaSetOf);
@@ -89,6 +100,11 @@ export async function replayWrites(
     // The replies are valid only while the placement is unchanged.
     if (rpc.isStopped) return 'PLACEMENT_MISMATCH';
     const refusals = replicaSet.replicaIds.map(refusalOf);
+    // No round runs on a key with siblings, and any one replica may hold a rewrite that would replace the write later.
+    if (siblingKeys.has(write))
+      return refusals.every(canDeleteCopy) || !canDeleteCopy(targetRefusal)
+        ? targetRefusal
+        : 'QUORUM_NOT_MET';
     // Unless every replica has stored the write or refused it as stale, a quorum must have stored it. A "stale" refusal does not count
     // toward the quorum: a replica that has evicted the key may also have evicted a Paxos rewrite that the other replicas still hold.
     const isDurable =
@@ -101,7 +117,8 @@ export async function replayWrites(
       if (isDurable || !canDeleteCopy(targetRefusal)) return targetRefusal;
       if (!refusals.includes('AGREED') && !refusals.includes('STALE_VERSION')) return 'QUORUM_NOT_MET';
     }
-    return (await consensus.replay(write, signal)) ? undefined : 'QUORUM_NOT_MET';
+    const lateWrite = toSingleValueRecord(write, clock.wallNow(), checksum);
+    return (await consensus.replay(lateWrite, signal)) ? undefined : 'QUORUM_NOT_MET';
   };
   return new Map(await Promise.all(writes.map(async (write) => [write, await settleWrite(write)] as const)));
 }

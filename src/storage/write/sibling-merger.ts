@@ -17,6 +17,7 @@ import { compareVersions } from '../../core/record/merge.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
+import { orderAfterRewrite } from '../../core/siblings/late-plain-write.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { siblingsCountMax } from '../../core/siblings/sibling-codec.ts';
 import {
@@ -73,12 +74,16 @@ export class SiblingMerger {
     const existing = await this.#readStored(space, record, path);
     const keepsSiblings = siblingKeys.has(record);
     const hasNoStoredSiblings = existing === undefined || !hasSiblings(existing);
+    const floorMs = floors.tokenFloor(record.token);
     // If neither record has siblings, the newest version wins as usual.
-    if (hasNoStoredSiblings && !hasSiblings(record)) return await appender.merge(space, record, path);
+    if (hasNoStoredSiblings && !hasSiblings(record)) {
+      const isLate = path === 'replay' && keepsSiblings && existing !== undefined;
+      const version = isLate ? orderAfterRewrite(record, existing, { floorMs, checksum }) : record;
+      return await appender.merge(space, version, path);
+    }
     if (hasNoStoredSiblings && !keepsSiblings)
       return await appender.merge(space, this.#withJoinedDot(record), path);
     const lwwCutoffMs = siblingKeys.lwwCutoffMs(record);
-    const floorMs = floors.tokenFloor(record.token);
     const isBelowFloor = existing !== undefined && existing.wallMs <= floorMs;
     // If this node may have lost writes in the partition, a stored record at or below the floor may hold siblings that were deleted and
     // purged elsewhere. Ignore that record: the other replicas resend all valid siblings from below the floor.
