@@ -138,8 +138,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-home-asks-enough-owners',
     guarantee: 'a new home region finds every version that the old one has chosen',
     file: 'src/replica/regions/home-sync-progress.ts',
-    find: 'every(({ size }) => size >= this.#quorumSize)',
-    replace: 'every(({ size }) => size >= 1)',
+    find: 'synced.has(replicaId)) >= this.#quorumSize',
+    replace: 'synced.has(replicaId)) >= 1',
     tests: ['src/replica/regions/home-sync-progress.test.ts'],
   },
   {

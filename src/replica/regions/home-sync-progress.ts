@@ -3,9 +3,11 @@
  *
  * For each partition, it records which of that region's replicas this node has synced with. Only syncs after the region stopped accepting
  * updates count. One replica is not enough: the last versions chosen by Paxos are only guaranteed to be on a majority of the replicas.
+ * During a membership change in that region, this takes a majority of the old owners and one of the new owners (core/ring/quorum.ts).
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
+import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 
 export class HomeSyncProgress {
@@ -22,14 +24,24 @@ export class HomeSyncProgress {
   }
 
   /** The next replica to sync a partition with; undefined if enough replicas have been synced, or if no further replica is up. */
-  nextReplica(partition: number, liveReplicas: readonly NodeId[]): NodeId | undefined {
+  nextReplica(
+    partition: number,
+    replicaSet: ReplicaSet,
+    liveReplicas: readonly NodeId[],
+  ): NodeId | undefined {
     const synced = this.#syncedReplicas.get(partition);
-    if (synced === undefined || synced.size >= this.#quorumSize) return undefined;
+    if (synced === undefined || this.#isQuorum(synced, replicaSet)) return undefined;
     return liveReplicas.find((replicaId) => !synced.has(replicaId));
   }
 
   /** Whether every partition has been synced with a prepare quorum, so that this node has all versions chosen by Paxos. */
-  get isComplete(): boolean {
-    return [...this.#syncedReplicas.values()].every(({ size }) => size >= this.#quorumSize);
+  isComplete(replicaSetOf: (partition: number) => ReplicaSet): boolean {
+    return [...this.#syncedReplicas].every(([partition, synced]) =>
+      this.#isQuorum(synced, replicaSetOf(partition)),
+    );
+  }
+
+  #isQuorum(synced: ReadonlySet<NodeId>, replicaSet: ReplicaSet): boolean {
+    return countJointly(replicaSet, (replicaId) => synced.has(replicaId)) >= this.#quorumSize;
   }
 }

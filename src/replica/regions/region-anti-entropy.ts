@@ -115,7 +115,8 @@ export class RegionAntiEntropy {
       }
       await this.#options.authority.promoteSynced(this.#options.nodeContext.isUp);
     }
-    if (this.#homes?.needsFetch === true && this.#homeSync.isComplete) this.#homes.markFetched();
+    if (this.#homes?.needsFetch === true && this.#homeSync.isComplete(region.replicaSetOf))
+      this.#homes.markFetched();
   }
 
   /** Chooses a remote replica for each partition that needs a comparison. */
@@ -127,7 +128,7 @@ export class RegionAntiEntropy {
     for (const partition of this.#ownedPartitions) {
       const liveReplicas = region.replicasOf(partition).filter((replicaId) => regions.isUp(replicaId));
       const formerHomeReplica = isMovingHere
-        ? this.#homeSync.nextReplica(partition, liveReplicas)
+        ? this.#homeSync.nextReplica(partition, region.replicaSetOf(partition), liveReplicas)
         : undefined;
       if (formerHomeReplica === undefined && !assignedPartitions.has(partition)) continue;
       // To become authoritative again, this node must sync with several replicas. So prefer one of those that it has not yet synced with.

@@ -21,7 +21,8 @@ import {
 } from '../../core/ring/cluster-record.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
-import type { PlacementTable } from '../../core/ring/placement.ts';
+import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
+import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import {
   regionConfigChecksum,
@@ -94,6 +95,8 @@ export interface ActiveRegion {
   /** All nodes that may write records in that region: its current and removed members. */
   readonly nodes: readonly NodeId[];
   readonly replicasOf: (partition: number) => readonly NodeId[];
+  /** The same replicas, split into the owners before and after a membership change in that region. */
+  readonly replicaSetOf: (partition: number) => ReplicaSet;
   readonly rpc: RemoteCalls;
 }
 
@@ -583,6 +586,7 @@ export class RegionPeers {
       name: region.name,
       nodes: listRegionNodes(record).map(({ id }) => id),
       replicasOf: (partition) => placement.replicaIds(partition),
+      replicaSetOf: (partition) => getReplicaSet(placement, partition),
       rpc: this.#createRpc(regionConfigChecksum(record), (peer) => void this.#fetchRecord(peer, regionState)),
     };
   }

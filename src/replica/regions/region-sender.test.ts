@@ -7,6 +7,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
+import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from './region-limits.ts';
@@ -34,7 +35,13 @@ function sendingToOne(): {
       asked.push({ records: request.run.records.length, end: (result) => onResult(peer, result) });
     },
   } as Pick<ActiveRegion['rpc'], 'call'> as ActiveRegion['rpc'];
-  const region = { name: 'us', nodes: [u1], replicasOf: () => [u1], rpc };
+  const region = {
+    name: 'us',
+    nodes: [u1],
+    replicasOf: () => [u1],
+    replicaSetOf: () => jointReplicaSet([u1]),
+    rpc,
+  };
   const config = { timing: defaultTiming, valueBytesMax: 200_000 } as NodeConfig;
   const placement = { partitions: 1 } as NodeContext['placement'];
   const sending = new RegionSender({
