@@ -245,7 +245,7 @@ export class EpochState {
     });
     const regionOptions = { ...services, nodeContext, authority, treeCompleteness, receiver };
     this.regionAntiEntropy = regions && new RegionAntiEntropy(regionOptions);
-    this.handoff = new HintedHandoff({ nodeContext, store });
+    this.handoff = new HintedHandoff({ nodeContext, store, regions });
     this.#promiseSweep = new PromiseSweep({ nodeContext, store });
     this.#pageSweep = new PageSweep({ nodeContext, store, completeness: treeCompleteness, isAuthoritative });
   }

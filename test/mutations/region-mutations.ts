@@ -242,9 +242,9 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-knows-its-own-nodes',
     guarantee: 'a node that has joined a lost home region replaces nothing that was acknowledged since',
     file: 'src/core/ring/home-regions.ts',
-    find: 'this.#localNodeIds.has(actorNodeId(version.actor))',
+    find: 'this.#localNodeIds.has(actorNodeId(actor))',
     replace:
-      '!(this.#regions?.others ?? []).some(({ nodes }) =>\n        nodes.some(({ id }) => id === actorNodeId(version.actor)),\n      )',
+      '!(this.#regions?.others ?? []).some(({ nodes }) =>\n        nodes.some(({ id }) => id === actorNodeId(actor)),\n      )',
     tests: ['src/core/ring/home-regions.test.ts'],
   },
   {

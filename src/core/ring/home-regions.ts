@@ -132,6 +132,22 @@ export class HomeRegions {
   detectLateVersion(
     version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isIntent' | 'history' | 'counter'>,
   ): LateVersion | undefined {
+    const entry = this.#findEntryIfFromFormerHome(version);
+    if (entry === undefined) return undefined;
+    const { sinceMs, hadUpToMs = sinceMs } = entry;
+    const isPartOfTransaction =
+      version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
+    const isLate = version.wallMs > sinceMs || (isPartOfTransaction && entry.hadUpToMs !== undefined);
+    const mayBeSuperseded = entry.isReconciling === true && version.wallMs > hadUpToMs;
+    return isLate || mayBeSuperseded ? { sinceMs, isPartOfTransaction, isMergeable: !isLate } : undefined;
+  }
+
+  /** Whether the key has moved to this region, and another region wrote this version, before or after the move. */
+  isFromFormerHome(version: KeyBytes & Pick<StoredRecord, 'actor'>): boolean {
+    return this.#findEntryIfFromFormerHome(version) !== undefined;
+  }
+
+  #findEntryIfFromFormerHome(version: KeyBytes & Pick<StoredRecord, 'actor'>): PrefixEntry | undefined {
     if (this.#entries.length === 0 || this.getHome(version) !== localHome || isLedgerKey(version))
       return undefined;
     const entry = this.#findEntry(version);
@@ -139,13 +155,12 @@ export class HomeRegions {
     if (entry?.home === activeActiveHome) return undefined;
     // A version can be late if any node outside this region wrote it, even an unknown node. Such a node may have joined and left the other
     // region during a network partition.
-    if (entry === undefined || this.#localNodeIds.has(actorNodeId(version.actor))) return undefined;
-    const { sinceMs, hadUpToMs = sinceMs } = entry;
-    const isPartOfTransaction =
-      version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
-    const isLate = version.wallMs > sinceMs || (isPartOfTransaction && entry.hadUpToMs !== undefined);
-    const mayBeSuperseded = entry.isReconciling === true && version.wallMs > hadUpToMs;
-    return isLate || mayBeSuperseded ? { sinceMs, isPartOfTransaction, isMergeable: !isLate } : undefined;
+    return this.wasWrittenHere(version) ? undefined : entry;
+  }
+
+  /** Whether a current or former member of this region wrote the version. */
+  wasWrittenHere({ actor }: Pick<StoredRecord, 'actor'>): boolean {
+    return this.#localNodeIds.has(actorNodeId(actor));
   }
 
   /** Whether another region has taken over the key by force, and has yet to fetch this region's version of it. */

@@ -20,6 +20,7 @@ import { buildRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { currentReplicas } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
+import { hasSiblings } from '../../core/siblings/sibling-record.ts';
 import type { PutRequest, RefusedRecord, PutReply } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
@@ -37,6 +38,22 @@ interface StoreResult {
   /** Records that this node refused. */
   readonly refusals: readonly RefusedRecord[];
 }
+
+interface ReceiveResult extends StoreResult {
+  /** For each record, whether a consensus round has applied or overridden it; undefined if it is not a late write. */
+  readonly adoptions: readonly (boolean | undefined)[];
+}
+
+/** Tells the sender that it may delete its hint (`canDeleteCopy`), without confirming that this region holds the version. */
+const settledRefusal = {
+  code: 'STALE_VERSION',
+  message: "the key's home region has applied or overridden the write",
+} as const;
+
+const unsettledRefusal = {
+  code: 'QUORUM_NOT_MET',
+  message: "the key's home region could not compare the write with the key's value",
+} as const;
 
 const cutOffRefusal = {
   code: 'QUORUM_NOT_MET',
@@ -72,14 +89,38 @@ export class RegionReceiver {
     return (await this.#store(fetchedRecords, senderId)).refusals;
   }
 
-  /** Stores records that another region has sent. Reports a record as refused if fewer than W replicas hold it. */
+  /**
+   * Stores records that another region has sent. Reports a record as refused if fewer than W replicas hold it.
+   *
+   * The record may be a hint of its key's former home region (former-home-hints.ts). Such a write is confirmed, or refused with
+   * `STALE_VERSION`, only once a consensus round has compared it with the key's value.
+   */
   async handlePut({ run: { records, pages } }: Pick<PutRequest, 'run'>, senderId: NodeId): Promise<PutReply> {
     const { w } = this.#nodeContext.config.quorum;
-    const { replicaCounts } = await this.#store(records, senderId, pages);
-    const refusals = replicaCounts.flatMap((count, index): RefusedRecord | readonly [] =>
-      count >= w ? [] : { index, code: 'QUORUM_NOT_MET', message: `stored on ${count} of ${w} replicas` },
+    // Classify the records now, because their home region may change while they are stored.
+    const needsReplay = records.map((record) => this.#isPlainWriteOfFormerHome(record));
+    const { replicaCounts, adoptions } = await this.#store(records, senderId, pages);
+    const { signal } = new AbortController();
+    const settlements = await Promise.all(
+      records.map(async (record, index) =>
+        adoptions[index] === undefined && needsReplay[index] === true
+          ? await this.#nodeContext.consensus.replay(record, signal)
+          : adoptions[index],
+      ),
     );
+    const refusals = replicaCounts.flatMap((count, index): RefusedRecord | readonly [] => {
+      if (settlements[index] === false) return { index, ...unsettledRefusal };
+      if (settlements[index] === true && count < w) return { index, ...settledRefusal };
+      const message = `stored on ${count} of ${w} replicas`;
+      return count >= w ? [] : { index, code: 'QUORUM_NOT_MET', message };
+    });
     return { kind: 'stored', count: records.length, refusals };
+  }
+
+  #isPlainWriteOfFormerHome(record: StoredRecord): boolean {
+    const { homes, siblingKeys } = this.#nodeContext;
+    if (record.isConsensus || homes?.isFromFormerHome(record) !== true) return false;
+    return !siblingKeys.has(record) && !hasSiblings(record);
   }
 
   /**
@@ -91,7 +132,7 @@ export class RegionReceiver {
     incomingRecords: readonly StoredRecord[],
     senderId: NodeId,
     pages?: readonly RunPage[],
-  ): Promise<StoreResult> {
+  ): Promise<ReceiveResult> {
     const { homes, siblingKeys, consensus } = this.#nodeContext;
     const lateVersions = incomingRecords.map((record) =>
       siblingKeys.has(record) ? undefined : homes?.detectLateVersion(record),
@@ -104,17 +145,19 @@ export class RegionReceiver {
     });
     const mergeableRecords = mergeableIndexes.flatMap((index) => incomingRecords[index] ?? []);
     const { replicaCounts, refusals } = await this.#storeOnReplicas(mergeableRecords, senderId, pages);
-    await Promise.all(
+    const adoptions = await Promise.all(
       incomingRecords.map(async (record, index) => {
         const lateVersion = lateVersions[index];
-        if (lateVersion !== undefined && !(await consensus.adopt(record, lateVersion)))
-          this.unresolvedCount++;
+        const isSettled = lateVersion && (await consensus.adopt(record, lateVersion));
+        if (isSettled === false) this.unresolvedCount++;
+        return isSettled;
       }),
     );
     const countsByIndex = new Map(
       mergeableIndexes.map((index, position) => [index, replicaCounts[position] ?? 0]),
     );
     return {
+      adoptions,
       replicaCounts: incomingRecords.map((_, index) => countsByIndex.get(index) ?? 0),
       refusals: [
         ...refusals.map((refusal) => ({ ...refusal, index: mergeableIndexes[refusal.index] ?? 0 })),

@@ -4,7 +4,8 @@
  *
  * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the tombstone
  * GC watermark. In addition, the hint for a plain (non-Paxos) write is kept until a
- * quorum has stored or superseded the write (see W3 in replay-writes.ts). The exception is the hint of a consensus version that
+ * quorum has stored or superseded the write (see W3 in replay-writes.ts), even if the key has moved to another region
+ * (regions/former-home-hints.ts). The exception is the hint of a consensus version that
  * the target keeps refusing, for example because the version's pages no longer exist. Such hints never count towards a quorum, so the hint is
  * dropped and left to anti-entropy.
  *
@@ -23,6 +24,7 @@ import { sleep } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
+import { offerHintsToHome, type HomeOfferOptions } from '../regions/former-home-hints.ts';
 import { HandoffThrottle } from './handoff-throttle.ts';
 import { splitIntoBatches, canDeleteCopy } from './hand-over.ts';
 import { deliverHints } from './replay-writes.ts';
@@ -41,6 +43,7 @@ interface DeliveryPass {
 export class HintedHandoff {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
+  readonly #regions: HomeOfferOptions['regions'] | undefined;
   readonly #tasks = new Map<NodeId, BackgroundTask>();
   readonly #throttles = new Map<NodeId, HandoffThrottle>();
   /**
@@ -50,9 +53,14 @@ export class HintedHandoff {
   readonly #passes = new Map<NodeId, DeliveryPass>();
   #deliveredCount = 0;
 
-  constructor(options: { readonly nodeContext: NodeContext; readonly store: Store }) {
+  constructor(options: {
+    readonly nodeContext: NodeContext;
+    readonly store: Store;
+    readonly regions?: HomeOfferOptions['regions'] | undefined;
+  }) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
+    this.#regions = options.regions;
     const { config, clock, observer } = this.#nodeContext;
     // This node is a target too: after an ownership change, it may be a replica of a key for which it stores a hint.
     const { hintRetryMsMin, hintRetryMsMax } = config.timing;
@@ -130,7 +138,11 @@ export class HintedHandoff {
       const startMs = clock.monotonicNow();
       const outcome = await deliverHints(this.#nodeContext, { target, signal }, batch);
       if (outcome.kind === 'failed') return this.#backOff(target, throttle, outcome.reason);
-      const { refusals } = outcome;
+      const [nodeContext, regions] = [this.#nodeContext, this.#regions];
+      const refusals =
+        regions === undefined
+          ? outcome.refusals
+          : await offerHintsToHome({ nodeContext, regions, signal }, batch, outcome.refusals);
       await Promise.all(batch.map((record, index) => this.#removeIfDone(target, record, refusals[index])));
       const blockingRefusals = refusals.filter((refusal) => !canDeleteCopy(refusal));
       removedCount += batch.length - blockingRefusals.length;
