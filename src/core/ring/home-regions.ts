@@ -163,6 +163,13 @@ export class HomeRegions {
     return this.#localNodeIds.has(actorNodeId(actor));
   }
 
+  /** Whether the key is active-active, but still had a home region when this version was written. */
+  predatesActiveActive(version: KeyBytes & Pick<StoredRecord, 'wallMs'>): boolean {
+    return (
+      this.getHome(version) === activeActiveHome && version.wallMs <= (this.#findEntry(version)?.sinceMs ?? 0)
+    );
+  }
+
   /** Whether another region has taken over the key by force, and has yet to fetch this region's version of it. */
   awaitsReconciliation(key: KeyBytes): boolean {
     return this.getHome(key) === movingHome && this.#findEntry(key)?.isReconciling === true;

@@ -4,8 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
-import { bytes } from '../../../test/support/replica/sim-harness.ts';
+import { bytes, readText } from '../../../test/support/replica/sim-harness.ts';
 import { areInSync, first, withTwoRegions, second } from '../../../test/support/sim/two-regions.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
+import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 
 for (const moment of ['before', 'after']) {
@@ -68,5 +71,37 @@ for (const moment of ['before', 'after']) {
       const expected = keys.map((_, at) => (isChangedInUs(at) ? usValue(at) : euValue(at)));
       for (const { nodes } of [us, eu])
         assert.deepEqual(await ask(nodes[0], `MGET ${keys.join(' ')}`), expected);
+    }));
+}
+
+for (const [change, home, isTargetReplica] of [
+  ['becomes active-active', 'any', true],
+  ['moves to another region, and its target is no longer a replica', 'us', false],
+] as const) {
+  test(`a hinted write wins over a rewrite, although its key ${change}`, () =>
+    withTwoRegions({ nodes: 5 }, async (regions) => {
+      const { eu, us, world, until } = regions;
+      await regions.join();
+      const key = bytes('session:1');
+      const node = first(eu);
+      assert.equal((await node.put({ key, value: bytes('old') })).kind, 'stored');
+      await world.sleep(second);
+      const dot = { wallMs: node.wallNow(), counter: 0, actor: 'e1.hinted' };
+      await world.sleep(second);
+      const decide = () => ({ mutations: [], result: undefined });
+      assert.equal((await node.updateKeys({ key, decide, isRewrite: true })).kind, 'done');
+      await node.members.regions.moveKeys(new Map([['session:', home]]));
+      await until(() =>
+        [...eu.nodes, ...us.nodes].every(
+          ({ api }) => api?.members.record.regions?.homes?.[0]?.state === 'open',
+        ),
+      );
+      // The hint appears only now, as on a node whose zone was cut off during the move.
+      const { owners: replicaIds, fallbacks } = node.placementOf(key);
+      const store = eu.nodes.find(({ id }) => id === fallbacks[0])?.store ?? assert.fail();
+      const target = (isTargetReplica ? replicaIds[0] : fallbacks[1]) ?? assert.fail();
+      await store.putHint(target, encodeRecord({ key, dot, value: bytes('new') }, crc32, murmur3));
+      await until(() => store.hints().length === 0 && areInSync(regions));
+      for (const region of [eu, us]) assert.equal(readText(await first(region).get({ key })), 'new');
     }));
 }

@@ -46,7 +46,7 @@ export async function offerHintsToHome(
 }
 
 /** Whether a record is a plain write of this region to a key whose consensus runs, or is about to run, in another region. */
-function needsHome({ homes, siblingKeys }: NodeContext, record: StoredRecord): boolean {
+export function needsHome({ homes, siblingKeys }: NodeContext, record: StoredRecord): boolean {
   if (homes === undefined || record.isConsensus || siblingKeys.has(record) || hasSiblings(record))
     return false;
   if (homes.runsConsensusFor(record) || homes.getHome(record).kind === 'active-active') return false;

@@ -23,6 +23,7 @@ import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
+import { needsHome } from '../regions/former-home-hints.ts';
 import { splitIntoBatches, handOver, canDeleteCopy } from './hand-over.ts';
 import { needsReplay, replayWrites } from './replay-writes.ts';
 import type { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
@@ -150,9 +151,11 @@ export class MisplacedDataMover {
         : new Set(deliveredRecords);
       const hintResults = await Promise.all(
         deliveredRecords.map(async (record) => {
-          const isDone = !refusals.has(record) && canDeleteCopy(replayRefusals.get(record));
+          // A write that its new home region has yet to settle stays a hint, so that hinted handoff offers it there.
+          const isSettled =
+            canDeleteCopy(replayRefusals.get(record)) && !needsHome(this.#nodeContext, record);
           return (
-            isDone || (await this.#storeHint(replicaId, record, canDeleteCopy(replayRefusals.get(record))))
+            (isSettled && !refusals.has(record)) || (await this.#storeHint(replicaId, record, isSettled))
           );
         }),
       );
@@ -161,13 +164,13 @@ export class MisplacedDataMover {
     return deliveredRecords;
   }
 
-  async #storeHint(replicaId: NodeId, record: StoredRecord, isReplayed: boolean): Promise<boolean> {
+  async #storeHint(replicaId: NodeId, record: StoredRecord, isSettled: boolean): Promise<boolean> {
     try {
       await this.#store.putHint(replicaId, record);
       return true;
     } catch (error) {
       const code = errorCodeOf(error);
-      if (canDeleteCopy(code) || (code === 'AGREED' && isReplayed)) return true;
+      if (canDeleteCopy(code) || (code === 'AGREED' && isSettled)) return true;
       this.#lastError = `could not store a hint for ${replicaId}: ${errorMessageOf(error)}`;
       return false;
     }

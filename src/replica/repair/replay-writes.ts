@@ -41,15 +41,18 @@ export function needsQuorum(
   );
 }
 
-/** Whether a hint is replayed to all replicas: it needs a quorum, or its key has started or stopped keeping siblings since (W7). */
+/** Whether a hint is replayed to all replicas: it needs a quorum, or its key has started or stopped using consensus since (W7). */
 export function needsReplay(nodeContext: NodeContext, hint: StoredRecord): boolean {
+  if (needsQuorum(nodeContext, hint)) return true;
   const { siblingKeys, homes, placement } = nodeContext;
-  if (siblingKeys.has(hint) === hasSiblings(hint)) return needsQuorum(nodeContext, hint);
-  return (
-    !hint.isConsensus &&
-    placement.level >= featureLevels.lateWrites &&
-    homes?.runsConsensusFor(hint) !== false
-  );
+  if (hint.isConsensus || placement.level < featureLevels.lateWrites) return false;
+  if (hasLeftConsensus(nodeContext, hint)) return true;
+  return hasSiblings(hint) && !siblingKeys.has(hint) && homes?.runsConsensusFor(hint) !== false;
+}
+
+/** Whether the key of a plain write has since started to keep siblings, or become active-active. */
+function hasLeftConsensus({ siblingKeys, homes }: NodeContext, write: StoredRecord): boolean {
+  return !hasSiblings(write) && (siblingKeys.has(write) || homes?.predatesActiveActive(write) === true);
 }
 
 /**
@@ -86,7 +89,7 @@ export async function replayWrites(
   { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
   writes: readonly StoredRecord[],
 ): Promise<RefusalsByRecord> {
-  const { config, placement, consensus, groupKeys, siblingKeys, rpc, clock, checksum } = nodeContext;
+  const { config, placement, consensus, groupKeys, rpc, clock, checksum } = nodeContext;
   const replicaSetOf = ({ token }: StoredRecord): ReplicaSet =>
     getReplicaSet(placement, partitionOf(token, placement.partitions));
   const replies = await sendToReplicas(nodeContext, writes, replicaSetOf);
@@ -100,8 +103,8 @@ export async function replayWrites(
     // The replies are valid only while the placement is unchanged.
     if (rpc.isStopped) return 'PLACEMENT_MISMATCH';
     const refusals = replicaSet.replicaIds.map(refusalOf);
-    // No round runs on a key with siblings, and any one replica may hold a rewrite that would replace the write later.
-    if (siblingKeys.has(write))
+    // No round runs on such a key, and any one replica may hold a rewrite that would replace the write later.
+    if (hasLeftConsensus(nodeContext, write))
       return refusals.every(canDeleteCopy) || !canDeleteCopy(targetRefusal)
         ? targetRefusal
         : 'QUORUM_NOT_MET';

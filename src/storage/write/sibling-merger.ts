@@ -10,6 +10,7 @@
  */
 
 import type { Checksum } from '../../core/bytes/crc32.ts';
+import { orderAfterRewrite } from '../../core/consensus/order-after-rewrite.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { keyToString } from '../../core/record/key-bytes.ts';
@@ -17,7 +18,6 @@ import { compareVersions } from '../../core/record/merge.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { orderAfterRewrite } from '../../core/siblings/late-plain-write.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { siblingsCountMax } from '../../core/siblings/sibling-codec.ts';
 import {
@@ -77,7 +77,7 @@ export class SiblingMerger {
     const floorMs = floors.tokenFloor(record.token);
     // If neither record has siblings, the newest version wins as usual.
     if (hasNoStoredSiblings && !hasSiblings(record)) {
-      const isLate = path === 'replay' && keepsSiblings && existing !== undefined;
+      const isLate = path === 'replay' && existing !== undefined;
       const version = isLate ? orderAfterRewrite(record, existing, { floorMs, checksum }) : record;
       return await appender.merge(space, version, path);
     }

@@ -1,13 +1,14 @@
 /**
- * Applies a hinted plain write to a key that has kept siblings since the write was made (rule W7 in docs/internals/consensus.md).
+ * Applies a hinted plain write to a key that has since started to keep siblings, or become active-active (rule W7 in
+ * docs/internals/consensus.md).
  *
  * An earlier Paxos round may have rewritten the old value under a ballot above the write's timestamp. No round can adopt the write now,
- * because a key with siblings has none. So each replica that holds the rewrite adopts the write on its own.
+ * because such a key has none. So each replica that holds the rewrite adopts the write on its own.
  */
 
 import type { Checksum } from '../bytes/crc32.ts';
-import { dotAfter } from '../consensus/acceptor.ts';
-import { adoptLateWrite } from '../consensus/late-write.ts';
+import { dotAfter } from './acceptor.ts';
+import { adoptLateWrite } from './late-write.ts';
 import { compareDots } from '../record/dot.ts';
 import { encodeRecord, type StoredRecord } from '../record/record.ts';
 import { decodeIntent } from '../record/write-intent.ts';
