@@ -13,10 +13,10 @@ import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { hasSiblings } from '../../core/siblings/sibling-record.ts';
 import { callUntilAborted } from '../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canDeleteCopy } from '../repair/hand-over.ts';
+import { needsHome } from '../repair/replay-writes.ts';
 import type { RegionPeers } from './region-peers.ts';
 
 export interface HomeOfferOptions {
@@ -43,14 +43,6 @@ export async function offerHintsToHome(
   const settledWrites = await offerWrites(options, writes);
   const keptHints = new Set(writes.filter((write) => !settledWrites.has(write)));
   return hints.map((hint, index) => (keptHints.has(hint) ? 'HOME_AWAY' : refusals[index]));
-}
-
-/** Whether a record is a plain write of this region to a key whose consensus runs, or is about to run, in another region. */
-export function needsHome({ homes, siblingKeys }: NodeContext, record: StoredRecord): boolean {
-  if (homes === undefined || record.isConsensus || siblingKeys.has(record) || hasSiblings(record))
-    return false;
-  if (homes.runsConsensusFor(record) || homes.getHome(record).kind === 'active-active') return false;
-  return homes.wasWrittenHere(record);
 }
 
 /** Sends each write to one of its replicas in the home region. Resolves to the writes that the region has settled. */

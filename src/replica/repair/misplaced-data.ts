@@ -23,9 +23,8 @@ import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
-import { needsHome } from '../regions/former-home-hints.ts';
 import { splitIntoBatches, handOver, canDeleteCopy } from './hand-over.ts';
-import { needsReplay, replayWrites } from './replay-writes.ts';
+import { needsHome, needsReplay, replayWrites } from './replay-writes.ts';
 import type { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
 
 /** The interval between checks for misplaced records. Refused or undelivered records are retried at the next check. */

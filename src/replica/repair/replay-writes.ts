@@ -55,6 +55,14 @@ function hasLeftConsensus({ siblingKeys, homes }: NodeContext, write: StoredReco
   return !hasSiblings(write) && (siblingKeys.has(write) || homes?.predatesActiveActive(write) === true);
 }
 
+/** Whether a record is a plain write of this region to a key whose consensus runs, or is about to run, in another region. */
+export function needsHome({ homes, siblingKeys }: NodeContext, record: StoredRecord): boolean {
+  if (homes === undefined || record.isConsensus || siblingKeys.has(record) || hasSiblings(record))
+    return false;
+  if (homes.runsConsensusFor(record) || homes.getHome(record).kind === 'active-active') return false;
+  return homes.wasWrittenHere(record);
+}
+
 /**
  * Delivers hints to their target, like `handOver`. A plain write that is not settled yet is reported as refused, even if the target has
  * stored it.
