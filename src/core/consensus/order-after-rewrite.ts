@@ -1,5 +1,5 @@
 /**
- * Applies a hinted plain write to a key that has since started to keep siblings, or become active-active (rule W7 in
+ * Applies a hinted plain write to a key that has since started to keep siblings, or become active-active (see
  * docs/internals/consensus.md).
  *
  * An earlier Paxos round may have rewritten the old value under a ballot above the write's timestamp. No round can adopt the write now,

@@ -41,7 +41,7 @@ export function needsQuorum(
   );
 }
 
-/** Whether a hint is replayed to all replicas: it needs a quorum, or its key has started or stopped using consensus since (W7). */
+/** Whether a hint is replayed to all replicas: it needs a quorum, or its key has started or stopped using consensus since. */
 export function needsReplay(nodeContext: NodeContext, hint: StoredRecord): boolean {
   if (needsQuorum(nodeContext, hint)) return true;
   const { siblingKeys, homes, placement } = nodeContext;
