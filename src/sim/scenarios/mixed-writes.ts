@@ -14,6 +14,7 @@ import type { RequestName } from '../clients/mixed-client.ts';
 import { contendForLocks } from '../clients/mixed-workload.ts';
 import { addKeyGroup } from '../clients/add-key-group.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
+import { healthyLink } from '../network/link-conditions.ts';
 import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
@@ -129,10 +130,17 @@ async function finishUpgrade(
   const pickRequest = (index: number): RequestName =>
     world.otherRelease !== undefined ? 'set-w1' : index % 4 < 2 ? 'set' : 'append';
   await Promise.all(earlyKeys.map((key, index) => client.send({ name: pickRequest(index), key })));
-  const errors = [...(await cluster.waitForUpgrade(upgradeTimeoutMicros))];
-  if (!(await cluster.waitUntil(isUpgraded, upgradeTimeoutMicros)))
-    errors.push('key groups were not enabled in time');
-  return errors;
+  const { network } = cluster;
+  const { conditions } = network;
+  let errors = await cluster.waitForUpgrade(upgradeTimeoutMicros);
+  // The level rises only if all members reply to one query, which a large cluster on lossy links may never achieve.
+  if (errors.length > 0 && conditions.lossPerMillion > 0) {
+    network.conditions = healthyLink;
+    errors = await cluster.waitForUpgrade(upgradeTimeoutMicros);
+  }
+  const hasGroups = await cluster.waitUntil(isUpgraded, upgradeTimeoutMicros);
+  network.conditions = conditions;
+  return hasGroups ? [...errors] : [...errors, 'key groups were not enabled in time'];
 }
 
 async function addGroupDuringPartition(
