@@ -132,9 +132,10 @@ export class RegionAntiEntropy {
         : undefined;
       if (formerHomeReplica === undefined && !assignedPartitions.has(partition)) continue;
       // To become authoritative again, this node must sync with several replicas. So prefer one of those that it has not yet synced with.
+      // That comes before a move, whose late writes need rounds, which may need this node's vote.
       const peer =
-        formerHomeReplica ??
         liveReplicas.find((replicaId) => authority.needsComparison(partition, replicaId)) ??
+        formerHomeReplica ??
         liveReplicas[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
