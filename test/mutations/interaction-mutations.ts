@@ -128,4 +128,12 @@ export const interactionMutations: readonly Mutation[] = [
     replace: "return purpose === 'ledger';",
     tests: ['src/replica/regions/partial-failover.test.ts'],
   },
+  {
+    name: 'failover-time-survives-a-restart',
+    guarantee: 'a value that was replicated before a failover never counts as written after it',
+    file: 'src/replica/regions/home-moves.ts',
+    find: 'advanceTransfers(regions, nodeClock.nextMs + 1)',
+    replace: 'advanceTransfers(regions, nodeClock.last.wallMs + 1)',
+    tests: failover,
+  },
 ];

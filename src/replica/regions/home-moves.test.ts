@@ -42,7 +42,7 @@ function nextHomes(
     regionPeers: { clusterRecords, findAutoEdit: () => undefined },
     isUp: (id) => !down.includes(id),
     statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeStatus,
-    nodeClock: { last: { wallMs: nowMs + 300, counter: 0 }, wallNow: nowMs },
+    nodeClock: { nextMs: nowMs + 300, wallNow: nowMs },
   });
   return moves.findAutoEdit(record)?.(record).regions?.homes;
 }

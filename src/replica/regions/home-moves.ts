@@ -36,7 +36,7 @@ export interface HomeMovesOptions {
   readonly regionPeers: Pick<RegionPeers, 'clusterRecords' | 'findAutoEdit'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
-  readonly nodeClock: Pick<NodeClock, 'last' | 'wallNow'>;
+  readonly nodeClock: Pick<NodeClock, 'nextMs' | 'wallNow'>;
 }
 
 export class HomeMoves {
@@ -82,8 +82,8 @@ export class HomeMoves {
     // A forced failover has nothing to fetch, so it must not wait for the reconciliation of an earlier one.
     const isForced = advanceableMoves.every(({ from, home }) => from === home);
     if (!this.#hasReachedStage(record, isForced ? 'applied' : 'done')) return undefined;
-    // The time passed as `sinceMs` is later than every timestamp that this node has seen.
-    const nextHomes = advanceTransfers(regions, nodeClock.last.wallMs + 1);
+    // The time passed as `sinceMs` is later than every timestamp that this node has seen. The wall clock covers those from before a restart.
+    const nextHomes = advanceTransfers(regions, nodeClock.nextMs + 1);
     return (current) => withHomes(current, nextHomes);
   }
 

@@ -273,3 +273,22 @@ test('EXPIRE on an active-active key succeeds at any age of the value, and loses
     await until(() => areInSync(regions));
     for (const { key, later } of written) assert.equal(await ask(eu.nodes[2], `GET ${key}`), later, key);
   }));
+
+test('a failover right after a restart applies late writes to the values that were replicated before it', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    await world.sleep(10 * second);
+    await ask(eu.nodes[0], 'RPUSH order:log replicated');
+    await until(() => areInSync(regions));
+    regions.partition();
+    await ask(eu.nodes[0], 'RPUSH order:log late');
+    await world.sleep(second);
+    // The follower has minted no timestamp, so its clocks restart below that of the replicated value.
+    us.cutPower('lose');
+    assert.ok(await us.startAll(10 * second));
+    await world.sleep(3 * second);
+    await takeOver(regions, 'order:');
+    await reconcile(regions);
+    assert.deepEqual(await ask(us.nodes[0], 'LRANGE order:log 0 -1'), ['replicated', 'late']);
+  }));
