@@ -95,7 +95,9 @@ function choosePlainMode({
 /** The access path of a call on this single key; undefined if the call needs consensus. */
 function chooseKeyMode(session: Session, call: Call, key: Buffer): AccessMode | undefined {
   const { changesOnlyExpiry, deleteMode } = call.command;
-  if (changesOnlyExpiry === true) return session.isActiveActive(key) ? 'touch' : undefined;
+  // A sibling cannot be backdated, so rewriting one would undo a concurrent delete.
+  if (changesOnlyExpiry === true)
+    return session.isActiveActive(key) && !session.keepsSiblings(key) ? 'touch' : undefined;
   if (deleteMode !== undefined && session.isSingleGroup([key])) return undefined;
   const bypassesConsensus =
     deleteMode !== undefined && (session.keepsSiblings(key) || session.isActiveActive(key));

@@ -36,3 +36,26 @@ test('sessions are stored, touched and deleted in both regions, but counters and
     await until(() => areInSync(regions));
     assert.equal(await ask(eu, 'EXISTS sess:7'), 0);
   }));
+
+for (const policy of ['refuse', 'newest'] as const) {
+  test(`a change of expiry neither adds a sibling nor undoes a concurrent delete, with the policy ${policy}`, () =>
+    withTwoRegions({}, async (regions) => {
+      const { eu, us, until, world } = regions;
+      await first(eu).members.set({ siblings: [{ prefix: 'cart:', redis: policy }] });
+      await regions.join();
+      await first(eu).members.regions.moveKeys(new Map([['cart:', 'any']]));
+      await until(() => first(us).members.regions.regions?.homes?.[0]?.state === 'open');
+      const redis = new SimulatedRedis(world);
+      const ask = async ({ nodes: [node] }: SimCluster, command: string): Promise<unknown> => {
+        return node && (await redis.connect(node)?.call(command));
+      };
+      for (const command of ['EXPIRE cart:7 600', 'GETEX cart:7 EX 600', 'PERSIST cart:7']) {
+        assert.equal(await ask(us, 'SET cart:7 apples EX 60'), 'OK');
+        await until(() => areInSync(regions));
+        const [reply] = await Promise.all([ask(us, command), ask(eu, 'DEL cart:7')]);
+        await until(() => areInSync(regions));
+        assert.equal(await ask(eu, 'GET cart:7'), null, command);
+        assert.match(String(reply), /siblings/, command);
+      }
+    }));
+}
