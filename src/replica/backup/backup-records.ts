@@ -294,8 +294,9 @@ function applyLateWrite(
   record: StoredRecord | undefined,
   write: StoredRecord | undefined,
 ): StoredRecord | undefined {
-  if (write === undefined || (record !== undefined && (!record.isConsensus || isGroupRecord(record))))
-    return record;
+  if (write === undefined || (record !== undefined && isGroupRecord(record))) return record;
+  // A blind write in `record` is older than `write` only if it is the image of a write intent.
+  if (record !== undefined && !record.isConsensus) return compareDots(write, record) > 0 ? write : record;
   return adoptLateWrite(write.version, { base: record, floorMs: 0, cutoffMs: 0 }) === undefined
     ? record
     : write;

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { encodeLedger, ledgerKey } from '../../core/transactions/ledger.ts';
@@ -16,13 +17,16 @@ import { SystemRandom } from '../../platform/system-random.ts';
 import { zlibChecksum } from '../../platform/zlib-checksum.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { openLogStore } from '../../storage/log-store.ts';
+import type { Store } from '../../storage/store.ts';
 import { openBackup } from './backup-folders.ts';
 
-test('a backup has all of a multi-key transaction or none of it, as its transaction record says', async (t) => {
-  const root = await mkdtemp(join(tmpdir(), 'backup-'));
-  t.after(() => rm(root, { recursive: true }));
-  const id = 'n1' as NodeId;
-  const store = await openLogStore({
+const id = 'n1' as NodeId;
+const ledger = ledgerKey('n1', 0);
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+const at = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
+
+function openStore(root: string): Promise<Store> {
+  return openLogStore({
     disk: new FileDisk({ root: join(root, id) }),
     partitions: 1,
     checksum: zlibChecksum,
@@ -31,14 +35,24 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
     observer: silentObserver,
     durability: { mode: 'always' },
   });
-  const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+}
+
+async function listBackup(root: string): Promise<readonly string[]> {
+  await using records = await openBackup(root, [id], [[id]]);
+  const found: string[] = [];
+  const decoder = new TextDecoder();
+  for await (const page of records.readBatches(0)) {
+    for (const { key, version } of page)
+      found.push(`${decoder.decode(key)}: ${decoder.decode(version.value)}`);
+  }
+  return found.sort();
+}
+
+test('a backup has all of a multi-key transaction or none of it, as its transaction record says', async (t) => {
+  const root = await mkdtemp(join(tmpdir(), 'backup-'));
+  t.after(() => rm(root, { recursive: true }));
+  const store = await openStore(root);
   const history = { ancestors: [], isComplete: true, isRewrite: false };
-  const ledger = ledgerKey('n1', 0);
-  const at = (wallMs: number): { wallMs: number; counter: number; actor: string } => ({
-    wallMs,
-    counter: 0,
-    actor: 'n1.a',
-  });
   for (const [dot, name] of [
     [at(7), 'done'],
     [at(8), 'open'],
@@ -54,12 +68,23 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
   const value = encodeLedger([{ dot: at(7), isCommitted: true, keys: [] }]);
   await store.merge(encodeRecord({ key: ledger, dot: at(9), value, history }, zlibChecksum, murmur3));
   await store.close();
-  await using records = await openBackup(root, [id], [[id]]);
-  const found: string[] = [];
-  const decoder = new TextDecoder();
-  for await (const page of records.readBatches(0)) {
-    for (const { key, version } of page)
-      found.push(`${decoder.decode(key)}: ${decoder.decode(version.value)}`);
+  assert.deepEqual(await listBackup(root), ['done 1: new', 'done 2: new', 'open 1: old', 'open 2: old']);
+});
+
+test('a backup has a hinted write or delete, although a later transaction holds the older value in an intent', async (t) => {
+  const root = await mkdtemp(join(tmpdir(), 'backup-'));
+  t.after(() => rm(root, { recursive: true }));
+  const store = await openStore(root);
+  for (const [name, content] of Object.entries({
+    deleted: { tombstone: true },
+    set: { value: bytes('hinted') },
+  })) {
+    const key = bytes(name);
+    const before = encodeRecord({ key, dot: at(5), value: bytes('old') }, zlibChecksum, murmur3);
+    const intent = { ledger, before, after: before };
+    await store.merge(encodeIntent({ key, token: murmurHash(key), dot: at(7) }, intent, zlibChecksum));
+    await store.putHint('n2' as NodeId, encodeRecord({ key, dot: at(6), ...content }, zlibChecksum, murmur3));
   }
-  assert.deepEqual(found.sort(), ['done 1: new', 'done 2: new', 'open 1: old', 'open 2: old']);
+  await store.close();
+  assert.deepEqual(await listBackup(root), ['deleted: ', 'set: hinted']);
 });
