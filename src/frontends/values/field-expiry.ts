@@ -29,6 +29,28 @@ export function decodeExpiringHash(stored: StoredValue): Hash | undefined {
   return hash?.kind === 'hash' ? hash : undefined;
 }
 
+/** Removes the fields that have expired by `nowMs` from a small hash; undefined if no field is left. Other values are returned unchanged. */
+export function withoutExpiredFields<Stored extends StoredValue>(
+  stored: Stored,
+  nowMs: number,
+): Stored | undefined {
+  const hash = decodeExpiringHash(stored);
+  if (hash === undefined || hash.nextExpiryMs > nowMs) return stored;
+  return hash.hideExpired(nowMs).size === 0 ? undefined : { ...stored, ...encodeCollection(hash, Infinity) };
+}
+
+/**
+ * Erases the values of the expired fields in a part of a large hash, and returns the part's bytes. The fields keep their positions, which
+ * must not change between range requests. Their expiry becomes 1, so that they count as expired on any clock.
+ */
+export function eraseExpiredFields(part: StoredValue, nowMs: number): Uint8Array {
+  const hash = decodeExpiringHash(part);
+  if (hash === undefined || hash.nextExpiryMs > nowMs) return part.value;
+  for (const [name, expiresAtMs] of hash.fieldExpiries)
+    if (expiresAtMs <= nowMs) hash.set(name, '').expireAt(name, 1);
+  return encodeCollection(hash, Infinity).value;
+}
+
 /**
  * Prepares a value for writing. If the value is a hash in which every field has an expiry, sets the stored record to expire no later than
  * the last field does. If the value is only part of a hash, pass the latest field expiry of the whole hash as `lastFieldExpiryMs`.

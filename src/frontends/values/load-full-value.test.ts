@@ -4,7 +4,8 @@ import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { createBudget, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
 import { startHarness, until } from '../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
-import { collectionCodecs, encodeCollection } from './collection-codec.ts';
+import { collectionCodecs, decodeCollection, encodeCollection } from './collection-codec.ts';
+import { Hash } from './collections/hash.ts';
 import { collectionToJson } from './json-value.ts';
 import { openLargeValue } from './redis-value.ts';
 
@@ -55,4 +56,44 @@ test('a collection that is converted part by part waits for memory, and equals o
     replies: unknown;
   };
   assert.deepEqual(replies, [1, names.slice(0, 599), names[599], '1']);
+});
+
+test('no reply contains the value of an expired hash field', async (context) => {
+  const node = new MemoryNode([{ prefix: 'cart:', redis: 'refuse' }]);
+  node.treeThresholdBytes = 4_096;
+  const redis = await startRedisHarness(context, { node });
+  const http = await startHarness(context, { node });
+  const client = await redis.connect();
+  const { contentType } = collectionCodecs.hash;
+  const commands = Object.entries({ small: 1, large: 9 }).flatMap(([key, count]) => [
+    ['HSET', key, ...names.slice(0, count).flatMap((name, at) => [`lasting${at}`, name])],
+    ['HSETEX', key, 'PX', '10', 'FIELDS', '1', 'brief', 'secret'],
+  ]);
+  client.send(Buffer.concat(commands.map((words) => multibulk(...words))));
+  await client.replies(commands.length);
+  const brief = new Hash().set('brief', 'secret').expireAt('brief', node.wallMs + 10);
+  const put = (key: string, hash: Hash): Promise<unknown> =>
+    http.request('PUT', `/kv/${key}`, {
+      headers: { 'Content-Type': contentType },
+      body: encodeCollection(hash).value,
+    });
+  await put('empty', brief);
+  await put('cart:1', brief.set('lasting0', 'x'));
+  node.wallMs += 10;
+
+  const [stored, range] = [{ Accept: contentType }, { Range: 'items=0-' }];
+  for (const key of ['small', 'large', 'cart:1']) {
+    for (const headers of [{}, stored, range, { ...stored, ...range }]) {
+      const { body } = await http.request('GET', `/kv/${key}`, { headers });
+      assert.deepEqual(
+        [body.includes('lasting0'), body.includes('secret')],
+        [true, false],
+        `${key} ${Object.keys(headers).join()}`,
+      );
+    }
+  }
+  const part = await http.request('GET', '/kv/large', { headers: range });
+  assert.equal(part.headers['content-range'], 'items 0-9/10');
+  assert.equal(decodeCollection({ value: part.body, contentType })?.size, 10);
+  assert.equal((await http.request('GET', '/kv/empty', { headers: stored })).status, 404);
 });

@@ -9,9 +9,9 @@ import { pagesUnavailableRefusal, withPages, type TreePages } from '../../replic
 import { clientLimits } from '../client-limits.ts';
 import type { ReadMeter } from '../memory/metered-read.ts';
 import { nextSlice } from '../operations/time-slices.ts';
-import { decodeCollection, encodeCollection, type Collection } from './collection-codec.ts';
+import { decodeCollection, encodeCollection, isExpiringHash, type Collection } from './collection-codec.ts';
 import { readChunk, type CollectionChunk } from './collection-chunks.ts';
-import { decodeExpiringHash } from './field-expiry.ts';
+import { decodeExpiringHash, withoutExpiredFields } from './field-expiry.ts';
 import { collectionToJson, chooseRepresentation, type ReadValue } from './json-value.ts';
 import { openLargeValue } from './redis-value.ts';
 import { toBytes, encodeVarint } from './text-codec.ts';
@@ -36,7 +36,7 @@ export type FullRead =
 export interface FullValueOptions {
   /** The request's `Accept` header. */
   readonly accept: string | undefined;
-  /** JSON omits the hash fields that have expired by this time. */
+  /** Hash fields that have expired by this time are left out. */
   readonly nowMs: number;
   readonly meter: ReadMeter;
 }
@@ -58,6 +58,10 @@ export async function loadFullValue(
   if (pages === undefined) {
     meter.reserveOrThrow(value.length);
     const hash = isJson ? decodeExpiringHash(outcome.version) : undefined;
+    if (!isJson && isExpiringHash(versionFields)) {
+      const version = withoutExpiredFields(versionFields, nowMs);
+      return version === undefined ? toMissing(outcome) : { ...outcome, version };
+    }
     if (hash === undefined) return outcome;
     return {
       ...outcome,
@@ -66,10 +70,14 @@ export async function loadFullValue(
   }
   const reader = new ChunkReader(pages, contentType, meter);
   if (isJson) return { ...outcome, version: { ...versionFields, json: await buildJson(reader, nowMs) } };
-  return {
-    ...outcome,
-    version: { ...versionFields, value: await buildStoredValue(reader), isCollection: true },
-  };
+  const storedValue = await buildStoredValue(reader, nowMs);
+  if (storedValue === undefined) return toMissing(outcome);
+  return { ...outcome, version: { ...versionFields, value: storedValue, isCollection: true } };
+}
+
+/** The outcome for a hash whose fields have all expired. An empty hash has no stored form. */
+function toMissing({ answered, required }: ReadOutcome): FullRead {
+  return { kind: 'missing', fingerprint: undefined, answered, required };
 }
 
 /** Reads one version of a large collection, and charges what is built from it. */
@@ -165,8 +173,8 @@ async function buildJson(reader: ChunkReader, nowMs: number): Promise<Uint8Array
   return Buffer.concat([...fragments, Buffer.from(suffix ?? '')]);
 }
 
-/** Encodes the collection in the format of collection-codec.ts. */
-async function buildStoredValue(reader: ChunkReader): Promise<Uint8Array> {
+/** Encodes the collection in the format of collection-codec.ts. Resolves to undefined for a hash whose fields have all expired. */
+async function buildStoredValue(reader: ChunkReader, nowMs: number): Promise<Uint8Array | undefined> {
   const { kind, size, canConcatenate } = await reader.read((collection) => ({
     kind: collection.kind,
     size: collection.size,
@@ -175,7 +183,11 @@ async function buildStoredValue(reader: ChunkReader): Promise<Uint8Array> {
   if (!canConcatenate) {
     reader.reserve(2 * reader.expectedBytes + size * elementHeapBytes);
     await nextSlice();
-    return await reader.read((collection) => encodeCollection(collection, bytesMax).value);
+    return await reader.read((collection) =>
+      collection.kind === 'hash' && collection.hideExpired(nowMs).size === 0
+        ? undefined
+        : encodeCollection(collection, bytesMax).value,
+    );
   }
   const [entries, scores]: [Uint8Array[], Uint8Array[]] = [[], []];
   let format: Uint8Array = new Uint8Array(0);

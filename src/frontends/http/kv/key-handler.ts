@@ -193,13 +193,15 @@ export class KeyHandler {
   /** Replies with a range of a large collection, or with the whole value of any other key. */
   async #getRange(exchange: KeyRequestContext, request: PutRequest, firstItem: number): Promise<void> {
     const { key } = request;
-    const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = exchange.requestHeaders;
+    const { accept, 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = exchange.requestHeaders;
     try {
-      const sendRange = async (meter: ReadMeter): Promise<ReadOutcome | undefined> => {
+      const sendRange = async (meter: ReadMeter): Promise<FullRead | undefined> => {
         const outcome =
           this.#rangeHandler.findCached(exchange, key) ?? (await readKey(this.#options, request, meter));
         const isRanged = outcome.kind === 'found' && outcome.version.isTree === true;
-        if (!isRanged || (ifMatch !== undefined && !matchesEntityTags(outcome, ifMatch))) return outcome;
+        if (!isRanged)
+          return await loadFullValue(this.#node, outcome, { accept, nowMs: this.#node.wallNow(), meter });
+        if (ifMatch !== undefined && !matchesEntityTags(outcome, ifMatch)) return outcome;
         if (ifNoneMatch !== undefined && matchesEntityTags(outcome, ifNoneMatch)) return outcome;
         await this.#rangeHandler.send(exchange, key, { found: outcome, first: firstItem, meter });
         return undefined;

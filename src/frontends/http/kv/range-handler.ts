@@ -28,6 +28,7 @@ import {
   appendChunk,
   type CollectionChunk,
 } from '../../values/collection-chunks.ts';
+import { eraseExpiredFields } from '../../values/field-expiry.ts';
 import { openLargeValue, toStored, openValue } from '../../values/redis-value.ts';
 import { runAtomicUpdate, sendConditionFailed, singleKeyOperation } from './atomic-writes.ts';
 import { parseEntityTags, formatEntityTag } from './entity-tag.ts';
@@ -112,14 +113,15 @@ export class RangeHandler {
       return exchange.sendError(error, ['Content-Range', `items */${size}`]);
     }
     meter.reserveOrThrow(part.value.length);
+    const body = eraseExpiredFields(part, this.#store.node.wallNow());
     if (part.end === size) this.#cachedVersions.delete(cacheKey);
     else this.#cacheVersion(cacheKey, found);
     const headers = [...replicaHeaders(found), 'ETag', tag, 'Cache-Control', 'no-store'];
     if (expiresAtMs !== 0) headers.push('X-Expires-At', expiresAtMs);
     headers.push(...originalVersionHeaders(found.record));
     headers.push('Content-Range', formatContentRange(part, size));
-    headers.push('Content-Type', part.contentType, 'Content-Length', part.value.length);
-    exchange.send(206, headers, part.value);
+    headers.push('Content-Type', part.contentType, 'Content-Length', body.length);
+    exchange.send(206, headers, body);
   }
 
   #cacheVersion(cacheKey: string, found: FoundRead): void {

@@ -18,6 +18,7 @@ import type { KeyRequest } from '../../../replica/requests/api/client-request.ts
 import type { SiblingsOutcome } from '../../../replica/siblings/siblings-api.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { runMeteredRead, type ReadMeter } from '../../memory/metered-read.ts';
+import { withoutExpiredFields } from '../../values/field-expiry.ts';
 import { toResponseValue } from '../../values/json-value.ts';
 import { formatEntityTag, matchesVersion } from './entity-tag.ts';
 import { toErrorReply, acceptQuality } from '../connection/error-reply.ts';
@@ -90,7 +91,7 @@ export class SiblingHandler {
       const request = { ...options, key, client: exchange };
       const outcome = (await this.#waitForChange(exchange, request)) ?? (await this.#read(exchange, request));
       if (outcome.kind === 'found' && outcome.isLarge) this.#options.readSingleValue(exchange, target);
-      else sendRead(exchange, outcome);
+      else sendRead(exchange, outcome, this.#options.wallNow());
     } catch (error) {
       exchange.refuse(toErrorReply(error));
     }
@@ -187,10 +188,11 @@ function contextHeader(context: string | undefined): readonly OutgoingHttpHeader
   return context === undefined ? [] : ['X-Causal-Context', context];
 }
 
-function sendRead(exchange: KeyRequestContext, outcome: SiblingsOutcome): void {
+function sendRead(exchange: KeyRequestContext, outcome: SiblingsOutcome, nowMs: number): void {
   if (outcome.kind !== 'found') return sendNoValue(exchange, outcome);
+  const siblings = outcome.siblings.flatMap((sibling) => withoutExpiredFields(sibling, nowMs) ?? []);
+  if (siblings.length === 0) return sendNoValue(exchange, { ...outcome, kind: 'missing' });
   const headers = replicaHeaders(outcome);
-  const { siblings } = outcome;
   headers.push(...contextHeader(outcome.context));
   const { 'if-match': ifMatch } = exchange.requestHeaders;
   if (ifMatch !== undefined && !siblings.some(({ dot }) => matchesVersion(ifMatch, dot))) {
@@ -201,7 +203,7 @@ function sendRead(exchange: KeyRequestContext, outcome: SiblingsOutcome): void {
   }
   const [first, ...others] = siblings;
   if (first !== undefined && others.length === 0) sendValue(exchange, first, headers);
-  else sendSiblings(exchange, outcome, headers);
+  else sendSiblings(exchange, { ...outcome, siblings }, headers);
 }
 
 /** Replies with all siblings (status 300), in the format that the client prefers. */
