@@ -1,5 +1,6 @@
-/** Removes expired hash fields from an export. A node returns a hash as it is stored, which includes expired fields until a write removes them. */
+/** Removes expired hash fields and siblings from an export. In their stored form, a node may return them until a write removes them. */
 
+import { decodeSiblings, encodeSiblings, siblingsContentType } from '../core/siblings/sibling-codec.ts';
 import {
   decodeCollection,
   encodeCollection,
@@ -15,7 +16,7 @@ export interface ExportedPart extends KeyVersion {
   readonly isLast: boolean;
 }
 
-/** Filters the parts of one version of a key, which must be passed in order. Values other than hashes pass through unchanged. */
+/** Filters the parts of one version of a key, which must be passed in order. Values other than hashes and siblings pass through unchanged. */
 export class ExpiredFieldFilter {
   /** Whether any part has been returned. False after the last part means that all fields have expired. */
   hasContent = false;
@@ -27,7 +28,7 @@ export class ExpiredFieldFilter {
   /** Takes the next part, and returns the parts that are ready to be written. Fields that expired by `nowMs` are left out. */
   push(part: ExportedPart, nowMs: number): readonly ExportedPart[] {
     const isHash = kindByContentType.get(part.contentType ?? '') === 'hash';
-    const filtered = isHash ? this.#withoutExpired(part, nowMs) : part;
+    const filtered = isHash ? this.#withoutExpired(part, nowMs) : withoutExpiredSiblings(part, nowMs);
     const readyParts = [this.#bufferedPart, filtered].filter((readyPart) => readyPart !== undefined);
     this.#bufferedPart = isHash && !part.isLast ? readyParts.pop() : undefined;
     this.hasContent ||= readyParts.length > 0;
@@ -48,4 +49,13 @@ export class ExpiredFieldFilter {
     this.#removedCount += storedCount - hash.hideExpired(nowMs).size;
     return hash.size === 0 ? undefined : { ...part, ...encodeCollection(hash, Infinity), firstIndex };
   }
+}
+
+/** The causal context still covers the removed siblings, so an import treats them as deleted. */
+function withoutExpiredSiblings(part: ExportedPart, nowMs: number): ExportedPart | undefined {
+  const state = part.contentType === siblingsContentType ? decodeSiblings(part.value) : undefined;
+  if (state === undefined) return part;
+  const siblings = state.siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
+  if (siblings.length === state.siblings.length) return part;
+  return siblings.length === 0 ? undefined : { ...part, value: encodeSiblings({ ...state, siblings }) };
 }
