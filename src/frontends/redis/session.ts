@@ -7,6 +7,7 @@
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
+import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { WaitingClient } from '../../replica/requests/admission/admission-gate.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
@@ -285,7 +286,11 @@ export class Session implements WaitingClient {
 
   /** Whether a key may have siblings. Commands that depend on the current value are not allowed on such a key. */
   keepsSiblings(key: Uint8Array): boolean {
-    return this.node.siblings.keys.has(keyBytes(this.toStoredKey(key)));
+    return this.siblingPolicy(key) !== undefined;
+  }
+
+  siblingPolicy(key: Uint8Array): SiblingPrefix['redis'] | undefined {
+    return this.node.siblings.keys.findPrefix(keyBytes(this.toStoredKey(key)))?.redis;
   }
 
   /** Whether commands on these keys can run as one atomic operation. False if any key may have siblings. */

@@ -95,9 +95,9 @@ function choosePlainMode({
 /** The access path of a call on this single key; undefined if the call needs consensus. */
 function chooseKeyMode(session: Session, call: Call, key: Buffer): AccessMode | undefined {
   const { changesOnlyExpiry, deleteMode } = call.command;
-  // A sibling cannot be backdated, so rewriting one would undo a concurrent delete.
+  // Under the sibling policy `refuse`, the rewritten value would be added as a second sibling, and reads of the key would fail.
   if (changesOnlyExpiry === true)
-    return session.isActiveActive(key) && !session.keepsSiblings(key) ? 'touch' : undefined;
+    return session.isActiveActive(key) && session.siblingPolicy(key) !== 'refuse' ? 'touch' : undefined;
   if (deleteMode !== undefined && session.isSingleGroup([key])) return undefined;
   const bypassesConsensus =
     deleteMode !== undefined && (session.keepsSiblings(key) || session.isActiveActive(key));

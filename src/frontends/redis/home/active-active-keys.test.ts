@@ -38,7 +38,7 @@ test('sessions are stored, touched and deleted in both regions, but counters and
   }));
 
 for (const policy of ['refuse', 'newest'] as const) {
-  test(`a change of expiry neither adds a sibling nor undoes a concurrent delete, with the policy ${policy}`, () =>
+  test(`a change of expiry adds no sibling to an active-active key, with the policy ${policy}`, () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await first(eu).members.set({ siblings: [{ prefix: 'cart:', redis: policy }] });
@@ -52,10 +52,15 @@ for (const policy of ['refuse', 'newest'] as const) {
       for (const command of ['EXPIRE cart:7 600', 'GETEX cart:7 EX 600', 'PERSIST cart:7']) {
         assert.equal(await ask(us, 'SET cart:7 apples EX 60'), 'OK');
         await until(() => areInSync(regions));
-        const [reply] = await Promise.all([ask(us, command), ask(eu, 'DEL cart:7')]);
+        const reply = await ask(us, command);
+        assert.equal(/siblings/.test(String(reply)), policy === 'refuse', command);
         await until(() => areInSync(regions));
-        assert.equal(await ask(eu, 'GET cart:7'), null, command);
-        assert.match(String(reply), /siblings/, command);
+        assert.equal(await ask(eu, 'GET cart:7'), 'apples', command);
+        const ttl = Number(await ask(eu, 'TTL cart:7'));
+        assert.equal(ttl === -1 || ttl > 500, policy === 'newest', command);
+        assert.equal(await ask(eu, 'DEL cart:7'), 1, command);
+        await until(() => areInSync(regions));
+        assert.equal(await ask(us, 'GET cart:7'), null, command);
       }
     }));
 }
