@@ -5,7 +5,7 @@ import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { KeyQueues, type Batch, type QueuedUpdate } from './key-queues.ts';
 
-/** An update, named after its records, such as `ab`. A name with `!` needs a prepared round without other records. */
+/** An update, named after its records, such as `ab`. A name with `!` needs a prepared round without other records, and one with `=` is a plain write. */
 class Change implements QueuedUpdate {
   readonly name: string;
   readonly records: QueuedUpdate['records'];
@@ -16,8 +16,9 @@ class Change implements QueuedUpdate {
 
   constructor(name: string) {
     this.name = name;
-    this.records = Array.from(name.replace('!', ''), (letter) => ({ name: letter }));
-    this.runsAlone = this.needsPrepare = name.includes('!');
+    this.records = Array.from(name.replace(/[!=]/, ''), (letter) => ({ name: letter }));
+    this.needsPrepare = name.includes('!');
+    this.runsAlone = this.needsPrepare || name.includes('=');
   }
 
   extendDeadline(_: number, behind: string): void {
@@ -102,6 +103,17 @@ test('later updates join a batch if they need no other records and no prepare of
   played.finish(0);
   assert.deepEqual(played.look().toSorted(), ['a!', 'bc']);
   assert.equal(played.batches[0]?.addQueued(), false);
+});
+
+test('a plain write does not join a batch ahead of an earlier write that needs a prepare', () => {
+  const played = new Played();
+  played.add('a');
+  played.look();
+  played.add('a=', 'a!', 'a=', 'a');
+  played.batches[0]?.addQueued();
+  assert.equal(textOf(played.batches[0]), 'a a= a');
+  played.finish(0);
+  assert.deepEqual(played.look(), ['a! a=']);
 });
 
 test('a solitary update shares its round only with updates of its one record', () => {

@@ -251,7 +251,11 @@ export class Batch<Update extends QueuedUpdate> {
   addQueued(): boolean {
     const previousCount = this.pending.length;
     const lockedQueues = new Map(this.#queues.map((queue) => [queue.name, queue]));
+    // Updates that run alone keep their order, because they include the pipelined plain writes of a client.
+    let hasSkippedAlone = false;
     for (const update of new Set(this.#queues.flatMap(({ waiting }) => waiting))) {
+      hasSkippedAlone ||= update.runsAlone && update.needsPrepare && !update.isSettled;
+      if (hasSkippedAlone && update.runsAlone) continue;
       const queues = update.records.flatMap(({ name }) => lockedQueues.get(name) ?? []);
       if (queues.length < update.records.length || update.needsPrepare || update.isSettled) continue;
       if (!this.tryAdd(update, queues)) break;

@@ -131,8 +131,10 @@ export class PendingUpdate {
     this.#context = context;
     this.records = [toNamedKey(request.key, context.partitioner)];
     if (request.keys !== undefined && request.keys.length > 0) this.addRecords(request.keys);
-    this.runsAlone = purpose === 'settle' || request.needsLatestTimestamp === true;
-    this.needsPrepare = this.runsAlone || this.retryOf.length > 0;
+    const needsOwnPrepare = purpose === 'settle' || request.needsLatestTimestamp === true;
+    // A slow batch of several records unlocks its queues, which would let a later plain write of the key overtake this one (W6).
+    this.runsAlone = needsOwnPrepare || purpose === 'plain write';
+    this.needsPrepare = needsOwnPrepare || this.retryOf.length > 0;
     this.#startedAtMs = context.clock.monotonicNow();
     this.#deadlineMs = this.#startedAtMs + timeoutMs;
     this.#cancelTimer = context.clock.startTimer(timeoutMs / 2, this.#onHalfTimeout.bind(this));

@@ -382,7 +382,9 @@ export class Round {
       // All updates were refused, and there is no readable value to rewrite.
       if (firstRecord.roundRecord.prepareResult.isUnreadable === true)
         return this.#settleUpdates(decided, ballot);
-      if (!isPrepared && !this.#hasIntentCopy && !updates.some(isRewrite))
+      // The confirmation unlocks the key's queue, so later updates would overtake any that did not fit into this round.
+      const isWholeBatch = decided.updates.length === updates.length;
+      if (isWholeBatch && !isPrepared && !this.#hasIntentCopy && !updates.some(isRewrite))
         return this.#confirmNoOp(decided, firstRecord.roundRecord, ballot);
     }
     assertProposal(decided, ballot.dot);

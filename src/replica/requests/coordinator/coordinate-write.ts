@@ -29,6 +29,7 @@ import {
   type ReplicaSet,
 } from '../../../core/ring/quorum.ts';
 import type { Dot } from '../../../core/record/dot.ts';
+import { compareTokens, type Token } from '../../../core/ring/token.ts';
 import type { CancelTimer } from '../../../ports/clock.ts';
 import type { RefusedRecord, Reply } from '../../../protocol/messages.ts';
 import { getPreferenceList, sendRecords, type NodeContext } from '../../node-context.ts';
@@ -37,6 +38,7 @@ import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import { plainWriteQuorum } from '../../consensus/quorum-sizes.ts';
 import { needsQuorum } from '../../repair/replay-writes.ts';
 import { WriteCopies } from './write-copies.ts';
+import type { OpenBatch, WriteOrder } from './write-order.ts';
 import { placeHint } from './routing.ts';
 import type { WriteRequest } from '../api/client-request.ts';
 
@@ -65,6 +67,7 @@ export interface WriteBatch {
   readonly timeoutMs: number;
   /** How long ago the records got their timestamps. */
   readonly timestampAgeMs: number;
+  readonly writeOrder: WriteOrder;
   /** Called once for each write. */
   readonly onOutcome: (write: WriteRequest, outcome: WriteOutcome) => void;
   /**
@@ -95,7 +98,7 @@ interface WriteTarget {
 
 const noHints: readonly never[] = [];
 
-class CoordinatedWrites {
+class CoordinatedWrites implements OpenBatch {
   readonly #nodeContext: NodeContext;
   readonly #batch: WriteBatch;
   readonly #startMs: number;
@@ -157,11 +160,16 @@ class CoordinatedWrites {
     this.#unansweredCount = length;
   }
 
+  get replicaSet(): ReplicaSet {
+    return this.#batch.replicaSet;
+  }
+
   start(): void {
     const { clock, isUp, inFlightWrites } = this.#nodeContext;
     const { timeoutMs } = this.#batch;
     const { replicaIds } = this.#batch.replicaSet;
     inFlightWrites.begin(this.#oldestTimestampMs);
+    this.#batch.writeOrder.openBatch(this);
     this.#cancelDeadline = clock.startTimer(timeoutMs, () => {
       for (const index of this.#allIndexes) this.#fail(index, 'deadline');
     });
@@ -559,6 +567,18 @@ class CoordinatedWrites {
 
   /** Completes a write with a Paxos round, after the replicas refused it as a plain write (W6). */
   #completeByConsensus(index: number): void {
+    const { writes, writeOrder } = this.#batch;
+    const write = writes[index];
+    if (write !== undefined) writeOrder.completeEarlierWrites(this, write.token);
+    this.#startRound(index);
+  }
+
+  completeWritesOf(token: Token): void {
+    for (const [index, write] of this.#batch.writes.entries())
+      if (compareTokens(write.token, token) === 0) this.#startRound(index);
+  }
+
+  #startRound(index: number): void {
     const write = this.#markAnswered(index);
     if (write === undefined) return;
     const { observer, consensus } = this.#nodeContext;
@@ -585,7 +605,9 @@ class CoordinatedWrites {
     if (write === undefined || this.#isAnswered[index] === true) return undefined;
     this.#isAnswered[index] = true;
     this.#unansweredCount--;
-    if (this.#unansweredCount === 0) this.#cancelDeadline();
+    if (this.#unansweredCount > 0) return write;
+    this.#cancelDeadline();
+    this.#batch.writeOrder.closeBatch(this);
     return write;
   }
 }

@@ -265,6 +265,7 @@ export class RequestSender {
           : originalDot === undefined
             ? 0
             : waitedMs,
+        writeOrder: this.#writeOrder,
         onOutcome,
         onConsensusOutcome: onDone,
       });

@@ -1,0 +1,97 @@
+/** The last of a client's pipelined writes to a key wins, even if Paxos rounds have to complete the writes (rule W6). */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import {
+  bytes,
+  readText,
+  second,
+  withSimCluster,
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
+import { createWrite } from '../api/client-request.ts';
+import type { WriteOutcome } from '../api/request-outcomes.ts';
+
+/** The first key with this prefix that is stored on exactly these nodes. */
+function keyOn(stage: SimHarness, prefix: string, owners: string): Uint8Array {
+  for (let at = 0; at < 10_000; at++) {
+    const key = bytes(`${prefix}${at}`);
+    if (stage.node(1).placementOf(key).owners.toSorted().join() === owners) return key;
+  }
+  return assert.fail(`no key is stored on ${owners}`);
+}
+
+async function putUnderConsensus({ node, world }: SimHarness, key: Uint8Array): Promise<void> {
+  await node(1).update({
+    key,
+    decide: () => ({ mutation: { kind: 'put', value: bytes('initial') }, result: undefined }),
+  });
+  await world.sleep(second / 50);
+}
+
+/** Sends a second write `gapMicros` after the first, without waiting for the first one's outcome. */
+async function assertLaterWriteWins(
+  { node, world }: SimHarness,
+  key: Uint8Array,
+  earlier: Promise<WriteOutcome>,
+  gapMicros: number,
+): Promise<void> {
+  await world.sleep(gapMicros);
+  const outcomes = await Promise.all([earlier, node(1).put({ key, value: bytes('later') })]);
+  assert.deepEqual(
+    outcomes.map(({ kind }) => kind),
+    ['stored', 'stored'],
+  );
+  assert.equal(readText(await node(1).get({ key })), 'later');
+}
+
+test('a later write wins although the replicas refuse it before they refuse the earlier write', () =>
+  withSimCluster({ nodes: 4 }, async (stage) => {
+    const { partitioner, requests } = stage.node(1);
+    const key = keyOn(stage, 'key', 'n2,n3,n4');
+    await putUnderConsensus(stage, key);
+    for (let round = 0; round < 10; round++) {
+      // The replicas answer this batch only once its other write is durable.
+      const other = { key: keyOn(stage, 'other', 'n2,n3,n4'), value: bytes('other') };
+      const earlier = new Promise<WriteOutcome>((resolve) =>
+        requests.put([
+          createWrite(partitioner, other, () => undefined),
+          createWrite(partitioner, { key, value: bytes('earlier') }, resolve),
+        ]),
+      );
+      await assertLaterWriteWins(stage, key, earlier, 50);
+    }
+  }));
+
+test('a later write wins although the earlier write arrived together with a slow transaction', () =>
+  withSimCluster({ nodes: 5 }, async (stage) => {
+    const node = stage.node(1);
+    const key = keyOn(stage, 'key', 'n1,n2,n3');
+    const far = keyOn(stage, 'far', 'n3,n4,n5');
+    await putUnderConsensus(stage, key);
+    for (const number of [4, 5]) stage.slowDown(number, 300);
+    const mutation = { kind: 'put', value: bytes('far') } as const;
+    const transaction = node.updateKeys({
+      key: far,
+      keys: [key],
+      decide: () => ({ mutations: [{ key: far, mutation }], result: undefined }),
+    });
+    await assertLaterWriteWins(stage, key, node.put({ key, value: bytes('earlier') }), second / 10);
+    await transaction;
+  }));
+
+test('a later write wins although the earlier write does not fit into a round that changes nothing', () =>
+  withSimCluster({}, async (stage) => {
+    const node = stage.node(1);
+    const key = bytes('key');
+    await putUnderConsensus(stage, key);
+    const noChange = { mutations: [], result: undefined };
+    let slicesLeft = 2;
+    const updates = [
+      node.updateKeys({ key, decide: () => noChange }),
+      node.updateKeys({ key, decide: () => (slicesLeft-- > 0 ? 'unfinished' : noChange) }),
+    ];
+    await assertLaterWriteWins(stage, key, node.put({ key, value: bytes('earlier') }), 50);
+    await Promise.all(updates);
+  }));
