@@ -124,8 +124,9 @@ async function takeFromEach(
   const replies: Reply[] = [];
   for (const keyEntry of keyEntries) {
     const reply = await take('update', keyEntry);
-    // Return an error only if nothing has been taken yet. Data already taken from other keys must reach the client.
-    if (reply.kind === 'error' && replies.length === 0) return reply;
+    // Return a refusal only if nothing has been taken yet. Data already taken from other keys must reach the client. An unknown outcome is
+    // always returned, since the client must then look for entries that it did not receive.
+    if (reply.kind === 'error' && (replies.length === 0 || reply.text.startsWith('UNKNOWN '))) return reply;
     if (reply.kind !== 'error' && reply !== timeoutReply) replies.push(reply);
     if (replies.length > 0 && request.merge === undefined) break;
   }

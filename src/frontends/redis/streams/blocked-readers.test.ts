@@ -211,3 +211,30 @@ test('a consumer is not refused because of a read that started before it arrived
   slowRead.resolve(before);
   assert.deepEqual(await next(consumer), [['door', [['1-0', ['state', 'open']]]]]);
 });
+
+test('XREADGROUP reports the unknown outcome of a later stream, and leaves out a later stream that is unavailable', async (context) => {
+  const { node, connect } = await start(context);
+  const client = await connect();
+  const streams = ['first', 'refused', 'unknown'];
+  for (const key of streams) {
+    await call(client, `XGROUP CREATE ${key} g 0 MKSTREAM`);
+    await call(client, `XADD ${key} 1-0 job 1`);
+  }
+  const change = node.changeRecords.bind(node);
+  node.changeRecords = async (request) => {
+    const name = Buffer.from(request.key).toString();
+    if (name === 'refused') return { kind: 'refused', code: 'QUORUM_NOT_MET', message: 'too few replicas' };
+    const outcome = await change(request);
+    return name === 'unknown'
+      ? { kind: 'unknown', code: 'QUORUM_NOT_MET', message: 'no reply', attempts: [] }
+      : outcome;
+  };
+  assert.equal(
+    await call(client, 'XREADGROUP GROUP g ada STREAMS first unknown > >'),
+    '-UNKNOWN outcome unknown: no reply',
+  );
+  await call(client, 'XADD first 2-0 job 2');
+  assert.deepEqual(await call(client, 'XREADGROUP GROUP g ada STREAMS first refused > >'), [
+    ['first', [['2-0', ['job', '2']]]],
+  ]);
+});
