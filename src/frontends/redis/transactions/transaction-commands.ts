@@ -1,5 +1,6 @@
 /** `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. */
 
+import type { Dot } from '../../../core/record/dot.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
@@ -68,6 +69,9 @@ export const transactionCommands: readonly Command[] = [
   ),
 ];
 
+/** The watched version of a key that `WATCH` could not read. No key ever has this version. */
+const unreadDot: Dot = { wallMs: 0, counter: 0, actor: 'unread' };
+
 function takeTransaction(session: Session, name: string): OpenTransaction {
   const { transaction } = session;
   if (transaction === undefined) throw new CommandError(`ERR ${name} without MULTI`);
@@ -87,7 +91,10 @@ async function watch(session: Session, args: readonly Buffer[]): Promise<Reply> 
     session.watched = refusal;
     throw refusal;
   }
-  const newWatchedKeys = await mapInBatches(keys.slice(watched.length), async (key) => {
+  const newKeys = keys.slice(watched.length);
+  // If a read fails, the keys count as changed. Unlike the refusal above, this does not fail a client that repeats the `WATCH`.
+  session.watched = [...watched, ...newKeys.map((key) => ({ key, dot: unreadDot }))];
+  const newWatchedKeys = await mapInBatches(newKeys, async (key) => {
     const result = await runOperation(session.server, [session], {
       mode: 'dry run',
       keys: [key],

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLimits } from '../../client-limits.ts';
+import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts';
 import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
 import {
   call,
@@ -195,4 +196,22 @@ test('XREADGROUP consumes nothing from one stream if it fails on another', async
   for (const streams of ['s missing > >', 's text > >', 's t > $', 's t > x'])
     assert.match(await transact(harness, `XREADGROUP GROUP g c STREAMS ${streams}`, 'PING'), /^\*2\r\n-/);
   assert.match(await transact(harness, 'XREADGROUP GROUP g c STREAMS s >'), /1-1/);
+});
+
+test('a key that WATCH could not read counts as changed', async (context) => {
+  const { node, connect } = await startRedisHarness(context);
+  const [client, rival] = [await connect(), await connect()];
+  const withdraw = async (): Promise<unknown> => {
+    await call(client, 'MULTI');
+    await call(client, 'SET balance 90');
+    return await call(client, 'EXEC');
+  };
+  node.read = () => Promise.resolve(quorumNotMet);
+  assert.match(String(await call(client, 'WATCH balance')), /^-NOQUORUM/);
+  node.read = undefined;
+  await call(rival, 'SET balance 50');
+  assert.equal(await withdraw(), null);
+  assert.equal(await call(client, 'GET balance'), '50');
+  assert.equal(await call(client, 'WATCH balance'), 'OK');
+  assert.deepEqual(await withdraw(), ['OK']);
 });
