@@ -238,7 +238,9 @@ export function createPendingRequest(
     const [key, secondKey] = keyIndex === undefined ? extractKeys(command, args) : [args[keyIndex]];
     // A request with no key, or with several keys, runs alone.
     if (key === undefined || secondKey !== undefined || isPipelineBarrier?.(args) === true) return pending;
-    pending.batchesByKey = command.batchesByKey === true;
+    // A new expiry for an active-active key is a quorum read and write, which no queue keeps in order.
+    pending.batchesByKey =
+      command.batchesByKey === true && !(command.changesOnlyExpiry === true && session.isActiveActive(key));
     pending.mayWake = typeof mayWake === 'function' ? mayWake(args) : mayWake;
     pending.access = command.flags[0] === 'readonly' ? 'read' : 'write';
     const { prefix } = requester.session.server.database;

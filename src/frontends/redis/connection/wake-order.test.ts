@@ -156,3 +156,12 @@ test('a script waits for the earlier writes if a command reaches a key that the 
   const { isOvertaken, replies } = await moving.send(evalOf("return redis.call('MOVE', KEYS[1], 1)", 'q'));
   assert.deepEqual({ isOvertaken, replies }, { isOvertaken: false, replies: [':1\r\n'] });
 });
+
+test('pipelined changes of the expiry of an active-active key keep their order', async (context) => {
+  const { node, call, connect } = await startRedisHarness(context);
+  node.isActiveActive = () => true;
+  await call('SET', 'session', 'cart');
+  const client = await connect();
+  client.send(pipelineOf(['EXPIRE session 60', 'PERSIST session', 'TTL session']));
+  assert.deepEqual(await client.replies(3), [':1\r\n', ':1\r\n', ':-1\r\n']);
+});
