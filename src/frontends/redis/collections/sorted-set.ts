@@ -3,7 +3,7 @@
 import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
-import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';
+import { CommandError, nullReply, OperationAbortedError, type Reply } from '../protocol/reply.ts';
 import { elementReply, lazyReply } from './elements.ts';
 
 /** Maximum members that one command may remove from a large sorted set. Removing this many blocks the node for about half a second. */
@@ -34,11 +34,11 @@ export function removeMembers(handle: KeyHandle, names: readonly BinaryText[]): 
   return removedCount;
 }
 
-/** Throws `CommandError` if more than `removalCountMax` members would be removed from a large sorted set. Call it before reading the members. */
+/** Aborts the operation if more than `removalCountMax` members would be removed from a large sorted set. Call it before reading the members. */
 export function checkRemovalLimit({ isLarge }: SortedSet, count: number): void {
   if (!isLarge || count <= removalCountMax) return;
-  throw new CommandError(
-    `ERR cannot remove ${count} members in one command; the limit is ${removalCountMax}`,
+  throw new OperationAbortedError(
+    new CommandError(`ERR cannot remove ${count} members in one command; the limit is ${removalCountMax}`),
   );
 }
 

@@ -28,6 +28,7 @@ import {
   CommandError,
   integerReply,
   nullReply,
+  OperationAbortedError,
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
@@ -261,10 +262,12 @@ async function keys(session: Session, args: Args): Promise<Reply> {
   return keysReply(matchingKeys);
 }
 
-function tooManyKeysError(): CommandError {
-  return new CommandError(
-    `ERR KEYS found more than ${clientLimits.redisKeysListedMax} keys; ` +
-      'page through them with SCAN 0 MATCH pattern COUNT 1000',
+function tooManyKeysError(): OperationAbortedError {
+  return new OperationAbortedError(
+    new CommandError(
+      `ERR KEYS found more than ${clientLimits.redisKeysListedMax} keys; ` +
+        'page through them with SCAN 0 MATCH pattern COUNT 1000',
+    ),
   );
 }
 

@@ -301,3 +301,20 @@ test('a node with an empty disk runs no transaction or script in part before it 
     for (const reply of await Promise.all(replies))
       assert.match(String(reply), /^(?:OK,OK|1,1|null|-(?:TRYAGAIN|STOPPING|UNKNOWN) [^,]*)$/);
   }));
+
+test('a script changes nothing if one of its commands meets more members or keys than it may handle', async (context) => {
+  const { node, call } = await startRedisHarness(context);
+  const namesOf = (count: number): string[] => Array.from({ length: count }, (_, at) => String(at));
+  await call('ZADD', 'delayed', ...namesOf(50_000).flatMap((name) => [name, name]));
+  node.treeThresholdBytes = 4_096;
+  await call('ZADD', 'delayed', '-1', 'first');
+  await call('MSET', ...namesOf(clientLimits.redisKeysListedMax).flatMap((name) => [name, '']));
+  for (const [command, error] of [
+    ["'ZREMRANGEBYRANK', 'delayed', 0, 50000", /^-ERR cannot remove 50001 members/],
+    ["'KEYS', '*'", /^-ERR KEYS found more than/],
+  ] as const) {
+    const script = `redis.call('RPUSH', KEYS[1], 'job') return redis.pcall(${command})`;
+    assert.match(await call('EVAL', script, '1', 'ready'), error);
+    assert.equal(await call('EXISTS', 'ready'), ':0\r\n');
+  }
+});
