@@ -18,12 +18,12 @@ import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { callRouteOrUndefined } from '../program/api-client/typed-request.ts';
 import type { RouteReply } from '../program/api-client/routes.ts';
 import { toClusterMember, toClusterNodes } from '../config/record-nodes.ts';
-import { joinFileName } from './join-cluster.ts';
+import { checkPartitionCount, joinFileName } from './join-cluster.ts';
 import type { ServeSettings } from './serve-settings.ts';
 
 type RingReply = RouteReply<'GET /debug/ring'>;
 
-/** Throws `CONFIG_INVALID` if the node was removed or has the wrong `n`. The caller must hold the lock on the data directory. */
+/** Throws `CONFIG_INVALID` if the node was removed or has the wrong `n` or partition count. The caller must hold the lock on the data directory. */
 export async function checkCluster(disk: Disk, settings: ServeSettings): Promise<void> {
   const { config, nodes, joinRecord } = settings;
   const clusterFile = await ClusterFile.open(disk);
@@ -35,11 +35,13 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
     clusterFile.state?.record ??
     joinRecord ??
     createInitialRecord(nodes.map(toClusterMember), { partitions, replicas: quorum.n });
+  const hasNodeState = (await disk.list('')).some(({ name }) => name === nodeStatePath);
+  // A directory that has been used names its partition count itself. A joined or restored one has only the cluster record.
+  if (!hasNodeState) checkPartitionCount({ file: partitions, cluster: record.owners.length });
   const peers = toClusterNodes(record.members, settings).filter(({ id }) => id !== config.id);
   const rings = await Promise.all(
     peers.map(({ address }) => callRouteOrUndefined(address, 'GET /debug/ring').catch(() => undefined)),
   );
-  const hasNodeState = (await disk.list('')).some(({ name }) => name === nodeStatePath);
   const clusterId =
     getClusterId(clusterFile.state) ?? joinRecord?.id ?? (hasNodeState ? null : majorityClusterId(rings));
   const clusterRings = rings.map((ring) =>

@@ -11,6 +11,7 @@ import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { generateToken, hashToken } from '../frontends/access/password-hash.ts';
 import type { JoinConfig } from '../frontends/http/admin/members-routes.ts';
+import { checkCluster } from './cluster-check.ts';
 import { resolveServeSettings, type ServeOptions, type ServeSettings } from './serve-settings.ts';
 import { writeJoinFile, readJoinFile } from './join-cluster.ts';
 
@@ -160,6 +161,31 @@ test('a node without the users of its cluster neither joins nor starts', async (
   const config = await writeNodesFile(folder, { users });
   assert.equal((await serve({ listen, config })).users?.entries[0]?.name, 'alice');
   await assert.rejects(serve({ listen }), /n4 needs the nodes file of the cluster/);
+});
+
+test('a node whose nodes file has another partitioner or partition count does not join', async (t) => {
+  const { folder, serve, member } = await setUp(t);
+  for (const [fields, message] of [
+    [{ partitioner: 'redis-slots' }, /partitioner is redis-slots .* set "partitioner": "murmur3"/],
+    [{ partitions: undefined }, /256 partitions.* set "partitions": 16/],
+  ] as const) {
+    await assert.rejects(serve({ listen, config: await writeNodesFile(folder, fields) }), message);
+  }
+  assert.equal(member.node.members.record.members.length, 3);
+  assert.deepEqual(await readdir(folder), ['nodes.json']);
+});
+
+test('a node that has joined does not create its store with another partition count', async (t) => {
+  const { folder, serve } = await setUp(t);
+  await serve({ listen });
+  const settings = await serve({ config: await writeNodesFile(folder, { partitions: 32 }) });
+  const record = settings.joinRecord ?? assert.fail('the node has joined');
+  // Without other members, the check contacts no address.
+  const joinRecord = { ...record, members: record.members.slice(-1) };
+  await assert.rejects(
+    checkCluster(new FileDisk({ root: folder }), { ...settings, joinRecord }),
+    /32 partitions.* set "partitions": 16/,
+  );
 });
 
 test('a node that is refused leaves its data directory as it was', async (t) => {

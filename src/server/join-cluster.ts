@@ -16,6 +16,7 @@ import { StoreError } from '../core/errors.ts';
 import { latestLevel } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
+import type { PartitionerSettings } from '../core/ring/partitioner.ts';
 import { clusterIdHeader, supportedLevelHeader } from '../frontends/http/admin/joining-members.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile, clusterFilePath, getClusterId } from '../storage/node-files/cluster-file.ts';
@@ -23,7 +24,7 @@ import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { writeAtomically } from '../storage/node-files/atomic-write.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { tryCallRoute } from '../program/api-client/typed-request.ts';
+import { callRouteOrUndefined, tryCallRoute } from '../program/api-client/typed-request.ts';
 import { routeSchemas, type RouteReply } from '../program/api-client/routes.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import type { PeerTlsSettings } from '../config/cluster-settings.ts';
@@ -89,11 +90,13 @@ export async function joinCluster(
     readonly dataDirectory: string;
     /** The node's certificate files for peer TLS; undefined if peer TLS is off. */
     readonly certificate: PeerTlsSettings | undefined;
-    readonly hasNodesFile: boolean;
+    /** The settings in the node's nodes file; undefined if it has none. */
+    readonly fileConfig: PartitionerSettings | undefined;
   },
 ): Promise<JoinState> {
-  const { seed, zone, dataDirectory, certificate, hasNodesFile } = options;
+  const { seed, zone, dataDirectory, certificate, fileConfig } = options;
   await requireCertificateFiles(certificate);
+  if (fileConfig !== undefined) await checkPartitioning(seed, fileConfig);
   const members = workers.map((worker) => {
     const { disk: _, ...member } = toClusterMember(worker);
     return { ...member, zone };
@@ -105,7 +108,7 @@ export async function joinCluster(
       [supportedLevelHeader]: String(latestLevel),
       ...(clusterId && { [clusterIdHeader]: clusterId }),
     },
-    body: { members, has_certificate: certificate !== undefined, has_nodes_file: hasNodesFile },
+    body: { members, has_certificate: certificate !== undefined, has_nodes_file: fileConfig !== undefined },
   });
   if (result.kind !== 'ok') {
     const member = formatAddress(seed);
@@ -118,6 +121,35 @@ export async function joinCluster(
   const joinState = parseJoinReply(result.value, join(dataDirectory, joinFileName));
   await writeJoinFile(dataDirectory, joinState);
   return joinState;
+}
+
+/**
+ * Throws `CONFIG_INVALID` if the nodes file gives another partition count than the cluster has. A store with another count would apply each
+ * partition's tombstone floor and authority to the keys of other partitions.
+ */
+export function checkPartitionCount(counts: { readonly file: number; readonly cluster: number }): void {
+  if (counts.file === counts.cluster) return;
+  throw new StoreError(
+    'CONFIG_INVALID',
+    `the nodes file gives ${counts.file} partitions, but the cluster has ${counts.cluster}: ` +
+      `set "partitions": ${counts.cluster} in the nodes file`,
+  );
+}
+
+/** Throws `CONFIG_INVALID` if the seed's cluster maps keys to partitions differently. The join request reports a seed that fails. */
+async function checkPartitioning(
+  seed: Address,
+  { partitions, partitioner = 'murmur3' }: PartitionerSettings,
+): Promise<void> {
+  const ring = await callRouteOrUndefined(seed, 'GET /ring');
+  if (ring === undefined) return;
+  checkPartitionCount({ file: partitions, cluster: ring.replicas.length });
+  if (ring.partitioner === partitioner) return;
+  throw new StoreError(
+    'CONFIG_INVALID',
+    `the partitioner is ${partitioner} in the nodes file, but ${ring.partitioner} in the cluster: ` +
+      `set "partitioner": "${ring.partitioner}" in the nodes file`,
+  );
 }
 
 /** The id of the cluster that a data directory belongs to; undefined for a new directory. */

@@ -217,7 +217,7 @@ async function joinIfNeeded(
     zone,
     dataDirectory,
     certificate,
-    hasNodesFile: file !== undefined,
+    fileConfig: file?.config,
   });
 }
 

@@ -116,7 +116,7 @@ test('a member that announces its new address to another cluster is not admitted
     { ...shop.node('n1'), id: nodeId('n2'), address: { host: '127.0.0.1', port: formerPort } },
   ];
   const dataDirectory = join(shop.folder, 'n2');
-  const options = { zone: undefined, dataDirectory, certificate: undefined, hasNodesFile: false };
+  const options = { zone: undefined, dataDirectory, certificate: undefined, fileConfig: undefined };
   await joinCluster(workers, { ...options, seed: shop.node('n1').address });
 
   const through = formatAddress(staging.node('n1').address);

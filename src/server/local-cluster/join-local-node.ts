@@ -40,7 +40,7 @@ export async function joinLocalNode(cluster: LocalCluster, id: string, options: 
     zone,
     dataDirectory,
     certificate,
-    hasNodesFile: true,
+    fileConfig: cluster.settings.config,
   });
 }
 
