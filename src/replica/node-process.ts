@@ -131,7 +131,7 @@ export class NodeProcess {
       // Run the checks that can abort the start first. The store rejects data from a newer release without modifying it.
       let previousState = await loadVerifiedState(disk, config);
       await checkPartitioner(disk, config.partitioner);
-      const clusterFile = await ClusterFile.open(disk);
+      const clusterFile = await ClusterFile.open(disk, config.partitioner);
       const removalReason = clusterFile.state?.gone;
       if (removalReason !== undefined) throw new FormerMemberError(removalReason);
       if (environment.convertData !== undefined) {

@@ -71,4 +71,6 @@ export const featureLevels = {
   workerForwarding: 6,
   /** Every coordinator counts the workers of a node as one copy of a write. */
   separateMachines: 6,
+  /** The partitioner `redis-slots`. It is chosen at the founding, so this level only keeps earlier releases out of its data directories. */
+  partitioners: 6,
 } as const;

@@ -23,13 +23,14 @@
 
 import type { Ballot, Vote } from '../../core/ring/ballot.ts';
 import { StoreError } from '../../core/errors.ts';
-import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
+import { featureLevels, firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
 import {
   initialVersion,
   type ClusterRecord,
   type ClusterRecordHeader,
 } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { storageLimits } from '../storage-limits.ts';
 import {
@@ -66,6 +67,7 @@ export interface ClusterState {
 
 export class ClusterFile {
   readonly #disk: Disk;
+  readonly #formatMin: number;
   #state: ClusterState | undefined;
   /** The most recently saved content, used to skip saves that would change nothing. */
   #savedContent = '';
@@ -73,25 +75,28 @@ export class ClusterFile {
   /** Whether the file was corrupt when opened, in which case a Paxos vote may have been lost. */
   readonly isCorrupt: boolean;
 
-  private constructor(disk: Disk, state: ClusterState | undefined, isCorrupt: boolean) {
+  private constructor(disk: Disk, formatMin: number, state: ClusterState | undefined, isCorrupt: boolean) {
     this.#disk = disk;
+    this.#formatMin = formatMin;
     this.#state = state;
     this.isCorrupt = isCorrupt;
   }
 
   /** Throws `FORMAT_UNSUPPORTED` if the file has the format of a newer release. Disk errors are rethrown. */
-  static async open(disk: Disk): Promise<ClusterFile> {
+  static async open(disk: Disk, partitioner: PartitionerName = 'murmur3'): Promise<ClusterFile> {
+    // Earlier releases ignore the partitioner's marker and would misread the store, so they must refuse it at every level.
+    const formatMin = partitioner === 'murmur3' ? firstLevel : featureLevels.partitioners;
     try {
       const content = await readChecksummed(disk, clusterFile);
       const state = content === undefined ? await readLegacyState(disk) : parseState(content);
-      return new ClusterFile(disk, state, false);
+      return new ClusterFile(disk, formatMin, state, false);
     } catch (error) {
       if (!(error instanceof CorruptFileError)) throw error;
       if (error.format !== undefined && error.format > clusterFileFormat) {
         const message = `${clusterFilePath} ${error.message}, and this version reads up to format ${clusterFileFormat}`;
         throw new StoreError('FORMAT_UNSUPPORTED', `${message}: start a newer version`);
       }
-      return new ClusterFile(disk, { vouched: new Set() }, true);
+      return new ClusterFile(disk, formatMin, { vouched: new Set() }, true);
     }
   }
 
@@ -112,7 +117,8 @@ export class ClusterFile {
       const state = transform(this.#state ?? { vouched: new Set() });
       const content = serializeState(state);
       if (content !== this.#savedContent) {
-        await writeChecksummed(this.#disk, { ...clusterFile, format: requiredFormat(state) }, content);
+        const format = Math.max(this.#formatMin, requiredFormat(state));
+        await writeChecksummed(this.#disk, { ...clusterFile, format }, content);
       }
       this.#savedContent = content;
       this.#state = state;
