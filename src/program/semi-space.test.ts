@@ -35,6 +35,11 @@ test("the user's size is passed on from the command line, and left alone in NODE
   assert.deepEqual(chooseHeapOptions(1, { ...roomy, env }).flags, []);
 });
 
+test('V8 divides a heap whose total size the user has set', () => {
+  const env = { NODE_OPTIONS: '--max-heap-size=128' };
+  assert.deepEqual(chooseHeapOptions(1, { ...roomy, env }).flags, []);
+});
+
 test("the size that was chosen for a node's main process does not bind its workers", () => {
   const machine = { ...roomy, memoryBytes: 2 ** 30 };
   const { flags, env } = chooseHeapOptions(1, machine);

@@ -41,7 +41,7 @@ export function chooseHeapOptions(processCount: number, context = readHeapContex
   if (userFlag !== undefined) return { flags: [userFlag], env: {} };
   // The process inherits `NODE_OPTIONS`, which a flag on its command line would override.
   const nodeOptions = env['NODE_OPTIONS'] ?? '';
-  if (isSemiSpaceFlag(nodeOptions)) return { flags: [], env: {} };
+  if (setsSemiSpaceSize(nodeOptions)) return { flags: [], env: {} };
 
   const oldSpaceFlags = [nodeOptions, ...execArgv].join(' ').matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g);
   const oldSpaceMebibytes = Number([...oldSpaceFlags].at(-1)?.[1]) || Infinity;
@@ -60,13 +60,14 @@ export function chooseHeapOptions(processCount: number, context = readHeapContex
  * and exit codes are unaffected. Call it before the process has done anything.
  *
  * Returns if the size is already set, or if the process cannot be replaced: on Windows, before Node 22.15, or if it would lose an IPC
- * channel or a debugger.
+ * channel, a debugger or a file descriptor that an argument names.
  */
 export function execWithHeapOptions(): void {
   const { execPath, execArgv, argv, env } = process;
   const flagText = [env['NODE_OPTIONS'] ?? '', ...execArgv].join(' ');
-  if (isSemiSpaceFlag(flagText) || /--(inspect|permission|experimental-permission)/.test(flagText)) return;
+  if (setsSemiSpaceSize(flagText) || /--(inspect|permission|experimental-permission)/.test(flagText)) return;
   if (process.platform === 'win32' || process.channel !== undefined) return;
+  if (argv.some((argument) => /\/(dev|proc\/self)\/fd\//.test(argument))) return;
   const heap = chooseHeapOptions(1);
   process.execve?.(execPath, [execPath, ...heap.flags, ...execArgv, ...argv.slice(1)], {
     ...allocatorEnvironment,
@@ -77,6 +78,11 @@ export function execWithHeapOptions(): void {
 
 function isSemiSpaceFlag(text: string): boolean {
   return /--max[-_]semi[-_]space[-_]size\b/.test(text);
+}
+
+/** V8 divides `--max-heap-size` between the generations itself. Larger semi-spaces would be taken from the old space. */
+function setsSemiSpaceSize(text: string): boolean {
+  return isSemiSpaceFlag(text) || /--max[-_]heap[-_]size\b/.test(text);
 }
 
 function readHeapContext(): HeapContext {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, mock, test, type TestContext } from 'node:test';
@@ -81,6 +81,15 @@ describe('the semi-spaces of a node with 512 MiB', { skip: withoutPosix }, () =>
     const refused = await runCommand(['serve', '--workers', 'none'], { main: launcher });
     assert.equal(refused.code, 2);
     assert.equal(refused.stderr.match(/Give auto, or a whole number/g)?.length, 1);
+  });
+
+  test('serve reads a nodes file from an inherited file descriptor', async () => {
+    const path = join(folder, 'inherited.json');
+    await writeFile(path, '{"nodes":[],"misspelt":1}');
+    const script = '"$0" "$1" serve --config /dev/fd/3 3<"$2"';
+    await assert.rejects(promisify(execFile)('sh', ['-c', script, process.execPath, launcher, path]), {
+      stderr: /misspelt/,
+    });
   });
 
   test('two workers have 8 MiB each', async (t) => {
