@@ -170,8 +170,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-stamps-go-on',
     guarantee: 'what is written after a move wins over all that was before',
     file: 'src/replica/regions/home-moves.ts',
-    find: 'clock.observe({ wallMs, counter: 0 });',
-    replace: 'clock.observe({ wallMs: Math.min(wallMs, 0), counter: 0 });',
+    find: 'clock.observe({ wallMs: sinceMs + 1, counter: 0 });',
+    replace: 'clock.observe({ wallMs: sinceMs, counter: 0 });',
     tests: ['src/replica/regions/home-moves.test.ts'],
   },
   {

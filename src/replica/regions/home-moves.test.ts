@@ -67,8 +67,8 @@ test('the new home region takes over once the former has stopped, and its own cl
   });
   for (const state of ['ending', 'stopped'] as const)
     assert.equal(nextHomes(here, told(state, 0)), undefined);
-  assert.equal(nextHomes(here, told('open', 1_501)), undefined);
-  assert.equal(nextHomes(here, told('open', 1_500))?.[0]?.state, 'open');
+  assert.equal(nextHomes(here, told('open', 1_500)), undefined);
+  assert.equal(nextHomes(here, told('open', 1_499))?.[0]?.state, 'open');
 });
 
 test('writes after a move get later timestamps than all earlier writes', () => {
@@ -81,5 +81,5 @@ test('writes after a move get later timestamps than all earlier writes', () => {
     saveBound: () => Promise.resolve(),
   });
   applyHomes(withHomes(met, [{ ...entry, sinceMs: 1_400 }]), new HomeRegions(), clock);
-  assert.equal(clock.mint()?.wallMs, 1_400);
+  assert.equal(clock.mint()?.wallMs, 1_401);
 });

@@ -63,9 +63,9 @@ export class HomeMoves {
     const remoteEntries = regionPeers.clusterRecords.flatMap(
       (remoteRecord) => remoteRecord.regions?.homes ?? [],
     );
-    // Adopting another region's entry advances this node's clock to the entry's `sinceMs`. So skip entries whose `sinceMs` is ahead by more
+    // Adopting another region's entry advances this node's clock past the entry's `sinceMs`. So skip entries whose `sinceMs` is ahead by more
     // than the allowed clock skew.
-    const sinceMsMax = nodeClock.wallNow + config.timing.clockSkewMsMax;
+    const sinceMsMax = nodeClock.wallNow + config.timing.clockSkewMsMax - 1;
     const adoptableHomes = remoteEntries.filter(
       (entry) => !isHandingOff(entry) && entry.sinceMs <= sinceMsMax,
     );
@@ -121,5 +121,6 @@ export function applyHomes(
 ): void {
   const regions = knownRegions(record);
   homes.configure(regions, knownNodeIds(record));
-  for (const { sinceMs: wallMs } of regions?.homes ?? []) clock.observe({ wallMs, counter: 0 });
+  // A timestamp within the millisecond `sinceMs` would count as one from before the move.
+  for (const { sinceMs } of regions?.homes ?? []) clock.observe({ wallMs: sinceMs + 1, counter: 0 });
 }

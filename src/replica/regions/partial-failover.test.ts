@@ -292,3 +292,19 @@ test('a failover right after a restart applies late writes to the values that we
     await reconcile(regions);
     assert.deepEqual(await ask(us.nodes[0], 'LRANGE order:log 0 -1'), ['replicated', 'late']);
   }));
+
+test('a write of the new home is kept although the clock of its node has not reached the time of the failover', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    us.nodes[2]?.hardware.setOffset(-200);
+    regions.partition();
+    const { members } = first(us);
+    await until(() => members.regions.status()[0]?.up.length === 0);
+    await members.regions.moveKeys(new Map([['order:', 'us']]), { acceptLoss: true });
+    while ((await ask(us.nodes[2], 'SET order:1 us')) !== 'OK') await world.sleep(20_000);
+    await world.sleep(second);
+    assert.equal(await ask(eu.nodes[0], 'SET order:1 eu'), 'OK');
+    await reconcile(regions);
+    assert.equal(await ask(us.nodes[0], 'GET order:1'), 'us');
+  }));
