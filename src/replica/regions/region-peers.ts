@@ -203,6 +203,8 @@ export class RegionPeers {
   /** All other regions, if replication is active with every one of them; otherwise undefined. */
   get regionsIfAllActive(): readonly ActiveRegion[] | undefined {
     const activeRegions = this.activeRegions;
+    // The epoch that links the regions starts before `applyRecord` lists them.
+    if (activeRegions.length === 0) return undefined;
     return activeRegions.length === this.#regionStates.length ? activeRegions : undefined;
   }
 

@@ -88,6 +88,21 @@ describe('a region that follows', () => {
     }));
 });
 
+test('with one replica per key, the initial sync and a rebuild in either region fetch the keys below the floor', () =>
+  withTwoRegions({ quorum: { n: 1, r: 1, w: 1 }, timing: fastFloors }, async (regions) => {
+    const { eu, us, until, world } = regions;
+    await writeAll(first(eu));
+    await world.sleep(8 * second);
+    await regions.join();
+    await until(() => storedKeys(us) === keys, 10);
+    for (const cluster of [us, eu]) {
+      cluster.nodes[2]?.replaceDisk();
+      assert.ok(await cluster.startAll(10 * second));
+      await until(() => storedKeys(cluster) === keys, 10);
+      await world.sleep(2 * second);
+    }
+  }));
+
 function storedKeys({ nodes }: SimCluster): number {
   return nodes.reduce((sum, { store }) => sum + (store?.status().keys ?? 0), 0);
 }
