@@ -310,9 +310,9 @@ export class EpochState {
 /** Creates the receiver for records from other regions. It reports each record to `keyNotifications`, which invalidates client-side caches. */
 function createRegionReceiver(
   nodeContext: NodeContext,
-  { messages, groupKeys, health }: Pick<NodeServices, 'messages' | 'groupKeys' | 'health'>,
+  { messages, groupKeys, health, store }: Pick<NodeServices, 'messages' | 'groupKeys' | 'health' | 'store'>,
 ): RegionReceiver {
-  return new RegionReceiver(nodeContext, health, (records) =>
+  return new RegionReceiver(nodeContext, health, store, (records) =>
     messages.keyNotifications.onRemoteRecords(records, (record) => groupKeys.has(record)),
   );
 }

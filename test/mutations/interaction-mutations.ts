@@ -136,4 +136,12 @@ export const interactionMutations: readonly Mutation[] = [
     replace: 'advanceTransfers(regions, nodeClock.last.wallMs + 1)',
     tests: failover,
   },
+  {
+    name: "rebuild-ignores-a-failover-below-the-floor",
+    guarantee: "a replica that is rebuilt from the other region gets every version that both regions had",
+    file: "src/replica/regions/region-receiver.ts",
+    find: "siblingKeys.has(record) || isBelowFloor(record.version, floorMs)",
+    replace: "siblingKeys.has(record) || isBelowFloor(record.version, Math.min(floorMs, 0))",
+    tests: failover,
+  },
 ];

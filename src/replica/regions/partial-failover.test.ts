@@ -308,3 +308,46 @@ test('a write of the new home is kept although the clock of its node has not rea
     await reconcile(regions);
     assert.equal(await ask(us.nodes[0], 'GET order:1'), 'us');
   }));
+
+/** Each key has one replica, which only the other region can rebuild, and the tombstone floors advance within seconds. */
+const singleReplicas = { quorum: { n: 1, r: 1, w: 1 }, timing: { floorMs: 1_000, floorLagMs: 3_000 } };
+const orders = Array.from({ length: 12 }, (_, at) => `order:${at}`);
+
+async function assertOrders({ eu, us, until }: TwoRegions, ask: Ask): Promise<void> {
+  await until(() => [...eu.nodes, ...us.nodes].every(({ store }) => store?.status().lossReason === false));
+  for (const { nodes } of [us, eu])
+    assert.deepEqual(
+      await ask(nodes[0], `MGET ${orders.join(' ')}`),
+      orders.map(() => '1'),
+    );
+}
+
+test('a replica of the former home that is rebuilt during the reconciliation gets the old keys of the prefix', () =>
+  withTwoRegions(singleReplicas, async (regions) => {
+    const { eu, world } = regions;
+    const ask = await linked(regions);
+    await ask(eu.nodes[0], ...orders.map((key) => `INCR ${key}`));
+    await world.sleep(12 * second);
+    regions.partition();
+    await takeOver(regions, 'order:');
+    eu.nodes[2]?.replaceDisk();
+    assert.ok(await eu.startAll(10 * second));
+    await reconcile(regions);
+    await assertOrders(regions, ask);
+  }));
+
+test('a replica of the new home that is rebuilt after the reconciliation keeps the transactions that had been replicated', () =>
+  withTwoRegions(singleReplicas, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    await ask(eu.nodes[0], 'MULTI', ...orders.map((key) => `INCR ${key}`), 'EXEC');
+    await until(() => areInSync(regions));
+    regions.partition();
+    await takeOver(regions, 'order:');
+    await reconcile(regions);
+    await world.sleep(12 * second);
+    us.nodes[2]?.replaceDisk();
+    assert.ok(await us.startAll(10 * second));
+    await until(() => areInSync(regions), 20);
+    await assertOrders(regions, ask);
+  }));

@@ -15,12 +15,14 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
+import { isBelowFloor } from '../../core/floor/tombstone-floor.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { buildRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { currentReplicas } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { hasSiblings } from '../../core/siblings/sibling-record.ts';
+import type { Store } from '../../storage/store.ts';
 import type { PutRequest, RefusedRecord, PutReply } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
@@ -65,16 +67,19 @@ export class RegionReceiver {
   unresolvedCount = 0;
   readonly #nodeContext: NodeContext;
   readonly #health: Pick<PeerHealth, 'currentStatusOf'>;
+  readonly #floors: Pick<Store, 'partitionFloor'>;
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
   /** `onStored` is called with each batch of records after the batch has been sent to the local replicas. */
   constructor(
     nodeContext: NodeContext,
     health: Pick<PeerHealth, 'currentStatusOf'>,
+    floors: Pick<Store, 'partitionFloor'>,
     onStored: (records: readonly StoredRecord[]) => void,
   ) {
     this.#nodeContext = nodeContext;
     this.#health = health;
+    this.#floors = floors;
     this.#onStored = onStored;
   }
 
@@ -133,14 +138,14 @@ export class RegionReceiver {
     senderId: NodeId,
     pages?: readonly RunPage[],
   ): Promise<ReceiveResult> {
-    const { homes, siblingKeys, consensus } = this.#nodeContext;
+    const { homes, consensus } = this.#nodeContext;
     const lateVersions = incomingRecords.map((record) =>
-      siblingKeys.has(record) ? undefined : homes?.detectLateVersion(record),
+      this.#isAlwaysMerged(record) ? undefined : homes?.detectLateVersion(record),
     );
     const deferredIndexes = this.#findDeferred(incomingRecords);
     const mergeableIndexes = incomingRecords.flatMap((record, index) => {
       if (deferredIndexes.has(index)) return [];
-      const isExcluded = !siblingKeys.has(record) && homes?.awaitsReconciliation(record) === true;
+      const isExcluded = homes?.awaitsReconciliation(record) === true && !this.#isAlwaysMerged(record);
       return isExcluded || lateVersions[index]?.isMergeable === false ? [] : index;
     });
     const mergeableRecords = mergeableIndexes.flatMap((index) => incomingRecords[index] ?? []);
@@ -164,6 +169,16 @@ export class RegionReceiver {
         ...[...deferredIndexes].map((index) => ({ index, ...cutOffRefusal })),
       ],
     };
+  }
+
+  /**
+   * Whether a failover has no bearing on the record. Both regions had every version up to the tombstone floor, so such a version neither is
+   * a late write nor hides one. A replica that is being rebuilt must store it now, because it would refuse the version once it is authoritative.
+   */
+  #isAlwaysMerged(record: StoredRecord): boolean {
+    const { siblingKeys, placement } = this.#nodeContext;
+    const floorMs = this.#floors.partitionFloor(partitionOf(record.token, placement.partitions));
+    return siblingKeys.has(record) || isBelowFloor(record.version, floorMs);
   }
 
   /** The indexes of the records that must wait until this node knows whether its region has taken over their keys. */
