@@ -11,7 +11,7 @@ import { actorNodeId } from '../record/dot.ts';
 import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
 import { isInternalKey, isLedgerKey, parseLedgerNode } from '../transactions/ledger.ts';
-import { anyRegion, isRegionReconciling } from './home-transfer.ts';
+import { anyRegion, isHandingOff, isRegionReconciling } from './home-transfer.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 export type Home =
@@ -103,7 +103,9 @@ export class HomeRegions {
     );
     this.isReconciling =
       regions !== undefined && homes.some((entry) => isRegionReconciling(entry, regions.here));
-    this.#needsFetch = incomingEntries.length > 0 || this.isReconciling;
+    // Replication pauses until the other region can adopt a hand-off, so a hand-off that waited for the fetch would never finish.
+    const canFetch = !homes.some(isHandingOff);
+    this.#needsFetch = canFetch && (incomingEntries.length > 0 || this.isReconciling);
   }
 
   /** Returns the home region of a stored record. A key group is stored as one record, so all its keys share a home region. */

@@ -79,12 +79,16 @@ export class HomeMoves {
         this.#hasReachedStage(record, 'done');
       return isReconciled ? (current) => withHomes(current, finishReconciliation(regions)) : undefined;
     }
-    // A forced failover has nothing to fetch, so it must not wait for the reconciliation of an earlier one.
-    const isForced = advanceableMoves.every(({ from, home }) => from === home);
-    if (!this.#hasReachedStage(record, isForced ? 'applied' : 'done')) return undefined;
+    // A forced failover has nothing to fetch, so it must not wait for another move, or for the reconciliation of an earlier failover.
+    const forcedMoves = advanceableMoves.filter(({ from, home }) => from === home);
+    if (!this.#hasReachedStage(record, forcedMoves.length > 0 ? 'applied' : 'done')) return undefined;
+    // Incoming moves come last, because nothing can be fetched while this region hands off keys.
+    const dueMoves =
+      [forcedMoves, advanceableMoves.filter(isHandingOff)].find((moves) => moves.length > 0) ??
+      advanceableMoves;
     // The time passed as `sinceMs` is later than every timestamp that this node has seen. The wall clock covers those from before a restart.
-    const nextHomes = advanceTransfers(regions, nodeClock.nextMs + 1);
-    return (current) => withHomes(current, nextHomes);
+    const advancedMoves = advanceTransfers({ ...regions, homes: dueMoves }, nodeClock.nextMs + 1);
+    return (current) => withHomes(current, mergeHomeEntries(homes, advancedMoves));
   }
 
   /**

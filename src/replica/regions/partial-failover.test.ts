@@ -13,6 +13,7 @@ import {
   second,
   type TwoRegions,
 } from '../../../test/support/sim/two-regions.ts';
+import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 
 type Ask = (node: SimNode | undefined, ...commands: readonly string[]) => Promise<unknown>;
@@ -350,4 +351,46 @@ test('a replica of the new home that is rebuilt after the reconciliation keeps t
     assert.ok(await us.startAll(10 * second));
     await until(() => areInSync(regions), 20);
     await assertOrders(regions, ask);
+  }));
+
+function isOpen({ nodes }: SimCluster, prefix: string): boolean {
+  return nodes.every(({ api }) =>
+    api?.members.record.regions?.homes?.some((entry) => entry.prefix === prefix && entry.state === 'open'),
+  );
+}
+
+test('a planned move that the link interrupted does not hold up the failover of another prefix', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, until } = regions;
+    const ask = await linked(regions);
+    await first(eu).members.regions.moveKeys(new Map([['cart:', 'us']]));
+    await until(() => first(us).members.record.regions?.homes !== undefined);
+    regions.partition();
+    await takeOver(regions, 'order:');
+    assert.equal(await ask(us.nodes[0], 'INCR order:1'), 1);
+    assert.equal(isOpen(us, 'cart:'), false);
+    await reconcile(regions);
+    await until(() => isOpen(us, 'cart:'));
+  }));
+
+test('a region hands over one prefix while it has yet to fetch another, after a failover or a planned move', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    const move = (from: SimCluster, prefix: string, home: string): Promise<unknown> =>
+      first(from).members.regions.moveKeys(new Map([[prefix, home]]));
+    await move(eu, 'us-', 'us');
+    await until(() => isOpen(eu, 'us-'));
+    regions.partition();
+    await takeOver(regions, 'order:');
+    await move(us, 'us-session:', 'any');
+    await ask(eu.nodes[0], 'INCR order:1', 'INCR cart:1');
+    await reconcile(regions);
+    await until(() => isOpen(eu, 'us-session:'));
+    await world.sleep(5 * second);
+    await move(eu, 'cart:', 'us');
+    await until(() => first(us).members.record.regions?.homes?.[0]?.prefix === 'cart:');
+    await move(us, 'us-profile:', 'any');
+    await until(() => isOpen(eu, 'cart:') && isOpen(eu, 'us-profile:'));
+    assert.deepEqual(await ask(us.nodes[0], 'MGET order:1 cart:1'), ['1', '1']);
   }));
