@@ -59,7 +59,7 @@ async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
   const failover =
     regionPair.random.fork('force').below(3) === 0 ? new ForcedFailover(run, regionPair) : undefined;
   const errors = await regionPair.link();
-  await failover?.waitForInitialReplication();
+  await (failover === undefined ? lists.createLists() : failover.waitForInitialReplication());
   const faultCount = await regionPair.runUnderFaults(
     () =>
       Promise.all([
@@ -96,6 +96,15 @@ class CrossRegionLists {
   constructor(run: ScenarioRun, regionPair: RegionPair) {
     this.#run = run;
     this.#regionPair = regionPair;
+  }
+
+  /** Updates each list through Paxos. Until then, blind writes to a list are ordered by their timestamps, not by real time. */
+  async createLists(): Promise<void> {
+    const client = this.#createClient(
+      this.#regionPair.eu.nodes,
+      this.#regionPair.random.fork('first changes'),
+    );
+    for (const key of keys) await client.performUntilDone(key, 'append');
   }
 
   async runClients(isAppendOnly: boolean): Promise<void> {
