@@ -47,6 +47,7 @@ import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { RequestAge } from './peers/rpc/request-age.ts';
 import { RequestHandler, type CrossEpochHandler } from './request-handler.ts';
 import { RegionReceiver } from './regions/region-receiver.ts';
+import { FormerHomeResponder } from './regions/former-home-responder.ts';
 import { RegionAntiEntropy } from './regions/region-anti-entropy.ts';
 import type { RegionPeers, RegionRequest } from './regions/region-peers.ts';
 import { RegionSender } from './regions/region-sender.ts';
@@ -148,6 +149,7 @@ export class EpochState {
   readonly regionAntiEntropy: RegionAntiEntropy | undefined;
   readonly regionSender: RegionSender | undefined;
   readonly #regionReceiver: RegionReceiver;
+  readonly #formerHomeResponder: FormerHomeResponder;
 
   constructor(services: NodeServices, epochConfig: EpochConfig, previous?: EpochState) {
     const { config, placement, removed, isRemoved, hasRegions } = epochConfig;
@@ -221,13 +223,13 @@ export class EpochState {
       incarnationOf: (peer) => health.incarnationOf(peer),
     }));
     const merkle = (this.merkle = createMerkleResponder(services, epochConfig, authority));
-    const silentMs = (peer: NodeId): number | undefined => health.silentMs(peer, clock.monotonicNow());
+    this.#formerHomeResponder = new FormerHomeResponder({ ...services, merkle });
     this.floor = new FloorAdvancer({
       ...services,
       nodeContext,
       removed,
       merkle,
-      silentMs,
+      silentMs: (peer) => health.silentMs(peer, clock.monotonicNow()),
       remoteRegions: regions,
     });
     const tracer = (this.tracer = new KeyTracer({ nodeContext, store, authority }));
@@ -273,7 +275,7 @@ export class EpochState {
       if (request.kind === 'put') return await this.#regionReceiver.handlePut(request, from);
       if (request.kind === 'get-pages') return await this.#pageExchange.handle(request);
       if (request.kind === 'floor-report') return await this.floor.handle(request);
-      return await this.merkle.handle(request);
+      return await this.#formerHomeResponder.handle(request);
     } catch (error) {
       return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
     }

@@ -129,6 +129,14 @@ export const interactionMutations: readonly Mutation[] = [
     tests: ['src/replica/regions/partial-failover.test.ts'],
   },
   {
+    name: 'move-waits-for-unreadable-records',
+    guarantee: 'a new home region does not miss a write that is unreadable for a while',
+    file: 'src/replica/regions/former-home-responder.ts',
+    find: 'homes?.isBeingFetched !== true',
+    replace: 'homes?.isBeingFetched !== undefined',
+    tests: failover,
+  },
+  {
     name: 'failover-time-survives-a-restart',
     guarantee: 'a value that was replicated before a failover never counts as written after it',
     file: 'src/replica/regions/home-moves.ts',

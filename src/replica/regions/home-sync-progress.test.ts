@@ -33,6 +33,16 @@ test('a new home region asks a prepare quorum of each partition, and each replic
   );
 });
 
+test('a replica that keeps failing is passed over', () => {
+  const former = new HomeSyncProgress([0], { n: 3, r: 2, w: 2 });
+  for (let pass = 0; pass < 4; pass++) {
+    const replicaId = former.nextReplica(0, stable, [e1, e2, e3]);
+    if (replicaId !== undefined && replicaId !== e1) former.markSynced(0, replicaId);
+    former.rotate();
+  }
+  assert.ok(former.isComplete(() => stable));
+});
+
 test('during a membership change, a new home region asks a quorum of both the old and the new owners', () => {
   const moving = jointReplicaSet([e1, e2, e3], [e2, e3, e4]);
   const former = new HomeSyncProgress([0], { n: 3, r: 2, w: 2 });

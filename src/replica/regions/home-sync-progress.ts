@@ -13,10 +13,16 @@ import { quorumSizes } from '../consensus/quorum-sizes.ts';
 export class HomeSyncProgress {
   readonly #quorumSize: number;
   readonly #syncedReplicas: ReadonlyMap<number, Set<NodeId>>;
+  #passCount = 0;
 
   constructor(ownedPartitions: readonly number[], quorum: QuorumSettings) {
     this.#quorumSize = quorumSizes(quorum).prepare;
     this.#syncedReplicas = new Map(ownedPartitions.map((partition) => [partition, new Set()]));
+  }
+
+  /** Makes `nextReplica` choose other replicas, so that one that keeps failing does not hold up the move. */
+  rotate(): void {
+    this.#passCount++;
   }
 
   markSynced(partition: number, replicaId: NodeId): void {
@@ -31,7 +37,8 @@ export class HomeSyncProgress {
   ): NodeId | undefined {
     const synced = this.#syncedReplicas.get(partition);
     if (synced === undefined || this.#isQuorum(synced, replicaSet)) return undefined;
-    return liveReplicas.find((replicaId) => !synced.has(replicaId));
+    const candidates = liveReplicas.filter((replicaId) => !synced.has(replicaId));
+    return candidates[this.#passCount % candidates.length];
   }
 
   /** Whether every partition has been synced with a prepare quorum, so that this node has all versions chosen by Paxos. */

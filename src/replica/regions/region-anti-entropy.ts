@@ -115,6 +115,7 @@ export class RegionAntiEntropy {
       }
       await this.#options.authority.promoteSynced(this.#options.nodeContext.isUp);
     }
+    this.#homeSync.rotate();
     if (this.#homes?.needsFetch === true && this.#homeSync.isComplete(region.replicaSetOf))
       this.#homes.markFetched();
   }
