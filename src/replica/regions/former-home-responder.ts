@@ -18,7 +18,7 @@ export interface FormerHomeResponderOptions {
   readonly merkle: Pick<MerkleResponder, 'handle'>;
   readonly store: Pick<Store, 'listCorrupt'>;
   readonly clock: Pick<Clock, 'monotonicNow'>;
-  readonly homes: Pick<HomeRegions, 'isBeingFetched'> | undefined;
+  readonly homes?: Pick<HomeRegions, 'isBeingFetched'>;
 }
 
 export class FormerHomeResponder {
