@@ -18,7 +18,7 @@ import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { callRouteOrUndefined } from '../program/api-client/typed-request.ts';
 import type { RouteReply } from '../program/api-client/routes.ts';
 import { toClusterMember, toClusterNodes } from '../config/record-nodes.ts';
-import { checkPartitionCount, joinFileName } from './join-cluster.ts';
+import { joinFileName } from './join-cluster.ts';
 import type { ServeSettings } from './serve-settings.ts';
 
 type RingReply = RouteReply<'GET /debug/ring'>;
@@ -36,7 +36,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
     joinRecord ??
     createInitialRecord(nodes.map(toClusterMember), { partitions, replicas: quorum.n });
   const hasNodeState = (await disk.list('')).some(({ name }) => name === nodeStatePath);
-  // A directory that has been used names its partition count itself. A joined or restored one has only the cluster record.
+  // A directory that has been used names its partition count itself. A restored one has only the cluster record.
   if (!hasNodeState) checkPartitionCount({ file: partitions, cluster: record.owners.length });
   const peers = toClusterNodes(record.members, settings).filter(({ id }) => id !== config.id);
   const rings = await Promise.all(
@@ -85,5 +85,15 @@ function checkReplicationFactor(
     'CONFIG_INVALID',
     `n is ${n} in ${nodesFile ?? joinFileName}, but this cluster keeps ${replicationFactor} copies of each key: ` +
       'n cannot change once a member has joined or left',
+  );
+}
+
+/** A store with another count than the cluster's would apply each partition's tombstone floor to the keys of other partitions. */
+function checkPartitionCount(counts: { readonly file: number; readonly cluster: number }): void {
+  if (counts.file === counts.cluster) return;
+  throw new StoreError(
+    'CONFIG_INVALID',
+    `the nodes file gives ${counts.file} partitions, but the cluster has ${counts.cluster}: ` +
+      `set "partitions": ${counts.cluster} in the nodes file`,
   );
 }

@@ -9,6 +9,7 @@ import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
+import { saveNodeState } from '../storage/node-files/node-state.ts';
 import { generateToken, hashToken } from '../frontends/access/password-hash.ts';
 import type { JoinConfig } from '../frontends/http/admin/members-routes.ts';
 import { checkCluster } from './cluster-check.ts';
@@ -163,27 +164,44 @@ test('a node without the users of its cluster neither joins nor starts', async (
   await assert.rejects(serve({ listen }), /n4 needs the nodes file of the cluster/);
 });
 
-test('a node whose nodes file has another partitioner or partition count does not join', async (t) => {
+test('a node whose nodes file has another partitioner does not join', async (t) => {
   const { folder, serve, member } = await setUp(t);
-  for (const [fields, message] of [
-    [{ partitioner: 'redis-slots' }, /partitioner is redis-slots .* set "partitioner": "murmur3"/],
-    [{ partitions: undefined }, /256 partitions.* set "partitions": 16/],
-  ] as const) {
-    await assert.rejects(serve({ listen, config: await writeNodesFile(folder, fields) }), message);
-  }
+  await assert.rejects(
+    serve({ listen, config: await writeNodesFile(folder, { partitioner: 'redis-slots' }) }),
+    /partitioner is redis-slots .* set "partitioner": "murmur3"/,
+  );
   assert.equal(member.node.members.record.members.length, 3);
   assert.deepEqual(await readdir(folder), ['nodes.json']);
 });
 
-test('a node that has joined does not create its store with another partition count', async (t) => {
+test('a node that joins takes the partition count from the cluster, unless its store has that of the nodes file', async (t) => {
   const { folder, serve } = await setUp(t);
-  await serve({ listen });
-  const settings = await serve({ config: await writeNodesFile(folder, { partitions: 32 }) });
-  const record = settings.joinRecord ?? assert.fail('the node has joined');
-  // Without other members, the check contacts no address.
-  const joinRecord = { ...record, members: record.members.slice(-1) };
+  const config = await writeNodesFile(folder, { partitions: undefined });
+  const joined = await serve({ listen, config });
+  assert.deepEqual([joined.config.partitions, joined.sharedFields['partitions']], [16, 16]);
+  for (const partitions of [16, 256]) {
+    await saveNodeState(new FileDisk({ root: folder }), {
+      ...{
+        nodeId: joined.config.id,
+        clusterName: 'shop',
+        partitions,
+        generation: 'abc123',
+        generationSince: 0,
+      },
+      ...{ incarnation: 1, clockBoundWallMs: 0, promisedUntilWallMs: 0 },
+    });
+    const restarted = await serve({ config });
+    assert.equal(restarted.config.partitions, partitions);
+    assert.equal(/but the cluster has 16/.test(restarted.warnings.join()), partitions === 256);
+  }
+});
+
+test('a restored node does not create its store with another partition count', async (t) => {
+  const { folder, serve } = await setUp(t);
+  const settings = await serve({ listen });
+  const config = { ...settings.config, partitions: 32 };
   await assert.rejects(
-    checkCluster(new FileDisk({ root: folder }), { ...settings, joinRecord }),
+    checkCluster(new FileDisk({ root: folder }), { ...settings, config }),
     /32 partitions.* set "partitions": 16/,
   );
 });

@@ -96,7 +96,7 @@ export async function joinCluster(
 ): Promise<JoinState> {
   const { seed, zone, dataDirectory, certificate, fileConfig } = options;
   await requireCertificateFiles(certificate);
-  if (fileConfig !== undefined) await checkPartitioning(seed, fileConfig);
+  if (fileConfig !== undefined) await checkSeedPartitioner(seed, fileConfig);
   const members = workers.map((worker) => {
     const { disk: _, ...member } = toClusterMember(worker);
     return { ...member, zone };
@@ -123,28 +123,13 @@ export async function joinCluster(
   return joinState;
 }
 
-/**
- * Throws `CONFIG_INVALID` if the nodes file gives another partition count than the cluster has. A store with another count would apply each
- * partition's tombstone floor and authority to the keys of other partitions.
- */
-export function checkPartitionCount(counts: { readonly file: number; readonly cluster: number }): void {
-  if (counts.file === counts.cluster) return;
-  throw new StoreError(
-    'CONFIG_INVALID',
-    `the nodes file gives ${counts.file} partitions, but the cluster has ${counts.cluster}: ` +
-      `set "partitions": ${counts.cluster} in the nodes file`,
-  );
-}
-
-/** Throws `CONFIG_INVALID` if the seed's cluster maps keys to partitions differently. The join request reports a seed that fails. */
-async function checkPartitioning(
+/** Throws `CONFIG_INVALID` if the seed's cluster has another partitioner. The join request reports a seed that fails. */
+async function checkSeedPartitioner(
   seed: Address,
-  { partitions, partitioner = 'murmur3' }: PartitionerSettings,
+  { partitioner = 'murmur3' }: PartitionerSettings,
 ): Promise<void> {
   const ring = await callRouteOrUndefined(seed, 'GET /ring');
-  if (ring === undefined) return;
-  checkPartitionCount({ file: partitions, cluster: ring.replicas.length });
-  if (ring.partitioner === partitioner) return;
+  if (ring === undefined || ring.partitioner === partitioner) return;
   throw new StoreError(
     'CONFIG_INVALID',
     `the partitioner is ${partitioner} in the nodes file, but ${ring.partitioner} in the cluster: ` +

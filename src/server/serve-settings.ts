@@ -9,6 +9,8 @@ import { join } from 'node:path';
 
 import { isNodeId, type Durability, type NodeConfig, type NodeId } from '../core/config.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
+import { FileDisk } from '../platform/disk/file-disk.ts';
+import { loadNodeState } from '../storage/node-files/node-state.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
 import { chooseNode } from '../program/api-client/choose-node.ts';
@@ -159,7 +161,8 @@ export async function resolveServeSettings(
         `All nodes must agree on it, so set "workers": ${requestedCount} for ${id} in the nodes file of every node.`,
     );
   }
-  const resolved = mergeSettings(settings, options, findWorker(settings, node, options.worker));
+  const merged = mergeSettings(settings, options, findWorker(settings, node, options.worker));
+  const resolved = joinState === undefined ? merged : await withPartitionCount(merged, joinState.record);
   const members =
     joinState === undefined
       ? settings.nodes
@@ -316,6 +319,21 @@ async function resolveJoinedSettings(
   }
   if (file === undefined) return await parseSharedSettings(settings, { nodes: localNodes, path });
   return { ...file, nodes: [...file.nodes.filter((node) => !localNodes.includes(node)), ...localNodes] };
+}
+
+/** Gives a joined node the cluster's partition count. The default of its nodes file depends on how many nodes the file lists. */
+async function withPartitionCount(settings: ServeSettings, record: ClusterRecord): Promise<ServeSettings> {
+  const { config, sharedFields, dataDirectory } = settings;
+  const partitions = record.owners.length;
+  if (config.partitions === partitions) return settings;
+  // A state that cannot be read is reported when the node starts.
+  const state = await loadNodeState(new FileDisk({ root: dataDirectory })).catch(() => undefined);
+  // compat(0.3.0): that release created the store with the count of the nodes file.
+  if (state?.partitions === config.partitions) {
+    const warning = `this node's store has ${config.partitions} partitions, but the cluster has ${partitions}: replace the node, or start it with an empty data directory`;
+    return { ...settings, warnings: [...settings.warnings, warning] };
+  }
+  return { ...settings, config: { ...config, partitions }, sharedFields: { ...sharedFields, partitions } };
 }
 
 async function standalone(
