@@ -323,7 +323,11 @@ class WaiterQueue {
     };
     const sessions = batch.map(({ session }) => session);
     const span = batch.find((waiter) => waiter.span !== undefined)?.span;
-    const outcome = await this.#update(sessions, { work: popForBatch, span }).catch(errorToReply);
+    let isKeyUnavailable = false;
+    const onUnavailable = (): void => void (isKeyUnavailable = true);
+    const outcome = await this.#update(sessions, { work: popForBatch, span, onUnavailable }).catch(
+      errorToReply,
+    );
     const { taken: results, expiresAtMs } = 'kind' in outcome ? emptyPopResult : outcome;
     const failure = 'kind' in outcome ? outcome : undefined;
     const isOutcomeUnknown = failure?.text.startsWith('UNKNOWN') === true;
@@ -338,9 +342,30 @@ class WaiterQueue {
       } else waiter.sendReply(popped.reply);
     }
     if (undelivered.length > 0) await this.#restore(undelivered, expiresAtMs);
-    if (failure !== undefined) this.#retryOrFail(failure, isOutcomeUnknown || isTemporary(failure));
-    // Read the key again, since it may still have elements for other clients.
-    else if (results.size > 0 || batch.every(({ hasReplied }) => hasReplied)) void this.recheckAll();
+    if (failure === undefined) {
+      // Read the key again, since it may still have elements for other clients.
+      if (results.size > 0 || batch.every(({ hasReplied }) => hasReplied)) void this.recheckAll();
+    } else if (isOutcomeUnknown || isKeyUnavailable) this.#retryOrFail(failure, true);
+    else await this.#isolateFailure(batch, failure);
+  }
+
+  /** Handles a refused update that a single client may have caused, such as a `BLMOVE` whose destination is too large or has no quorum. */
+  async #isolateFailure(batch: readonly Waiter[], failure: ErrorReply): Promise<void> {
+    const [waiter] = batch;
+    if (waiter === undefined || batch.length > 1) {
+      const half = Math.ceil(batch.length / 2);
+      for (const part of [batch.slice(0, half), batch.slice(half)]) {
+        const available = part.filter((candidate) => this.#isAvailableOrDefer(candidate));
+        if (available.length > 0) await this.#serve(available);
+      }
+    } else if (isTemporary(failure)) {
+      // The client goes to the back of the queue, since a batch may not reach the clients behind it.
+      if (this.#waiters.delete(waiter)) this.#waiters.add(waiter);
+      this.#retryOrFail(failure, true);
+    } else {
+      waiter.unblock(failure);
+      void this.recheckAll();
+    }
   }
 
   /**
@@ -349,7 +374,7 @@ class WaiterQueue {
    */
   #update<Result>(
     sessions: readonly Session[],
-    operation: Pick<OperationRequest<Result>, 'work' | 'span'>,
+    operation: Pick<OperationRequest<Result>, 'work' | 'span' | 'onUnavailable'>,
   ): Promise<Result | ErrorReply> {
     const graceMs = clientLimits.redisPopGraceMs;
     return runOperation(this.#server, sessions, { ...operation, mode: 'update', keys: [this.key], graceMs });
