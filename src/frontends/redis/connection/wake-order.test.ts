@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
+import { RemoteHome } from '../../../../test/support/frontends/remote-home.ts';
 import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { createDeferred } from '../../../core/async/deferred.ts';
@@ -94,6 +96,24 @@ test('without atomic transactions, waking writes run singly', async (context) =>
   });
 });
 
+test('in a transaction that runs as separate commands, waking writes wait for the earlier other writes', async (context) => {
+  const { node, connect } = await startRedisHarness(context, { transactions: 'batch' });
+  const client = await connect();
+  const change = node.changeRecords.bind(node);
+  const steps: string[] = [];
+  node.changeRecords = async (asked) => {
+    const key = Buffer.from(asked.key).toString();
+    steps.push(`start ${key}`);
+    await yieldToEventLoop();
+    steps.push(`end ${key}`);
+    return await change(asked);
+  };
+  client.send(pipelineOf(['MULTI', 'HSET j1 a 1', 'ZADD q1 1 j1', 'HSET j2 a 1', 'ZADD q2 1 j2', 'EXEC']));
+  assert.equal((await client.replies(6)).at(-1), `*4\r\n${':1\r\n'.repeat(4)}`);
+  assert.deepEqual(steps.slice(0, 2), ['start j1', 'start j2']);
+  for (const n of [1, 2]) assert.ok(steps.indexOf(`end j${n}`) < steps.indexOf(`start q${n}`), steps.join());
+});
+
 test('waking writes run singly if their transaction is refused, and never again if its outcome is unknown', async (context) => {
   const { node, connect } = await startRedisHarness(context);
   const client = await connect();
@@ -108,6 +128,26 @@ test('waking writes run singly if their transaction is refused, and never again 
   assert.deepEqual(await push(), [':1', ':1', ':1']);
   outcome = { kind: 'unknown', code: 'QUORUM_NOT_MET', attempts: [], message: 'no majority answered' };
   assert.deepEqual(await push(), ['-UNKNOWN', '-UNKNOWN', ':1']);
+});
+
+test('waking writes take effect once if their keys move to another region while they are parked', async (context) => {
+  const [node, homeNode] = [new MemoryNode(), new MemoryNode()];
+  const link = new RemoteHome(node, homeNode);
+  const { home } = node.members.regions;
+  Object.assign(home, { hasRemoteHomes: false });
+  await startRedisHarness(context, { node: homeNode });
+  const client = await (await startRedisHarness(context, { node })).connect();
+  const change = node.changeRecords.bind(node);
+  node.changeRecords = async (asked) => {
+    await yieldToEventLoop();
+    const outcome = await change(asked);
+    Object.assign(node.members.record, { regions: { here: 'us', home: 'eu', others: [{ name: 'eu' }] } });
+    Object.assign(home, { hasRemoteHomes: true });
+    return outcome;
+  };
+  client.send(pipelineOf(['HSET job a 1', 'RPUSH a 1', 'RPUSH b 1']));
+  assert.deepEqual(await client.replies(3), [':1\r\n', ':1\r\n', ':1\r\n']);
+  assert.notEqual(link.sent.length, 0);
 });
 
 test('a script on its own key does not wait for earlier writes', async (context) => {

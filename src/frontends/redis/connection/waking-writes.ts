@@ -85,8 +85,9 @@ export class WakingWrites {
     const calls = writes.map(toCall);
     const keys = calls.flatMap(({ command, args }) => args[command.keyIndex ?? 1] ?? []);
     session.request = first;
+    // A region may have been added since the writes were parked. The reply of a forwarded transaction could not be split.
     const transactionReply: Reply | undefined =
-      writes.length > 1 && session.canRunAtomically(keys)
+      writes.length > 1 && canShareTransaction(session) && session.canRunAtomically(keys)
         ? await new Transaction(0, calls).run(session).catch(errorToReply)
         : undefined;
     const isOutcomeUnknown =
