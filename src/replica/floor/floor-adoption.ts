@@ -8,13 +8,14 @@
  * Versions newer than the floor are left to anti-entropy.
  */
 
+import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PartitionFloor } from '../../protocol/anti-entropy-messages.ts';
 import type { PurgeResult, Store } from '../../storage/store.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { limits } from '../../core/limits.ts';
-import { compareTokens, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { compareTokens, formatToken, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { equalHashes, type HashedVersion } from '../../core/merkle/range-hash.ts';
 import type { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
 
@@ -67,14 +68,34 @@ export async function dropStrays(options: {
     const belowFloor = listing.versions.filter(({ wallMs }) => wallMs <= floorMs);
     if (belowFloor.length > 0) {
       const remoteIds = await fetchVersionIds(client, { first: range.first, last: lastToken });
-      droppedCount += await store.dropStrays(
-        partition,
-        belowFloor.filter((version) => !remoteIds.has(versionId(version))),
-      );
+      const unlisted = belowFloor.filter((version) => !remoteIds.has(versionId(version)));
+      droppedCount += await store.dropStrays(partition, await confirmStrays(client, unlisted));
     }
     range = listing.next === undefined ? undefined : { first: listing.next, last: partitionRange.last };
   }
   return droppedCount;
+}
+
+/**
+ * Returns those of `versions` that the peer really lacks. Its listings leave out unreadable versions, but its token summaries include them.
+ * `versions` must be in token order.
+ */
+async function confirmStrays(
+  client: AntiEntropyClient,
+  versions: readonly HashedVersion[],
+): Promise<readonly HashedVersion[]> {
+  const strays: HashedVersion[] = [];
+  for (let start = 0; start < versions.length; start += limits.merkleTokensPerRequest) {
+    const batch = versions.slice(start, start + limits.merkleTokensPerRequest);
+    const tokens = new Map(batch.map(({ token }) => [formatToken(token), token]));
+    const summaries = await client.fetchTokenSummaries([...tokens.values()]);
+    const newestByToken = new Map([...tokens.keys()].map((name, index) => [name, summaries[index]?.newest]));
+    for (const version of batch) {
+      const newest = newestByToken.get(formatToken(version.token));
+      if (newest !== undefined && compareTimes(newest, version) !== 0) strays.push(version);
+    }
+  }
+  return strays;
 }
 
 async function fetchVersionIds(client: AntiEntropyClient, range: TokenRange): Promise<ReadonlySet<string>> {

@@ -391,3 +391,23 @@ test('a removed member is awaited for a while, or until it is removed again, and
     await until(stage, () => [4, 5].every((number) => !stage.machine(number).isRunning));
     assert.equal((await stage.node(1).get({ key: keyOf(0) })).kind, 'missing', 'it came too late');
   }));
+
+test('new owners keep the old records that one former owner cannot read for a while', () =>
+  withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 3_000 } }, async (stage) => {
+    await join(stage, 5);
+    // The tombstone floors pass the records.
+    await stage.world.sleep(12 * second);
+    await stage.node(3).members.wish(new Map([1, 2].map((number) => [id(number), { go: 'leave' }])));
+    const { disk, store } = stage.machine(3);
+    const cancel = disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
+    const applied = apply(stage, 3);
+    // Anti-entropy soon replaces the unreadable records, so they must be found unreadable again and again.
+    for (let pass = 0; pass < 100; pass++) {
+      await store?.scrub({ bytesPerSecond: 1e12 });
+      await stage.world.sleep(second / 50);
+    }
+    cancel();
+    await applied;
+    await assertAllFound(stage, [4, 5]);
+    for (const number of [4, 5]) assert.equal(countKeysByNode(stage)[id(number)], keys);
+  }));
