@@ -422,3 +422,24 @@ for (const isRepaired of [true, false]) {
       assert.deepEqual(await ask(us.nodes[0], 'LRANGE order:log 0 -1'), ['replicated', 'late']);
     }));
 }
+
+test('a transaction is dropped whole although the new home last compared with a node that was cut off from it', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, world } = regions;
+    const ask = await linked(regions);
+    const ids = [...eu.nodes, ...us.nodes].map(({ id }) => id);
+    const majority = ids.slice(1, 3);
+    eu.network.partition(
+      majority,
+      ids.filter((id) => !majority.includes(id)),
+    );
+    await world.sleep(5 * second);
+    await ask(eu.nodes[1], 'MULTI', 'INCR order:a', 'INCR order:b', 'EXEC');
+    await world.sleep(15 * second);
+    regions.partition();
+    eu.network.rejoin(ids.slice(0, 1), majority);
+    await takeOver(regions, 'order:');
+    assert.equal(await ask(us.nodes[0], 'SET order:a us'), 'OK');
+    await reconcile(regions);
+    assert.deepEqual(await ask(us.nodes[0], 'MGET order:a order:b'), ['us', null]);
+  }));

@@ -36,7 +36,10 @@ export interface RegionAntiEntropyOptions {
   readonly store: Store;
   readonly authority: PartitionAuthority;
   readonly treeCompleteness: Pick<TreeCompleteness, 'fillPartition'>;
-  readonly regions: Pick<RegionPeers, 'activeRegions' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
+  readonly regions: Pick<
+    RegionPeers,
+    'activeRegions' | 'isUp' | 'statusOf' | 'incarnationOf' | 'clockAheadMs'
+  >;
   readonly health: Pick<PeerHealth, 'statusOf'>;
   /** The status that this node reports in heartbeats. */
   readonly status: () => NodeStatus;
@@ -137,10 +140,16 @@ export class RegionAntiEntropy {
       const peer =
         liveReplicas.find((replicaId) => authority.needsComparison(partition, replicaId)) ??
         formerHomeReplica ??
+        liveReplicas.find((replicaId) => !this.#mayBeCutOff(replicaId)) ??
         liveReplicas[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
     return byPeer;
+  }
+
+  /** A peer that is cut off from its own region lacks that region's latest writes, so a comparison with it says nothing about the lag. */
+  #mayBeCutOff(peer: NodeId): boolean {
+    return this.#options.regions.statusOf(peer)?.masterView?.isEligible === false;
   }
 
   /** The partitions that this node compares with the other region on behalf of all local replicas. */
@@ -213,7 +222,7 @@ export class RegionAntiEntropy {
           if (countsForMove && peerAuthority === 'yes' && receiver.unresolvedCount === unresolvedCount)
             this.#homeSync.markSynced(partition, peer);
           // The comparison excluded versions younger than `inFlightGraceMs`.
-          this.#comparedAtMs.set(partition, startedAtMs - inFlightGraceMs);
+          if (!this.#mayBeCutOff(peer)) this.#comparedAtMs.set(partition, startedAtMs - inFlightGraceMs);
         },
         onFetched: (count) => observer.count('regions.fetched', count),
         onRefused: (records) => observer.count('regions.refused', records),
