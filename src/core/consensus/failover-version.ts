@@ -27,7 +27,9 @@ export function decideFailoverOutcome(
   const isDropped = isPartOfTransaction && (version.isIntent || !includesLastTransaction(base, version));
   if (base === undefined) return isDropped ? 'override' : 'adopt';
   const writeTime = lastWriteTime(base);
-  const isCopy = compareTimes(writeTime, valueTime(base)) < 0;
+  // A replayed delete may keep the write time of a local ancestor (late-write.ts). An adopted value has no ancestor with its write time.
+  const isInherited = base.history?.ancestors.some((ancestor) => compareTimes(ancestor, writeTime) === 0);
+  const isCopy = compareTimes(writeTime, valueTime(base)) < 0 && isInherited !== true;
   const isChangedLocally = writeTime.wallMs > sinceMs && !isCopy;
   if (!isDropped && !isChangedLocally && compareTimes(lastWriteTime(version), writeTime) > 0) return 'adopt';
   return compareDots(base, version) >= 0 ? 'superseded' : 'override';

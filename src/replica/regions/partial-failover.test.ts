@@ -13,6 +13,9 @@ import {
   second,
   type TwoRegions,
 } from '../../../test/support/sim/two-regions.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
+import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 
@@ -442,4 +445,28 @@ test('a transaction is dropped whole although the new home last compared with a 
     assert.equal(await ask(us.nodes[0], 'SET order:a us'), 'OK');
     await reconcile(regions);
     assert.deepEqual(await ask(us.nodes[0], 'MGET order:a order:b'), ['us', null]);
+  }));
+
+test('a hinted delete of the new home is kept although it was replayed over a rewritten expiry update', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    await ask(eu.nodes[0], 'INCR order:1');
+    await until(() => areInSync(regions));
+    regions.partition();
+    await takeOver(regions, 'order:');
+    await world.sleep(second);
+    const key = bytes('order:1');
+    const dot = { wallMs: first(us).wallNow(), counter: 0, actor: 'u1.hinted' };
+    await world.sleep(second);
+    assert.equal(await ask(us.nodes[0], 'EXPIRE order:1 3600'), 1);
+    const decide = () => ({ mutation: { kind: 'keep' } as const, result: undefined });
+    assert.equal((await first(us).update({ key, isRewrite: true, decide })).kind, 'done');
+    const [holder, target] = us.nodes;
+    assert.ok(holder !== undefined && target !== undefined);
+    await holder.store?.putHint(target.id, encodeRecord({ key, dot, tombstone: true }, crc32, murmur3));
+    await until(() => holder.store?.hints().length === 0);
+    await ask(eu.nodes[0], 'INCR order:1');
+    await reconcile(regions);
+    assert.equal(await ask(us.nodes[0], 'GET order:1'), null);
   }));
