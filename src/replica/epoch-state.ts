@@ -214,7 +214,7 @@ export class EpochState {
       regionSender: this.regionSender,
       blockingKeys: new BlockingKeys(services.clock),
     });
-    const receiver = (this.#regionReceiver = createRegionReceiver(nodeContext, services));
+    const receiver = (this.#regionReceiver = createRegionReceiver(nodeContext, services, authority));
     const antiEntropy = (this.antiEntropy = new AntiEntropy({
       nodeContext,
       store,
@@ -313,8 +313,9 @@ export class EpochState {
 function createRegionReceiver(
   nodeContext: NodeContext,
   { messages, groupKeys, health, store }: Pick<NodeServices, 'messages' | 'groupKeys' | 'health' | 'store'>,
+  authority: PartitionAuthority,
 ): RegionReceiver {
-  return new RegionReceiver(nodeContext, health, store, (records) =>
+  return new RegionReceiver(nodeContext, health, store, authority, (records) =>
     messages.keyNotifications.onRemoteRecords(records, (record) => groupKeys.has(record)),
   );
 }

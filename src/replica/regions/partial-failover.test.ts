@@ -470,3 +470,18 @@ test('a hinted delete of the new home is kept although it was replayed over a re
     await reconcile(regions);
     assert.equal(await ask(us.nodes[0], 'GET order:1'), null);
   }));
+
+test('a replica of the new home that is rebuilt before the floor has passed them keeps the replicated transactions', () =>
+  withTwoRegions({ quorum: singleReplicas.quorum }, async (regions) => {
+    const { eu, us, until } = regions;
+    const ask = await linked(regions);
+    await ask(eu.nodes[0], 'MULTI', ...orders.map((key) => `INCR ${key}`), 'EXEC');
+    await until(() => areInSync(regions));
+    regions.partition();
+    await takeOver(regions, 'order:');
+    await reconcile(regions);
+    us.nodes[0]?.replaceDisk();
+    assert.ok(await us.startAll(10 * second));
+    await until(() => areInSync(regions), 20);
+    await assertOrders(regions, ask);
+  }));

@@ -19,6 +19,8 @@ import { isBelowFloor } from '../../core/floor/tombstone-floor.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { buildRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
+import type { LateVersion } from '../../core/ring/home-regions.ts';
 import { currentReplicas } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { hasSiblings } from '../../core/siblings/sibling-record.ts';
@@ -26,6 +28,7 @@ import type { Store } from '../../storage/store.ts';
 import type { PutRequest, RefusedRecord, PutReply } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 
 /** A record to be stored on one replica, with its index in the received batch. */
@@ -68,6 +71,7 @@ export class RegionReceiver {
   readonly #nodeContext: NodeContext;
   readonly #health: Pick<PeerHealth, 'currentStatusOf'>;
   readonly #floors: Pick<Store, 'partitionFloor'>;
+  readonly #authority: Pick<PartitionAuthority, 'isAuthoritative'>;
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
   /** `onStored` is called with each batch of records after the batch has been sent to the local replicas. */
@@ -75,11 +79,13 @@ export class RegionReceiver {
     nodeContext: NodeContext,
     health: Pick<PeerHealth, 'currentStatusOf'>,
     floors: Pick<Store, 'partitionFloor'>,
+    authority: Pick<PartitionAuthority, 'isAuthoritative'>,
     onStored: (records: readonly StoredRecord[]) => void,
   ) {
     this.#nodeContext = nodeContext;
     this.#health = health;
     this.#floors = floors;
+    this.#authority = authority;
     this.#onStored = onStored;
   }
 
@@ -139,9 +145,10 @@ export class RegionReceiver {
     pages?: readonly RunPage[],
   ): Promise<ReceiveResult> {
     const { homes, consensus } = this.#nodeContext;
-    const lateVersions = incomingRecords.map((record) =>
-      this.#isAlwaysMerged(record) ? undefined : homes?.detectLateVersion(record),
-    );
+    const lateVersions = incomingRecords.map((record) => {
+      const lateVersion = this.#isAlwaysMerged(record) ? undefined : homes?.detectLateVersion(record);
+      return lateVersion && this.#restoresLostVersion(record, lateVersion) ? undefined : lateVersion;
+    });
     const deferredIndexes = this.#findDeferred(incomingRecords);
     const mergeableIndexes = incomingRecords.flatMap((record, index) => {
       if (deferredIndexes.has(index)) return [];
@@ -179,6 +186,18 @@ export class RegionReceiver {
     const { siblingKeys, placement } = this.#nodeContext;
     const floorMs = this.#floors.partitionFloor(partitionOf(record.token, placement.partitions));
     return siblingKeys.has(record) || isBelowFloor(record.version, floorMs);
+  }
+
+  /**
+   * Whether a replica that is being rebuilt must merge a version from before the failover. The reconciliation has overridden every
+   * transaction that was to be dropped. A round would now take the lost version for another of those, and delete the key in both regions.
+   */
+  #restoresLostVersion(record: StoredRecord, { sinceMs }: LateVersion): boolean {
+    const { homes, placement } = this.#nodeContext;
+    const isReconciled =
+      placement.level >= featureLevels.reconciledFailovers && homes?.isReconciling === false;
+    const partition = partitionOf(record.token, placement.partitions);
+    return isReconciled && record.wallMs <= sinceMs && !this.#authority.isAuthoritative(partition);
   }
 
   /** The indexes of the records that must wait until this node knows whether its region has taken over their keys. */
