@@ -23,6 +23,8 @@ export interface ListOperation {
   endMicros?: number;
   /** True if the operation definitely had no effect. */
   isRefused?: boolean;
+  /** True if the operation was sent as a blind write. */
+  isBlind?: boolean;
   /** The version and the list after the operation, from its reply. Undefined if the reply only confirmed the update. */
   result?: { readonly dot: Dot; readonly list: readonly number[] };
 }

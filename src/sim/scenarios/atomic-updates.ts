@@ -256,6 +256,7 @@ export class ListClient {
   async #put(operation: ListOperation, finish: (result: ListOperation['result']) => void): Promise<void> {
     const { id, key } = operation;
     const request = { key: encoder.encode(key), value: encoder.encode(String(id)) };
+    operation.isBlind = true;
     const outcome = await this.#atomicClient.client.call(this.#atomicClient.pickCoordinator(key), (api) =>
       api.put(request),
     );
@@ -271,8 +272,19 @@ export class ListClient {
       sendUpdate(api, { id, key, kind, isTree, ...retry }),
     );
     if (outcome?.kind === 'repeated') finish(undefined);
+    if (outcome?.kind !== 'done' || (kind === 'begin' && this.#mayBeReplayed(outcome.result))) return;
     // A deleted key may have no version.
-    if (outcome?.kind === 'done') finish(outcome.dot && { dot: outcome.dot, list: outcome.result });
+    finish(outcome.dot && { dot: outcome.dot, list: outcome.result });
+  }
+
+  /**
+   * Whether the list may come from a replayed hint. An update that changes nothing can then return the write's own id, which does not show
+   * when the write took effect (W4).
+   */
+  #mayBeReplayed(list: readonly number[]): boolean {
+    return this.#run.operations.some(
+      ({ id, isBlind, result }) => id === list.at(-1) && isBlind === true && result === undefined,
+    );
   }
 }
 
