@@ -105,7 +105,7 @@ export class AtomicUpdates implements Consensus {
       ledgers: this.#ledgers,
       leases: new KeyLeases(() => this.#nodeContext, this.#replicaSetOf),
       read: (key) => this.#read(key),
-      validateHome: (key) => validateUpdateHome(homes.getHome(key)),
+      validateKey: (key) => validateUpdateHome(homes.getHome(key)) ?? validateNotReserved(key),
     };
     this.#queues = new KeyQueues(nodeContext.clock, (batch) => new BatchRounds(batch, roundOptions).start());
   }

@@ -21,7 +21,7 @@ export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
   /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;
   /** Returns an error if clients can't update this record in this region. */
-  readonly validateHome: (key: NamedKey) => Refusal | undefined;
+  readonly validateKey: (key: NamedKey) => Refusal | undefined;
 }
 
 /**

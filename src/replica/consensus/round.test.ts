@@ -123,7 +123,7 @@ class ScriptedReplicas {
         () => holders,
       ),
       read: () => assert.fail('this node is never sure of its own copy'),
-      validateHome: () => undefined,
+      validateKey: () => undefined,
     };
     this.#queues = new KeyQueues(clock, (batch) => new BatchRounds(batch, options).start());
   }

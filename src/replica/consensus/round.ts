@@ -184,7 +184,7 @@ export class Round {
     }
     for (const key of records) {
       if (this.#nodeContext.siblingKeys.has(key)) update.fail(siblingsRefusal);
-      const problem = purpose === 'request' ? this.#options.validateHome(key) : undefined;
+      const problem = purpose === 'request' ? this.#options.validateKey(key) : undefined;
       if (problem !== undefined) update.fail(problem);
     }
   }
