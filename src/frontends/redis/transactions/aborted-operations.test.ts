@@ -319,9 +319,10 @@ test('a script changes nothing if one of its commands meets more members or keys
   }
 });
 
-test('a script cannot write a transaction record through a key that it has not declared', async (context) => {
-  const { call } = await startRedisHarness(context);
-  const script = "redis.call('INCR', KEYS[1]) return redis.pcall('SET', '@db0/steps/n1/0', 'x')";
-  assert.match(await call('EVAL', script, '1', 'counter'), /reserved for internal use/);
-  assert.equal(await call('EXISTS', 'counter'), ':0\r\n');
-});
+test('a script cannot write a transaction record through a key that it has not declared', () =>
+  withSimCluster({ nodes: 3 }, async (stage) => {
+    const client = clientsOf(stage)(1);
+    const script = `"redis.call('INCR', KEYS[1]) return redis.pcall('SET', '@db0/steps/n1/0', 'x')"`;
+    assert.match(String(await client.call(`EVAL ${script} 1 counter`)), /reserved for internal use/);
+    assert.equal(await client.call('EXISTS counter'), 0);
+  }));
