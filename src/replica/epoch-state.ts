@@ -47,7 +47,7 @@ import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { RequestAge } from './peers/rpc/request-age.ts';
 import { RequestHandler, type CrossEpochHandler } from './request-handler.ts';
 import { RegionReceiver } from './regions/region-receiver.ts';
-import { FormerHomeResponder } from './regions/former-home-responder.ts';
+import { TransferResponder } from './repair/transfer-responder.ts';
 import { RegionAntiEntropy } from './regions/region-anti-entropy.ts';
 import type { RegionPeers, RegionRequest } from './regions/region-peers.ts';
 import { RegionSender } from './regions/region-sender.ts';
@@ -149,7 +149,7 @@ export class EpochState {
   readonly regionAntiEntropy: RegionAntiEntropy | undefined;
   readonly regionSender: RegionSender | undefined;
   readonly #regionReceiver: RegionReceiver;
-  readonly #formerHomeResponder: FormerHomeResponder;
+  readonly #responder: TransferResponder;
 
   constructor(services: NodeServices, epochConfig: EpochConfig, previous?: EpochState) {
     const { config, placement, removed, isRemoved, hasRegions } = epochConfig;
@@ -223,7 +223,7 @@ export class EpochState {
       incarnationOf: (peer) => health.incarnationOf(peer),
     }));
     const merkle = (this.merkle = createMerkleResponder(services, epochConfig, authority));
-    this.#formerHomeResponder = new FormerHomeResponder({ ...services, merkle });
+    const responder = (this.#responder = new TransferResponder({ ...services, placement, merkle }));
     this.floor = new FloorAdvancer({
       ...services,
       nodeContext,
@@ -234,7 +234,7 @@ export class EpochState {
     });
     const tracer = (this.tracer = new KeyTracer({ nodeContext, store, authority }));
     this.isWritable = (node) => health.statusOf(node)?.isWritable !== false;
-    this.antiEntropyRequests = new AntiEntropyRequests({ ...services, antiEntropy, merkle, tracer });
+    this.antiEntropyRequests = new AntiEntropyRequests({ ...services, antiEntropy, responder, tracer });
     this.handler = new RequestHandler({
       ...services,
       replica: this.replica,
@@ -275,7 +275,7 @@ export class EpochState {
       if (request.kind === 'put') return await this.#regionReceiver.handlePut(request, from);
       if (request.kind === 'get-pages') return await this.#pageExchange.handle(request);
       if (request.kind === 'floor-report') return await this.floor.handle(request);
-      return await this.#formerHomeResponder.handle(request);
+      return await this.#responder.handleRemote(request);
     } catch (error) {
       return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
     }

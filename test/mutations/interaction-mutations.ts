@@ -131,10 +131,18 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'move-waits-for-unreadable-records',
     guarantee: 'a new home region does not miss a write that is unreadable for a while',
-    file: 'src/replica/regions/former-home-responder.ts',
-    find: 'homes?.isBeingFetched !== true',
-    replace: 'homes?.isBeingFetched !== undefined',
+    file: 'src/replica/repair/transfer-responder.ts',
+    find: 'homes?.isBeingFetched === true',
+    replace: 'homes?.isBeingFetched === undefined',
     tests: failover,
+  },
+  {
+    name: 'rebalance-waits-for-unreadable-records',
+    guarantee: 'a new replica does not miss a record that is unreadable for a while',
+    file: 'src/replica/repair/transfer-responder.ts',
+    find: 'this.#newReplicas.has(from)',
+    replace: 'this.#newReplicas.size < 0',
+    tests: ['src/replica/members/members.test.ts'],
   },
   {
     name: 'failover-time-survives-a-restart',

@@ -411,3 +411,32 @@ test('new owners keep the old records that one former owner cannot read for a wh
     await assertAllFound(stage, [4, 5]);
     for (const number of [4, 5]) assert.equal(countKeysByNode(stage)[id(number)], keys);
   }));
+
+for (const seconds of [0.3, 10]) {
+  test(`a sole replica that leaves hands over the records that it cannot read for ${seconds} s`, () =>
+    withJoinedNode(
+      { quorum: { n: 1, r: 1, w: 1 }, timing: { floorMs: 1_000, floorLagMs: 3_000 } },
+      async (stage) => {
+        await stage.world.sleep(12 * second);
+        await stage.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
+        const { disk, store } = stage.machine(1);
+        const cancel = disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
+        await store?.scrub({ bytesPerSecond: 1e12 });
+        const applied = apply(stage, 3);
+        await stage.world.sleep(seconds * second);
+        cancel();
+        await applied;
+        await assertAllFound(stage, [4]);
+      },
+    ));
+}
+
+test('a node whose disk stays unreadable can leave', () =>
+  withJoinedNode({}, async (stage) => {
+    await stage.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
+    const { disk, store } = stage.machine(1);
+    disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
+    await store?.scrub({ bytesPerSecond: 1e12 });
+    await apply(stage, 3);
+    await assertAllFound(stage, [4]);
+  }));

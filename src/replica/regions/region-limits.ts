@@ -24,11 +24,6 @@ export const regionLimits = {
   forwardBufferBytesMax: 256 * 1024 * 1024,
   /** The pause between anti-entropy comparisons while keys are waiting to move to this region. */
   homeMovePauseMs: 100,
-  /**
-   * How long keys that move to another region wait for an unreadable record to be repaired. The record may have no other copy, so the wait
-   * must end.
-   */
-  repairWaitMsMax: 30_000,
   /** The maximum replication lag at which keys may be moved to a region. */
   lagMsMax: 5_000,
   /** Clock offsets between two regions are ignored up to this size, because heartbeats measure them only to within about a second. */

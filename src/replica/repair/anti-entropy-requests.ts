@@ -13,14 +13,14 @@ import type { Ping, Reply } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { AntiEntropy } from './anti-entropy.ts';
 import type { KeyTracer } from '../operator/key-trace.ts';
-import type { MerkleResponder } from './merkle-responder.ts';
+import type { TransferResponder } from './transfer-responder.ts';
 
 /** Called with the number of entries in a peer's log. `peer` identifies the incarnation that reported the number. */
 export type OnPeerLogLength = (peer: PeerIdentity, logEntries: number) => void;
 
 export interface AntiEntropyRequestsOptions {
   readonly antiEntropy: AntiEntropy;
-  readonly merkle: MerkleResponder;
+  readonly responder: Pick<TransferResponder, 'handleLocal'>;
   readonly tracer: Pick<KeyTracer, 'traceLocally'>;
   readonly store: Pick<Store, 'status'>;
   readonly observer: Observer;
@@ -63,7 +63,7 @@ export class AntiEntropyRequests {
     try {
       if (request.kind === 'compare-now') return this.#antiEntropy.onCompareNow(from, request);
       if (request.kind === 'trace-key') return await this.#options.tracer.traceLocally(request.key);
-      return await this.#options.merkle.handle(request);
+      return await this.#options.responder.handleLocal(from, request);
     } catch (error) {
       const code = errorCodeOf(error);
       const { observer } = this.#options;

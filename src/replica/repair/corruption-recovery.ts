@@ -80,8 +80,7 @@ export class CorruptionRecovery {
   constructor(options: CorruptionRecoveryOptions) {
     this.#options = options;
     const { placement, config, clock, observer } = options.nodeContext;
-    // Skip partitions that are moving between nodes, because it is unknown which of their replicas should hold a given version.
-    this.#ownedPartitions = ownedPartitions(placement, config.id).filter(({ isMoving }) => !isMoving);
+    this.#ownedPartitions = ownedPartitions(placement, config.id);
     this.task = new BackgroundTask({
       name: 'damage-inquiry',
       clock,
@@ -106,13 +105,15 @@ export class CorruptionRecovery {
       return idleMs;
     }
     await sleep(clock, config.timing.requestTimeoutMs, signal);
+    // Skip partitions that are moving between nodes, because it is unknown which of their replicas should hold a given version.
+    const stablePartitions = corruptPartitions.filter(({ ownedPartition }) => !ownedPartition.isMoving);
     let replacedCount = 0;
-    for (const { ownedPartition, corruptVersions } of corruptPartitions) {
+    for (const { ownedPartition, corruptVersions } of stablePartitions) {
       if (signal.aborted) return 0;
       replacedCount += await this.#recoverPartition(ownedPartition, corruptVersions, signal);
     }
     await this.#reread(corruptPartitions);
-    this.#unreadableKeys = await this.#listUnrepaired(corruptPartitions);
+    this.#unreadableKeys = await this.#listUnrepaired(stablePartitions);
     this.#failedAttempts =
       replacedCount > 0 ? 0 : Math.min(this.#failedAttempts + 1, replicaLimits.antiEntropyBackoffMax);
     return Math.max(1, this.#failedAttempts) * config.timing.antiEntropyMs;
