@@ -275,7 +275,7 @@ export class EpochState {
       if (request.kind === 'put') return await this.#regionReceiver.handlePut(request, from);
       if (request.kind === 'get-pages') return await this.#pageExchange.handle(request);
       if (request.kind === 'floor-report') return await this.floor.handle(request);
-      return await this.#responder.handleRemote(request);
+      return await this.#responder.handleTransfer(request);
     } catch (error) {
       return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
     }

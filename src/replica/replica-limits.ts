@@ -245,7 +245,7 @@ export const replicaLimits = {
   /** The maximum number of corrupt versions per partition that a node asks the other replicas about in one request. */
   corruptVersionsPerRequest: 64,
   /**
-   * How long a rebalance or a change of home region waits for unreadable records to be repaired. They may have no other copy, and a failing
+   * How long a rebalance, or anti-entropy with another region, waits for unreadable records to be repaired. They may have no other copy, and a failing
    * disk must be replaceable, so the wait ends.
    */
   transferRepairWaitMs: 30_000,

@@ -131,9 +131,9 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'move-waits-for-unreadable-records',
     guarantee: 'a new home region does not miss a write that is unreadable for a while',
-    file: 'src/replica/repair/transfer-responder.ts',
-    find: 'homes?.isBeingFetched === true',
-    replace: 'homes?.isBeingFetched === undefined',
+    file: 'src/replica/epoch-state.ts',
+    find: 'this.#responder.handleTransfer(request)',
+    replace: 'this.#responder.handleLocal(from, request)',
     tests: failover,
   },
   {

@@ -70,8 +70,6 @@ export class HomeRegions {
   #needsFetch = false;
   /** Whether this region has taken over keys by force, and has yet to fetch the former home region's last writes. */
   isReconciling = false;
-  /** Whether another region is fetching this region's last writes, after a move or a forced failover. */
-  isBeingFetched = false;
   /** For each region that is handing keys over to this region, an upper bound on the timestamps of its updates to those keys. */
   handoffBoundsMs: ReadonlyMap<string, number> = new Map();
 
@@ -102,10 +100,6 @@ export class HomeRegions {
     );
     this.handoffBoundsMs = new Map(
       incomingEntries.map(({ from }) => [from, Math.max(...incomingEntries.map(({ sinceMs }) => sinceMs))]),
-    );
-    this.isBeingFetched = homes.some(
-      ({ state, home, isReconciling }) =>
-        home !== regions?.here && (state === 'filling' || isReconciling === true),
     );
     this.isReconciling =
       regions !== undefined && homes.some((entry) => isRegionReconciling(entry, regions.here));

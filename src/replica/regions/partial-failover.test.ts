@@ -485,3 +485,23 @@ test('a replica of the new home that is rebuilt before the floor has passed them
     await until(() => areInSync(regions), 20);
     await assertOrders(regions, ask);
   }));
+
+test('the replication lag includes a write that the home region cannot read', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    regions.partition();
+    await ask(eu.nodes[0], 'RPUSH order:log unreplicated');
+    await world.sleep(10 * second);
+    const cancels = eu.nodes.map(({ disk }) =>
+      disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity }),
+    );
+    for (const { store } of eu.nodes) await store?.scrub({ bytesPerSecond: 1e12 });
+    regions.heal();
+    await world.sleep(10 * second);
+    const lagMs = (): number => first(us).members.regions.status()[0]?.localLag?.ms ?? Infinity;
+    assert.ok(lagMs() > 15_000);
+    for (const cancel of cancels) cancel();
+    await until(() => lagMs() < 5_000);
+    assert.equal(await ask(us.nodes[0], 'LLEN order:log'), 1);
+  }));

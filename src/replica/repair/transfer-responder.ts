@@ -1,14 +1,13 @@
 /**
- * Serves peers' anti-entropy requests, and guards those of a *transfer*: a new replica in a rebalance, or a new home region, takes over data.
+ * Serves peers' anti-entropy requests, and guards those of a *transfer*: a new replica in a rebalance, or another region, copies this data.
  *
- * Merkle hashes and listings leave out unreadable versions. That is harmless for ordinary anti-entropy, which fetches such a version once it
- * is readable again. But a transfer compares only once, and afterwards this node's copy is deleted or overwritten. So a transfer waits while
- * this node has an unreadable version.
+ * Merkle hashes and listings leave out unreadable versions. That is harmless between replicas, which fetch such a version once it is
+ * readable again. But a transfer trusts a finished comparison: this node's copy may then be deleted, or overwritten by a new home region, and
+ * a failover counts the transactions up to that comparison as replicated. So a transfer waits while this node has an unreadable version.
  */
 
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
-import type { HomeRegions } from '../../core/ring/home-regions.ts';
 import { newReplicas } from '../../core/ring/owned-partitions.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { allTokens } from '../../core/ring/token.ts';
@@ -23,7 +22,6 @@ export interface TransferResponderOptions {
   readonly store: Pick<Store, 'listCorrupt'>;
   readonly clock: Pick<Clock, 'monotonicNow'>;
   readonly placement: PlacementTable;
-  readonly homes?: Pick<HomeRegions, 'isBeingFetched'>;
 }
 
 export class TransferResponder {
@@ -39,17 +37,11 @@ export class TransferResponder {
 
   /** Serves a member of this region. */
   handleLocal(from: NodeId, request: MerkleRequest): Promise<AntiEntropyReply> {
-    return this.#newReplicas.has(from) ? this.#handleTransfer(request) : this.#options.merkle.handle(request);
-  }
-
-  /** Serves a node of the other region. */
-  handleRemote(request: MerkleRequest): Promise<AntiEntropyReply> {
-    const { homes, merkle } = this.#options;
-    return homes?.isBeingFetched === true ? this.#handleTransfer(request) : merkle.handle(request);
+    return this.#newReplicas.has(from) ? this.handleTransfer(request) : this.#options.merkle.handle(request);
   }
 
   /** Throws `RECORD_CORRUPT` while this node waits for an unreadable version to be repaired, and whatever `MerkleResponder` throws. */
-  async #handleTransfer(request: MerkleRequest): Promise<AntiEntropyReply> {
+  async handleTransfer(request: MerkleRequest): Promise<AntiEntropyReply> {
     const { merkle } = this.#options;
     // These requests name their tokens, so the peer notices a missing version. It also needs them to repair its own corrupt versions.
     if (request.kind === 'fetch-tokens' || request.kind === 'testify') return await merkle.handle(request);
