@@ -13,6 +13,7 @@ import { atomicUpdates, buildReport } from './atomic-updates.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
+import { retryWithoutLoss } from './retry-without-loss.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { runWithFaults, startTimeoutMicros } from './fault-phase.ts';
 
@@ -67,7 +68,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
   });
   await transfers.openAccounts();
   // Wait until key groups are enabled. Existing keys then migrate into their groups, concurrently with the clients and the faults.
-  const hasGroups = await transfers.waitForGroups(groupsTimeoutMicros);
+  const hasGroups = await retryWithoutLoss(cluster, () => transfers.waitForGroups(groupsTimeoutMicros));
   const random = world.random.fork('transfers');
   const runClient = async (client: TransferClient): Promise<void> => {
     for (let index = 0; index < stepsPerClient; index++) {

@@ -14,9 +14,9 @@ import type { RequestName } from '../clients/mixed-client.ts';
 import { contendForLocks } from '../clients/mixed-workload.ts';
 import { addKeyGroup } from '../clients/add-key-group.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { healthyLink } from '../network/link-conditions.ts';
 import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
+import { retryWithoutLoss } from './retry-without-loss.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
@@ -130,16 +130,11 @@ async function finishUpgrade(
   const pickRequest = (index: number): RequestName =>
     world.otherRelease !== undefined ? 'set-w1' : index % 4 < 2 ? 'set' : 'append';
   await Promise.all(earlyKeys.map((key, index) => client.send({ name: pickRequest(index), key })));
-  const { network } = cluster;
-  const { conditions } = network;
-  let errors = await cluster.waitForUpgrade(upgradeTimeoutMicros);
-  // The level rises only if all members reply to one query, which a large cluster on lossy links may never achieve.
-  if (errors.length > 0 && conditions.lossPerMillion > 0) {
-    network.conditions = healthyLink;
+  let errors: readonly string[] = [];
+  const hasGroups = await retryWithoutLoss(cluster, async () => {
     errors = await cluster.waitForUpgrade(upgradeTimeoutMicros);
-  }
-  const hasGroups = await cluster.waitUntil(isUpgraded, upgradeTimeoutMicros);
-  network.conditions = conditions;
+    return await cluster.waitUntil(isUpgraded, upgradeTimeoutMicros);
+  });
   return hasGroups ? [...errors] : [...errors, 'key groups were not enabled in time'];
 }
 
