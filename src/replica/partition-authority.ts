@@ -22,7 +22,7 @@
  * remain unchecked. Workers count singly here, because the former cluster may have been the workers of one machine.
  *
  * **Other regions** (core/ring/regions.ts) may have data that this region has lost, so empty disks do not prove that the cluster is new. If
- * too few local replicas are authoritative for a partition, this node is also compared with N - W + 1 replicas in each other region. A new region is
+ * too few local replicas are authoritative for a partition, this node is also compared with N - W + 1 authoritative replicas, or all replicas, in each other region. A new region is
  * filled in the same way.
  *
  * A write that this node acknowledged before its restart may still be in flight to the other replicas, and that acknowledgement still
@@ -249,8 +249,10 @@ export class PartitionAuthority {
     const authoritativeCount = countAuthoritative(peers);
     const { remoteReplicas } = this.#options;
     if (remoteReplicas !== undefined) {
+      // If no region is authoritative, each would wait for the other. Comparing with all replicas finds whatever is left.
       const isEnough = (replicaIds: readonly NodeId[]): boolean =>
-        countAuthoritative(replicaIds) >= Math.min(sourcesRequired, replicaIds.length);
+        countAuthoritative(replicaIds) >= sourcesRequired ||
+        replicaIds.every((replicaId) => comparisons.has(replicaId));
       // A replica that is down may have the only copy of a write that is still in flight to the other regions.
       const areAllCompared = peers.every((replicaId) => comparisons.has(replicaId));
       return (
