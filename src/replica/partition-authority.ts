@@ -22,8 +22,8 @@
  * remain unchecked. Workers count singly here, because the former cluster may have been the workers of one machine.
  *
  * **Other regions** (core/ring/regions.ts) may have data that this region has lost, so empty disks do not prove that the cluster is new. If
- * too few local replicas are authoritative for a partition, this node is also compared with N - W + 1 authoritative replicas, or all replicas, in each other region. A new region is
- * filled in the same way.
+ * too few local replicas are authoritative for a partition, this node is also compared with N - W + 1 authoritative replicas, or all
+ * replicas, in each other region. A new region is filled in the same way.
  *
  * A write that this node acknowledged before its restart may still be in flight to the other replicas, and that acknowledgement still
  * counts toward the write's quorum. A comparison is therefore valid only if it starts at least two request timeouts after the restart.

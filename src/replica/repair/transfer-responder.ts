@@ -62,7 +62,7 @@ export class TransferResponder {
     if (nowMs - this.#corruption.firstSeenMs >= transferRepairWaitMs) return;
     throw new StoreError(
       'RECORD_CORRUPT',
-      'this node has an unreadable record, which the transfer would miss',
+      `this node has an unreadable record, so the transfer waits up to ${transferRepairWaitMs / 1_000} s for its repair; check the node's disk`,
     );
   }
 }
