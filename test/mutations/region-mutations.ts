@@ -271,4 +271,20 @@ export const regionMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/core/record/history.test.ts'],
   },
+  {
+    name: 'region-hints-replace-adopted-values',
+    guarantee: 'a write that the new home region has acknowledged is kept, even if it was only a hint',
+    file: 'src/core/consensus/late-write.ts',
+    find: ' || replacesAdoptedValue',
+    replace: '',
+    tests: ['src/replica/regions/new-home-hints.test.ts'],
+  },
+  {
+    name: 'region-takeover-names-its-region',
+    guarantee: "a hint of the former home region never replaces that region's later write",
+    file: 'src/core/ring/home-regions.ts',
+    find: 'return wasAdoptedHere === this.wasWrittenHere(write);',
+    replace: 'return true;',
+    tests: ['src/replica/regions/new-home-hints.test.ts'],
+  },
 ];

@@ -7,8 +7,10 @@
  */
 
 import { compareTimes } from '../clock/hybrid-logical-clock.ts';
+import type { NodeId } from '../config.ts';
 import { compareDots } from '../record/dot.ts';
-import { valueTime, lastWriteTime, type VersionWithHistory } from '../record/history.ts';
+import { actorChecksum, valueTime, lastWriteTime, type VersionWithHistory } from '../record/history.ts';
+import type { Takeover } from '../record/tagged-fields.ts';
 import type { LateVersion } from '../ring/home-regions.ts';
 
 /**
@@ -33,6 +35,22 @@ export function decideFailoverOutcome(
   const isChangedLocally = writeTime.wallMs > sinceMs && !isCopy;
   if (!isDropped && !isChangedLocally && compareTimes(lastWriteTime(version), writeTime) > 0) return 'adopt';
   return compareDots(base, version) >= 0 ? 'superseded' : 'override';
+}
+
+/**
+ * The `takeover` field under which `nodeId` adopts `version`. Its time is no earlier than this region's last write of the key, so that a
+ * hint is never applied twice. Undefined if `version` is not later than that time, because it then hides no write of this region.
+ */
+export function createTakeover(
+  version: VersionWithHistory,
+  base: VersionWithHistory | undefined,
+  { sinceMs, nodeId }: { readonly sinceMs: number; readonly nodeId: NodeId },
+): Takeover | undefined {
+  const baseTime = base && (base.history?.takeover ?? lastWriteTime(base));
+  const { wallMs, counter } =
+    baseTime !== undefined && baseTime.wallMs >= sinceMs ? baseTime : { wallMs: sinceMs, counter: 0 };
+  const takeover = { wallMs, counter, nodeSum: actorChecksum(nodeId) };
+  return compareTimes(lastWriteTime(version), takeover) > 0 ? takeover : undefined;
 }
 
 /** Whether `base` already includes the last multi-key transaction in the history of `version`. */

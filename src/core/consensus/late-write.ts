@@ -5,9 +5,12 @@
  * Comparing ballots is not enough, because a round may rewrite an old value unchanged under a new ballot. So the late write's timestamp is
  * compared with the time at which a client last wrote the key. If the late write is newer, every version with a higher ballot must be such
  * a rewrite. The late write is then inserted into the key's history at its own timestamp, and the round builds on that write.
+ *
+ * A value adopted from a former home region is the exception (W7). It was adopted only because the late write was not visible yet, so it
+ * loses to that write although its write time is later.
  */
 
-import { compareTimes } from '../clock/hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from '../record/dot.ts';
 import { originalWriteTime } from '../record/imported-dot.ts';
 import {
@@ -23,6 +26,8 @@ import {
 export interface LateWrite {
   readonly dot: Dot;
   readonly tombstone: boolean;
+  /** The base's `takeover`, if the write comes from the region that adopted the base's value. */
+  readonly takeover?: HlcTime | undefined;
 }
 
 /** The combined replies of a prepare quorum. */
@@ -46,19 +51,25 @@ export function adoptLateWrite(
   lateWrite: LateWrite,
   { base, floorMs, cutoffMs }: PrepareResult,
 ): { readonly dot: Dot; readonly history: History } | undefined {
-  const { dot } = lateWrite;
+  const { dot, takeover } = lateWrite;
   if (dot.wallMs <= floorMs || (base === undefined && dot.wallMs <= cutoffMs)) return undefined;
   const { ancestors, isComplete, lastTransaction } = nextHistory(base);
   const written = originalWriteTime(dot);
-  if (base === undefined || compareTimes(written, lastWriteTime(base)) > 0) {
+  const valueWritten = base?.history?.valueWritten;
+  const replacesAdoptedValue =
+    takeover !== undefined && valueWritten === undefined && compareTimes(written, takeover) > 0;
+  if (base === undefined || compareTimes(written, lastWriteTime(base)) > 0 || replacesAdoptedValue) {
     const earlierAncestors = ancestors.filter((ancestor) => compareTimes(ancestor, dot) < 0);
     return {
       dot,
       history: { ancestors: earlierAncestors, isComplete, isRewrite: false, written, lastTransaction },
     };
   }
-  const valueWritten = base.history?.valueWritten;
-  if (!lateWrite.tombstone || valueWritten === undefined || compareTimes(written, valueWritten) <= 0)
+  if (
+    !lateWrite.tombstone ||
+    valueWritten === undefined ||
+    compareTimes(written, takeover ?? valueWritten) <= 0
+  )
     return undefined;
   // After this late delete was issued, clients changed only the key's expiry. An expiry update has no effect on a deleted key, so the
   // delete still applies. Keep the expiry updates in the history so that they are not retried, and keep `written` so that it never

@@ -143,6 +143,7 @@ export function nextHistory(
     written: isRewrite ? lastWriteTime({ wallMs, counter, actor, history }) : undefined,
     valueWritten: isRewrite ? history?.valueWritten : undefined,
     lastTransaction: history?.lastTransaction,
+    takeover: isRewrite ? history?.takeover : undefined,
   };
 }
 

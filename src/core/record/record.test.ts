@@ -176,6 +176,7 @@ test('a record with the largest fields fits into recordBytesMax', () => {
         written: some.dot,
         valueWritten: some.dot,
         lastTransaction: some.dot,
+        takeover: { ...some.dot, nodeSum: 1 },
       },
       isTree: true,
     },

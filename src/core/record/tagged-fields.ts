@@ -9,13 +9,14 @@
  *   1    written          u48 wall milliseconds · u16 counter
  *   2    valueWritten     the same
  *   3    lastTransaction  the same
+ *   4    takeover         the same · u32 CRC-32 of a node id; from level 6
  *   128  stub             four bytes that preserve the version's checksum (expired-stub.ts); from level 6, also in non-consensus versions
  *
  * A reader skips tags that it doesn't know, so a later release can add a field that earlier releases may ignore. A field that is not safe
  * to ignore requires a new compatibility level.
  */
 
-import { readUint16, readUint48, writeUint16, writeUint48 } from '../bytes/bytes.ts';
+import { readUint16, readUint32, readUint48, writeUint16, writeUint32, writeUint48 } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 
@@ -32,25 +33,39 @@ export interface TaggedFields {
    * of a transaction. The region uses this ballot to reject that transaction's versions if they arrive later (ring/home-regions.ts).
    */
   readonly lastTransaction?: HlcTime | undefined;
+  /** Set if the value was adopted from the former home region after a forced failover. Rewrites and expiry updates preserve it. */
+  readonly takeover?: Takeover | undefined;
+}
+
+/** The writes of the adopting region that are later than this time win over the adopted value (rule W7 in docs/internals/consensus.md). */
+export interface Takeover extends HlcTime {
+  /** The CRC-32 of the id of the node that adopted the value. It identifies the region, even after the key's home has changed again. */
+  readonly nodeSum: number;
 }
 
 /** The field names in tag order, starting at tag 1. */
-const fieldNames = ['written', 'valueWritten', 'lastTransaction'] as const;
+const fieldNames = ['written', 'valueWritten', 'lastTransaction', 'takeover'] as const;
 /** The size of a field's tag and length. */
 export const taggedHeaderBytes = 3;
 /** The tag that marks a stub. */
 export const stubTag = 128;
 const timeBytes = 8;
+const nodeSumBytes = 4;
 
 /** The maximum size of the fields that this release writes. */
-export const taggedBytesMax = fieldNames.length * (taggedHeaderBytes + timeBytes);
+export const taggedBytesMax = fieldNames.length * (taggedHeaderBytes + timeBytes) + nodeSumBytes;
 
-export function taggedBytes({ written, valueWritten, lastTransaction }: TaggedFields): number {
+export function taggedBytes({ written, valueWritten, lastTransaction, takeover }: TaggedFields): number {
   const count =
     Number(written !== undefined) +
     Number(valueWritten !== undefined) +
     Number(lastTransaction !== undefined);
-  return count * (taggedHeaderBytes + timeBytes);
+  const takeoverBytes = takeover === undefined ? 0 : taggedHeaderBytes + contentBytes('takeover');
+  return count * (taggedHeaderBytes + timeBytes) + takeoverBytes;
+}
+
+function contentBytes(name: keyof TaggedFields): number {
+  return name === 'takeover' ? timeBytes + nodeSumBytes : timeBytes;
 }
 
 export function writeTaggedFields(fields: TaggedFields, target: Uint8Array, start: number): void {
@@ -59,30 +74,36 @@ export function writeTaggedFields(fields: TaggedFields, target: Uint8Array, star
     const time = fields[name];
     if (time === undefined) continue;
     target[offset] = index + 1;
-    writeUint16(target, offset + 1, timeBytes);
+    writeUint16(target, offset + 1, contentBytes(name));
     writeUint48(target, offset + taggedHeaderBytes, time.wallMs);
     writeUint16(target, offset + taggedHeaderBytes + 6, time.counter);
-    offset += taggedHeaderBytes + timeBytes;
+    if (name === 'takeover')
+      writeUint32(target, offset + taggedHeaderBytes + timeBytes, fields.takeover?.nodeSum ?? 0);
+    offset += taggedHeaderBytes + contentBytes(name);
   }
 }
 
 /** Reads the fields from `start` to `end` (exclusive). Throws `RECORD_INVALID` unless they fill the range exactly. */
 export function readTaggedFields(source: Uint8Array, start: number, end: number): TaggedFields {
-  const fields: { -readonly [Name in keyof TaggedFields]: HlcTime } = {};
+  const fields: { -readonly [Name in keyof TaggedFields]: TaggedFields[Name] } = {};
   for (let offset = start; offset < end;) {
     const contentStart = offset + taggedHeaderBytes;
     const contentEnd = contentStart > end ? contentStart : contentStart + readUint16(source, offset + 1);
     const name = fieldNames[(source[offset] ?? 0) - 1];
-    if (contentEnd > end || (name !== undefined && contentEnd - contentStart !== timeBytes))
+    if (contentEnd > end || (name !== undefined && contentEnd - contentStart !== contentBytes(name)))
       throw new StoreError(
         'RECORD_INVALID',
         `the record field with tag ${source[offset]} has an invalid length`,
       );
-    if (name !== undefined)
-      fields[name] = {
+    if (name !== undefined) {
+      const time = {
         wallMs: readUint48(source, contentStart),
         counter: readUint16(source, contentStart + 6),
       };
+      if (name === 'takeover')
+        fields[name] = { ...time, nodeSum: readUint32(source, contentStart + timeBytes) };
+      else fields[name] = time;
+    }
     offset = contentEnd;
   }
   return fields;

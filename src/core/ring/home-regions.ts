@@ -8,8 +8,10 @@
 
 import type { NodeId } from '../config.ts';
 import { actorNodeId } from '../record/dot.ts';
+import { actorChecksum } from '../record/history.ts';
 import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
+import type { Takeover } from '../record/tagged-fields.ts';
 import { isInternalKey, isLedgerKey, parseLedgerNode } from '../transactions/ledger.ts';
 import { anyRegion, isHandingOff, isRegionReconciling } from './home-transfer.ts';
 import type { PrefixHome, Regions } from './regions.ts';
@@ -163,6 +165,12 @@ export class HomeRegions {
   /** Whether a current or former member of this region wrote the version. */
   wasWrittenHere({ actor }: Pick<StoredRecord, 'actor'>): boolean {
     return this.#localNodeIds.has(actorNodeId(actor));
+  }
+
+  /** Whether a write comes from the region that adopted a value. There are at most two regions (`regionsMax`). */
+  isFromAdoptingRegion(write: Pick<StoredRecord, 'actor'>, { nodeSum }: Takeover): boolean {
+    const wasAdoptedHere = [...this.#localNodeIds].some((nodeId) => actorChecksum(nodeId) === nodeSum);
+    return wasAdoptedHere === this.wasWrittenHere(write);
   }
 
   /** Whether the key is active-active, but still had a home region when this version was written. */

@@ -10,12 +10,14 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { noDot, type Dot } from '../../core/record/dot.ts';
-import { decideFailoverOutcome } from '../../core/consensus/failover-version.ts';
+import { createTakeover, decideFailoverOutcome } from '../../core/consensus/failover-version.ts';
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { lastWriteTime } from '../../core/record/history.ts';
 import { copyKey, keyBytes, keyView, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
+import type { Takeover } from '../../core/record/tagged-fields.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { HomeRegions, LateVersion } from '../../core/ring/home-regions.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { decodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
@@ -295,7 +297,7 @@ export class AtomicUpdates implements Consensus {
     record: StoredRecord,
     lateVersion: LateVersion,
   ): Promise<'settled' | 'changed' | 'failed'> {
-    const { clock, pages: pageStore, observer, config } = this.#nodeContext;
+    const { clock, pages: pageStore, observer, config, placement } = this.#nodeContext;
     const key = copyKey(keyView(record));
     const readOutcome = await readOnce(this.#nodeContext.partitioner, this.#coordinator, {
       key,
@@ -305,10 +307,14 @@ export class AtomicUpdates implements Consensus {
     const base = readOutcome.record;
     const failoverOutcome = decideFailoverOutcome(record, base, lateVersion);
     if (failoverOutcome === 'superseded') return 'settled';
+    const takeover =
+      placement.level >= featureLevels.reconciledFailovers
+        ? createTakeover(record, base, { sinceMs: lateVersion.sinceMs, nodeId: config.id })
+        : undefined;
     const mutation =
       failoverOutcome === 'override'
         ? noChange
-        : createAdoption(record, pageStore.pagesOf(record), clock.wallNow());
+        : createAdoption(record, pageStore.pagesOf(record), clock.wallNow(), takeover);
     const decide: MultiKeyUpdateRequest<boolean>['decide'] = (getValue) => {
       const writeTime = getValue.writeTimesOf?.(key)?.written ?? noDot;
       const isUnchanged =
@@ -384,10 +390,15 @@ const noChange: Mutation = { kind: 'keep' };
 const adoptionAttemptsMax = 3;
 
 /** Returns the `Mutation` that sets a key to the value of another region's record. A large collection keeps its B+tree. */
-function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowMs: number): Mutation {
+function createAdoption(
+  record: StoredRecord,
+  pages: TreePages | undefined,
+  nowMs: number,
+  takeover: Takeover | undefined,
+): Mutation {
   const [value, writeTime] = [toCurrentValue(record, nowMs, pages), lastWriteTime(record)];
-  if (value === undefined) return { kind: 'delete', written: writeTime };
-  const put = toPutMutation(value, writeTime);
+  if (value === undefined) return { kind: 'delete', written: writeTime, takeover };
+  const put = { ...toPutMutation(value, writeTime), takeover };
   return put.kind === 'put-trees' ? { ...put, createdBy: pages?.value.createdBy } : put;
 }
 

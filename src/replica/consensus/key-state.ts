@@ -30,6 +30,7 @@ import { keyView, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { VersionFields } from '../../core/record/record-fields.ts';
+import type { Takeover } from '../../core/record/tagged-fields.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { createCurrentValue, type Mutation, type CurrentValue } from '../requests/api/update-request.ts';
@@ -124,6 +125,8 @@ export class KeyState {
   #originalWriteTime: HlcTime | undefined;
   /** The time at which the value was written, if the last update changed only its expiry (W5). */
   #valueWriteTime: HlcTime | undefined;
+  /** Set if the updates leave a value that was adopted from a former home region (W7). That implies one of the two times above. */
+  #takeover: Takeover | undefined;
 
   /** `pages` holds the pages of `prepareResult.newest`, if its value is a B+tree. `horizonMs` is the expiry horizon. */
   constructor(prepareResult: PrepareResult, nowMs: number, pages?: TreePages, horizonMs = 0) {
@@ -182,6 +185,8 @@ export class KeyState {
     const valueWriteTime =
       isExpiryOnly && !this.#isChanged ? this.#base?.history?.valueWritten : this.#valueWriteTime;
     this.#valueWriteTime = isExpiryOnly ? (valueWriteTime ?? this.#lastWriteTime) : undefined;
+    if (!isExpiryOnly) this.#takeover = mutation.takeover;
+    else if (!this.#isChanged) this.#takeover = this.#base?.history?.takeover;
     this.#isChanged = true;
     this.#isUnreadable = false;
     this.#dot = dot;
@@ -245,6 +250,7 @@ export class KeyState {
       written: writeTime,
       valueWritten: valueWriteTime,
       lastTransaction: transactionTime ?? history.lastTransaction,
+      takeover: this.#takeover,
     };
   }
 

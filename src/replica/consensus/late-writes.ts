@@ -11,6 +11,7 @@ import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { lastWriteTime } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
+import type { HomeRegions } from '../../core/ring/home-regions.ts';
 import type { PrepareResult } from './paxos-phases.ts';
 import type { NamedKey } from './pending-update.ts';
 
@@ -19,17 +20,21 @@ export function applyLateWrite(
   prepareResult: PrepareResult,
   lateWrite: StoredRecord,
   checksum: Checksum,
+  homes?: Pick<HomeRegions, 'isFromAdoptingRegion'>,
 ): PrepareResult {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = prepareResult;
   // A key group may since have been created under this key's name, so the record now stores that group. In that case groups/key-migration.ts
   // applies the write inside the group.
   if (isUnreadable || (base !== undefined && isGroupRecord(base))) return prepareResult;
   const { dot, value, contentType, expiresAtMs, tombstone } = lateWrite.version;
-  const adoptedFields = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
+  const baseTakeover = base?.history?.takeover;
+  const takeover =
+    baseTakeover && homes?.isFromAdoptingRegion(dot, baseTakeover) === true ? baseTakeover : undefined;
+  const adoptedFields = adoptLateWrite({ dot, tombstone, takeover }, { base, floorMs, cutoffMs });
   if (adoptedFields === undefined) return prepareResult;
   const writeTime = lastWriteTime({ ...adoptedFields.dot, history: adoptedFields.history });
   assert(
-    base === undefined || compareTimes(writeTime, lastWriteTime(base)) >= 0,
+    base === undefined || compareTimes(writeTime, takeover ?? lastWriteTime(base)) >= 0,
     'the write time of a key must not decrease',
   );
   const content = lateWrite.isStub ? { tombstone: true } : { value, contentType, expiresAtMs, tombstone };

@@ -437,13 +437,13 @@ export class Round {
     roundRecords: readonly RoundRecord[],
     updates: readonly PendingUpdate[],
   ): readonly RoundRecord[] {
-    const { checksum, observer } = this.#nodeContext;
+    const { checksum, observer, homes } = this.#nodeContext;
     const writes = updates.flatMap(({ lateWrite }) => lateWrite ?? []);
     const [roundRecord] = roundRecords;
     if (roundRecord === undefined || writes.length === 0) return roundRecords;
     assert(roundRecords.length === 1, 'a round with a late write must have exactly one record');
     const prepareResult = writes.reduce(
-      (result, lateWrite) => applyLateWrite(result, lateWrite, checksum),
+      (result, lateWrite) => applyLateWrite(result, lateWrite, checksum, homes),
       roundRecord.prepareResult,
     );
     if (prepareResult === roundRecord.prepareResult) return roundRecords;

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 
-import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
 import { bytes } from '../../../test/support/replica/sim-harness.ts';
+import { linked, reconcile, takeOver, type Ask } from '../../../test/support/sim/partial-failover.ts';
 import {
   areInSync,
   first,
@@ -18,40 +18,6 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
-
-type Ask = (node: SimNode | undefined, ...commands: readonly string[]) => Promise<unknown>;
-
-/** Links the regions. The returned function sends commands on a new connection, and resolves to the last reply. */
-async function linked(regions: TwoRegions): Promise<Ask> {
-  await regions.join();
-  const redis = new SimulatedRedis(regions.world);
-  const ask: Ask = async (node, ...commands) => {
-    const client = (node && redis.connect(node)) ?? assert.fail('the node serves');
-    let reply: unknown;
-    for (const command of commands) reply = await client.call(command);
-    return reply;
-  };
-  for (const node of [...regions.eu.nodes, ...regions.us.nodes]) await ask(node, 'PING');
-  return ask;
-}
-
-async function takeOver({ us, until }: TwoRegions, prefix: string): Promise<void> {
-  const { members } = first(us);
-  await until(() => members.regions.status()[0]?.up.length === 0);
-  await members.regions.moveKeys(new Map([[prefix, 'us']]), { acceptLoss: true });
-  await until(() =>
-    us.nodes.every(({ api }) =>
-      api?.members.record.regions?.homes?.some((entry) => entry.prefix === prefix && entry.state === 'open'),
-    ),
-  );
-}
-
-async function reconcile(regions: TwoRegions): Promise<void> {
-  regions.heal();
-  const isDone = ({ api }: SimNode): boolean =>
-    api?.members.record.regions?.homes?.every(({ isReconciling }) => isReconciling !== true) === true;
-  await regions.until(() => [...regions.eu.nodes, ...regions.us.nodes].every(isDone) && areInSync(regions));
-}
 
 for (const nodes of [3, 5]) {
   test(`a list that only the former home's clients write keeps every entry, on ${nodes} nodes`, () =>

@@ -13,6 +13,7 @@ import type { WriteTimes } from '../../../core/record/history.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { RequestOptions, QuorumFailure } from './request-outcomes.ts';
 import { originalWriteTime } from '../../../core/record/imported-dot.ts';
+import type { Takeover } from '../../../core/record/tagged-fields.ts';
 import type { WriteRequest } from './client-request.ts';
 
 /** The value of a key that is neither deleted nor expired. */
@@ -69,6 +70,8 @@ export type Mutation =
       readonly contentType?: string | undefined;
       readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
+      /** In every kind of change, set if the value or delete is adopted from a former home region. */
+      readonly takeover?: Takeover | undefined;
       /**
        * True if the update changes only the expiry. Such an update can lose to a delete that arrives late, even if the delete has an
        * earlier timestamp (rule W5 in docs/internals/consensus.md).
@@ -87,13 +90,18 @@ export type Mutation =
       readonly contentType: string;
       readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
+      readonly takeover?: Takeover | undefined;
       readonly isExpiryOnly?: boolean;
     }
   /**
    * Deletes the key. In every kind of change, `written` is set for an imported value or delete, and holds its original write time. The
    * change then has no effect on a key that has been written since that time.
    */
-  | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
+  | {
+      readonly kind: 'delete';
+      readonly written?: HlcTime | undefined;
+      readonly takeover?: Takeover | undefined;
+    };
 
 /** The `Mutation` that sets a key to this value. */
 export function toPutMutation(
