@@ -77,6 +77,14 @@ interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNewReplica'
   readonly freshPeers: Set<NodeId>;
 }
 
+/**
+ * What the other replicas in this region have contributed to the rebuild of a partition:
+ * - `pending`: this node has yet to be compared with some of them.
+ * - `intact`: it has been compared with all of them, and at least one was authoritative.
+ * - `lost`: it has been compared with all of them, and none was authoritative.
+ */
+export type LocalSources = 'pending' | 'intact' | 'lost';
+
 export class PartitionAuthority {
   readonly #options: PartitionAuthorityOptions;
   readonly #ownedPartitions: readonly number[];
@@ -179,6 +187,15 @@ export class PartitionAuthority {
   needsComparison(partition: number, peer: NodeId): boolean {
     const syncingPartition = this.#syncingPartitions.get(partition);
     return syncingPartition !== undefined && syncingPartition.comparisons.get(peer) !== 'yes';
+  }
+
+  /** Undefined unless this node is rebuilding the partition. */
+  localSourcesOf(partition: number): LocalSources | undefined {
+    const syncingPartition = this.#syncingPartitions.get(partition);
+    if (syncingPartition === undefined) return undefined;
+    const states = syncingPartition.peers.map((peer) => syncingPartition.comparisons.get(peer));
+    if (states.includes(undefined)) return 'pending';
+    return states.includes('yes') ? 'intact' : 'lost';
   }
 
   /** Records a finished comparison. This node now has every record of the partition that the peer had when the comparison started. */

@@ -287,4 +287,20 @@ export const regionMutations: readonly Mutation[] = [
     replace: 'return true;',
     tests: ['src/replica/regions/new-home-hints.test.ts'],
   },
+  {
+    name: 'region-rebuild-restores-lost-keys',
+    guarantee: 'a key that loses all its replicas during a failover is restored from the other region',
+    file: 'src/replica/regions/region-receiver.ts',
+    find: ' || restoringRecords?.has(record) === true',
+    replace: '',
+    tests: ['src/replica/regions/failover-rebuilds.test.ts'],
+  },
+  {
+    name: 'region-rebuild-drops-late-transactions',
+    guarantee: 'a rebuild applies no unreplicated transaction while a replica is intact',
+    file: 'src/replica/partition-authority.ts',
+    find: "states.includes('yes') ? 'intact' : 'lost'",
+    replace: "'lost'",
+    tests: ['src/replica/regions/failover-rebuilds.test.ts'],
+  },
 ];

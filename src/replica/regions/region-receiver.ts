@@ -6,6 +6,9 @@
  * merged directly: they are applied through a consensus round. A late write that is part of a multi-key transaction is dropped, because
  * some of the transaction's keys may have changed in this region.
  *
+ * A failover holds back versions from the other region only to protect those of this region. If a key has lost all its replicas here, there
+ * is nothing to protect, so the rebuild merges the other region's version.
+ *
  * A node that is cut off from its own region may have missed a forced failover, and would then merge late writes by timestamp. So it stores
  * no records of keys whose home is the other region.
  *
@@ -28,7 +31,7 @@ import type { Store } from '../../storage/store.ts';
 import type { PutRequest, RefusedRecord, PutReply } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
-import type { PartitionAuthority } from '../partition-authority.ts';
+import type { LocalSources, PartitionAuthority } from '../partition-authority.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 
 /** A record to be stored on one replica, with its index in the received batch. */
@@ -65,13 +68,18 @@ const cutOffRefusal = {
   message: 'this node is cut off from its region, which may have taken over the key',
 } as const;
 
+const rebuildPendingRefusal = {
+  code: 'QUORUM_NOT_MET',
+  message: 'this node is being rebuilt, and has yet to learn whether its region has lost the key',
+} as const;
+
 export class RegionReceiver {
   /** The number of late writes so far that could be neither applied nor overridden. */
   unresolvedCount = 0;
   readonly #nodeContext: NodeContext;
   readonly #health: Pick<PeerHealth, 'currentStatusOf'>;
   readonly #floors: Pick<Store, 'partitionFloor'>;
-  readonly #authority: Pick<PartitionAuthority, 'isAuthoritative'>;
+  readonly #authority: Pick<PartitionAuthority, 'isAuthoritative' | 'localSourcesOf'>;
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
   /** `onStored` is called with each batch of records after the batch has been sent to the local replicas. */
@@ -79,7 +87,7 @@ export class RegionReceiver {
     nodeContext: NodeContext,
     health: Pick<PeerHealth, 'currentStatusOf'>,
     floors: Pick<Store, 'partitionFloor'>,
-    authority: Pick<PartitionAuthority, 'isAuthoritative'>,
+    authority: Pick<PartitionAuthority, 'isAuthoritative' | 'localSourcesOf'>,
     onStored: (records: readonly StoredRecord[]) => void,
   ) {
     this.#nodeContext = nodeContext;
@@ -135,9 +143,9 @@ export class RegionReceiver {
   }
 
   /**
-   * Stores the records on their replicas, and resolves once every live replica has replied. Late writes are never reported as refused,
-   * because they are not data that this region is missing. Anti-entropy keeps fetching a late write until a consensus round has applied or
-   * overridden it.
+   * Stores the records on their replicas, and resolves once every live replica has replied. Outside a rebuild, late writes are never reported
+   * as refused, because they are not data that this region is missing. Anti-entropy keeps fetching a late write until a consensus round has
+   * applied or overridden it.
    */
   async #store(
     incomingRecords: readonly StoredRecord[],
@@ -145,14 +153,20 @@ export class RegionReceiver {
     pages?: readonly RunPage[],
   ): Promise<ReceiveResult> {
     const { homes, consensus } = this.#nodeContext;
+    const localSources = incomingRecords.map((record) => this.#localSourcesIfHeldBack(record));
+    const restoringRecords = localSources.some((sources) => sources !== undefined)
+      ? await this.#findRestoring(incomingRecords, localSources)
+      : undefined;
+    const isMerged = (record: StoredRecord): boolean =>
+      this.#isAlwaysMerged(record) || restoringRecords?.has(record) === true;
     const lateVersions = incomingRecords.map((record) => {
-      const lateVersion = this.#isAlwaysMerged(record) ? undefined : homes?.detectLateVersion(record);
+      const lateVersion = isMerged(record) ? undefined : homes?.detectLateVersion(record);
       return lateVersion && this.#restoresLostVersion(record, lateVersion) ? undefined : lateVersion;
     });
     const deferredIndexes = this.#findDeferred(incomingRecords);
     const mergeableIndexes = incomingRecords.flatMap((record, index) => {
       if (deferredIndexes.has(index)) return [];
-      const isExcluded = homes?.awaitsReconciliation(record) === true && !this.#isAlwaysMerged(record);
+      const isExcluded = homes?.awaitsReconciliation(record) === true && !isMerged(record);
       return isExcluded || lateVersions[index]?.isMergeable === false ? [] : index;
     });
     const mergeableRecords = mergeableIndexes.flatMap((index) => incomingRecords[index] ?? []);
@@ -174,6 +188,15 @@ export class RegionReceiver {
       refusals: [
         ...refusals.map((refusal) => ({ ...refusal, index: mergeableIndexes[refusal.index] ?? 0 })),
         ...[...deferredIndexes].map((index) => ({ index, ...cutOffRefusal })),
+        // Otherwise the comparison would count towards the rebuild, and this node could become authoritative without the key.
+        ...localSources.flatMap((sources, index) =>
+          sources === 'pending' &&
+          adoptions[index] !== true &&
+          !deferredIndexes.has(index) &&
+          !countsByIndex.has(index)
+            ? { index, ...rebuildPendingRefusal }
+            : [],
+        ),
       ],
     };
   }
@@ -198,6 +221,40 @@ export class RegionReceiver {
       placement.level >= featureLevels.reconciledFailovers && homes?.isReconciling === false;
     const partition = partitionOf(record.token, placement.partitions);
     return isReconciled && record.wallMs <= sinceMs && !this.#authority.isAuthoritative(partition);
+  }
+
+  /** The state of the rebuild of the record's partition, if a failover may keep the record from being merged. */
+  #localSourcesIfHeldBack(record: StoredRecord): LocalSources | undefined {
+    const { homes, placement } = this.#nodeContext;
+    const sources = this.#authority.localSourcesOf(partitionOf(record.token, placement.partitions));
+    if (sources === undefined || homes === undefined) return undefined;
+    return homes.awaitsReconciliation(record) || homes.detectLateVersion(record) !== undefined
+      ? sources
+      : undefined;
+  }
+
+  /**
+   * The records that restore a key which this region has lost. None of them hides a write of this region. In the new home region, an intact
+   * replica shows that a missing version was never replicated, so it remains a late write.
+   */
+  async #findRestoring(
+    records: readonly StoredRecord[],
+    localSources: readonly (LocalSources | undefined)[],
+  ): Promise<ReadonlySet<StoredRecord>> {
+    const { homes, replica } = this.#nodeContext;
+    if (homes === undefined) return new Set();
+    const candidates = records.filter(
+      (record, index) =>
+        localSources[index] === 'lost' ||
+        (localSources[index] === 'intact' && homes.awaitsReconciliation(record)),
+    );
+    const { records: copies } = await replica.reads.records(candidates);
+    return new Set(
+      candidates.filter((record, index) => {
+        const copy = copies[index];
+        return copy === undefined || !homes.wasWrittenHere(copy) || homes.wasWrittenHere(record);
+      }),
+    );
   }
 
   /** The indexes of the records that must wait until this node knows whether its region has taken over their keys. */
