@@ -303,4 +303,12 @@ export const regionMutations: readonly Mutation[] = [
     replace: "'lost'",
     tests: ['src/replica/regions/failover-rebuilds.test.ts'],
   },
+  {
+    name: 'region-lag-ignores-rebuilds',
+    guarantee: 'a failover applies no part of a transaction that a rebuilt replica lacked',
+    file: 'src/replica/regions/region-anti-entropy.ts',
+    find: "peerAuthority !== 'yes' && !region",
+    replace: 'peerAuthority === undefined && !region',
+    tests: ['src/replica/regions/failover-rebuilds.test.ts'],
+  },
 ];

@@ -56,3 +56,29 @@ for (const lostCount of [1, 2]) {
       assert.deepEqual(await ask(us.nodes[2], readOrders), expected);
     }));
 }
+
+test('a transaction is dropped whole although the new home last compared with a node that was being rebuilt', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, world } = regions;
+    const ask = await linked(regions);
+    const [rebuilt, ...intact] = eu.nodes;
+    assert.ok(rebuilt !== undefined);
+    const usIds = us.nodes.map(({ id }) => id);
+    regions.partition();
+    await ask(intact[0], 'MULTI', ...increments, 'EXEC');
+    await world.sleep(second);
+    rebuilt.replaceDisk();
+    assert.ok(await eu.startAll(10 * second));
+    // The node stays in contact with its region, but its rebuild makes no progress.
+    const cancel = rebuilt.disk.failNext({ operation: 'write', pathIncludes: 'log/', times: Infinity });
+    eu.network.rejoin([rebuilt.id], usIds);
+    await world.sleep(15 * second);
+    assert.notEqual(rebuilt.store?.status().lossReason, false);
+    regions.partition();
+    cancel();
+    await takeOver(regions, 'order:');
+    await ask(us.nodes[0], 'SET order:0 us');
+    await reconcile(regions);
+    const expected = orders.map((_, at) => (at === 0 ? 'us' : null));
+    assert.deepEqual(await ask(us.nodes[0], readOrders), expected);
+  }));

@@ -140,6 +140,7 @@ export class RegionAntiEntropy {
       const peer =
         liveReplicas.find((replicaId) => authority.needsComparison(partition, replicaId)) ??
         formerHomeReplica ??
+        liveReplicas.find((replicaId) => !this.#mayBeCutOff(replicaId) && !this.#isRebuilding(replicaId)) ??
         liveReplicas.find((replicaId) => !this.#mayBeCutOff(replicaId)) ??
         liveReplicas[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
@@ -150,6 +151,10 @@ export class RegionAntiEntropy {
   /** A peer that is cut off from its own region lacks that region's latest writes, so a comparison with it says nothing about the lag. */
   #mayBeCutOff(peer: NodeId): boolean {
     return this.#options.regions.statusOf(peer)?.masterView?.isEligible === false;
+  }
+
+  #isRebuilding(peer: NodeId): boolean {
+    return this.#options.regions.statusOf(peer)?.isAuthoritative === false;
   }
 
   /** The partitions that this node compares with the other region on behalf of all local replicas. */
@@ -221,6 +226,9 @@ export class RegionAntiEntropy {
           if (kind === 'failed') return;
           if (countsForMove && peerAuthority === 'yes' && receiver.unresolvedCount === unresolvedCount)
             this.#homeSync.markSynced(partition, peer);
+          // A replica that is being rebuilt may lack writes that an intact one has.
+          if (peerAuthority !== 'yes' && !region.replicasOf(partition).every((id) => this.#isRebuilding(id)))
+            return;
           // The comparison excluded versions younger than `inFlightGraceMs`.
           if (!this.#mayBeCutOff(peer)) this.#comparedAtMs.set(partition, startedAtMs - inFlightGraceMs);
         },
