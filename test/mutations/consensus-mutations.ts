@@ -21,6 +21,14 @@ export const consensusMutations: readonly Mutation[] = [
     tests: ['test/simulation/cost-of-requests.test.ts'],
   },
   {
+    name: 'hinted-write-waits-for-earlier-round',
+    guarantee: 'the round of an earlier pipelined write does not overtake a write that hints acknowledge',
+    file: 'src/replica/requests/coordinator/coordinate-write.ts',
+    find: "return decision === 'acknowledge';",
+    replace: "return decision !== 'needs round';",
+    tests: ['src/replica/requests/coordinator/write-order.test.ts'],
+  },
+  {
     name: 'agreement-below-claim',
     guarantee: 'a replica accepts nothing below a ballot that it has promised',
     file: 'src/core/consensus/acceptor.ts',

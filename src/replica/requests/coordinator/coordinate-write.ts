@@ -278,6 +278,7 @@ class CoordinatedWrites implements OpenBatch {
     if (this.#isAnswered[index] === true) return false;
     const isQuorumMet = this.#tallies.isMet(index);
     if (isQuorumMet && this.#isSafe(index)) {
+      if (this.#copies.dependsOnHints(index) && !this.#admitHinted(index)) return false;
       const { regionSender } = this.#nodeContext;
       const { w: required, run } = this.#batch;
       this.#resolve(index, { kind: 'stored', dot: this.#dotOf(index), acknowledged: required, required });
@@ -290,6 +291,18 @@ class CoordinatedWrites implements OpenBatch {
     else if (isQuorumMet && this.#unsafeWrites?.get(index) !== 'hinted') this.#scheduleSafetyHints(index);
     else if (this.#tallies.hasAllReplies(index)) this.#fail(index, 'missed');
     return false;
+  }
+
+  /** Whether a write that no quorum of replicas has stored may be acknowledged now. If not, it is answered later (write-order.ts). */
+  #admitHinted(index: number): boolean {
+    const { writes, writeOrder } = this.#batch;
+    const write = writes[index];
+    if (write === undefined) return true;
+    const decision = writeOrder.admitHinted(write.token, this.#dotOf(index), () => {
+      if (this.#advance(index)) this.#nodeContext.observer.count('puts.acknowledged');
+    });
+    if (decision === 'needs round') this.#completeByConsensus(index);
+    return decision === 'acknowledge';
   }
 
   #isSafe(index: number): boolean {
@@ -579,13 +592,19 @@ class CoordinatedWrites implements OpenBatch {
   }
 
   #startRound(index: number): void {
+    const { writes, writeOrder } = this.#batch;
+    const { token } = writes[index] ?? {};
+    if (token !== undefined && writeOrder.precedesHintedWrite(token, this.#dotOf(index)))
+      return this.#fail(index, 'missed');
     const write = this.#markAnswered(index);
     if (write === undefined) return;
     const { observer, consensus } = this.#nodeContext;
+    const endRound = writeOrder.beginRound(write.token);
     observer.count('puts.agreed');
-    void consensus
-      .completePlainWrite(write, this.#dotOf(index), this.#remainingMs)
-      .then((outcome) => this.#batch.onConsensusOutcome(write, outcome));
+    void consensus.completePlainWrite(write, this.#dotOf(index), this.#remainingMs).then((outcome) => {
+      this.#batch.onConsensusOutcome(write, outcome);
+      endRound(outcome?.kind === 'stored' ? outcome.dot : undefined);
+    });
   }
 
   get #remainingMs(): number {

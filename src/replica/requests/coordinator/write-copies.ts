@@ -69,6 +69,10 @@ export class WriteCopies {
     );
   }
 
+  dependsOnHints(index: number): boolean {
+    return this.#hintMachines?.has(index) === true && !this.hasQuorum(index);
+  }
+
   /** Whether the write would survive a Paxos round that misses it. Call this only after W nodes have stored the write. */
   isSafe(index: number): boolean {
     const hintCount = this.#hintMachines?.get(index)?.size ?? 0;

@@ -12,6 +12,7 @@ import {
 } from '../../../../test/support/replica/sim-harness.ts';
 import { createWrite } from '../api/client-request.ts';
 import type { WriteOutcome } from '../api/request-outcomes.ts';
+import { WriteOrder } from './write-order.ts';
 
 /** The first key with this prefix that is stored on exactly these nodes. */
 function keyOn(stage: SimHarness, prefix: string, owners: string): Uint8Array {
@@ -95,3 +96,40 @@ test('a later write wins although the earlier write does not fit into a round th
     await assertLaterWriteWins(stage, key, node.put({ key, value: bytes('earlier') }), 50);
     await Promise.all(updates);
   }));
+
+test('a later write that only hints could store wins although the earlier write is in its Paxos round', async () => {
+  // A message takes 10 ms. The links to the replicas are reset during the earlier write's accept phase.
+  for (const gapMs of [42, 45, 48]) {
+    await withSimCluster({ nodes: 6 }, async (stage) => {
+      const { world, cluster } = stage;
+      const key = keyOn(stage, 'key', 'n2,n3,n4');
+      await putUnderConsensus(stage, key);
+      for (const number of [2, 3, 4]) stage.slowDown(number, 20);
+      const earlier = stage.node(1).put({ key, value: bytes('earlier') });
+      await world.sleep(gapMs * 1_000);
+      const later = stage.node(1).put({ key, value: bytes('later') });
+      for (const number of [2, 3, 4]) cluster.network.reset(stage.machine(1).id, stage.machine(number).id);
+      const kinds = (await Promise.all([earlier, later])).map(({ kind }) => kind);
+      await world.sleep(5 * second);
+      assert.deepEqual(
+        [gapMs, ...kinds, readText(await stage.node(1).get({ key }))],
+        [gapMs, 'stored', 'stored', 'later'],
+      );
+    });
+  }
+});
+
+test('a write starts no round once hints have acknowledged a later write of its key', () => {
+  const order = new WriteOrder();
+  const token = { high: 1, low: 2 };
+  const earlier = { wallMs: 1, counter: 0, actor: 'n1.a' };
+  const later = { ...earlier, counter: 1 };
+  order.begin(token);
+  order.begin(token);
+  assert.equal(order.admitHinted(token, later, assert.fail), 'acknowledge');
+  order.end(token);
+  assert.equal(order.precedesHintedWrite(token, earlier), true);
+  assert.equal(order.precedesHintedWrite({ ...token, high: 3 }, earlier), false);
+  order.end(token);
+  assert.equal(order.precedesHintedWrite(token, earlier), false);
+});

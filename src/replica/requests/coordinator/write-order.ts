@@ -6,11 +6,15 @@
  * Replicas may also refuse two plain writes in the opposite order, since they answer a batch only once its other writes are durable. The
  * earlier write then starts its Paxos round first, without waiting for its own refusals.
  *
+ * A round stores its write under a new timestamp, so it may overtake a later write that is stored only as hints. Such a write is therefore
+ * acknowledged only after the earlier writes' rounds, and needs a round of its own if one of them has overtaken it.
+ *
  * Keys are tracked in a fixed-size table, indexed by the low bits of their tokens. A collision only delays a write.
  */
 
+import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
-import type { Token } from '../../../core/ring/token.ts';
+import { compareTokens, type Token } from '../../../core/ring/token.ts';
 
 /** The size of the table. It is far larger than the number of concurrent requests that admission control allows. */
 const slotCount = 1 << 15;
@@ -22,11 +26,25 @@ export interface OpenBatch {
   completeWritesOf(token: Token): void;
 }
 
+/** What a key's concurrent writes must know about each other's rounds and hints. */
+interface KeyOrder {
+  readonly token: Token;
+  roundCount: number;
+  /** Called once no round is running. */
+  readonly waiters: (() => void)[];
+  /** The latest version that a round has stored. */
+  roundDot?: Dot;
+  /** The latest write that was acknowledged without a quorum of replicas. */
+  hintedDot?: Dot;
+}
+
 export class WriteOrder {
   /** The open batches, oldest first. */
   readonly #batches: OpenBatch[] = [];
   readonly #inFlightCounts = new Uint16Array(slotCount);
   readonly #waitersBySlot = new Map<number, (() => void)[]>();
+  /** An entry lasts until no write of its slot is in flight. */
+  readonly #keysBySlot = new Map<number, KeyOrder[]>();
 
   /** Registers a plain write as in flight, until `end` is called. */
   begin(token: Token): void {
@@ -38,7 +56,9 @@ export class WriteOrder {
     const slot = slotOf(token);
     const remaining = (this.#inFlightCounts[slot] ?? 1) - 1;
     this.#inFlightCounts[slot] = remaining;
-    if (remaining > 0 || this.#waitersBySlot.size === 0) return;
+    if (remaining > 0) return;
+    if (this.#keysBySlot.size > 0) this.#keysBySlot.delete(slot);
+    if (this.#waitersBySlot.size === 0) return;
     const waiters = this.#waitersBySlot.get(slot) ?? [];
     this.#waitersBySlot.delete(slot);
     for (const send of waiters) send();
@@ -65,6 +85,49 @@ export class WriteOrder {
     if (this.#inFlightCounts[slot] === 0) send();
     else if (this.#waitersBySlot.get(slot)?.push(send) === undefined) this.#waitersBySlot.set(slot, [send]);
   }
+
+  /** Whether a round for the write with this dot could overwrite a later write that hints have acknowledged. */
+  precedesHintedWrite(token: Token, dot: Dot): boolean {
+    return isAfter(this.#findKey(token)?.hintedDot, dot);
+  }
+
+  /** Registers the round of a write in flight. Call the result when the round ends, with the version that it has stored, if any. */
+  beginRound(token: Token): (storedDot: Dot | undefined) => void {
+    const key = this.#findKey(token) ?? this.#addKey(token);
+    key.roundCount++;
+    return (storedDot) => {
+      if (storedDot !== undefined && !isAfter(key.roundDot, storedDot)) key.roundDot = storedDot;
+      if (--key.roundCount === 0) for (const retry of key.waiters.splice(0)) retry();
+    };
+  }
+
+  /** Decides whether a write that no quorum of replicas has stored may be acknowledged. After `wait`, `retry` is called once. */
+  admitHinted(token: Token, dot: Dot, retry: () => void): 'acknowledge' | 'wait' | 'needs round' {
+    const isAlone = this.#inFlightCounts[slotOf(token)] === 1;
+    const key = this.#findKey(token) ?? (isAlone ? undefined : this.#addKey(token));
+    if (key === undefined) return 'acknowledge';
+    if (isAfter(key.roundDot, dot)) return 'needs round';
+    if (key.roundCount > 0) {
+      key.waiters.push(retry);
+      return 'wait';
+    }
+    if (!isAfter(key.hintedDot, dot)) key.hintedDot = dot;
+    return 'acknowledge';
+  }
+
+  #findKey(token: Token): KeyOrder | undefined {
+    return this.#keysBySlot.get(slotOf(token))?.find((key) => compareTokens(key.token, token) === 0);
+  }
+
+  #addKey(token: Token): KeyOrder {
+    const key = { token, roundCount: 0, waiters: [] };
+    this.#keysBySlot.set(slotOf(token), [...(this.#keysBySlot.get(slotOf(token)) ?? []), key]);
+    return key;
+  }
+}
+
+function isAfter(left: Dot | undefined, right: Dot): boolean {
+  return left !== undefined && compareDots(left, right) > 0;
 }
 
 function slotOf({ low }: Token): number {
