@@ -144,6 +144,10 @@ function blockingKeyAdvice({ id, floor }: MemberState, command: CommandFormatter
     return [
       `Give ${rejectingNode} the same valueBytesMax as the other nodes, or shrink or delete ${keyLabel}.`,
     ];
+  if (code === 'REQUEST_TIMEOUT' || code === 'OVERLOADED')
+    return [
+      `Check the log, disk and network of ${rejectingNode}, which is up but does not store ${keyLabel} in time.`,
+    ];
   const details = key === undefined ? '' : ` Its copies: ${command('why', key)}`;
   return [`Make sure that all replicas of ${keyLabel} are up, then overwrite or delete it.${details}`];
 }

@@ -55,6 +55,21 @@ export function computeFloorTarget(replies: readonly MemberReply[]): FloorTarget
 }
 
 /**
+ * Reports a member whose closed timestamp is below a floor; returns an empty string if there is none. A write in flight only stops a closed
+ * timestamp from rising, so the cause is the member's clock.
+ */
+export function describeSlowClock(replies: readonly MemberReply[], floorMs: number): string {
+  for (const { node, closedTimestampMs } of replies) {
+    if (closedTimestampMs === 0)
+      return `held back by the clock of ${node}, which has yet to be compared with most other clocks`;
+    if (closedTimestampMs === undefined || closedTimestampMs >= floorMs) continue;
+    const wait = formatRoughDuration(floorMs - closedTimestampMs);
+    return `held back by the clock of ${node}, which is behind or was set back: correct it (NTP), or wait ${wait}`;
+  }
+  return '';
+}
+
+/**
  * Reports a member that holds records of a partition that it does not own. Returns an empty string if there is no such member. These
  * records keep the partition's floor from rising, even if the replicas are in sync.
  */

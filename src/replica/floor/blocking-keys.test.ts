@@ -15,6 +15,7 @@ import {
 import { statusAdvice } from '../../cli/output/status-advice.ts';
 import { tombstoneFloorJson } from '../../frontends/http/monitoring/status-routes.ts';
 import { floorSchema, repairWarnings } from '../../frontends/http/monitoring/status-summary.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
 import { blockingAfterMs } from './blocking-keys.ts';
 
@@ -100,3 +101,35 @@ test('status names the key of a hint that its target keeps refusing, and a remed
     assert.ok(await hasNoHints(stage, 60_000));
     assert.deepEqual(stage.node(1).floor().blockingKeys, []);
   }));
+
+test('status names a key of a batch of hints that its target never answers, and a remedy', async () => {
+  let endStall = (): void => undefined;
+  const stalled = new Promise<void>((resolve) => (endStall = resolve));
+  let isNextStoreStalled = false;
+  const wrapStore = (store: Store): Store =>
+    isNextStoreStalled
+      ? withOverrides(store, { mergeRun: (...args) => stalled.then(() => store.mergeRun(...args)) })
+      : store;
+  await withSimCluster({ wrapStore }, async (stage) => {
+    await withoutThird(stage, async (ask) => {
+      await ask('SET visits 1');
+      await stage.world.sleep(second);
+      isNextStoreStalled = true;
+    });
+    await stage.world.sleep(4 * blockingAfterMs * 1_000);
+    const floor = floorSchema.parse(tombstoneFloorJson(stage.node(1).floor()));
+    assert.match(
+      repairWarnings('n1', undefined, floor).join('\n'),
+      /a hint of key "visits" could not be delivered to n3 for \d+s \(REQUEST_TIMEOUT\)/,
+    );
+    const [advice] = statusAdvice(
+      [{ id: 'n1', node: 'n1', isUp: true, floor }],
+      (...words) => words.join(' '),
+      0,
+    );
+    assert.match(advice ?? '', /^Check the log, disk and network of n3.*key "visits"/);
+    endStall();
+    assert.ok(await hasNoHints(stage, 60_000));
+    assert.deepEqual(stage.node(1).floor().blockingKeys, []);
+  });
+});

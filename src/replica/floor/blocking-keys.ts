@@ -62,6 +62,11 @@ export class BlockingKeys {
     return nowMs - firstAtMs >= blockingAfterMs;
   }
 
+  /** Records that a whole batch was refused or not answered. Its first record stands for all, since retries begin with the same record. */
+  onBatchFailed(transfer: RecordTransfer, [first]: readonly StoredRecord[], code: ErrorCode): void {
+    if (first !== undefined) this.onRefused(transfer, first, code);
+  }
+
   /** Records that a transfer of the record's key has succeeded, or is no longer needed. */
   onSettled(transfer: RecordTransfer, record: StoredRecord): void {
     if (this.#refusals.size > 0) this.#refusals.delete(transferId(transfer, record));

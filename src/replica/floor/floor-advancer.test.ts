@@ -97,6 +97,15 @@ describe('a tombstone', () => {
       assert.deepEqual([...reasonsOf(stage.node(1))], ['']);
     }));
 
+  test('is kept while the clocks are set back, and the operator is told why', () =>
+    withSimCluster({ timing }, async (stage) => {
+      await stage.world.sleep(8 * second);
+      for (const { hardware } of stage.nodes) hardware.jump(-3_600_000);
+      await stage.world.sleep(8 * second);
+      const reasons = [...reasonsOf(stage.node(1))].join();
+      assert.match(reasons, /held back by the clock of n\d, which is behind.*wait (59 min|60 min|1 h)/);
+    }));
+
   test('raises no warning once the last member of a new cluster has started', () =>
     withSimCluster({ timing: { ...timing, floorMs: 60 * second } }, async (stage) => {
       stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });

@@ -22,6 +22,7 @@ import {
   describeDivergence,
   computeFloorTarget,
   describeForeignRecords,
+  describeSlowClock,
   type MemberReply,
 } from '../../core/floor/floor-decision.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -226,7 +227,10 @@ export class FloorAdvancer {
     const stuckPartitions = this.#leaderPartitions.filter(
       (partition) => !advancingPartitions.includes(partition),
     );
-    this.#setBlockReason(stuckPartitions, `held back by ${limitedBy}`);
+    for (const partition of stuckPartitions) {
+      const slowClock = describeSlowClock(reports, store.partitionFloor(partition));
+      this.#setBlockReason([partition], slowClock || `held back by ${limitedBy}`);
+    }
     const newFloors: PartitionFloor[] = [];
     for (
       let start = 0;

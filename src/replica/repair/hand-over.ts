@@ -19,7 +19,7 @@ export type HandOverResult =
    */
   | { readonly kind: 'answered'; readonly refusals: readonly (ErrorCode | undefined)[] }
   /** The transfer failed, and it is unknown which records the receiver has stored. */
-  | { readonly kind: 'failed'; readonly reason: string };
+  | { readonly kind: 'failed'; readonly code: ErrorCode; readonly reason: string };
 
 /** Transfers records to `receiverId`, which may be this node. Never rejects. */
 export async function handOver(
@@ -38,10 +38,11 @@ export async function handOver(
   }
   const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
   const result = await rpc.callOne(receiverId, request, config.timing.requestTimeoutMs);
-  if (result.kind === 'refused') return { kind: 'failed', reason: `${result.code}: ${result.message}` };
-  if (result.kind !== 'stored') return { kind: 'failed', reason: result.kind };
+  if (result.kind === 'refused')
+    return { kind: 'failed', code: result.code, reason: `${result.code}: ${result.message}` };
+  if (result.kind !== 'stored') return { kind: 'failed', code: 'REQUEST_TIMEOUT', reason: result.kind };
   if (result.count !== records.length)
-    return { kind: 'failed', reason: 'the reply does not match the request' };
+    return { kind: 'failed', code: 'FRAME_INVALID', reason: 'the reply does not match the request' };
   return { kind: 'answered', refusals: toErrorCodes(result.refusals, records.length) };
 }
 

@@ -137,7 +137,10 @@ export class HintedHandoff {
       if (batch !== batches[0]) await sleep(clock, pauseMs, signal);
       const startMs = clock.monotonicNow();
       const outcome = await deliverHints(this.#nodeContext, { target, signal }, batch);
-      if (outcome.kind === 'failed') return this.#backOff(target, throttle, outcome.reason);
+      if (outcome.kind === 'failed') {
+        this.#nodeContext.blockingKeys?.onBatchFailed({ kind: 'hint', peer: target }, batch, outcome.code);
+        return this.#backOff(target, throttle, outcome.reason);
+      }
       const [nodeContext, regions] = [this.#nodeContext, this.#regions];
       const refusals =
         regions === undefined

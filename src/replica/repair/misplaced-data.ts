@@ -187,6 +187,7 @@ export class MisplacedDataMover {
     const outcome = await handOver(this.#nodeContext, replicaId, records);
     const { blockingKeys } = this.#nodeContext;
     const transfer = { kind: 'handover', peer: replicaId } as const;
+    if (outcome.kind === 'failed') blockingKeys?.onBatchFailed(transfer, records, outcome.code);
     for (const [index, code] of outcome.kind === 'failed' ? [] : outcome.refusals.entries()) {
       const record = records[index];
       if (record === undefined) continue;

@@ -81,7 +81,8 @@ export async function deliverHints(
   if (outcome?.kind === 'failed') return outcome;
   const directRefusals = new Map(directHints.map((hint, index) => [hint, outcome?.refusals[index]]));
   const replayRefusals = await replayWrites(nodeContext, { target, signal }, [...plainWrites]);
-  if ([...replayRefusals.values()].includes(noReplyCode)) return { kind: 'failed', reason: 'no answer' };
+  if ([...replayRefusals.values()].includes(noReplyCode))
+    return { kind: 'failed', code: noReplyCode, reason: 'no answer' };
   return {
     kind: 'answered',
     refusals: hints.map((hint) => (plainWrites.has(hint) ? replayRefusals : directRefusals).get(hint)),
