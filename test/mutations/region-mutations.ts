@@ -311,4 +311,20 @@ export const regionMutations: readonly Mutation[] = [
     replace: 'peerAuthority === undefined && !region',
     tests: ['src/replica/regions/failover-rebuilds.test.ts'],
   },
+  {
+    name: 'region-rewrites-are-not-merged',
+    guarantee: "an import after a failover never loses to the former home region's rewrite of an older value",
+    file: 'src/core/ring/home-regions.ts',
+    find: ' && version.history?.isRewrite !== true',
+    replace: '',
+    tests: ['src/replica/regions/failover-imports.test.ts'],
+  },
+  {
+    name: 'region-rebuild-waits-for-local-replicas',
+    guarantee: 'a rebuild during a failover ends only with the keys that the region has lost',
+    file: 'src/replica/regions/region-receiver.ts',
+    find: "sources === 'pending'",
+    replace: 'false',
+    tests: ['src/replica/regions/failover-rebuilds.test.ts'],
+  },
 ];

@@ -143,7 +143,9 @@ export class HomeRegions {
       version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
     const isLate = version.wallMs > sinceMs || (isPartOfTransaction && entry.hadUpToMs !== undefined);
     const mayBeSuperseded = entry.isReconciling === true && version.wallMs > hadUpToMs;
-    return isLate || mayBeSuperseded ? { sinceMs, isPartOfTransaction, isMergeable: !isLate } : undefined;
+    // An import is backdated, so a rewrite's ballot could beat the import of a newer value.
+    const isMergeable = !isLate && version.history?.isRewrite !== true;
+    return isLate || mayBeSuperseded ? { sinceMs, isPartOfTransaction, isMergeable } : undefined;
   }
 
   /** Whether the key has moved to this region, and another region wrote this version, before or after the move. */
