@@ -87,6 +87,11 @@ async function traceOf({ traceId }: Pick<CollectedSpan, 'traceId'>, count: numbe
   return ofTrace();
 }
 
+/** The children of a span, besides prepares. */
+function childrenOf({ spanId }: CollectedSpan): CollectedSpan[] {
+  return spans.filter(({ parentSpanId, name }) => parentSpanId === spanId && !name.startsWith('claim'));
+}
+
 /** Sends a request to the first node as a part of a trace, and returns its span. */
 async function spanOfHttp(
   traceId: string,
@@ -170,21 +175,25 @@ for (const { name, request, span, questions } of [
 ]) {
   test(`${name} is one trace over its coordinator and the replicas`, async () => {
     const root = await request();
-    const found = await traceOf(root, 1 + 2 * questions.length);
     assert.equal(root.name, span);
     assert.equal(root.node, 'n1');
     assert.equal(root.status.code, 0);
-    const asked = found.filter(({ parentSpanId }) => parentSpanId === root.spanId);
-    assert.deepEqual(asked.map((question) => question.name).toSorted(), questions);
+    // A request is sent again if the cluster record changes meanwhile, so there may be more RPCs than `questions`, some of them unanswered.
+    const unanswered = (): string[] => {
+      const answered = childrenOf(root).filter((question) => childrenOf(question).length > 0);
+      const count = (names: readonly string[], rpc: string): number =>
+        names.filter((each) => each === rpc).length;
+      const names = answered.map((question) => question.name);
+      return questions.filter((question) => count(names, question) < count(questions, question));
+    };
+    await waitUntil(() => Promise.resolve(unanswered().length === 0), { timeoutMs: waitTimeoutMs });
+    assert.deepEqual(unanswered(), []);
+    const asked = childrenOf(root);
     for (const question of asked) {
-      const answers = found.filter(({ parentSpanId }) => parentSpanId === question.spanId);
-      const [kind, peer] = question.name.split(' ');
-      assert.deepEqual(
-        answers.map((answer) => [answer.name, answer.node]),
-        [[kind, peer]],
-      );
+      assert.ok(questions.includes(question.name), question.name);
+      for (const answer of childrenOf(question)) assert.equal(`${answer.name} ${answer.node}`, question.name);
+      assert.ok(childrenOf(question).length <= 1);
     }
-    assert.equal(found.length, 1 + 2 * questions.length);
   });
 }
 
