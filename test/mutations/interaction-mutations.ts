@@ -4,6 +4,8 @@ import type { Mutation } from './mutation.ts';
 
 const copies = ['src/replica/requests/coordinator/separate-copies.test.ts'];
 const failover = ['src/replica/regions/partial-failover.test.ts'];
+const expiryUpdates = ['src/storage/write/expiry-merger.test.ts'];
+const activeActive = ['src/frontends/redis/home/active-active-keys.test.ts'];
 const contention = ['src/replica/consensus/contention.test.ts'];
 const blocking = ['src/replica/floor/blocking-keys.test.ts'];
 
@@ -39,6 +41,46 @@ export const interactionMutations: readonly Mutation[] = [
     find: '!isImported(stored) && encoded.wallMs > beforeMs',
     replace: 'encoded.wallMs < 0',
     tests: failover,
+  },
+  {
+    name: 'expiry-update-yields-to-unseen-writes',
+    guarantee: 'EXPIRE on an active-active key undoes no earlier write that it has not seen',
+    file: 'src/core/record/expiry-update.ts',
+    find: 'outranks(earlier, later) ? restamp(earlier, later, checksum) : later',
+    replace: 'later',
+    tests: activeActive,
+  },
+  {
+    name: 'late-write-outranks-expiry-update',
+    guarantee: 'a hinted delete wins over a later EXPIRE on an active-active key',
+    file: 'src/storage/write/merge-router.ts',
+    find: 'if (!this.#options.homes.hasActiveActiveKeys) return pendingOutcomes;',
+    replace: 'return pendingOutcomes;',
+    tests: activeActive,
+  },
+  {
+    name: 'expiry-merge-restarts-after-write',
+    guarantee: 'a write that arrives while an expiry update reads its key is kept',
+    file: 'src/storage/write/expiry-merger.ts',
+    find: 'if (compareDots(newestDot(), dot) !== 0) continue;',
+    replace: '',
+    tests: expiryUpdates,
+  },
+  {
+    name: 'expiry-update-respects-purge',
+    guarantee: 'a delayed expiry update does not revive a purged key',
+    file: 'src/storage/write/expiry-merger.ts',
+    find: "(path === 'write' || path === 'replay') && mayBePurged(",
+    replace: 'false && mayBePurged(',
+    tests: expiryUpdates,
+  },
+  {
+    name: 'expiry-hint-holds-floor',
+    guarantee: 'a write whose hint an expiry update has replaced is not taken for purged',
+    file: 'src/core/record/expiry-update.ts',
+    find: 'if (!outranks(record, hint)) return mergeRecords(hint, record);',
+    replace: 'return mergeRecords(hint, record);',
+    tests: expiryUpdates,
   },
   {
     name: 'former-home-waits-for-reconciliation',

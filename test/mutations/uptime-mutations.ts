@@ -51,8 +51,8 @@ export const uptimeMutations: readonly Mutation[] = [
     name: 'stub-keeps-history',
     guarantee: 'the stub of a consensus version keeps its history',
     file: 'src/core/record/expired-stub.ts',
-    find: 'dot: version.dot, history, expiresAtMs',
-    replace: 'dot: version.dot, expiresAtMs',
+    find: 'dot: version.dot, history, writeTimes',
+    replace: 'dot: version.dot, writeTimes',
     tests: stubs,
   },
   {

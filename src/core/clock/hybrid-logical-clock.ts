@@ -27,6 +27,11 @@ export function compareTimes(left: HlcTime, right: HlcTime): number {
   return left.wallMs - right.wallMs || left.counter - right.counter;
 }
 
+/** The timestamp that directly follows `time`. */
+export function nextTime({ wallMs, counter }: HlcTime): HlcTime {
+  return counter < hlcCounterMax ? { wallMs, counter: counter + 1 } : { wallMs: wallMs + 1, counter: 0 };
+}
+
 export class HybridLogicalClock {
   /**
    * The highest timestamp so far. It is stored as two numbers because a reference to an observed timestamp would keep its record in memory.

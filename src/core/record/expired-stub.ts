@@ -42,7 +42,7 @@ export function createStub(record: StoredRecord, checksum: Checksum): StoredReco
   if (isSiblingRecord && record.actor !== joinedActor) return undefined;
   // A stub always passes verification, so it would hide the corruption of its original.
   if (!verifyRecord(record, checksum)) return undefined;
-  const { key, history, expiresAtMs, version } = record;
+  const { key, history, writeTimes, expiresAtMs, version } = record;
   const siblingFields = isSiblingRecord
     ? {
         contentType: siblingsContentType,
@@ -50,7 +50,7 @@ export function createStub(record: StoredRecord, checksum: Checksum): StoredReco
       }
     : {};
   const stripped = encodeRecord(
-    { key, dot: version.dot, history, expiresAtMs, ...siblingFields },
+    { key, dot: version.dot, history, writeTimes, expiresAtMs, ...siblingFields },
     checksum,
     record.token,
   );

@@ -14,7 +14,7 @@
  */
 
 import type { Timing } from '../config.ts';
-import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
+import { compareTimes, nextTime, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import type { Dot } from './dot.ts';
 
 const blockMs = 1_024;
@@ -106,10 +106,6 @@ function encodeInBlock(blockStartMs: number, writtenMs: number): HlcTime {
   const bits =
     writtenMs < literalMsMax ? writtenMs : ageCodeCount - 1 - encodeAge(blockStartMs + blockMs - writtenMs);
   return { wallMs: blockStartMs + Math.floor(bits / 2 ** 16), counter: bits % 2 ** 16 };
-}
-
-function nextTime({ wallMs, counter }: HlcTime): HlcTime {
-  return counter < 0xffff ? { wallMs, counter: counter + 1 } : { wallMs: wallMs + 1, counter: 0 };
 }
 
 /** Encodes an age, rounding it up. A greater age never gets a smaller code. */

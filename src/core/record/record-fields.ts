@@ -5,6 +5,7 @@ import { StoreError } from '../errors.ts';
 import type { History } from './history.ts';
 import { wallMsMax } from '../clock/hybrid-logical-clock.ts';
 import { checkActor, checkContentType } from './record-text.ts';
+import type { PlainWriteTimes } from './tagged-fields.ts';
 
 const encodableKeyBytesMax = 0xffff;
 
@@ -18,6 +19,8 @@ export interface VersionFields {
   readonly expiresAtMs?: number | undefined;
   /** The version's ancestors. Only a consensus version has a history. */
   readonly history?: History | undefined;
+  /** Only for a version without `history`. */
+  readonly writeTimes?: PlainWriteTimes | undefined;
   /** True if the value is the root of a B+tree. Requires `history`. */
   readonly isTree?: boolean | undefined;
   /** True if the value is a transaction's write intent (write-intent.ts). Requires `history`. */

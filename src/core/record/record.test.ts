@@ -31,6 +31,7 @@ function text(from: number, to: number, lengths: { readonly minLength: number; r
 const wallMs = fc.oneof(fc.constantFrom(0, 1, 2 ** 32, 2 ** 48 - 1), fc.nat({ max: 2 ** 31 }));
 // Later times are those of hidden fields.
 const attemptMs = wallMs.map((each) => Math.min(each, 2 ** 47 - 1));
+const time = fc.tuple(wallMs, fc.nat(0xffff)).map(([ms, counter]) => ({ wallMs: ms, counter }));
 const ancestor = fc.record({
   wallMs: attemptMs,
   counter: fc.nat({ max: 0xffff }),
@@ -58,13 +59,15 @@ const anyFields: fc.Arbitrary<Required<VersionFields>> = fc
     tombstone: fc.boolean(),
     expiresAtMs: wallMs,
     history: fc.option(history, { nil: undefined }),
+    writeTimes: fc.option(fc.record({ written: time, valueWritten: time }), { nil: undefined }),
     isTree: fc.boolean(),
     isIntent: fc.boolean(),
   })
   .map((fields) => {
-    const { isTree, isIntent, history } = fields;
+    const { isTree, isIntent, history, writeTimes } = fields;
     return {
       ...fields,
+      writeTimes: history === undefined && writeTimes !== undefined ? { ...writeTimes } : undefined,
       isTree: isTree && history !== undefined,
       isIntent: isIntent && history !== undefined,
     };
@@ -113,6 +116,7 @@ function checkFields(record: StoredRecord, fields: Required<VersionFields>): voi
       tombstone: version.tombstone,
       expiresAtMs: version.expiresAtMs,
       history: record.history,
+      writeTimes: record.writeTimes,
       isTree: record.isTree,
       isIntent: record.isIntent,
     },
@@ -155,6 +159,7 @@ test('a record without optional fields has an empty value without type that neve
     tombstone: false,
     expiresAtMs: 0,
     history: undefined,
+    writeTimes: undefined,
     isTree: false,
     isIntent: false,
   };

@@ -7,7 +7,7 @@
  *
  *   tag  field            content
  *   1    written          u48 wall milliseconds · u16 counter
- *   2    valueWritten     the same
+ *   2    valueWritten     the same; from level 6, tags 1 and 2 also appear together in non-consensus versions (expiry-update.ts)
  *   3    lastTransaction  the same
  *   4    takeover         the same · u32 CRC-32 of a node id; from level 6
  *   128  stub             four bytes that preserve the version's checksum (expired-stub.ts); from level 6, also in non-consensus versions
@@ -41,6 +41,12 @@ export interface TaggedFields {
 export interface Takeover extends HlcTime {
   /** The CRC-32 of the id of the node that adopted the value. It identifies the region, even after the key's home has changed again. */
   readonly nodeSum: number;
+}
+
+/** The write times of a non-consensus version, if they differ from its timestamp. Only active-active keys have them (expiry-update.ts). */
+export interface PlainWriteTimes {
+  readonly written: HlcTime;
+  readonly valueWritten: HlcTime;
 }
 
 /** The field names in tag order, starting at tag 1. */

@@ -67,6 +67,8 @@ export const featureLevels = {
   longHistories: 6,
   /** After a forced failover, the former home region forwards no writes until its own writes have been reconciled. */
   reconciledFailovers: 6,
+  /** An expiry update of an active-active key records when its value was written. */
+  expiryUpdates: 6,
   /** A worker forwards an atomic update to the worker of its node that is a replica of the key. */
   workerForwarding: 6,
   /** Every coordinator counts the workers of a node as one copy of a write. */

@@ -69,6 +69,7 @@ export class HomeRegions {
    * new home region will fetch them.
    */
   isHandingOff = false;
+  hasActiveActiveKeys = false;
   #needsFetch = false;
   /** Whether this region has taken over keys by force, and has yet to fetch the former home region's last writes. */
   isReconciling = false;
@@ -93,6 +94,7 @@ export class HomeRegions {
         home: regions === undefined ? localHome : currentHome(regions, entry),
       }))
       .toSorted((left, right) => right.prefix.length - left.prefix.length);
+    this.hasActiveActiveKeys = this.#entries.some(({ home }) => home === activeActiveHome);
     this.#mustClearPromises = this.#entries.some(({ home }) => home === drainingHome);
     this.isHandingOff = homes.some(
       ({ state, home, from }) => state === 'ending' && home !== anyRegion && from === regions?.here,

@@ -12,6 +12,7 @@ import { equalBytes } from '../bytes/bytes.ts';
 import type { Checksum } from '../bytes/crc32.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
+import { mergeByWriteTimes } from '../record/expiry-update.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
 import { decodeIntent } from '../record/write-intent.ts';
 import { encodeRecord, type StoredRecord, type Version } from '../record/record.ts';
@@ -98,9 +99,10 @@ export function reconcileRecords(
     siblingKeys === undefined || siblingKeys.has(left)
       ? leftHasSiblings || rightHasSiblings
       : leftHasSiblings && rightHasSiblings;
-  return shouldJoin
-    ? joinRecords(left, right, checksum, siblingKeys?.lwwCutoffMs(left))
-    : mergeRecords(left, right);
+  if (shouldJoin) return joinRecords(left, right, checksum, siblingKeys?.lwwCutoffMs(left));
+  return leftHasSiblings || rightHasSiblings
+    ? mergeRecords(left, right)
+    : mergeByWriteTimes(left, right, checksum);
 }
 
 /**

@@ -10,8 +10,8 @@
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { assert, StoreError } from '../../core/errors.ts';
 import { noDot } from '../../core/record/dot.ts';
+import { timeExpiryUpdate } from '../../core/record/expiry-update.ts';
 import { exactTime, type TimeBounds } from '../../core/clock/time-bounds.ts';
-import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import {
   DelegatingPageLoader,
@@ -64,8 +64,8 @@ export type AccessMode =
    */
   | 'plain delete'
   /**
-   * Reads a value and rewrites it with a new expiry. Used for active-active keys. The
-   * write is backdated by a few seconds, so that it does not overwrite a concurrent write.
+   * Reads a value and rewrites it with a new expiry. Used for active-active keys. The write loses to every write that it has not seen
+   * (core/record/expiry-update.ts). It is also backdated by a few seconds, so that it never hides a write in flight, even briefly.
    */
   | 'touch'
   /** Accesses no key. */
@@ -234,7 +234,7 @@ function readEach(
  * a key.
  */
 function writeEach(
-  { node, batcher }: NodeAccess,
+  access: NodeAccess,
   operation: Operation<unknown>,
   mutations: readonly KeyMutation[],
   findRead: (key: Uint8Array) => ReadOutcome | undefined,
@@ -252,20 +252,14 @@ function writeEach(
         if (outcome.kind === 'refused') failure ??= outcome;
         if (--pendingCount === 0) resolve(failure);
       };
-      const write = createPlainWrite(
-        node.partitioner,
-        operation,
-        mutation,
-        findRead(mutation.key),
-        onOutcome,
-      );
-      batcher.write(Object.assign(write, { onThrown }));
+      const write = createPlainWrite(access, operation, mutation, findRead(mutation.key), onOutcome);
+      access.batcher.write(Object.assign(write, { onThrown }));
     }
   });
 }
 
 function createPlainWrite(
-  partitioner: Partitioner,
+  { node: { partitioner }, wallNow }: NodeAccess,
   { client, options }: Operation<unknown>,
   { key, mutation }: KeyMutation,
   read: ReadOutcome | undefined,
@@ -275,13 +269,14 @@ function createPlainWrite(
   const context = options?.context ?? (read && newestVersionOf(read)?.dot);
   if (mutation.kind === 'delete') return createDelete(partitioner, { key, client, context }, onOutcome);
   // Only a `touch` writes a value after a read, and it rewrites the value that it read.
-  const version = read?.kind === 'found' ? read.version : undefined;
+  const { version, record } = read?.kind === 'found' ? read : {};
+  const writeTimes = record && timeExpiryUpdate(record, wallNow());
   const content = version ?? mutation;
   assert('value' in content && mutation.kind !== 'keep', 'expected an inline value in a plain write');
   const [{ value, contentType }, { expiresAtMs }, originalVersion] = [content, mutation, version?.dot];
   return createWrite(
     partitioner,
-    { key, client, context, value, contentType, expiresAtMs, originalVersion },
+    { key, client, context, value, contentType, expiresAtMs, originalVersion, writeTimes },
     onOutcome,
   );
 }

@@ -17,6 +17,7 @@ import { compareTokens, nextToken, partitionOf, type Token, type TokenRange } fr
 import type { ReplicaTable } from '../../core/ring/cluster-record.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
+import { mayBePurged } from '../../core/record/expiry-update.ts';
 import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
 import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
@@ -205,11 +206,13 @@ export class BackupRecords implements AsyncDisposable {
     const replicaIds = this.#replicaTable[partition] ?? outOfRange();
     const majority = Math.floor(replicaIds.length / 2) + 1;
     if (replicaStores.length >= majority) return false;
+    const isOnlyHinted = keyCopies.every(({ replicaStore }) => replicaStore === undefined);
     const replicasWithoutKey = replicaIds.filter((id) => {
       const store = this.#intactStores.get(id);
       if (store === undefined || replicaStores.includes(store)) return false;
       const floorMs = store.partitionFloor(partition);
-      return floorMs !== noFloorMs && record.wallMs <= floorMs;
+      if (floorMs === noFloorMs) return false;
+      return record.wallMs <= floorMs || (isOnlyHinted && mayBePurged(record, floorMs));
     });
     return replicasWithoutKey.length >= majority;
   }

@@ -17,6 +17,7 @@ import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import { replicaLimits } from '../replica-limits.ts';
+import { isExpiryUpdate } from '../../core/record/expiry-update.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { TokenRange } from '../../core/ring/token.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
@@ -145,17 +146,18 @@ export class MisplacedDataMover {
       .toSorted((left, right) => Number(isUp(left)) - Number(isUp(right)));
     let deliveredRecords = records;
     for (const replicaId of replicaIds) {
+      // An expiry update stays a hint, because only hinted handoff lets the replica check that its key still exists.
+      const sentRecords = deliveredRecords.filter((record) => !isExpiryUpdate(record));
       const refusals = isUp(replicaId)
-        ? await this.#sendAndCollectRefusals(replicaId, deliveredRecords)
+        ? await this.#sendAndCollectRefusals(replicaId, sentRecords)
         : new Set(deliveredRecords);
       const hintResults = await Promise.all(
         deliveredRecords.map(async (record) => {
           // A write that its new home region has yet to settle stays a hint, so that hinted handoff offers it there.
           const isSettled =
             canDeleteCopy(replayRefusals.get(record)) && !needsHome(this.#nodeContext, record);
-          return (
-            (isSettled && !refusals.has(record)) || (await this.#storeHint(replicaId, record, isSettled))
-          );
+          const isStored = isSettled && !refusals.has(record) && !isExpiryUpdate(record);
+          return isStored || (await this.#storeHint(replicaId, record, isSettled));
         }),
       );
       deliveredRecords = deliveredRecords.filter((_, index) => hintResults[index] === true);

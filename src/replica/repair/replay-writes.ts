@@ -11,6 +11,7 @@
 import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
 import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
+import { isExpiryUpdate } from '../../core/record/expiry-update.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { getReplicaSet } from '../../core/ring/placement.ts';
@@ -72,7 +73,8 @@ export async function deliverHints(
   { target, signal }: { readonly target: NodeId; readonly signal: AbortSignal },
   hints: readonly StoredRecord[],
 ): Promise<HandOverResult> {
-  const plainWrites = new Set(hints.filter((hint) => needsReplay(nodeContext, hint)));
+  // An expiry update is replayed too, so that replicas can tell it from a repair, and refuse it if its key has been purged.
+  const plainWrites = new Set(hints.filter((hint) => needsReplay(nodeContext, hint) || isExpiryUpdate(hint)));
   // compat(level 4): below this protocol level, replicas don't fsync a replayed write, so the write is also sent to the target with
   // `handOver`.
   const supportsReplay = nodeContext.placement.level >= featureLevels.lateWrites;
@@ -111,6 +113,7 @@ export async function replayWrites(
     const targetRefusal = target === undefined ? undefined : refusalOf(target);
     // The replies are valid only while the placement is unchanged.
     if (rpc.isStopped) return 'PLACEMENT_MISMATCH';
+    if (isExpiryUpdate(write) && target !== undefined) return targetRefusal;
     const refusals = replicaSet.replicaIds.map(refusalOf);
     // No round runs on such a key, and any one replica may hold a rewrite that would replace the write later.
     if (hasLeftConsensus(nodeContext, write))

@@ -55,7 +55,7 @@ export class SessionWorkload {
     if (random.below(2) === 0) await cluster.sendRedis([random.pick(ttlCommands)]);
   }
 
-  /** Runs the life of an active-active key: its TTL is extended soon after the write, and it is then deleted in any region. */
+  /** Runs the life of an active-active key: its TTL is extended soon after the write, and it is then deleted in any region. Its TTL may then be extended again, in a region that has not seen the delete. */
   async runMultiRegionSession(
     regions: readonly MixedCluster[],
     prefix: string,
@@ -67,6 +67,8 @@ export class SessionWorkload {
     await cluster.sleep(random.skewed(0, 8_000_000));
     await cluster.sendRedis([['PEXPIRE', session.key, longTtlMs]]);
     if (random.below(4) !== 0) await this.#delete(random.pick(regions), session);
+    await cluster.sleep(random.below(8_000_000));
+    await random.pick(regions).sendRedis([['PEXPIRE', session.key, longTtlMs]]);
   }
 
   async #write(

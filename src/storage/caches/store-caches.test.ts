@@ -6,7 +6,8 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
-import type { StoredRecord } from '../../core/record/record.ts';
+import { timeExpiryUpdate } from '../../core/record/expiry-update.ts';
+import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -100,6 +101,17 @@ test('a key older than the cutoff of its cache is evicted, and does not come bac
   assert.deepEqual(copy, opened.disk.readNow('caches.json'), 'a copy knows what has gone');
   await opened.store.merge(createRecord({ key: 'cache:old', wallMs: 2_001 }));
   assert.deepEqual(await opened.stored(all), ['cache:old', 'cache:late', 'cart']);
+});
+
+test('an expiry update does not revive a key whose delete has been evicted', async (t) => {
+  const opened = await CachingStore.open(t);
+  const { key, token, version } = old;
+  const dot = { ...version.dot, wallMs: 3_000 };
+  const update = { key, dot, value: version.value, writeTimes: timeExpiryUpdate(old, 3_000) };
+  await opened.store.merge(createRecord({ key: 'cache:old', wallMs: 1_500, tombstone: true }));
+  await opened.caches.raiseCutoffs([{ prefix: 'cache:', cutMs: 2_000 }]);
+  await opened.store.merge(encodeRecord(update, crc32, token));
+  assert.equal((await opened.store.get(key, token))?.tombstone, true);
 });
 
 test('an intent is evicted like any other version', async (t) => {

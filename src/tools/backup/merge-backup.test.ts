@@ -14,6 +14,7 @@ import { createRecord, type RecordFields } from '../../../test/support/storage/s
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
+import { timeExpiryUpdate } from '../../core/record/expiry-update.ts';
 import { nextHistory } from '../../core/record/history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { contextForDot } from '../../core/siblings/causal-context.ts';
@@ -275,13 +276,19 @@ test('a version that the cache of any node has evicted is not merged, since its 
 /** Merges a backup of three replicas, of which only `holderIds` have the key, and of which `syncedIds` have a floor above its version. */
 async function isMerged(
   t: TestContext,
-  { holderIds, syncedIds, rebuildingId }: { holderIds: string[]; syncedIds: string[]; rebuildingId?: string },
+  {
+    holderIds,
+    syncedIds,
+    rebuildingId,
+    hint,
+  }: { holderIds: string[]; syncedIds: string[]; rebuildingId?: string; hint?: StoredRecord },
 ): Promise<boolean> {
   const folder = await temporaryFolder(t);
   const nodes = await Promise.all(['n1', 'n2', 'n3'].map((id) => startStoredNode(t, { id, folder })));
   const floors = Array.from({ length: 16 }, (_, partition) => ({ partition, floorMs: 2_000 }));
   for (const { name, store } of nodes) {
     if (holderIds.includes(name)) await store.merge(createRecord({ key: 'a', value: 'x', wallMs: 1_000 }));
+    if (name === 'n1' && hint !== undefined) await store.putHint('n2' as NodeId, hint);
     if (syncedIds.includes(name)) await store.raiseFloors(floors);
     if (name === rebuildingId) await store.recordLoss('lost');
   }
@@ -302,6 +309,15 @@ async function isMerged(
 test('a deleted value that survives only on an outdated disk is not merged', async (t) => {
   assert.equal(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1', 'n2'] }), false);
   assert.equal(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1', 'n2', 'n3'] }), false);
+});
+
+test('a hinted expiry update is not merged if the replicas have purged its key', async (t) => {
+  const record = createRecord({ key: 'a', value: 'x', wallMs: 1_000 });
+  const { key, token, version } = record;
+  const [dot, writeTimes] = [{ ...version.dot, wallMs: 3_000 }, timeExpiryUpdate(record, 3_000)];
+  const hint = encodeRecord({ key, dot, value: version.value, writeTimes }, crc32, token);
+  assert.equal(await isMerged(t, { holderIds: [], syncedIds: ['n1', 'n2', 'n3'], hint }), false);
+  assert.ok(await isMerged(t, { holderIds: [], syncedIds: [], hint }));
 });
 
 test('a value that replicas lack is merged unless a majority proves that it was deleted', async (t) => {

@@ -4,8 +4,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
-import { areInSync, first, withTwoRegions, second } from '../../../../test/support/sim/two-regions.ts';
+import { apiOf, bytes } from '../../../../test/support/replica/sim-harness.ts';
+import {
+  areInSync,
+  first,
+  withTwoRegions,
+  second,
+  type TwoRegions,
+} from '../../../../test/support/sim/two-regions.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
+import { partitionOf } from '../../../core/ring/token.ts';
 import type { SimCluster } from '../../../sim/sim-cluster.ts';
+import type { SimNode } from '../../../sim/sim-node.ts';
 
 test('sessions are stored, touched and deleted in both regions, but counters and locks are refused on their keys', () =>
   withTwoRegions({}, async (regions) => {
@@ -64,3 +74,74 @@ for (const policy of ['refuse', 'newest'] as const) {
       }
     }));
 }
+
+/** Makes the keys under `sess:` active-active. Returns a function that sends a command to a node. */
+async function enableSessions(
+  regions: TwoRegions,
+): Promise<(node: SimNode | undefined, command: string) => Promise<unknown>> {
+  const { eu, us, until, world } = regions;
+  await regions.join();
+  await first(eu).members.regions.moveKeys(new Map([['sess:', 'any']]));
+  const isOpen = ({ api }: SimNode): boolean => api?.members.regions.regions?.homes?.[0]?.state === 'open';
+  await until(() => [...eu.nodes, ...us.nodes].every(isOpen));
+  const redis = new SimulatedRedis(world);
+  return async (node, command) =>
+    await ((node && redis.connect(node)) ?? assert.fail('the node serves')).call(command);
+}
+
+for (const nodes of [3, 5]) {
+  test(`an expiry update undoes no write that a long network partition has hidden from it, on ${nodes} nodes`, () =>
+    withTwoRegions({ nodes }, async (regions) => {
+      const { eu, us, until, world } = regions;
+      const ask = await enableSessions(regions);
+      const [inEu, inUs] = [eu.nodes[0], us.nodes[0]];
+      for (const name of ['deleted', 'changed', 'kept', 'both'])
+        await ask(inEu, `SET sess:${name} old EX 900`);
+      await until(() => areInSync(regions));
+      regions.partition();
+      await world.sleep(second);
+      assert.equal(await ask(inUs, 'DEL sess:deleted'), 1);
+      assert.equal(await ask(inUs, 'SET sess:changed new'), 'OK');
+      assert.equal(await ask(inUs, 'EXPIRE sess:changed 5000'), 1);
+      for (const ttl of [7000, 8000, 9000]) assert.equal(await ask(inUs, `EXPIRE sess:both ${ttl}`), 1);
+      await world.sleep(30 * second);
+      for (const name of ['deleted', 'changed', 'kept', 'both'])
+        assert.equal(await ask(inEu, `GETEX sess:${name} EX 3000`), 'old');
+      regions.heal();
+      await until(() => areInSync(regions));
+      for (const node of [inEu, inUs]) {
+        const describeKey = async (name: string): Promise<unknown> => [
+          await ask(node, `GET sess:${name}`),
+          Math.round(Number(await ask(node, `TTL sess:${name}`)) / 1000),
+        ];
+        assert.equal(await ask(node, 'EXISTS sess:deleted'), 0);
+        assert.deepEqual(await describeKey('changed'), ['new', 5]);
+        assert.deepEqual(await describeKey('kept'), ['old', 3]);
+        assert.deepEqual(await describeKey('both'), ['old', 3]);
+      }
+      // The restamped tombstone is purged like any other.
+      await until(() => eu.nodes.reduce((sum, { store }) => sum + (store?.status().keys ?? 0), 0) === 9, 300);
+    }));
+}
+
+test('an expiry update does not undo an old delete that is still a hint', () =>
+  withTwoRegions({ nodes: 5 }, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await enableSessions(regions);
+    const key = bytes('sess:7');
+    assert.equal(await ask(eu.nodes[0], 'SET sess:7 in EX 900'), 'OK');
+    await until(() => areInSync(regions));
+    const replicaIds = eu.placement.replicaIds(partitionOf(murmur3.tokenOf(key), eu.placement.partitions));
+    const fallbacks = eu.nodes.filter(({ id }) => !replicaIds.includes(id));
+    const fallbackIds = fallbacks.map(({ id }) => id);
+    const otherIds = [...replicaIds, ...us.nodes.map(({ id }) => id)];
+    eu.network.partition(fallbackIds, otherIds);
+    await world.sleep(5 * second);
+    assert.equal((await apiOf(fallbacks[0]).delete({ key })).kind, 'stored');
+    await world.sleep(30 * second);
+    assert.equal(await ask(us.nodes[0], 'EXPIRE sess:7 3000'), 1);
+    await until(() => areInSync(regions));
+    eu.network.heal();
+    await until(() => fallbacks.every(({ store }) => store?.hints().length === 0) && areInSync(regions));
+    for (const { nodes } of [eu, us]) assert.equal(await ask(nodes[0], 'EXISTS sess:7'), 0);
+  }));

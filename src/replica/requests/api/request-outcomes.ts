@@ -10,6 +10,7 @@ import type { ErrorCode } from '../../../core/errors.ts';
 import type { KeyFilter } from '../../../core/keys/key-branch.ts';
 import type { Dot } from '../../../core/record/dot.ts';
 import type { StoredRecord, Version, VersionFingerprint } from '../../../core/record/record.ts';
+import type { PlainWriteTimes } from '../../../core/record/tagged-fields.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { TreePages } from '../../pages/tree-pages.ts';
 import type { WaitingClient } from '../admission/admission-gate.ts';
@@ -40,6 +41,8 @@ export interface RequestOptions {
    * loses to all later writes (core/record/imported-dot.ts). If `originalVersion` is set, `context` is the version that the new write replaces.
    */
   readonly originalVersion?: Dot | undefined;
+  /** For an expiry update of an active-active key: the times that order it against other writes. */
+  readonly writeTimes?: PlainWriteTimes | undefined;
   /** Called with the dot of a write before its value is encoded, so the callback may still modify the value. */
   readonly onDotAssigned?: (dot: Dot) => void;
   /** The client that is waiting for the result. If it disconnects while its request is queued, the request is dropped. */

@@ -20,9 +20,10 @@
 
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
-import { encodeRun, entryBytes } from '../../../core/record/entry-run.ts';
+import { encodeRun, entryBytes, type RunVersion } from '../../../core/record/entry-run.ts';
 import { chooseImportedDot, inFlightMsMax } from '../../../core/record/imported-dot.ts';
 import type { GroupKeys } from '../../../core/groups/group-keys.ts';
+import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
 import { LargeFetchLimiter } from '../admission/large-fetch-limiter.ts';
@@ -256,7 +257,7 @@ export class RequestSender {
       const isLww = ({ contentType }: WriteRequest): boolean => contentType !== siblingsContentType;
       if (batch.some((write) => siblingKeys.has(write) && isLww(write))) siblingKeys.recordLwwWrite();
       coordinateWrites(withSpan(nodeContext, batch[0]?.span), {
-        run: encodeRun(batch, dot, checksum),
+        run: encodeRun(isImported ? this.#withWriteTimes(batch) : batch, dot, checksum),
         writes: batch,
         replicaSet,
         ...this.#resolveSettings(batch[0]?.options, waitedMs),
@@ -297,6 +298,15 @@ export class RequestSender {
       }
     }
     batches.finish();
+  }
+
+  #withWriteTimes(writes: readonly WriteRequest[]): readonly RunVersion[] {
+    if (this.#nodeContext.placement.level < featureLevels.expiryUpdates) return writes;
+    return writes.map(({ source, keyStart, keyLength, token, options, ...write }) => {
+      const { value, tombstone, contentType, expiresAtMs } = write;
+      const content = { value, tombstone, contentType, expiresAtMs, writeTimes: options?.writeTimes };
+      return { source, keyStart, keyLength, token, ...content };
+    });
   }
 
   /** True if a client's key has joined a key group since the request arrived. */

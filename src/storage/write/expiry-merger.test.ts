@@ -1,0 +1,144 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+
+import fc from 'fast-check';
+
+import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
+import type { NodeId } from '../../core/config.ts';
+import { StoreError } from '../../core/errors.ts';
+import { buildRun } from '../../core/record/entry-run.ts';
+import { createStub } from '../../core/record/expired-stub.ts';
+import { mergeByWriteTimes, timeExpiryUpdate } from '../../core/record/expiry-update.ts';
+import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
+import type { LogStore } from '../log-store.ts';
+import type { MergePath } from '../store.ts';
+
+const encoder = new TextEncoder();
+const key = encoder.encode('session:1');
+const token = murmur3.tokenOf(key);
+const n2 = 'n2' as NodeId;
+const partitions = 16;
+const dotAt = (wallMs: number) => ({ wallMs, counter: 0, actor: 'n1.test' });
+
+/** A `SET`, or a delete if there is no value. */
+function writeAt(wallMs: number, text?: string, recordKey = key): StoredRecord {
+  const content = text === undefined ? { tombstone: true } : { value: encoder.encode(text) };
+  return encodeRecord({ key: recordKey, dot: dotAt(wallMs), ...content }, crc32, murmur3);
+}
+
+/** An expiry update of `record`. Its expiry time is a million more than its own time. */
+function expireAt(wallMs: number, record: StoredRecord): StoredRecord {
+  const [{ value }, writeTimes] = [record.version, timeExpiryUpdate(record, wallMs)];
+  const fields = { key: record.key, dot: dotAt(wallMs), value, expiresAtMs: 1e6 + wallMs, writeTimes };
+  return encodeRecord(fields, crc32, murmur3);
+}
+
+function describeRecord(record: StoredRecord | undefined): string {
+  if (record === undefined || record.tombstone) return 'absent';
+  const text = new TextDecoder().decode(record.version.value);
+  return record.expiresAtMs === 0 ? text : `${text} of ${record.expiresAtMs - 1e6}`;
+}
+
+async function openStore(t: TestContext): Promise<{ store: LogStore; harness: LogStoreHarness }> {
+  const harness = new LogStoreHarness({ partitions });
+  t.after(() => harness.dispose());
+  const store = await harness.open();
+  const homes = [
+    { prefix: 'session:', home: 'any', from: 'eu', state: 'open', term: 1, sinceMs: 1 },
+  ] as const;
+  store.homes.configure({ here: 'eu', home: 'eu', others: [], homes });
+  return { store, harness };
+}
+
+async function send(store: LogStore, record: StoredRecord, path: MergePath): Promise<string> {
+  const [outcome] = await store.mergeRun(buildRun([record], crc32), path);
+  return outcome instanceof StoreError ? outcome.code : 'stored';
+}
+
+async function raiseFloor(store: LogStore, floorMs: number): Promise<void> {
+  await store.raiseFloors(Array.from({ length: partitions }, (_, partition) => ({ partition, floorMs })));
+}
+
+/** Steps that are ten milliseconds apart. An expiry update applies to some earlier value, as if it had missed the later ones. */
+const anySteps = fc.array(
+  fc.tuple(fc.constantFrom('set', 'delete', 'expire', 'expire'), fc.nat(), fc.nat()),
+  {
+    minLength: 1,
+    maxLength: 8,
+  },
+);
+
+test('the last write wins, with its last expiry, however records are ordered, repeated and relayed', async (t) => {
+  const { store } = await openStore(t);
+  let runCount = 0;
+  const property = fc.asyncProperty(anySteps, async (steps) => {
+    const runKey = encoder.encode(`session:${++runCount}`);
+    const records = [writeAt(5, 'first', runKey)];
+    let expected = 'first';
+    for (const [index, [kind, choice]] of steps.entries()) {
+      const wallMs = 10 * (index + 1);
+      const values = records.filter(({ tombstone }) => !tombstone);
+      const record =
+        kind === 'expire'
+          ? expireAt(wallMs, values[choice % values.length] ?? assert.fail())
+          : writeAt(wallMs, kind === 'set' ? `v${wallMs}` : undefined, runKey);
+      records.push(record);
+      const isCurrent = kind !== 'expire' || describeRecord(record).split(' ')[0] === expected.split(' ')[0];
+      if (isCurrent) expected = describeRecord(record);
+    }
+    const rank = (record: StoredRecord): number => steps[records.indexOf(record) - 1]?.[2] ?? 2 ** 30;
+    const shuffled = records.toSorted((left, right) => rank(left) - rank(right));
+    const relayed = shuffled.slice(0, 3).reduce((left, right) => mergeByWriteTimes(left, right, crc32));
+    const arrivals = [relayed, ...shuffled.slice(2)];
+    // All at once, so that ordinary writes overtake the reads of the expiry updates.
+    await Promise.all(
+      arrivals.flatMap((record) => [send(store, record, 'handoff'), store.putHint(n2, record)]),
+    );
+    const runToken = murmur3.tokenOf(runKey);
+    assert.equal(describeRecord(await store.get(runKey, runToken)), expected);
+    assert.equal(describeRecord(await store.findHint(runKey, runToken, n2)), expected);
+  });
+  await fc.assert(property, { numRuns: 200, seed: 1 });
+});
+
+test('a delete that has outranked an expiry update survives a restart from the log', async (t) => {
+  const { store, harness } = await openStore(t);
+  const value = writeAt(10, 'in');
+  for (const record of [value, writeAt(20), expireAt(30, value)]) await store.merge(record);
+  await store.sync();
+  assert.equal(describeRecord(await (await harness.crash()).get(key, token)), 'absent');
+});
+
+test('the stub of an expired update does not undo a write that the update has not seen', async (t) => {
+  const { store } = await openStore(t);
+  await store.merge(writeAt(20, 'new'));
+  await store.merge(createStub(expireAt(30, writeAt(10, 'old'.repeat(20))), crc32) ?? assert.fail());
+  assert.equal(describeRecord(await store.get(key, token)), 'new');
+});
+
+test('a new or hinted expiry update does not revive a key whose tombstone has been purged', async (t) => {
+  const { store } = await openStore(t);
+  const update = expireAt(30, writeAt(10, 'in'));
+  await store.putHint(n2, update);
+  await store.merge(writeAt(20));
+  await raiseFloor(store, 25);
+  assert.equal(await send(store, update, 'write'), 'STALE_VERSION');
+  assert.equal(await send(store, update, 'replay'), 'STALE_VERSION');
+  assert.equal(await store.findHint(key, token), undefined);
+  // Another replica has accepted the update, so the key is alive.
+  assert.equal(await send(store, update, 'handoff'), 'stored');
+  assert.equal(describeRecord(await store.get(key, token)), 'in of 30');
+});
+
+test('the hint of an expiry update holds back the floor for the write whose hint it replaces', async (t) => {
+  const { store } = await openStore(t);
+  const value = writeAt(10, 'in');
+  const updates = [expireAt(30, value), expireAt(40, value)];
+  for (const record of [value, ...updates]) await store.putHint(n2, record);
+  assert.equal((await store.oldestHint())?.wallMs, 10);
+  // The target has received the first update after all.
+  await store.removeHint(n2, updates[0] ?? assert.fail());
+  assert.equal(describeRecord(await store.findHint(key, token, n2)), 'in of 40');
+});

@@ -1,0 +1,97 @@
+/**
+ * Merges records of active-active keys whose order depends on more than their dots: expiry updates (core/record/expiry-update.ts), the
+ * writes that meet one, and hinted writes from before the key became active-active (core/consensus/order-after-rewrite.ts).
+ *
+ * Such a merge reads the stored record, which is asynchronous, while ordinary writes of the key continue. So it starts again if the key has
+ * changed during the read.
+ */
+
+import type { Checksum } from '../../core/bytes/crc32.ts';
+import { orderAfterRewrite } from '../../core/consensus/order-after-rewrite.ts';
+import { errorCodeOf, StoreError } from '../../core/errors.ts';
+import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
+import {
+  applyEvictionCutoff,
+  mayBePurged,
+  mergeByWriteTimes,
+  mergeIntoHint,
+} from '../../core/record/expiry-update.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { partitionOf } from '../../core/ring/token.ts';
+import { hasSiblings } from '../../core/siblings/sibling-record.ts';
+import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
+import type { KeySpace, LogIndex } from '../index/log-index.ts';
+import type { LogReader } from '../read/log-reader.ts';
+import { countsTowardQuorum, type MergePath, type MergeResult } from '../store.ts';
+import type { Appender } from './appender.ts';
+
+export interface ExpiryMergerOptions {
+  readonly appender: Appender;
+  readonly index: Pick<LogIndex, 'cutoffs'>;
+  readonly reader: LogReader;
+  readonly floors: TombstoneFloors;
+  readonly checksum: Checksum;
+}
+
+export class ExpiryMerger {
+  readonly #options: ExpiryMergerOptions;
+
+  constructor(options: ExpiryMergerOptions) {
+    this.#options = options;
+  }
+
+  async merge(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
+    const { appender, checksum } = this.#options;
+    const newestDot = (): Dot => appender.newestVersion(space, record)?.dot ?? noDot;
+    for (;;) {
+      const dot = newestDot();
+      const stored =
+        dot === noDot
+          ? undefined
+          : (appender.stagedRecord(record, space) ?? (await this.#read(space, record, path)));
+      if (compareDots(newestDot(), dot) !== 0) continue;
+      if (stored === 'unreadable' || (stored !== undefined && hasSiblings(stored)))
+        return await appender.merge(space, record, path);
+      if (!space.isReplicaSpace)
+        return await appender.merge(space, stored ? mergeIntoHint(stored, record, checksum) : record);
+      const version = stored
+        ? this.#orderAgainst(stored, record, path)
+        : this.#admitToAbsentKey(record, path);
+      return await appender.merge(space, version, path);
+    }
+  }
+
+  #orderAgainst(stored: StoredRecord, record: StoredRecord, path: MergePath): StoredRecord {
+    const { floors, checksum } = this.#options;
+    if (path === 'replay' && stored.isConsensus && record.writeTimes === undefined)
+      return orderAfterRewrite(record, stored, { floorMs: floors.tokenFloor(record.token), checksum });
+    const merged = mergeByWriteTimes(stored, record, checksum);
+    return merged === stored ? record : merged;
+  }
+
+  /**
+   * Throws `STALE_VERSION` for a new or hinted expiry update whose value may have been deleted and purged. If the key is alive, and this
+   * replica has merely missed it, other replicas store the update and pass it on.
+   */
+  #admitToAbsentKey(record: StoredRecord, path: MergePath): StoredRecord {
+    const { index, floors, checksum } = this.#options;
+    if (!floors.isAuthoritative(partitionOf(record.token, floors.partitions))) return record;
+    if ((path === 'write' || path === 'replay') && mayBePurged(record, floors.tokenFloor(record.token)))
+      throw new StoreError('STALE_VERSION', 'the key was deleted before its new expiry time arrived');
+    return applyEvictionCutoff(record, index.cutoffs.cutoffFor(record), checksum);
+  }
+
+  /** A corrupt record can't be compared, so a client's write fails. A repair falls back to the order of the dots. */
+  async #read(
+    space: KeySpace,
+    { key, token }: StoredRecord,
+    path: MergePath,
+  ): Promise<StoredRecord | 'unreadable' | undefined> {
+    try {
+      return await this.#options.reader.get(space, key, token);
+    } catch (error) {
+      if (!countsTowardQuorum(path) && errorCodeOf(error) === 'RECORD_CORRUPT') return 'unreadable';
+      throw error;
+    }
+  }
+}
