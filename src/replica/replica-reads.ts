@@ -15,6 +15,7 @@ import { replicaLimits } from './replica-limits.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { partitionOfHighBits } from '../core/ring/token.ts';
+import { hasOnlyExpiryUpdates } from '../core/siblings/sibling-record.ts';
 import type { GetRequest, ReplicaRecords } from '../protocol/messages.ts';
 import type { Store } from '../storage/store.ts';
 
@@ -144,7 +145,8 @@ export class ReplicaReads {
     const { store } = this.#options;
     const hint = await store.findHint(keyView(key), key.token);
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
-    if (hint !== undefined && hint.wallMs > store.evictionCutoffFor(hint)) return hint;
+    if (hint !== undefined && hint.wallMs > store.evictionCutoffFor(hint) && !hasOnlyExpiryUpdates(hint))
+      return hint;
     // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
     markNonAuthoritative(result, position);
     return undefined;

@@ -4,6 +4,7 @@ import type { Mutation } from './mutation.ts';
 
 const merger = 'src/storage/write/sibling-merger.ts';
 const mergerTests = ['src/storage/write/sibling-merger.test.ts'];
+const expiryTests = ['src/frontends/redis/home/sibling-expiry.test.ts'];
 const coreTests = ['src/core/siblings/siblings.test.ts'];
 
 export const siblingMutations: readonly Mutation[] = [
@@ -134,5 +135,69 @@ export const siblingMutations: readonly Mutation[] = [
     find: 'localVersion.hasSiblings === true || ',
     replace: '',
     tests: ['src/core/merkle/merkle-walk.test.ts'],
+  },
+  {
+    name: 'siblings-expiry-updates-replace-nothing',
+    guarantee: 'an expiry update undoes no delete or write of the other region',
+    file: 'src/frontends/redis/engine/sibling-resolver.ts',
+    find: 'readDot !== undefined && this.#siblings.storesExpiryUpdates',
+    replace: 'readDot !== undefined && false',
+    tests: expiryTests,
+  },
+  {
+    name: 'siblings-expiry-updates-need-their-level',
+    guarantee: 'earlier releases never receive an expiry update',
+    file: 'src/frontends/redis/engine/sibling-resolver.ts',
+    find: ' && this.#siblings.storesExpiryUpdates',
+    replace: '',
+    tests: expiryTests,
+  },
+  {
+    name: 'siblings-expiry-updates-cover-older-siblings',
+    guarantee: 'no hidden sibling appears when a key expires',
+    file: 'src/frontends/redis/engine/sibling-resolver.ts',
+    find: 'compareDots(dot, readDot) < 0',
+    replace: 'false',
+    tests: expiryTests,
+  },
+  {
+    name: 'siblings-expired-are-replaced',
+    guarantee: 'a delayed expiry update does not extend a value that was deleted after it had expired',
+    file: 'src/replica/siblings/sibling-requests.ts',
+    find: "kind: 'missing', context,",
+    replace: "kind: 'missing',",
+    tests: expiryTests,
+  },
+  {
+    name: 'siblings-active-active-get-no-stubs',
+    guarantee: 'a value that expired in one region does not delete its extended copy in the other',
+    file: 'src/storage/maintenance/compaction.ts',
+    find: "siblingKeys.has(record) && homes.getHome(record).kind === 'active-active'",
+    replace: 'false',
+    tests: expiryTests,
+  },
+  {
+    name: 'siblings-expiry-hints-confirm-nothing',
+    guarantee: 'a hint that holds only an expiry update does not report its key as missing',
+    file: 'src/replica/replica-reads.ts',
+    find: ' && !hasOnlyExpiryUpdates(hint)',
+    replace: '',
+    tests: expiryTests,
+  },
+  {
+    name: 'siblings-expiry-updates-delete-no-plain-value',
+    guarantee: 'an expiry update does not delete a value that was written after siblings were disabled',
+    file: merger,
+    find: '!keepsSiblings && !hasOnlyExpiryUpdates(record)',
+    replace: '!keepsSiblings',
+    tests: mergerTests,
+  },
+  {
+    name: 'siblings-expiry-updates-are-dropped',
+    guarantee: 'the state keeps no expiry update of a replaced sibling',
+    file: 'src/core/siblings/sibling-state.ts',
+    find: '!isGone(siblingDot)',
+    replace: 'true',
+    tests: coreTests,
   },
 ];

@@ -67,7 +67,7 @@ export const featureLevels = {
   longHistories: 6,
   /** After a forced failover, the former home region forwards no writes until its own writes have been reconciled. */
   reconciledFailovers: 6,
-  /** An expiry update of an active-active key records when its value was written. */
+  /** An expiry update of an active-active key records which value it applies to. */
   expiryUpdates: 6,
   /** A worker forwards an atomic update to the worker of its node that is a replica of the key. */
   workerForwarding: 6,

@@ -1,12 +1,13 @@
 /**
  * The binary format of the value of a key that keeps siblings. Such values have a dedicated content type.
  *
- *   value    0  u8   format, 1
- *            1  u8   1 for a new write that has not been merged yet: its sibling, if any, takes the record's dot
+ *   value    0  u8   format: 2 if the value has expiry updates (compatibility level 6), otherwise 1
+ *            1  u8   1 for a new write that has not been merged yet: its sibling, if any, takes the record's dot, and its updates take the
+ *                    record's time
  *            2  u16  number of actors in the causal context
  *            4  u16  number of siblings
  *            6  u64  new writes only: time of the coordinator's previous write to the key; 0 if unknown
- *           14       one `causalContext` entry per actor, then the siblings
+ *           14       one `causalContext` entry per actor, then the siblings; in format 2, then a u16 number of updates and the updates
  *   seen     0  u8   length of the actor
  *            1  u16  number of spans
  *            3       actor; for each span u64 after, u64 to
@@ -16,6 +17,11 @@
  *           15  u8   length of the content type
  *           16  u32  length of the value
  *           20       actor, content type, value
+ *   update   0  u64  time of the update (expiry-updates.ts)
+ *            8  u48  expiry time in wall milliseconds; 0 for no expiry
+ *           14  u64  time of the sibling's dot
+ *           22  u8   length of the actor of the sibling's dot
+ *           23       actor
  *
  * The `causalContext` entries are the causal context (causal-context.ts). A time (u64) is u48
  * wall milliseconds and u16 counter. The encoding is canonical: equal states give identical bytes.
@@ -26,6 +32,7 @@ import { encodedLength, type Field } from '../bytes/field-codecs.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { actorInterner, contentTypeInterner } from '../record/record-text.ts';
 import type { CausalContext, Span } from './causal-context.ts';
+import type { ExpiryUpdate } from './expiry-updates.ts';
 import type { Sibling, SiblingState } from './sibling-state.ts';
 
 export const siblingsContentType = 'application/vnd.mini-dynamo.siblings';
@@ -34,6 +41,7 @@ export const siblingsContentType = 'application/vnd.mini-dynamo.siblings';
 export const siblingsCountMax = 0xffff;
 
 const format = 1;
+const formatWithUpdates = 2;
 const headerBytes = 14;
 const previousWriteTimeOffset = 6;
 
@@ -87,15 +95,40 @@ const siblingField: Field<Sibling> = {
   },
 };
 
-export function encodeSiblings({ siblings, causalContext }: SiblingState, isNewWrite = false): Uint8Array {
+const updateField: Field<ExpiryUpdate> = {
+  bytes: ({ siblingDot }) => 23 + siblingDot.actor.length,
+  write: (writer, { time, expiresAtMs, siblingDot }) => {
+    timeField.write(writer, time);
+    timeField.write(writer.uint48(expiresAtMs), siblingDot);
+    writer.uint8(siblingDot.actor.length).ascii(siblingDot.actor);
+  },
+  read: (reader) => ({
+    time: timeField.read(reader),
+    expiresAtMs: reader.uint48(),
+    siblingDot: { ...timeField.read(reader), actor: reader.internedText(actorInterner, reader.uint8()) },
+  }),
+};
+
+export function encodeSiblings(
+  { siblings, causalContext, expiryUpdates = [] }: SiblingState,
+  isNewWrite = false,
+): Uint8Array {
+  const hasUpdates = expiryUpdates.length > 0;
+  const updatesBytes = expiryUpdates.reduce(
+    (sum, update) => sum + encodedLength(updateField, update),
+    hasUpdates ? 2 : 0,
+  );
   const length = siblings.reduce(
     (sum, sibling) => sum + encodedLength(siblingField, sibling),
-    headerBytes + contextBytes(causalContext),
+    headerBytes + contextBytes(causalContext) + updatesBytes,
   );
-  const writer = new FieldWriter(new Uint8Array(length)).uint8(format).uint8(Number(isNewWrite));
+  const writer = new FieldWriter(new Uint8Array(length));
+  writer.uint8(hasUpdates ? formatWithUpdates : format).uint8(Number(isNewWrite));
   timeField.write(writer.uint16(causalContext.size).uint16(siblings.length), { wallMs: 0, counter: 0 });
   writeContext(writer, causalContext);
   for (const sibling of siblings) siblingField.write(writer, sibling);
+  if (hasUpdates) writer.uint16(expiryUpdates.length);
+  for (const update of expiryUpdates) updateField.write(writer, update);
   return writer.output;
 }
 
@@ -106,7 +139,8 @@ export function patchPreviousWriteTime(value: Uint8Array, previousWriteTime: Hlc
 
 /** Decodes the output of `encodeSiblings`; undefined if the bytes are malformed. */
 export function decodeSiblings(bytes: Uint8Array): SiblingValue | undefined {
-  if (bytes[0] !== format) return undefined;
+  const hasUpdates = bytes[0] === formatWithUpdates;
+  if (bytes[0] !== format && !hasUpdates) return undefined;
   return decodeExactly(bytes, (reader) => {
     reader.skip(1);
     const isNewWrite = reader.uint8() === 1;
@@ -117,6 +151,9 @@ export function decodeSiblings(bytes: Uint8Array): SiblingValue | undefined {
     return {
       siblings,
       causalContext,
+      ...(hasUpdates
+        ? { expiryUpdates: Array.from({ length: reader.uint16() }, () => updateField.read(reader)) }
+        : {}),
       isNewWrite,
       previousWriteTime: previousWriteTime.wallMs === 0 ? undefined : previousWriteTime,
     };

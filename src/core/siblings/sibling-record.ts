@@ -16,10 +16,10 @@ import { mergeByWriteTimes } from '../record/expiry-update.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
 import { decodeIntent } from '../record/write-intent.ts';
 import { encodeRecord, type StoredRecord, type Version } from '../record/record.ts';
-import { joinContexts, latestTimestamp, contextForDot, contextForLww } from './causal-context.ts';
+import { joinContexts, contextForDot, contextForLww } from './causal-context.ts';
 import { decodeSiblings, encodeSiblings, siblingsContentType } from './sibling-codec.ts';
 import type { SiblingKeys } from './sibling-keys.ts';
-import { joinStates, type SiblingState } from './sibling-state.ts';
+import { joinStates, latestWriteTime, type SiblingState } from './sibling-state.ts';
 
 /**
  * The actor in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, whose
@@ -30,6 +30,13 @@ export const joinedActor = '~siblings';
 /** Whether a record holds siblings. A new write to a key that keeps siblings also counts. */
 export function hasSiblings(record: StoredRecord): boolean {
   return record.actor === joinedActor || record.hasContentType(siblingsContentType);
+}
+
+/** Whether a record holds nothing but expiry updates. Such a record does not show whether its key has a value. */
+export function hasOnlyExpiryUpdates(record: StoredRecord): boolean {
+  if (!hasSiblings(record)) return false;
+  const { causalContext, expiryUpdates } = readSiblings(record);
+  return expiryUpdates !== undefined && causalContext.size === 0;
 }
 
 /**
@@ -75,8 +82,17 @@ export function readSiblings(record: StoredRecord): SiblingState {
       causalContext: contextForLww(dot),
     };
   }
-  const { siblings, causalContext, isNewWrite, previousWriteTime } = decoded;
-  if (!isNewWrite) return { siblings, causalContext };
+  const { isNewWrite, previousWriteTime, ...state } = decoded;
+  if (!isNewWrite) return state;
+  const { siblings, causalContext, expiryUpdates } = state;
+  if (expiryUpdates !== undefined) {
+    const time = { wallMs: dot.wallMs, counter: dot.counter };
+    return {
+      siblings: [],
+      causalContext,
+      expiryUpdates: expiryUpdates.map((update) => ({ ...update, time })),
+    };
+  }
   return {
     siblings: siblings.map((sibling) => ({ ...sibling, dot })),
     causalContext: joinContexts(causalContext, contextForDot(dot, previousWriteTime)),
@@ -153,12 +169,12 @@ export function encodeSiblingRecord(
 }
 
 /**
- * Derives the dot of a joined record from its state. The dot's timestamp is the latest one in the causal context, with the counter
+ * Derives the dot of a joined record from its state. The dot's timestamp is that of the state's latest write, with the counter
  * incremented once for each sibling except the first. The result is always later than the dot `previous`.
  */
-export function deriveJoinedDot({ siblings, causalContext }: SiblingState, previous: Dot | undefined): Dot {
-  const latest = latestTimestamp(causalContext) ?? { wallMs: 0, counter: 0 };
-  const dot = { ...advanceTime(latest, Math.max(0, siblings.length - 1)), actor: joinedActor };
+export function deriveJoinedDot(state: SiblingState, previous: Dot | undefined): Dot {
+  const latest = latestWriteTime(state) ?? { wallMs: 0, counter: 0 };
+  const dot = { ...advanceTime(latest, Math.max(0, state.siblings.length - 1)), actor: joinedActor };
   if (previous === undefined || compareDots(dot, previous) > 0) return dot;
   return nextJoinedDot(previous);
 }

@@ -11,16 +11,19 @@
  * replaces the siblings from the earlier period.
  */
 
+import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import {
   coversAny,
   coversDot,
   joinContexts,
+  latestTimestamp,
   newestLwwDot,
   filterContext,
   type CausalContext,
   type Span,
 } from './causal-context.ts';
+import { applyUpdates, selectLatestUpdates, type ExpiryUpdate } from './expiry-updates.ts';
 
 export interface Sibling {
   readonly dot: Dot;
@@ -34,6 +37,8 @@ export interface SiblingState {
   /** The siblings, sorted by dot. */
   readonly siblings: readonly Sibling[];
   readonly causalContext: CausalContext;
+  /** At most one update for each sibling, sorted by the sibling's dot. The expiries in `siblings` already reflect them. */
+  readonly expiryUpdates?: readonly ExpiryUpdate[];
 }
 
 /** Joins two states of one key. `lwwCutoffMs` is the time at which siblings were enabled for the key, or 0 if unknown. */
@@ -50,28 +55,37 @@ export function joinStates(left: SiblingState, right: SiblingState, lwwCutoffMs 
   const siblings = [
     ...left.siblings.filter(({ dot }) => hasSibling(right, dot) || !coversDot(right.causalContext, dot)),
     ...right.siblings.filter(({ dot }) => !hasSibling(left, dot) && !coversDot(left.causalContext, dot)),
-  ];
-  return {
-    siblings: siblings
-      .filter((sibling) => !isOverwritten(sibling))
-      .sort((first, second) => compareDots(first.dot, second.dot)),
-    causalContext,
-  };
+  ]
+    .filter((sibling) => !isOverwritten(sibling))
+    .sort((first, second) => compareDots(first.dot, second.dot));
+  const isGone = (dot: Dot): boolean => coversDot(causalContext, dot) && !hasSibling({ siblings }, dot);
+  const updates = [...(left.expiryUpdates ?? []), ...(right.expiryUpdates ?? [])];
+  const expiryUpdates = selectLatestUpdates(updates.filter(({ siblingDot }) => !isGone(siblingDot)));
+  return { siblings: applyUpdates(siblings, expiryUpdates), causalContext, expiryUpdates };
 }
 
-function hasSibling({ siblings }: SiblingState, dot: Dot): boolean {
+/** Returns the timestamp of the latest write that the state reflects; undefined if there is none. */
+export function latestWriteTime({ causalContext, expiryUpdates = [] }: SiblingState): HlcTime | undefined {
+  return expiryUpdates.reduce(
+    (latest, { time }) => (latest === undefined || compareTimes(time, latest) > 0 ? time : latest),
+    latestTimestamp(causalContext),
+  );
+}
+
+function hasSibling({ siblings }: Pick<SiblingState, 'siblings'>, dot: Dot): boolean {
   return siblings.some((sibling) => compareDots(sibling.dot, dot) === 0);
 }
 
 /**
  * Prunes the causal context by dropping its spans that end at or before `tombstoneFloorMs`. A span is
- * kept if it covers one of `versions`, since a replica may still hold those versions.
+ * kept if it covers one of `versions`, since a replica may still hold those versions. Expiry updates that are still waiting for their
+ * siblings are dropped at the same floor.
  *
  * Call this only for states older than the floor. All replicas agree on the versions up to the floor, and no more such versions can
  * arrive. So the dropped spans are no longer needed.
  */
 export function pruneContext(
-  { siblings, causalContext }: SiblingState,
+  { siblings, causalContext, expiryUpdates = [] }: SiblingState,
   {
     tombstoneFloorMs,
     versions,
@@ -79,5 +93,11 @@ export function pruneContext(
 ): SiblingState {
   const keepsSpan = (span: Span, actor: string): boolean =>
     span.to.wallMs > tombstoneFloorMs || coversAny(actor, span, versions);
-  return { siblings, causalContext: filterContext(causalContext, keepsSpan) };
+  const keepsUpdate = ({ time, siblingDot }: ExpiryUpdate): boolean =>
+    time.wallMs > tombstoneFloorMs || hasSibling({ siblings }, siblingDot);
+  return {
+    siblings,
+    causalContext: filterContext(causalContext, keepsSpan),
+    expiryUpdates: expiryUpdates.filter(keepsUpdate),
+  };
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
+import { expiryUpdateOf } from '../../../test/support/storage/expiry-update.ts';
 import { crc32 } from '../bytes/crc32.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
@@ -60,9 +61,20 @@ const anyWrites = fc.array(
     actor: fc.constantFrom('n1.a', 'n2.a', 'n3.a'),
     sees: fc.array(fc.nat({ max: 7 })),
     isPlain: fc.boolean(),
+    /** Expiry updates of this write's sibling. Their timestamps may tie. */
+    updates: fc.array(
+      fc.record({ wallMs: fc.integer({ min: 9, max: 11 }), expiresAtMs: fc.nat({ max: 3 }) }),
+      { maxLength: 3 },
+    ),
   }),
   { minLength: 3, maxLength: 8 },
 );
+
+/** For each of three replicas, the indexes of the records that it has received. */
+const anyPicks = fc.array(fc.array(fc.nat({ max: 31 }), { minLength: 1, maxLength: 6 }), {
+  minLength: 3,
+  maxLength: 3,
+});
 
 /** A version from a time when the key kept no siblings; one of three is a delete. */
 function plainOf(value: number, dot: Dot): StoredRecord {
@@ -73,7 +85,7 @@ function plainOf(value: number, dot: Dot): StoredRecord {
 
 test('joining is commutative, associative and idempotent', () => {
   fc.assert(
-    fc.property(anyWrites, fc.nat({ max: 9 }), (writes, sinceMs) => {
+    fc.property(anyWrites, fc.nat({ max: 9 }), anyPicks, (writes, sinceMs, picks) => {
       const records: StoredRecord[] = [];
       for (const [at, { actor, sees, isPlain }] of writes.entries()) {
         const seen = sees
@@ -83,6 +95,10 @@ test('joining is commutative, associative and idempotent', () => {
         const dot = { wallMs: at + 1, counter: 0, actor };
         records.push(isPlain ? plainOf(at, dot) : writeOf({ value: at, seen }, dot));
       }
+      for (const [at, { actor, updates }] of writes.entries()) {
+        const siblingDot = { wallMs: at + 1, counter: 0, actor };
+        records.push(...updates.map((update) => expiryUpdateOf(key, { siblingDot, ...update })));
+      }
       // In any order of joins, the joined record has the highest dot.
       records.toReversed().reduce((held, record) => {
         const joined = joinRecords(held, record, crc32);
@@ -91,14 +107,27 @@ test('joining is commutative, associative and idempotent', () => {
         return joined;
       });
       const states = records.map(readSiblings);
-      const [a, b, c] = states as [SiblingState, SiblingState, SiblingState];
       const bytes = (state: SiblingState): Uint8Array => encodeSiblings(state);
       const join = (one: SiblingState, other: SiblingState): SiblingState => joinStates(one, other, sinceMs);
+      const [a, b, c] = picks.map((indexes) =>
+        indexes.map((at) => states[at % states.length] ?? nothing).reduce(join),
+      ) as [SiblingState, SiblingState, SiblingState];
       assert.deepEqual(bytes(join(a, b)), bytes(join(b, a)));
       assert.deepEqual(bytes(join(join(a, b), c)), bytes(join(a, join(b, c))));
       const all = states.reduce(join);
       assert.deepEqual(bytes(join(all, all)), bytes(all));
       assert.deepEqual(bytes(join(all, b)), bytes(all));
+      assert.deepEqual(bytes(states.reduceRight(join)), bytes(all));
+      for (const { dot, expiresAtMs } of all.siblings) {
+        const updates = writes[dot.wallMs - 1]?.updates.toSorted(
+          (one, other) => one.wallMs - other.wallMs || one.expiresAtMs - other.expiresAtMs,
+        );
+        assert.equal(expiresAtMs, updates?.at(-1)?.expiresAtMs ?? 0, 'the latest update sets the expiry');
+      }
+      assert.ok(
+        (all.expiryUpdates?.length ?? 0) <= all.siblings.length,
+        'an update is dropped with its sibling',
+      );
       const plain = writes.flatMap(({ isPlain }, at) => (isPlain ? [at] : []));
       const overwritten = writes.flatMap((_, at) => (at + 1 < sinceMs || plain.includes(at) ? [at] : []));
       const stay = valuesOf(all).filter((at) => overwritten.includes(at) && at < (plain.at(-1) ?? 0));
@@ -150,6 +179,21 @@ test('encoded siblings are decoded, and other bytes are refused', () => {
     ),
   );
   fc.assert(fc.property(fc.uint8Array({ maxLength: 80 }), (other) => void decodeContext(other)));
+});
+
+test('only a state with expiry updates has format 2, which earlier releases cannot read', () => {
+  const siblingDot = { wallMs: 9, counter: 1, actor: 'n1.a' };
+  const written = readSiblings(writeOf({ value: 1, seen: emptyContext }, siblingDot));
+  const state = joinStates(
+    written,
+    readSiblings(expiryUpdateOf(key, { siblingDot, wallMs: 12, expiresAtMs: 70 })),
+  );
+  const bytes = encodeSiblings(state);
+  assert.deepEqual([encodeSiblings(joinStates(written, written))[0], bytes[0]], [1, 2]);
+  assert.deepEqual(decodeSiblings(bytes), { ...state, isNewWrite: false, previousWriteTime: undefined });
+  for (let length = 0; length < bytes.length; length++) {
+    assert.equal(decodeSiblings(bytes.subarray(0, length)), undefined);
+  }
 });
 
 // basho/riak_kv#679: a node that had lost its disk used its name again, and its new writes vanished.

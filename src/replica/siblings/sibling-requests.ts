@@ -9,6 +9,7 @@ import type { Checksum } from '../../core/bytes/crc32.ts';
 import { parseDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
+import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { encodeContextToken, parseContextToken } from '../../core/siblings/context-token.ts';
 import {
   joinContexts,
@@ -43,6 +44,7 @@ export class SiblingRequests implements SiblingsApi {
   readonly #node: Pick<NodeApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
   readonly #checksum: Checksum;
   readonly #valueBytesMax: number;
+  readonly #level: () => number;
   readonly #lastWrites = new LastWrites();
   /**
    * The value of the invalidation counter `SiblingKeys.lwwGeneration` at the last write. `#lastWrites` is cleared when the counter changes.
@@ -54,23 +56,33 @@ export class SiblingRequests implements SiblingsApi {
     readonly keys: SiblingKeys;
     readonly valueBytesMax: number;
     readonly checksum: Checksum;
+    /** Returns the cluster's compatibility level. */
+    readonly level: () => number;
   }) {
     this.keys = options.keys;
     this.#node = options.node;
     this.#checksum = options.checksum;
     this.#valueBytesMax = Math.floor(options.valueBytesMax / storageLimits.siblingWritersMax);
+    this.#level = options.level;
+  }
+
+  get storesExpiryUpdates(): boolean {
+    return this.#level() >= featureLevels.expiryUpdates;
   }
 
   async read(request: Parameters<SiblingsApi['read']>[0]): Promise<SiblingsOutcome> {
     const outcome = await this.#node.get(request);
     if (outcome.kind === 'unavailable') return outcome;
-    const { answered, required } = outcome;
-    const record = outcome.kind === 'found' ? outcome.record : undefined;
+    const { record, answered, required } = outcome;
     if (record === undefined) return { kind: 'missing', answered, required };
     const nowMs = this.#node.wallNow();
     const { siblings, causalContext } = readSiblings(record);
     const liveSiblings = siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
-    if (liveSiblings.length === 0) return { kind: 'missing', answered, required };
+    if (siblings.length === 0) return { kind: 'missing', answered, required };
+    if (outcome.kind === 'missing' || liveSiblings.length === 0) {
+      const context = encodeContextToken(request.key, causalContext, this.#checksum, siblings);
+      return { kind: 'missing', context, answered, required };
+    }
     const context = encodeContextToken(request.key, causalContext, this.#checksum, liveSiblings);
     return { kind: 'found', siblings: liveSiblings, context, isLarge: record.isTree, answered, required };
   }
@@ -85,13 +97,24 @@ export class SiblingRequests implements SiblingsApi {
     return await this.#write(request, causalContext, false);
   }
 
+  updateExpiry({ dots, ...request }: Parameters<SiblingsApi['updateExpiry']>[0]): Promise<WriteOutcome> {
+    const { expiresAtMs } = request;
+    const expiryUpdates = dots.map((siblingDot) => ({ siblingDot, time: placeholderDot, expiresAtMs }));
+    const value = encodeSiblings({ siblings: [], causalContext: emptyContext, expiryUpdates }, true);
+    // The update must be later than its siblings, so that they have arrived by the time the tombstone floor passes it.
+    const write = { ...request, value, contentType: siblingsContentType, context: dots.at(-1) };
+    return new Promise((resolve) =>
+      this.#node.requests.put([createWrite(this.#node.partitioner, write, resolve)]),
+    );
+  }
+
   async delete({ context, ...request }: Parameters<SiblingsApi['delete']>[0]): Promise<SiblingWriteOutcome> {
     let contextToken = context;
     if (contextToken === undefined) {
       const readOutcome = await this.read(request);
       if (readOutcome.kind === 'unavailable')
         return { kind: 'refused', code: readOutcome.code, message: readOutcome.message };
-      if (readOutcome.kind === 'found') contextToken = readOutcome.context;
+      contextToken = readOutcome.context;
     }
     const write = { ...request, value: new Uint8Array(0), context: contextToken };
     const causalContext = this.#parseContext(write);

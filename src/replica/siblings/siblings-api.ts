@@ -1,5 +1,6 @@
 /** The interface through which the frontends read and write keys that keep concurrent values as siblings. */
 
+import type { Dot } from '../../core/record/dot.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import type { Sibling } from '../../core/siblings/sibling-state.ts';
 import type {
@@ -24,7 +25,13 @@ export type SiblingsOutcome =
       readonly answered: number;
       readonly required: number;
     }
-  | { readonly kind: 'missing'; readonly answered: number; readonly required: number }
+  | {
+      readonly kind: 'missing';
+      /** The causal context, if the key has expired siblings. Unless a write replaces them, a delayed expiry update can extend them. */
+      readonly context?: string;
+      readonly answered: number;
+      readonly required: number;
+    }
   | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 
 /** The outcome of a sibling write, with the causal context for the same client's next write. */
@@ -35,12 +42,25 @@ type SiblingOptions = Omit<RequestOptions, 'context' | 'originalVersion' | 'onDo
 export interface SiblingsApi {
   /** The keys that keep siblings. Use this interface for these keys, and ordinary reads and writes for all other keys. */
   readonly keys: SiblingKeys;
+  /** True if every member can store expiry updates (core/siblings/expiry-updates.ts). */
+  readonly storesExpiryUpdates: boolean;
   read(request: SiblingOptions & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
   /** Replaces the siblings that the context covers. All other siblings are kept alongside the new value. */
   write(
     request: SiblingOptions &
       Omit<PutRequest, keyof RequestOptions> & { readonly context?: string | undefined },
   ): Promise<SiblingWriteOutcome>;
+  /**
+   * Sets the expiry of the siblings with the given dots, which must be sorted. It has no effect on a sibling that is deleted or replaced,
+   * whether before or after this write. Requires `storesExpiryUpdates`.
+   */
+  updateExpiry(
+    request: SiblingOptions & {
+      readonly key: Uint8Array;
+      readonly dots: readonly Dot[];
+      readonly expiresAtMs: number;
+    },
+  ): Promise<WriteOutcome>;
   /** Deletes the siblings that the context covers. Without a context, reads the key first and deletes the siblings that it finds. */
   delete(
     request: SiblingOptions & { readonly key: Uint8Array; readonly context?: string | undefined },

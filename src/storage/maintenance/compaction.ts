@@ -21,7 +21,9 @@ import {
 } from '../../core/record/encoded-record.ts';
 import { isExpiredBy, createStub } from '../../core/record/expired-stub.ts';
 import { decodeRecord } from '../../core/record/record.ts';
+import type { HomeRegions } from '../../core/ring/home-regions.ts';
 import type { Token } from '../../core/ring/token.ts';
+import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { yieldToEventLoop, sleep, type Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Random } from '../../ports/random.ts';
@@ -54,6 +56,8 @@ export interface CompactionOptions {
   readonly keepsDrops: boolean;
   /** Versions that expired at or before this time are replaced with stubs; 0 keeps all values. */
   readonly expiryHorizonMs: number;
+  readonly siblingKeys: SiblingKeys;
+  readonly homes: HomeRegions;
   readonly floors: TombstoneFloors;
   /** No log entry before this sequence supersedes a version in a segment that precedes the run. */
   readonly cleanSequence: number;
@@ -240,11 +244,14 @@ class Compaction {
 
   /** The log entry that replaces a live entry if its version expired before the horizon; undefined if the entry is to be copied. */
   #buildStub(entry: EntryView, bytes: Uint8Array): Uint8Array | undefined {
-    const { expiryHorizonMs, checksum, index } = this.#options;
+    const { expiryHorizonMs, checksum, index, siblingKeys, homes } = this.#options;
     if (entry.kind !== recordKind) return undefined;
     const expiresAtMs = readEncodedExpiry(bytes, entry.payloadStart);
     if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
-    const stub = createStub(decodeRecord(entryPayload(entry, bytes), index.partitioner), checksum);
+    const record = decodeRecord(entryPayload(entry, bytes), index.partitioner);
+    // An expiry update that has not arrived yet may extend the value, and a stub would delete it (core/siblings/expiry-updates.ts).
+    if (siblingKeys.has(record) && homes.getHome(record).kind === 'active-active') return undefined;
+    const stub = createStub(record, checksum);
     return stub && replacePayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
   }
 

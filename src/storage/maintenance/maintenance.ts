@@ -12,6 +12,8 @@
 
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
+import type { HomeRegions } from '../../core/ring/home-regions.ts';
+import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -52,6 +54,8 @@ export interface MaintenanceOptions {
   readonly checksum: Checksum;
   readonly index: LogIndex;
   readonly floors: TombstoneFloors;
+  readonly siblingKeys: SiblingKeys;
+  readonly homes: HomeRegions;
   readonly spares: SpareFiles;
   readonly reserve: LogReserve;
   readonly checkpointer: Checkpointer;

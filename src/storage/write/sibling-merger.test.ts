@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { expiryUpdateOf } from '../../../test/support/storage/expiry-update.ts';
 import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
@@ -114,6 +115,57 @@ test('hints for one target are joined, keep the time of the first, and survive t
     assert.ok(hint !== undefined);
     await store.removeHint(n2, hint);
     assert.deepEqual(store.hints(), []);
+  });
+});
+
+test('an expiry update that arrives before its sibling survives a restart, and is applied later', async () => {
+  await withStore(async (store, harness) => {
+    await store.merge(expiryUpdateOf(key, { siblingDot: dotAt(1), wallMs: 5, expiresAtMs: 900 }));
+    const restarted = await harness.crash();
+    assert.deepEqual(await stored(restarted), []);
+    await restarted.merge(writeAt(1, 'a'));
+    const record = await restarted.get(key, writeAt(1, 'a').token);
+    assert.deepEqual([valuesOf(record), record?.expiresAtMs], [['a'], 900]);
+  });
+});
+
+test('an expiry update whose sibling was purged is stored as a tombstone, and forgotten below the floor', async () => {
+  await withStore(async (store) => {
+    const update = expiryUpdateOf(key, { siblingDot: dotAt(1), wallMs: 15, expiresAtMs: 0 });
+    const read = async (): Promise<StoredRecord> =>
+      (await store.get(key, update.token)) ?? assert.fail('no record');
+    await raise(store, 10);
+    await store.merge(update);
+    assert.deepEqual([(await read()).tombstone, (await read()).wallMs], [true, 15]);
+    await store.merge(writeAt(20, 'b'));
+    await raise(store, 30);
+    await store.merge(writeAt(40, 'c', [20]));
+    assert.equal(readSiblings(await read()).expiryUpdates, undefined);
+  });
+});
+
+test('an expiry update that arrives after siblings were disabled does not delete a plain value or its hint', async () => {
+  await withStore(async (store) => {
+    const plain = encodeRecord(
+      { key: encoder.encode('plain'), dot: dotAt(3), value: encoder.encode('b') },
+      crc32,
+      murmur3,
+    );
+    for (const record of [
+      plain,
+      expiryUpdateOf(plain.key, { siblingDot: dotAt(1), wallMs: 5, expiresAtMs: 900 }),
+    ]) {
+      await store.merge(record);
+      await store.putHint(n2, record);
+    }
+    const records = [await store.get(plain.key, plain.token), ...(await store.readHints(n2, 1))];
+    assert.deepEqual(
+      records.map((record) => [valuesOf(record), record?.expiresAtMs]),
+      [
+        [['b'], 0],
+        [['b'], 0],
+      ],
+    );
   });
 });
 

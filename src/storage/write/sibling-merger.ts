@@ -4,6 +4,7 @@
  *
  * If a key is no longer configured to keep siblings, incoming siblings are still joined with stored siblings, since the replicas may not
  * have seen each other's writes. But if either record of such a key is a plain version (one without siblings), the later dot wins.
+ * An expiry update replaces no version, so it is always joined.
  *
  * A join must first read the stored record, which is asynchronous. Merges of the same key are therefore serialised. Otherwise two merges
  * could read the same stored record, and one result would be lost.
@@ -23,6 +24,7 @@ import { siblingsCountMax } from '../../core/siblings/sibling-codec.ts';
 import {
   deriveJoinedDot,
   hasExactState,
+  hasOnlyExpiryUpdates,
   hasSiblings,
   joinedActor,
   nextJoinedDot,
@@ -81,7 +83,7 @@ export class SiblingMerger {
       const version = isLate ? orderAfterRewrite(record, existing, { floorMs, checksum }) : record;
       return await appender.merge(space, version, path);
     }
-    if (hasNoStoredSiblings && !keepsSiblings)
+    if (hasNoStoredSiblings && !keepsSiblings && !hasOnlyExpiryUpdates(record))
       return await appender.merge(space, this.#withJoinedDot(record), path);
     const lwwCutoffMs = siblingKeys.lwwCutoffMs(record);
     const isBelowFloor = existing !== undefined && existing.wallMs <= floorMs;
@@ -133,7 +135,10 @@ export class SiblingMerger {
     const stored = await this.#readStored(space, record, 'handoff');
     const hasNoStoredSiblings = stored === undefined || !hasSiblings(stored);
     if (hasNoStoredSiblings && !hasSiblings(record)) return await appender.merge(space, record);
-    if (stored === undefined || (hasNoStoredSiblings && !siblingKeys.has(record))) {
+    if (
+      stored === undefined ||
+      (hasNoStoredSiblings && !siblingKeys.has(record) && !hasOnlyExpiryUpdates(record))
+    ) {
       return await appender.merge(space, this.#withJoinedDot(record));
     }
     const state = joinStates(readSiblings(stored), readSiblings(record), siblingKeys.lwwCutoffMs(record));

@@ -45,6 +45,7 @@ import type {
   ScanOutcome,
   WriteOutcome,
 } from '../../../src/replica/requests/api/request-outcomes.ts';
+import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
 import { joinRecords } from '../../../src/core/siblings/sibling-record.ts';
 import { SiblingKeys, type SiblingPrefix } from '../../../src/core/siblings/sibling-keys.ts';
 import { SiblingRequests } from '../../../src/replica/siblings/sibling-requests.ts';
@@ -143,6 +144,7 @@ export class MemoryNode implements NodeApi {
   currentReadiness: Readiness = { ready: true, read: true, write: true, message: 'ready' };
   isSaturated = false;
   storesFieldExpiries = true;
+  level = latestLevel;
   syncsBeforeAck = true;
   wallMs = 1_700_000_000_000;
   /** How far the clocks of a majority of nodes are ahead of this node's clock. */
@@ -151,7 +153,8 @@ export class MemoryNode implements NodeApi {
 
   constructor(siblings?: readonly SiblingPrefix[]) {
     const keys = new SiblingKeys(siblings);
-    this.siblings = new SiblingRequests({ node: this, keys, valueBytesMax: 1 << 20, checksum: crc32 });
+    const level = (): number => this.level;
+    this.siblings = new SiblingRequests({ node: this, keys, valueBytesMax: 1 << 20, checksum: crc32, level });
   }
 
   timeBounds(): TimeBounds {

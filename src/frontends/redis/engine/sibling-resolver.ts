@@ -3,11 +3,12 @@
  *
  * nodes.json sets a policy for each key prefix. Under `refuse`, a read fails if the key has several siblings, and a write adds a new
  * sibling, since the writer has not merged the existing ones. Under `newest`, a read returns the newest sibling, and a write first reads
- * the siblings and then replaces them. Requests for all other keys go straight to the node.
+ * the siblings and then replaces them. A write that only changes the expiry of the value that it read (`originalVersion`) replaces
+ * nothing. Requests for all other keys go straight to the node.
  */
 
 import { errorMessageOf } from '../../../core/errors.ts';
-import { noDot } from '../../../core/record/dot.ts';
+import { compareDots, noDot, type Dot } from '../../../core/record/dot.ts';
 import { keyBytes, keyView, keyToString, type KeyBytes } from '../../../core/record/key-bytes.ts';
 import type { SiblingPrefix } from '../../../core/siblings/sibling-keys.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -93,23 +94,40 @@ export class SiblingResolver implements ClientRequests {
   #write(write: WriteRequest, { redis }: SiblingPrefix): Promise<WriteOutcome> {
     if (write.tombstone === true) return this.#siblings.delete(toSiblingRequest(write));
     const { value, contentType = '', expiresAtMs = 0 } = write;
+    const readDot = write.options?.originalVersion;
+    if (readDot !== undefined && this.#siblings.storesExpiryUpdates)
+      return this.#updateExpiry(toSiblingRequest(write), readDot, expiresAtMs);
     const request = { ...toSiblingRequest(write), value, contentType, expiresAtMs };
     return redis === 'refuse' ? this.#siblings.write(request) : this.#replace(request);
   }
 
-  /** Reads a key's siblings and replaces them. Writes of one key are serialised, so that pipelined writes replace each other in order. */
-  async #replace(write: Parameters<SiblingsApi['write']>[0]): Promise<WriteOutcome> {
-    const keyText = keyToString(keyBytes(write.key));
-    const replace = async (): Promise<WriteOutcome> => {
+  /** Sets the expiry of the sibling that was read, and of the older siblings that it hides, which would otherwise appear when it expires. */
+  #updateExpiry(request: SiblingRequest, readDot: Dot, expiresAtMs: number): Promise<WriteOutcome> {
+    return this.#serialise(request.key, async () => {
+      const current = await this.#siblings.read(request);
+      const currentDots = current.kind === 'found' ? current.siblings.map(({ dot }) => dot) : [];
+      const dots = [...currentDots.filter((dot) => compareDots(dot, readDot) < 0), readDot];
+      return await this.#siblings.updateExpiry({ ...request, dots, expiresAtMs });
+    });
+  }
+
+  /** Reads a key's siblings and replaces them. */
+  #replace(write: Parameters<SiblingsApi['write']>[0]): Promise<WriteOutcome> {
+    return this.#serialise(write.key, async () => {
       const { value: _, ...read } = write;
       const current = await this.#siblings.read(read);
       // If the read finds no quorum, write without a causal context. Such a write adds a sibling instead of replacing the others. Reads
       // still return it, because it is the newest.
       return await this.#siblings.write(
-        current.kind === 'found' ? { ...write, context: current.context } : write,
+        current.kind === 'unavailable' ? write : { ...write, context: current.context },
       );
-    };
-    const result = (this.#lastWrites.get(keyText) ?? Promise.resolve()).then(replace, replace);
+    });
+  }
+
+  /** Writes of one key are serialised, so that pipelined writes replace each other in order. */
+  async #serialise(key: Uint8Array, write: () => Promise<WriteOutcome>): Promise<WriteOutcome> {
+    const keyText = keyToString(keyBytes(key));
+    const result = (this.#lastWrites.get(keyText) ?? Promise.resolve()).then(write, write);
     this.#lastWrites.set(keyText, result);
     try {
       return await result;
