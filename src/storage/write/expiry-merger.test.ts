@@ -111,6 +111,14 @@ test('a delete that has outranked an expiry update survives a restart from the l
   assert.equal(describeRecord(await (await harness.crash()).get(key, token)), 'absent');
 });
 
+test('a hinted delete wins over an expiry update although siblings have been enabled since', async (t) => {
+  const { store } = await openStore(t);
+  await store.merge(expireAt(30, writeAt(10, 'in')));
+  store.siblingKeys.follow([{ prefix: 'session:', redis: 'newest', sinceMs: 40 }]);
+  assert.equal(await send(store, writeAt(20), 'replay'), 'stored');
+  assert.equal(describeRecord(await store.get(key, token)), 'absent');
+});
+
 test('the stub of an expired update does not undo a write that the update has not seen', async (t) => {
   const { store } = await openStore(t);
   await store.merge(writeAt(20, 'new'));

@@ -41,7 +41,7 @@ export class ExpiryMerger {
   }
 
   async merge(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
-    const { appender, checksum } = this.#options;
+    const { appender, floors, checksum } = this.#options;
     const newestDot = (): Dot => appender.newestVersion(space, record)?.dot ?? noDot;
     for (;;) {
       const dot = newestDot();
@@ -55,18 +55,10 @@ export class ExpiryMerger {
       if (!space.isReplicaSpace)
         return await appender.merge(space, stored ? mergeIntoHint(stored, record, checksum) : record);
       const version = stored
-        ? this.#orderAgainst(stored, record, path)
+        ? orderAgainstStored(record, stored, { path, floorMs: floors.tokenFloor(record.token), checksum })
         : this.#admitToAbsentKey(record, path);
       return await appender.merge(space, version, path);
     }
-  }
-
-  #orderAgainst(stored: StoredRecord, record: StoredRecord, path: MergePath): StoredRecord {
-    const { floors, checksum } = this.#options;
-    if (path === 'replay' && stored.isConsensus && record.writeTimes === undefined)
-      return orderAfterRewrite(record, stored, { floorMs: floors.tokenFloor(record.token), checksum });
-    const merged = mergeByWriteTimes(stored, record, checksum);
-    return merged === stored ? record : merged;
   }
 
   /**
@@ -94,4 +86,16 @@ export class ExpiryMerger {
       throw error;
     }
   }
+}
+
+/** Returns the version to append for a record without siblings: the record itself, or the winner under a dot that beats both. */
+export function orderAgainstStored(
+  record: StoredRecord,
+  stored: StoredRecord,
+  options: { readonly path: MergePath; readonly floorMs: number; readonly checksum: Checksum },
+): StoredRecord {
+  if (options.path === 'replay' && stored.isConsensus && record.writeTimes === undefined)
+    return orderAfterRewrite(record, stored, options);
+  const merged = mergeByWriteTimes(stored, record, options.checksum);
+  return merged === stored ? record : merged;
 }

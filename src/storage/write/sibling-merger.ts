@@ -11,7 +11,6 @@
  */
 
 import type { Checksum } from '../../core/bytes/crc32.ts';
-import { orderAfterRewrite } from '../../core/consensus/order-after-rewrite.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { keyToString } from '../../core/record/key-bytes.ts';
@@ -38,6 +37,7 @@ import { storageLimits } from '../storage-limits.ts';
 import type { LogReader } from '../read/log-reader.ts';
 import { countsTowardQuorum, type MergePath, type MergeResult } from '../store.ts';
 import type { Appender } from './appender.ts';
+import { orderAgainstStored } from './expiry-merger.ts';
 
 export interface SiblingMergerOptions {
   readonly appender: Appender;
@@ -79,8 +79,7 @@ export class SiblingMerger {
     const floorMs = floors.tokenFloor(record.token);
     // If neither record has siblings, the newest version wins as usual.
     if (hasNoStoredSiblings && !hasSiblings(record)) {
-      const isLate = path === 'replay' && existing !== undefined;
-      const version = isLate ? orderAfterRewrite(record, existing, { floorMs, checksum }) : record;
+      const version = existing ? orderAgainstStored(record, existing, { path, floorMs, checksum }) : record;
       return await appender.merge(space, version, path);
     }
     if (hasNoStoredSiblings && !keepsSiblings && !hasOnlyExpiryUpdates(record))
