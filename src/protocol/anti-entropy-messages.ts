@@ -13,7 +13,7 @@ import { compareTokens, type Token, type TokenRange } from '../core/ring/token.t
 import type { HashedVersion, RangeHash } from '../core/merkle/range-hash.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import type { KeyTraceReply, TraceKeyRequest } from './key-trace-messages.ts';
-import { defineCodecs, record, rangeHashField, timeoutMs, token } from './codec-table.ts';
+import { defineCodecs, record, rangeHashField, timeoutMs, token, type StructCodec } from './codec-table.ts';
 import { invalidFrame } from './message-frame.ts';
 import {
   flag,
@@ -146,13 +146,25 @@ export interface CompareProgress {
   readonly fetched: number;
 }
 
-export type AntiEntropyReply =
+/** The replies that leave out unreadable versions without notice, unless they have `incompletePartitions`. */
+type ListingReply =
   /** One state per requested partition, in request order. */
   | { readonly kind: 'partition-sums'; readonly states: readonly PartitionState[] }
   | { readonly kind: 'range-sums'; readonly hashes: readonly RangeHash[] }
   | VersionsReply
+  | RecordsReply;
+
+export type AntiEntropyReply = PlainReply & {
+  /**
+   * The requested partitions in which the sender has an unreadable version that may yet be recovered; absent if there are none. Only a
+   * `ListingReply` has this field, and only from compatibility level `featureLevels.incompleteReplies`.
+   */
+  readonly incompletePartitions?: readonly number[];
+};
+
+type PlainReply =
+  | ListingReply
   | ({ readonly kind: 'branches' } & BranchList)
-  | RecordsReply
   /** One report per requested token, in request order. */
   | { readonly kind: 'testimonies'; readonly testimonies: readonly TokenSummary[] }
   | CompareProgress
@@ -234,17 +246,58 @@ export const antiEntropyRequestCodecs = defineCodecs<Exclude<AntiEntropyRequest,
   'list-branches': [29, { timeoutMs, atMs: uint48 }],
 });
 
-export const antiEntropyReplyCodecs = defineCodecs<Exclude<AntiEntropyReply, KeyTraceReply>>({
-  'partition-sums': [144, { states: listOf(partitionStateField, limits.partitionsMax) }],
-  'range-sums': [145, { hashes: listOf(rangeHashField, limits.merkleRangesPerRequest) }],
-  versions: [146, { next: nextTokenField, versions: listOf(versionField, limits.merkleVersionsPerReply) }],
-  records: [147, { next: nextTokenField, records: listOf(record, Infinity) }],
+const listingFields = {
+  partitionSums: { states: listOf(partitionStateField, limits.partitionsMax) },
+  rangeSums: { hashes: listOf(rangeHashField, limits.merkleRangesPerRequest) },
+  versions: { next: nextTokenField, versions: listOf(versionField, limits.merkleVersionsPerReply) },
+  records: { next: nextTokenField, records: listOf(record, Infinity) },
+};
+
+const plainReplyCodecs = defineCodecs<Exclude<PlainReply, KeyTraceReply>>({
+  'partition-sums': [144, listingFields.partitionSums],
+  'range-sums': [145, listingFields.rangeSums],
+  versions: [146, listingFields.versions],
+  records: [147, listingFields.records],
   'compare-progress': [
     148,
     { state: oneOf(['running', 'done', 'failed']), compared: uint32, fetched: uint32 },
   ],
   testimonies: [150, { testimonies: listOf(tokenSummaryField, limits.merkleTokensPerRequest) }],
   branches: [157, { isComplete: flag, branches: listOf(branchField, limits.branchesMax) }],
+});
+
+const incompletePartitions: Field<readonly number[]> = {
+  bytes: ({ length }) => 4 + 4 * length,
+  write: (writer, partitions) => {
+    for (const value of [partitions.length, ...partitions]) writer.uint32(value);
+  },
+  read: (reader) => {
+    const length = reader.uint32();
+    if (length > limits.partitionsMax) throw invalidFrame('the reply names too many incomplete partitions');
+    return Array.from({ length }, () => reader.uint32());
+  },
+};
+
+/** A reply with `incompletePartitions` has a kind number of its own, so that other replies keep the format of earlier releases. */
+const incompleteReplyCodecs: readonly StructCodec<AntiEntropyReply>[] = defineCodecs<
+  ListingReply & { readonly incompletePartitions: readonly number[] }
+>({
+  'partition-sums': [140, { incompletePartitions, ...listingFields.partitionSums }],
+  'range-sums': [141, { incompletePartitions, ...listingFields.rangeSums }],
+  versions: [142, { incompletePartitions, ...listingFields.versions }],
+  records: [143, { incompletePartitions, ...listingFields.records }],
+});
+
+export const antiEntropyReplyCodecs = plainReplyCodecs.flatMap((plain: StructCodec<AntiEntropyReply>) => {
+  const incomplete = incompleteReplyCodecs.find(({ kind }) => kind === plain.kind);
+  if (incomplete === undefined) return [plain];
+  const choose = (reply: AntiEntropyReply): StructCodec<AntiEntropyReply> =>
+    reply.incompletePartitions === undefined ? plain : incomplete;
+  return [plain, incomplete].map((codec): StructCodec<AntiEntropyReply> => ({
+    ...codec,
+    frameBytes: (reply) => choose(reply).frameBytes(reply),
+    encode: (header, reply) => choose(reply).encode(header, reply),
+  }));
 });
 
 /** A codec for a list of up to 255 items, prefixed with a one-byte count. */

@@ -150,11 +150,12 @@ export class EpochState {
   readonly regionSender: RegionSender | undefined;
   readonly #regionReceiver: RegionReceiver;
   readonly #responder: TransferResponder;
+  readonly #regions: RegionPeers | undefined;
 
   constructor(services: NodeServices, epochConfig: EpochConfig, previous?: EpochState) {
     const { config, placement, removed, isRemoved, hasRegions } = epochConfig;
     const { store, clock, nodeClock, observer, health, checksum, crossEpoch } = services;
-    const regions = hasRegions ? services.regions : undefined;
+    const regions = (this.#regions = hasRegions ? services.regions : undefined);
     if (previous !== undefined) assertEpochChange(previous, placement);
     this.config = config;
     this.placement = placement;
@@ -223,7 +224,7 @@ export class EpochState {
       incarnationOf: (peer) => health.incarnationOf(peer),
     }));
     const merkle = (this.merkle = createMerkleResponder(services, epochConfig, authority));
-    const responder = (this.#responder = new TransferResponder({ ...services, placement, merkle }));
+    const responder = (this.#responder = createTransferResponder(placement, merkle, antiEntropy));
     this.floor = new FloorAdvancer({
       ...services,
       nodeContext,
@@ -275,7 +276,8 @@ export class EpochState {
       if (request.kind === 'put') return await this.#regionReceiver.handlePut(request, from);
       if (request.kind === 'get-pages') return await this.#pageExchange.handle(request);
       if (request.kind === 'floor-report') return await this.floor.handle(request);
-      return await this.#responder.handleTransfer(request);
+      const level = Math.min(this.placement.level, this.#regions?.clusterRecords[0]?.level ?? 0);
+      return await this.#responder.handle(request, level);
     } catch (error) {
       return { kind: 'refused', code: errorCodeOf(error), message: errorMessageOf(error) };
     }
@@ -328,9 +330,18 @@ function assertEpochChange(previous: EpochState, next: PlacementTable): void {
   assert(next.partitions === placement.partitions, 'the number of partitions must never change');
 }
 
+function createTransferResponder(
+  placement: PlacementTable,
+  merkle: MerkleResponder,
+  antiEntropy: AntiEntropy,
+): TransferResponder {
+  const hasRecoverableVersion = antiEntropy.hasRecoverableVersion.bind(antiEntropy);
+  return new TransferResponder({ placement, merkle, hasRecoverableVersion });
+}
+
 function createMerkleResponder(
   { store, observer }: NodeServices,
-  { config, placement }: EpochConfig,
+  { config, placement, hasRegions }: EpochConfig,
   authority: PartitionAuthority,
 ): MerkleResponder {
   return new MerkleResponder({
@@ -339,6 +350,7 @@ function createMerkleResponder(
     placement,
     authority,
     observer,
+    hasRegions,
     valueBytesMax: config.valueBytesMax,
     frameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
   });

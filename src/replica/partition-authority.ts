@@ -10,7 +10,7 @@
  * may have been one of them, so the write is on at least W - 1 others. So any N - W + 1 other replicas that are authoritative for the partition include
  * one that has the write. Comparing with all other replicas is enough too. If at least max(W, 2) replicas started on empty disks, the
  * cluster is treated as new, since any acknowledged write could already have lost all W copies. In every case, the node first waits until
- * it has been compared with all connected replicas.
+ * it has been compared with all connected replicas. A replica that has an unreadable version in the partition counts as down.
  *
  * **An online rebalance** moves a partition to this node while requests are served. This node has acknowledged no write there, so a write
  * may be on any W other replicas. The node must also fetch every version that a read has returned (held by R replicas) or that consensus
@@ -75,6 +75,8 @@ interface SyncingPartition extends Pick<OwnedPartition, 'peers' | 'isNewReplica'
   readonly comparisons: Map<NodeId, AuthorityState>;
   /** The replicas that have reported an empty disk. In a new cluster, they may become authoritative before this node does. */
   readonly freshPeers: Set<NodeId>;
+  /** The replicas whose comparison may have missed a version that they cannot read. */
+  readonly incompletePeers: Set<NodeId>;
 }
 
 /**
@@ -139,6 +141,7 @@ export class PartitionAuthority {
         mayHaveFormerOwners,
         comparisons: new Map(),
         freshPeers: new Set(),
+        incompletePeers: new Set(),
       });
     }
   }
@@ -218,6 +221,15 @@ export class PartitionAuthority {
     if (comparison.peerAuthority === 'fresh') syncingPartition.freshPeers.add(comparison.peer);
   }
 
+  /** Records a comparison that may have missed a version that the peer cannot read. */
+  recordIncomplete(
+    partition: number,
+    { peer, startedAtMs }: { readonly peer: NodeId; readonly startedAtMs: number },
+  ): void {
+    if (startedAtMs < this.#comparisonsValidFromMs) return;
+    this.#syncingPartitions.get(partition)?.incompletePeers.add(peer);
+  }
+
   /** Tells the store which partitions this node is authoritative for. Must run before any record is written to the store. */
   start(): void {
     for (const partition of this.#ownedPartitions) {
@@ -260,7 +272,9 @@ export class PartitionAuthority {
     isUp: (node: NodeId) => boolean,
   ): boolean {
     const { peers, sourcesRequired, comparisons, freshPeers, mayHaveFormerOwners } = syncingPartition;
-    if (peers.some((replicaId) => !comparisons.has(replicaId) && isUp(replicaId))) return false;
+    const isAwaited = (replicaId: NodeId): boolean =>
+      isUp(replicaId) && !syncingPartition.incompletePeers.has(replicaId);
+    if (peers.some((replicaId) => !comparisons.has(replicaId) && isAwaited(replicaId))) return false;
     const countAuthoritative = (replicaIds: readonly NodeId[]): number =>
       replicaIds.filter((replicaId) => comparisons.get(replicaId) === 'yes').length;
     const authoritativeCount = countAuthoritative(peers);

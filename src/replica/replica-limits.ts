@@ -244,11 +244,6 @@ export const replicaLimits = {
   antiEntropyUrgentTimeFraction: 0.4,
   /** The maximum number of corrupt versions per partition that a node asks the other replicas about in one request. */
   corruptVersionsPerRequest: 64,
-  /**
-   * How long a rebalance, or anti-entropy with another region, waits for unreadable records to be repaired. They may have no other copy, and a failing
-   * disk must be replaceable, so the wait ends.
-   */
-  transferRepairWaitMs: 30_000,
   /** When anti-entropy sessions fail or fetch nothing, the interval between them grows, up to this multiple of the normal interval. */
   antiEntropyBackoffMax: 8,
   /**

@@ -41,7 +41,7 @@ export const repairMutations: readonly Mutation[] = [
     name: 'vouching-waits-for-owners-that-are-up',
     guarantee: 'no owner that could be compared is left out',
     file: 'src/replica/partition-authority.ts',
-    find: 'if (peers.some((replicaId) => !comparisons.has(replicaId) && isUp(replicaId))) return false;',
+    find: 'if (peers.some((replicaId) => !comparisons.has(replicaId) && isAwaited(replicaId))) return false;',
     replace: '',
     tests: ['src/replica/partition-authority.test.ts'],
   },
@@ -147,8 +147,8 @@ export const repairMutations: readonly Mutation[] = [
     name: 'damage-heeds-who-vouches',
     guarantee: 'a version that may have been acknowledged stays, unreadable as it is',
     file: 'src/replica/repair/corruption-recovery.ts',
-    find: 'if (!canDropCorrupt(version, summaries, config.quorum)) continue;',
-    replace: '',
+    find: '!canDropCorrupt(version, summaries, config.quorum)',
+    replace: 'summaries.length < 0',
     tests: ['src/replica/repair/corruption-recovery.test.ts'],
   },
   {
@@ -156,8 +156,8 @@ export const repairMutations: readonly Mutation[] = [
     guarantee:
       'a corrupt version that was never acknowledged is replaced by the version of the other replicas',
     file: 'src/replica/repair/corruption-recovery.ts',
-    find: 'if (!canDropCorrupt(version, summaries, config.quorum)) continue;',
-    replace: 'continue;',
+    find: '!canDropCorrupt(version, summaries, config.quorum)',
+    replace: 'summaries.length >= 0',
     tests: ['src/replica/repair/corruption-recovery.test.ts'],
   },
   {

@@ -75,4 +75,6 @@ export const featureLevels = {
   separateMachines: 6,
   /** The partitioner `redis-slots`. It is chosen at the founding, so this level only keeps earlier releases out of its data directories. */
   partitioners: 6,
+  /** Anti-entropy replies name the partitions in which they may leave out unreadable versions. */
+  incompleteReplies: 6,
 } as const;

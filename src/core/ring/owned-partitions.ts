@@ -50,13 +50,3 @@ export function sharedPartitions(placement: PlacementTable, self: NodeId): Map<N
   }
   return new Map([...partitionsByPeer].sort(([left], [right]) => (left < right ? -1 : 1)));
 }
-
-/** The nodes that become owners of some partition through the current move. */
-export function newReplicas(placement: PlacementTable): ReadonlySet<NodeId> {
-  const nodeIds = new Set<NodeId>();
-  for (let partition = 0; partition < placement.partitions; partition++) {
-    const { replicaIds, before } = getReplicaSet(placement, partition);
-    for (const replicaId of replicaIds) if (!before.includes(replicaId)) nodeIds.add(replicaId);
-  }
-  return nodeIds;
-}

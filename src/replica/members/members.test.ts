@@ -7,6 +7,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { sleep } from '../../ports/clock.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
+import { corruptValue } from '../../../test/support/replica/corrupt-value.ts';
 import type { Store } from '../../storage/store.ts';
 import {
   apply,
@@ -22,6 +23,7 @@ import {
   writeAll,
 } from '../../../test/support/replica/membership-helpers.ts';
 import {
+  bytes,
   keyOf,
   withSimCluster,
   second,
@@ -412,7 +414,7 @@ test('new owners keep the old records that one former owner cannot read for a wh
     for (const number of [4, 5]) assert.equal(countKeysByNode(stage)[id(number)], keys);
   }));
 
-for (const seconds of [0.3, 10]) {
+for (const seconds of [0.3, 40]) {
   test(`a sole replica that leaves hands over the records that it cannot read for ${seconds} s`, () =>
     withJoinedNode(
       { quorum: { n: 1, r: 1, w: 1 }, timing: { floorMs: 1_000, floorLagMs: 3_000 } },
@@ -439,4 +441,31 @@ test('a node whose disk stays unreadable can leave', () =>
     await store?.scrub({ bytesPerSecond: 1e12 });
     await apply(stage, 3);
     await assertAllFound(stage, [4]);
+  }));
+
+test('a sole replica leaves although one of its records fails its checksum', () =>
+  withJoinedNode({ quorum: { n: 1, r: 1, w: 1 } }, async (stage) => {
+    const candidates = Array.from({ length: keys }, (_, index) => keyOf(keys + index));
+    const key = candidates.find((each) => stage.node(1).placementOf(each).owners[0] === id(1));
+    await stage.node(1).put({ key: key ?? assert.fail(), value: bytes('the only copy') });
+    await corruptValue(stage.machine(1), 'the only copy');
+    await stage.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
+    await apply(stage, 3);
+    await assertAllFound(stage, [4]);
+  }));
+
+test('a rebuilding replica does not say "not found" while the only other copy is unreadable', () =>
+  withSimCluster({ hintedHandoff: false }, async (stage) => {
+    const [n1, n2, n3] = [stage.machine(1), stage.machine(2), stage.machine(3)];
+    n3.crash({ kind: 'killed', unsynced: 'lose' });
+    assert.equal((await stage.node(1).put({ key: keyOf(0), value: someValue })).kind, 'stored');
+    const cancel = n1.disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
+    await n1.store?.scrub({ bytesPerSecond: 1e12 });
+    n2.replaceDisk();
+    await stage.cluster.startAll(10 * second);
+    await stage.world.sleep(20 * second);
+    assert.equal((await stage.node(2).get({ key: keyOf(0) })).kind, 'unavailable');
+    cancel();
+    await until(stage, () => Object.values(countKeysByNode(stage)).every((count) => count === 1));
+    assert.equal((await stage.node(2).get({ key: keyOf(0) })).kind, 'found');
   }));

@@ -364,33 +364,29 @@ test('a region hands over one prefix while it has yet to fetch another, after a 
     assert.deepEqual(await ask(us.nodes[0], 'MGET order:1 cart:1'), ['1', '1']);
   }));
 
-for (const isRepaired of [true, false]) {
-  test(`a reconciliation waits for a late write that is unreadable, ${isRepaired ? 'until it is read' : 'but not for ever'}`, () =>
-    withTwoRegions({}, async (regions) => {
-      const { eu, us, until, world } = regions;
-      const ask = await linked(regions);
-      await ask(eu.nodes[0], 'RPUSH order:log replicated');
-      await until(() => areInSync(regions));
-      regions.partition();
-      await ask(eu.nodes[0], 'RPUSH order:log late');
-      await takeOver(regions, 'order:');
-      // This rewrites the older value under a higher ballot.
-      await ask(us.nodes[0], 'LREM order:log 0 absent');
-      const cancels = eu.nodes.map(({ disk }) =>
-        disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity }),
-      );
-      for (const { store } of eu.nodes) await store?.scrub({ bytesPerSecond: 1e12 });
-      regions.heal();
-      const isReconciling = (): boolean =>
-        first(us).members.record.regions?.homes?.[0]?.isReconciling === true;
-      await world.sleep(10 * second);
-      assert.ok(isReconciling());
-      if (!isRepaired) return await until(() => !isReconciling());
-      for (const cancel of cancels) cancel();
-      await reconcile(regions);
-      assert.deepEqual(await ask(us.nodes[0], 'LRANGE order:log 0 -1'), ['replicated', 'late']);
-    }));
-}
+test('a reconciliation waits for a late write that is unreadable, until it is read', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    await ask(eu.nodes[0], 'RPUSH order:log replicated');
+    await until(() => areInSync(regions));
+    regions.partition();
+    await ask(eu.nodes[0], 'RPUSH order:log late');
+    await takeOver(regions, 'order:');
+    // This rewrites the older value under a higher ballot.
+    await ask(us.nodes[0], 'LREM order:log 0 absent');
+    const cancels = eu.nodes.map(({ disk }) =>
+      disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity }),
+    );
+    for (const { store } of eu.nodes) await store?.scrub({ bytesPerSecond: 1e12 });
+    regions.heal();
+    const isReconciling = (): boolean => first(us).members.record.regions?.homes?.[0]?.isReconciling === true;
+    await world.sleep(35 * second);
+    assert.ok(isReconciling());
+    for (const cancel of cancels) cancel();
+    await reconcile(regions);
+    assert.deepEqual(await ask(us.nodes[0], 'LRANGE order:log 0 -1'), ['replicated', 'late']);
+  }));
 
 test('a transaction is dropped whole although the new home last compared with a node that was cut off from it', () =>
   withTwoRegions({}, async (regions) => {

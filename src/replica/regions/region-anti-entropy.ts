@@ -59,6 +59,8 @@ export class RegionAntiEntropy {
    * (`regionsMax`).
    */
   readonly #comparedAtMs = new Map<number, number>();
+  /** When each remote replica last reported an unreadable version, in monotonic time. */
+  readonly #incompleteAtMs = new Map<NodeId, number>();
   /** Tracks which replicas of the former home region this node has synced with, while keys move to this region. */
   readonly #homeSync: HomeSyncProgress;
 
@@ -137,15 +139,22 @@ export class RegionAntiEntropy {
       if (formerHomeReplica === undefined && !assignedPartitions.has(partition)) continue;
       // To become authoritative again, this node must sync with several replicas. So prefer one of those that it has not yet synced with.
       // That comes before a move, whose late writes need rounds, which may need this node's vote.
+      const candidates = this.#readableFirst(liveReplicas);
       const peer =
-        liveReplicas.find((replicaId) => authority.needsComparison(partition, replicaId)) ??
+        candidates.find((replicaId) => authority.needsComparison(partition, replicaId)) ??
         formerHomeReplica ??
-        liveReplicas.find((replicaId) => !this.#mayBeCutOff(replicaId) && !this.#isRebuilding(replicaId)) ??
-        liveReplicas.find((replicaId) => !this.#mayBeCutOff(replicaId)) ??
-        liveReplicas[0];
+        candidates.find((replicaId) => !this.#mayBeCutOff(replicaId) && !this.#isRebuilding(replicaId)) ??
+        candidates.find((replicaId) => !this.#mayBeCutOff(replicaId)) ??
+        candidates[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
     return byPeer;
+  }
+
+  /** A comparison with a replica that has an unreadable version does not count, so such replicas come last, and take turns. */
+  #readableFirst(replicaIds: readonly NodeId[]): readonly NodeId[] {
+    const incompleteAtMs = (replicaId: NodeId): number => this.#incompleteAtMs.get(replicaId) ?? -1;
+    return replicaIds.toSorted((left, right) => incompleteAtMs(left) - incompleteAtMs(right));
   }
 
   /** A peer that is cut off from its own region lacks that region's latest writes, so a comparison with it says nothing about the lag. */
@@ -206,6 +215,13 @@ export class RegionAntiEntropy {
     const countsForMove = comparedUpToMs >= this.#lastWriteBoundMs(region);
     const isExhaustive = this.#homes?.isReconciling === true && this.#homes.needsFetch;
     const { unresolvedCount } = receiver;
+    const client = new AntiEntropyClient({
+      peer,
+      rpc: region.rpc,
+      timeoutMs: config.timing.requestTimeoutMs,
+      signal,
+      isSameIncarnation: () => regions.incarnationOf(peer) === incarnation,
+    });
     const session = new AntiEntropySession({
       dependencies: {
         ...this.#options,
@@ -213,13 +229,7 @@ export class RegionAntiEntropy {
         isExhaustive,
         storeRecords: (records) => receiver.storeFetched(records, peer),
       },
-      client: new AntiEntropyClient({
-        peer,
-        rpc: region.rpc,
-        timeoutMs: config.timing.requestTimeoutMs,
-        signal,
-        isSameIncarnation: () => regions.incarnationOf(peer) === incarnation,
-      }),
+      client,
       signal,
       progress: {
         onPartition: ({ partition, kind, peerAuthority }) => {
@@ -237,5 +247,6 @@ export class RegionAntiEntropy {
       },
     });
     await session.run(partitions);
+    if (client.incompletePartitions.size > 0) this.#incompleteAtMs.set(peer, startedAtMs);
   }
 }

@@ -35,6 +35,8 @@ export interface RecordPage {
 
 export class AntiEntropyClient {
   readonly peer: NodeId;
+  /** The partitions in which some reply so far may have left out a version that the peer cannot read. */
+  readonly incompletePartitions = new Set<number>();
   readonly #rpc: Pick<RemoteCalls, 'call'>;
   readonly #timeoutMs: number;
   readonly #isSameIncarnation: () => boolean;
@@ -151,6 +153,7 @@ export class AntiEntropyClient {
       case 'testimonies':
       case 'compare-progress':
         this.#receivedBytes += frameBytes(antiEntropyReplyCodecs, result);
+        for (const partition of result.incompletePartitions ?? []) this.incompletePartitions.add(partition);
         return result;
       case 'refused':
         throw new StoreError(

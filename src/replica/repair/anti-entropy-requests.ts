@@ -20,7 +20,7 @@ export type OnPeerLogLength = (peer: PeerIdentity, logEntries: number) => void;
 
 export interface AntiEntropyRequestsOptions {
   readonly antiEntropy: AntiEntropy;
-  readonly responder: Pick<TransferResponder, 'handleLocal'>;
+  readonly responder: Pick<TransferResponder, 'handle'>;
   readonly tracer: Pick<KeyTracer, 'traceLocally'>;
   readonly store: Pick<Store, 'status'>;
   readonly observer: Observer;
@@ -63,7 +63,7 @@ export class AntiEntropyRequests {
     try {
       if (request.kind === 'compare-now') return this.#antiEntropy.onCompareNow(from, request);
       if (request.kind === 'trace-key') return await this.#options.tracer.traceLocally(request.key);
-      return await this.#options.responder.handleLocal(from, request);
+      return await this.#options.responder.handle(request);
     } catch (error) {
       const code = errorCodeOf(error);
       const { observer } = this.#options;

@@ -193,6 +193,10 @@ export class AntiEntropySession {
       authority.isAuthoritative(partition) ||
       (await treeCompleteness.fillPartition(partition, this.#signal, flushTrees));
     if (!isComplete) this.#failedPartitions.add(partition);
+    if (this.#client.incompletePartitions.has(partition)) {
+      authority.recordIncomplete(partition, { peer: this.#client.peer, startedAtMs });
+      this.#failedPartitions.add(partition);
+    }
     if (this.#failedPartitions.has(partition)) {
       this.#progress.onPartition({ partition, kind: 'failed', peerAuthority, isPeerBehind: false });
       return;

@@ -20,6 +20,7 @@ import {
   subtractHashes,
   type RangeHash,
 } from '../../core/merkle/range-hash.ts';
+import type { TokenRange } from '../../core/ring/token.ts';
 import type { CompareProgress } from '../../protocol/anti-entropy-messages.ts';
 import type { Store } from '../../storage/store.ts';
 import { buildAntiEntropyStatus, type AntiEntropyStatus, type PeerSyncState } from './anti-entropy-status.ts';
@@ -134,7 +135,7 @@ export class AntiEntropy {
     }
     this.#task.start();
     this.#misplacedDataMover.task.start();
-    if (this.#isEnabled) this.#corruptionRecovery.task.start();
+    this.#corruptionRecovery.task.start();
   }
 
   /** Stops the background tasks. A running session aborts at its next RPC. */
@@ -142,6 +143,11 @@ export class AntiEntropy {
     await Promise.all(
       [this.#task, this.#misplacedDataMover.task, this.#corruptionRecovery.task].map((task) => task.stop()),
     );
+  }
+
+  /** See `CorruptionRecovery.hasRecoverableVersion`. */
+  hasRecoverableVersion(range: TokenRange): Promise<boolean> {
+    return this.#corruptionRecovery.hasRecoverableVersion(range);
   }
 
   /** The Merkle hash of this node's versions in the partitions that it shares with the peer; undefined if they share no partition. */

@@ -10,16 +10,20 @@
  *
  * An inquiry starts one request timeout after the corruption was detected, and only replaces versions that stayed corrupt for that whole
  * time. By then, any coordinator or reader that relied on this node's copy has either written that copy to the other replicas or given up.
+ *
+ * A version that can't be dropped is declared *lost* if it fails its checksum and no other replica has an intact copy. It stays in the
+ * index, but transfers no longer wait for it (transfer-responder.ts). After an I/O error a version may be intact, so it is never declared lost.
  */
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
+import { errorCodeOf } from '../../core/errors.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
-import { compareTokens, formatToken, type Token } from '../../core/ring/token.ts';
+import { compareTokens, formatToken, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { equalHashes, RunningHash } from '../../core/merkle/range-hash.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
@@ -73,6 +77,8 @@ export class CorruptionRecovery {
   readonly task: BackgroundTask;
   readonly #options: CorruptionRecoveryOptions;
   readonly #ownedPartitions: readonly OwnedPartition[];
+  /** The ids of the versions that were declared lost. */
+  readonly #lostIds = new Set<string>();
   /** The number of consecutive inquiries that replaced no version. */
   #failedAttempts = 0;
   #unreadableKeys: readonly UnreadableKey[] = [];
@@ -95,6 +101,16 @@ export class CorruptionRecovery {
     return this.#unreadableKeys;
   }
 
+  /** Whether the range has an unreadable version that has not been declared lost. */
+  async hasRecoverableVersion(range: TokenRange): Promise<boolean> {
+    const versions = await this.#options.store.listCorrupt(range, this.#lostIds.size + 1);
+    return versions.some((version) => !this.#isLost(version));
+  }
+
+  #isLost(version: CorruptVersion): boolean {
+    return this.#lostIds.has(versionId(version));
+  }
+
   /** Runs an inquiry for all corrupt versions. Returns how long to wait before the next run. */
   async #iterate(signal: AbortSignal): Promise<number> {
     const { config, clock } = this.#options.nodeContext;
@@ -102,20 +118,22 @@ export class CorruptionRecovery {
     if (corruptPartitions.length === 0) {
       this.#failedAttempts = 0;
       this.#unreadableKeys = [];
+      this.#lostIds.clear();
       return idleMs;
     }
     await sleep(clock, config.timing.requestTimeoutMs, signal);
-    // Skip partitions that are moving between nodes, because it is unknown which of their replicas should hold a given version.
-    const stablePartitions = corruptPartitions.filter(({ ownedPartition }) => !ownedPartition.isMoving);
+    const lostCount = this.#lostIds.size;
     let replacedCount = 0;
-    for (const { ownedPartition, corruptVersions } of stablePartitions) {
+    for (const { ownedPartition, corruptVersions } of corruptPartitions) {
       if (signal.aborted) return 0;
       replacedCount += await this.#recoverPartition(ownedPartition, corruptVersions, signal);
     }
     await this.#reread(corruptPartitions);
-    this.#unreadableKeys = await this.#listUnrepaired(stablePartitions);
+    this.#unreadableKeys = await this.#listUnrepaired(corruptPartitions);
     this.#failedAttempts =
-      replacedCount > 0 ? 0 : Math.min(this.#failedAttempts + 1, replicaLimits.antiEntropyBackoffMax);
+      replacedCount > 0 || this.#lostIds.size > lostCount
+        ? 0
+        : Math.min(this.#failedAttempts + 1, replicaLimits.antiEntropyBackoffMax);
     return Math.max(1, this.#failedAttempts) * config.timing.antiEntropyMs;
   }
 
@@ -125,7 +143,11 @@ export class CorruptionRecovery {
     const corruptPartitions: CorruptPartition[] = [];
     for (const ownedPartition of this.#ownedPartitions) {
       const range = merkleRange(merkleRoot(ownedPartition.partition), partitionCount);
-      const corruptVersions = await store.listCorrupt(range, replicaLimits.corruptVersionsPerRequest);
+      const { corruptVersionsPerRequest } = replicaLimits;
+      // Lost versions stay in the index, so they must not crowd out the others.
+      const corruptVersions = (await store.listCorrupt(range, corruptVersionsPerRequest + this.#lostIds.size))
+        .toSorted((left, right) => Number(this.#isLost(left)) - Number(this.#isLost(right)))
+        .slice(0, corruptVersionsPerRequest);
       if (corruptVersions.length > 0) corruptPartitions.push({ ownedPartition, corruptVersions });
     }
     return corruptPartitions;
@@ -136,9 +158,31 @@ export class CorruptionRecovery {
    * clients might never request that key.
    */
   async #reread(corruptPartitions: readonly CorruptPartition[]): Promise<void> {
-    const { store } = this.#options;
     const versions = corruptPartitions.flatMap(({ corruptVersions }) => corruptVersions);
-    await Promise.allSettled(versions.map(async ({ key, token }) => key && (await store.get(key, token))));
+    await Promise.all(versions.map((version) => this.#failsChecksum(version)));
+  }
+
+  /** Re-reads a version. Returns false if the read succeeds, or fails with an I/O error. */
+  async #failsChecksum({ key = new Uint8Array(), token }: CorruptVersion): Promise<boolean> {
+    try {
+      // The store reads a token's records before it compares their keys, so the key may be unknown.
+      await this.#options.store.get(key, token);
+      return false;
+    } catch (error) {
+      return errorCodeOf(error) === 'RECORD_CORRUPT';
+    }
+  }
+
+  /** Declares a version lost, unless it may become readable again, or can be repaired from the other replicas' `records` of its token. */
+  async #declareIfLost(version: CorruptVersion, records: readonly StoredRecord[]): Promise<void> {
+    const hasIntactCopy = records.some((record) => compareTimes(record.version.dot, version) >= 0);
+    if (hasIntactCopy || this.#isLost(version) || !(await this.#failsChecksum(version))) return;
+    this.#lostIds.add(versionId(version));
+    const { observer, config } = this.#options.nodeContext;
+    const message =
+      `the version with timestamp ${version.wallMs} at token ${formatToken(version.token)} is corrupt on ${config.id}, and no other ` +
+      'replica has an intact copy. Rebalances, rebuilds and other regions continue without it. Restore, overwrite or delete its key';
+    observer.log('error', 'damage.lost', message);
   }
 
   /** Returns the keys whose versions are still corrupt after the inquiry. */
@@ -162,7 +206,7 @@ export class CorruptionRecovery {
 
   /** Runs the inquiry for one partition. Returns the number of versions replaced. */
   async #recoverPartition(
-    { peers }: OwnedPartition,
+    { peers, isMoving }: OwnedPartition,
     corruptVersions: readonly CorruptVersion[],
     signal: AbortSignal,
   ): Promise<number> {
@@ -173,13 +217,18 @@ export class CorruptionRecovery {
     observer.count('damage.inquiries');
     // The inquiry fails unless every replica replies.
     const reports = await Promise.all(peers.map((replicaId) => this.#fetchReport(replicaId, tokens, signal)));
+    // While a partition moves between nodes, it is unknown which of its replicas should hold a given version.
+    const mayReplace = !isMoving && config.antiEntropy !== false;
     let replacedCount = 0;
     for (const version of corruptVersions) {
       if (signal.aborted) break;
       const index = tokens.findIndex((token) => compareTokens(token, version.token) === 0);
       const summaries = reports.map((report) => verifySummary(report, index, version.token));
-      if (!canDropCorrupt(version, summaries, config.quorum)) continue;
       const records = reports.flatMap((report) => filterByToken(report.records, version.token));
+      if (!mayReplace || !canDropCorrupt(version, summaries, config.quorum)) {
+        await this.#declareIfLost(version, records);
+        continue;
+      }
       if (!(await store.replaceCorrupt(version, newestPerKey(records, nodeContext)))) continue;
       replacedCount++;
       observer.count('damage.replaced');

@@ -41,6 +41,7 @@ export class MerkleResponder {
   readonly #placement: PlacementTable;
   readonly #authority: Pick<PartitionAuthority, 'stateOf'>;
   readonly #observer: Observer;
+  readonly #hasRegions: boolean;
   readonly #frameBytesMax: number;
   /**
    * The maximum total size of the records in one reply. A reply must also fit the frame limit of earlier releases, which is low if
@@ -54,6 +55,8 @@ export class MerkleResponder {
     readonly placement: PlacementTable;
     readonly authority: Pick<PartitionAuthority, 'stateOf'>;
     readonly observer: Observer;
+    /** Whether another region replicates this node's partitions. */
+    readonly hasRegions?: boolean;
     readonly valueBytesMax: number;
     /** The largest frame that peers accept. Stored values may exceed `valueBytesMax`, if that limit was lowered. */
     readonly frameBytesMax: number;
@@ -63,6 +66,7 @@ export class MerkleResponder {
     this.#placement = options.placement;
     this.#authority = options.authority;
     this.#observer = options.observer;
+    this.#hasRegions = options.hasRegions ?? false;
     this.#frameBytesMax = options.frameBytesMax;
     this.#recordsBytesMax = Math.min(
       replicaLimits.recordBytesPerReply,
@@ -213,7 +217,7 @@ export class MerkleResponder {
   ): Promise<readonly number[]> {
     if (upToMs === undefined) return [];
     const replicatedPartitions = partitions.filter(
-      (partition) => this.#placement.replicaIds(partition).length > 1,
+      (partition) => this.#hasRegions || this.#placement.replicaIds(partition).length > 1,
     );
     const corruptByPartition = await Promise.all(
       replicatedPartitions.map((partition) =>

@@ -91,7 +91,8 @@ test('unreadable keys, and records that wait for their owners, have a remark', (
     'n1: 2 records and 1 hints are waiting to be handed off to their new owners: ' +
       'an owner of partition 5 is down (n2, n3)',
     'n1: 3 keys cannot be read, such as "cart/1": no other owner has it intact. ' +
-      'Overwrite or delete any keys that stay unreadable; /debug/ae lists them',
+      'Overwrite or delete any keys that stay unreadable; /debug/ae lists them. ' +
+      'If the disk has read errors, replace it, since rebalances, rebuilds and changes of home region may wait for these keys',
   ]);
 });
 

@@ -127,7 +127,8 @@ export function repairWarnings(
     const count = unreadable.count === 1 ? '1 key' : `${unreadable.count} keys`;
     warnings.push(
       `${nodeId}: ${count} cannot be read${example}: ${first?.reason ?? 'unknown'}. ` +
-        'Overwrite or delete any keys that stay unreadable; /debug/ae lists them',
+        'Overwrite or delete any keys that stay unreadable; /debug/ae lists them. ' +
+        'If the disk has read errors, replace it, since rebalances, rebuilds and changes of home region may wait for these keys',
     );
   }
   const countByReason = new Map<string, number>();
