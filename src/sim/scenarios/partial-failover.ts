@@ -133,6 +133,8 @@ async function failOver(run: ScenarioRun, regionPair: RegionPair): Promise<void>
 async function waitForReconciliation(regionPair: RegionPair): Promise<readonly string[]> {
   const nodes = [...regionPair.eu.nodes, ...regionPair.us.nodes];
   const isDone = (): boolean => {
+    // Faults may have kept the initial sync from finishing until now.
+    if (nodes.some(({ api }) => api?.readiness().read !== true)) return false;
     const homes = nodes.map(({ api }) => JSON.stringify(api?.members.record.regions?.homes));
     return new Set(homes).size === 1 && !/isReconciling|filling/.test(homes.join()) && regionPair.areInSync();
   };
