@@ -192,6 +192,11 @@ export class PartitionAuthority {
     return syncingPartition !== undefined && syncingPartition.comparisons.get(peer) !== 'yes';
   }
 
+  /** True if this node is rebuilding the partition, and has not been compared with this peer at all. */
+  lacksComparison(partition: number, peer: NodeId): boolean {
+    return this.#syncingPartitions.get(partition)?.comparisons.has(peer) === false;
+  }
+
   /** Undefined unless this node is rebuilding the partition. */
   localSourcesOf(partition: number): LocalSources | undefined {
     const syncingPartition = this.#syncingPartitions.get(partition);

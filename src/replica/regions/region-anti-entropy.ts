@@ -141,6 +141,7 @@ export class RegionAntiEntropy {
       // That comes before a move, whose late writes need rounds, which may need this node's vote.
       const candidates = this.#readableFirst(liveReplicas);
       const peer =
+        candidates.find((replicaId) => authority.lacksComparison(partition, replicaId)) ??
         candidates.find((replicaId) => authority.needsComparison(partition, replicaId)) ??
         formerHomeReplica ??
         candidates.find((replicaId) => !this.#mayBeCutOff(replicaId) && !this.#isRebuilding(replicaId)) ??

@@ -103,16 +103,20 @@ test('with one replica per key, the initial sync and a rebuild in either region 
     }
   }));
 
-test('two regions that both lack an authoritative replica do not wait for each other', () =>
-  withTwoRegions({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async (regions) => {
-    const { eu, us, until } = regions;
-    await regions.join();
-    const nodes = [...eu.nodes, ...us.nodes];
-    for (const { store } of nodes) await store?.recordLoss('damaged');
-    for (const node of nodes) node.crash({ kind: 'killed', unsynced: 'lose' });
-    for (const cluster of [eu, us]) await cluster.startAll(10 * second);
-    await until(() => nodes.every(({ store }) => store?.status().lossReason === false), 30);
-  }));
+for (const quorum of [
+  { n: 1, r: 1, w: 1 },
+  { n: 3, r: 2, w: 2 },
+])
+  test(`two regions that both lack an authoritative replica do not wait for each other, with n=${quorum.n}`, () =>
+    withTwoRegions({ nodes: quorum.n, quorum }, async (regions) => {
+      const { eu, us, until } = regions;
+      await regions.join();
+      const nodes = [...eu.nodes, ...us.nodes];
+      for (const { store } of nodes) await store?.recordLoss('damaged');
+      for (const node of nodes) node.crash({ kind: 'killed', unsynced: 'lose' });
+      for (const cluster of [eu, us]) await cluster.startAll(10 * second);
+      await until(() => nodes.every(({ store }) => store?.status().lossReason === false), 30);
+    }));
 
 function storedKeys({ nodes }: SimCluster): number {
   return nodes.reduce((sum, { store }) => sum + (store?.status().keys ?? 0), 0);
