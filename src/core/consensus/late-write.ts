@@ -6,7 +6,7 @@
  * compared with the time at which a client last wrote the key. If the late write is newer, every version with a higher ballot must be such
  * a rewrite. The late write is then inserted into the key's history at its own timestamp, and the round builds on that write.
  *
- * A value adopted from a former home region is the exception (W7). It was adopted only because the late write was not visible yet, so it
+ * A value adopted from a former home region is the exception. It was adopted only because the late write was not visible yet, so it
  * loses to that write although its write time is later.
  */
 

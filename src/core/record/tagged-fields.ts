@@ -37,7 +37,7 @@ export interface TaggedFields {
   readonly takeover?: Takeover | undefined;
 }
 
-/** The writes of the adopting region that are later than this time win over the adopted value (rule W7 in docs/internals/consensus.md). */
+/** The writes of the adopting region that are later than this time win over the adopted value (docs/internals/consensus.md). */
 export interface Takeover extends HlcTime {
   /** The CRC-32 of the id of the node that adopted the value. It identifies the region, even after the key's home has changed again. */
   readonly nodeSum: number;

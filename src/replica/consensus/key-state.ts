@@ -125,7 +125,7 @@ export class KeyState {
   #originalWriteTime: HlcTime | undefined;
   /** The time at which the value was written, if the last update changed only its expiry (W5). */
   #valueWriteTime: HlcTime | undefined;
-  /** Set if the updates leave a value that was adopted from a former home region (W7). That implies one of the two times above. */
+  /** Set if the updates leave a value that was adopted from a former home region. That implies one of the two times above. */
   #takeover: Takeover | undefined;
 
   /** `pages` holds the pages of `prepareResult.newest`, if its value is a B+tree. `horizonMs` is the expiry horizon. */
