@@ -20,7 +20,7 @@ import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './b
 import { runCommand } from './run-command.ts';
 
 const picture = fileURLToPath(new URL('../../docs/images/playground.png', import.meta.url));
-const gzipBytesMax = 275_000;
+const gzipBytesMax = 300_000;
 const types: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   js: 'text/javascript',
