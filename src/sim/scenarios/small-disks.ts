@@ -110,7 +110,9 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
     );
   // Lift the size limit before the final reads. A disk may be full again, and a read may need to write its result back to other replicas.
   for (const { disk } of cluster.nodes) disk.capacityBytes = Number.POSITIVE_INFINITY;
-  await cluster.waitUntil(hasRecovered, recoveryTimeoutMicros);
+  // With a sloppy quorum, a read can miss a write until its hint is delivered.
+  const hasNoHints = (): boolean => cluster.nodes.every(({ store }) => store?.hints().length === 0);
+  await cluster.waitUntil(() => hasRecovered() && hasNoHints(), recoveryTimeoutMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   const finalReads = await Promise.all(
     Array.from({ length: keyCount }, (_, index) => client.get(random.pick(cluster.nodes), `value-${index}`)),
