@@ -39,3 +39,17 @@ test('a node of the nodes file can be told that it is no member any more', () =>
     'two.example',
   ]);
 });
+
+test("a worker in another region presents its node's certificate, and no other node may", () => {
+  const nodes = [
+    ...membersAt('u1', '10.1.0.1', 2),
+    ...membersAt('u2', '10.1.0.2'),
+    ...membersAt('u2-2', '10.1.0.3'),
+  ];
+  const regions = { here: 'eu', home: 'eu', others: [{ name: 'us', founding: 1, nodes }] };
+  const names = createPeerNameLookup({ members: n1, regions }, emptyFileNodes);
+  assert.deepEqual(
+    ['u1', 'u1-2', 'u1-3', 'u2-2'].map((id) => names(id as NodeId)),
+    [['u1'], ['u1-2', 'u1'], ['u1-3'], ['u2-2']],
+  );
+});

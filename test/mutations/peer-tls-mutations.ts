@@ -6,6 +6,15 @@ const hostile = 'src/platform/tls/peer-tls.test.ts';
 
 export const peerTlsMutations: readonly Mutation[] = [
   {
+    name: 'remote-worker-on-its-host',
+    guarantee:
+      "a node of another region may use another node's certificate only as a worker on that node's host",
+    file: 'src/server/peer-names.ts',
+    find: 'parsePeerAddress(worker).host === parsePeerAddress(machine).host',
+    replace: "parsePeerAddress(worker).host !== ''",
+    tests: ['src/server/peer-names.test.ts'],
+  },
+  {
     name: 'tls-certificate-asked-for',
     guarantee: 'whoever connects by TLS is asked for a certificate',
     file: 'src/platform/tls/peer-tls.ts',
