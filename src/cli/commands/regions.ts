@@ -5,7 +5,7 @@ import type { Address } from '../../program/address.ts';
 import { formatAddress } from '../../program/address.ts';
 import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
 import { formatRegionsTable } from '../output/regions-text.ts';
-import { ClusterAdminClient } from '../options/cluster-admin-client.ts';
+import type { ClusterAdminClient } from '../options/cluster-admin-client.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
@@ -67,7 +67,7 @@ interface AddOptions extends InspectOptions {
 
 async function add(name: string, address: Address, { here, ...options }: AddOptions): Promise<void> {
   const admin = await createAdminClient(options);
-  const remoteAdmin = new ClusterAdminClient([address], { nodes: [], tls: undefined });
+  const remoteAdmin = admin.forOtherCluster(address);
   await waitUntil(async () => (await isStable(admin)) && (await isStable(remoteAdmin)), {
     timeoutMs: stableWaitMsMax,
     intervalMs: 200,

@@ -7,7 +7,7 @@
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
-import { toReachableNodes, type FileNodes } from '../../config/record-nodes.ts';
+import { emptyFileNodes, toReachableNodes, type FileNodes } from '../../config/record-nodes.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.ts';
 import { tryCallRoute } from '../../program/api-client/typed-request.ts';
@@ -22,6 +22,16 @@ export class ClusterAdminClient {
   constructor(seeds: readonly Address[], file: FileNodes) {
     this.#addresses = seeds;
     this.#nodesFile = file;
+  }
+
+  /**
+   * Returns a client for the cluster at `address`. It first tries this client's TLS settings, because regions usually share a CA, and then
+   * the address as given.
+   */
+  forOtherCluster(address: Address): ClusterAdminClient {
+    const tls = this.#addresses[0]?.tls;
+    const seeds = tls === undefined ? [address] : [{ ...address, tls }, address];
+    return new ClusterAdminClient(seeds, emptyFileNodes);
   }
 
   /** Fetches the members and their state, and remembers their addresses for later failover. */
