@@ -44,6 +44,14 @@ export const floorMutations: readonly Mutation[] = [
     tests: ['src/core/floor/floor-decision.test.ts'],
   },
   {
+    name: 'only-replica-of-region-blocks-floor',
+    guarantee: 'an unreadable version blocks the floor if its only other replica is in another region',
+    file: 'src/replica/repair/merkle-responder.ts',
+    find: 'this.#hasRegions || ',
+    replace: '',
+    tests: ['src/replica/floor/floor-advancer.test.ts'],
+  },
+  {
     name: 'silent-member-blocks-floor',
     guarantee: 'no floor rises while any member is silent',
     file: 'src/core/floor/floor-decision.ts',

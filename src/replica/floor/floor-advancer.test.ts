@@ -11,6 +11,7 @@ import {
   someValue,
   type SimHarness,
 } from '../../../test/support/replica/sim-harness.ts';
+import { first, withTwoRegions } from '../../../test/support/sim/two-regions.ts';
 
 /** Floors that rise every second, three seconds behind the wall clock. */
 const timing = { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 3_000 };
@@ -220,3 +221,21 @@ describe('a replica', () => {
       assert.equal(stage.node(1).floor().lateWritesRefused, 1);
     }));
 });
+
+test('with one replica per key and two regions, the floor stays below an unreadable version', () =>
+  withTwoRegions({ nodes: 1, quorum: { n: 1, r: 1, w: 1 }, timing }, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const [home] = eu.nodes;
+    assert.ok(home !== undefined);
+    await regions.join();
+    regions.partition();
+    await world.sleep(5 * second);
+    assert.equal((await first(eu).put({ key: keyOf(0), value: someValue })).kind, 'stored');
+    const cancel = home.disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
+    await home.store?.scrub({ bytesPerSecond: 1e12 });
+    regions.heal();
+    await world.sleep(20 * second);
+    cancel();
+    await until(() => us.nodes[0]?.store?.status().keys === 1);
+    for (const region of [eu, us]) assert.equal((await first(region).get({ key: keyOf(0) })).kind, 'found');
+  }));
