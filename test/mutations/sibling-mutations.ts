@@ -200,4 +200,12 @@ export const siblingMutations: readonly Mutation[] = [
     replace: 'true',
     tests: coreTests,
   },
+  {
+    name: 'siblings-rebuild-keeps-the-dot',
+    guarantee: 'a rebuilt replica keeps the siblings from below the tombstone floor',
+    file: merger,
+    find: ' || compareDots(record, dot) > 0',
+    replace: '',
+    tests: mergerTests,
+  },
 ];

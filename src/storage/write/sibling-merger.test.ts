@@ -12,7 +12,7 @@ import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { joinContexts, emptyContext, contextForDot } from '../../core/siblings/causal-context.ts';
 import { encodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
-import { readSiblings } from '../../core/siblings/sibling-record.ts';
+import { encodeSiblingRecord, joinedActor, readSiblings } from '../../core/siblings/sibling-record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { LogStore } from '../log-store.ts';
 
@@ -276,5 +276,19 @@ test('an earlier large collection stays whole until a writer has read it', async
     assert.equal((await store.get(key, tree.token))?.isTree, true);
     await store.mergeRun(buildRun([writeAt(30, 'instead', [5])], crc32), 'write');
     assert.deepEqual(await stored(store), ['instead']);
+  });
+});
+
+test('a replica that is being rebuilt stores a joined record from below the floor unchanged, even if it arrives twice', async () => {
+  await withStore(async (store) => {
+    // A replica that receives writes out of order gives their join a later dot than the one that its state implies.
+    const dot = { wallMs: 3, counter: 1, actor: joinedActor };
+    const record = encodeSiblingRecord(writeAt(3, 'b'), readSiblings(writeAt(3, 'b', [1])), dot, crc32);
+    for (let partition = 0; partition < partitions; partition++) store.setAuthoritative(partition, false);
+    await raise(store, 10);
+    for (let arrival = 0; arrival < 2; arrival++) {
+      await store.merge(record);
+      assert.deepEqual((await store.get(key, record.token))?.version.dot, dot);
+    }
   });
 });

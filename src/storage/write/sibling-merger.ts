@@ -91,8 +91,8 @@ export class SiblingMerger {
     const isOutdated = isBelowFloor && !floors.isAuthoritative(partitionOf(record.token, floors.partitions));
     const stored = isOutdated ? undefined : existing;
     // A stub (core/record/expired-stub.ts) lists no siblings, but it is the same version as its original, not a deletion of them.
-    if (record.isStub && stored !== undefined && compareVersions(record.version, stored.version) === 0)
-      return { changed: false, stored: stored.version };
+    if (existing !== undefined && compareVersions(record.version, existing.version) === 0)
+      return { changed: false, stored: existing.version };
     const incoming = readSiblings(record);
     if (
       stored !== undefined &&
@@ -117,10 +117,12 @@ export class SiblingMerger {
     }
     // Encoding a stub's state anew would give a tombstone, whose fingerprint differs from that of the version on the other replicas.
     const isStubLatest = record.isStub && (existing === undefined || compareDots(record, existing) > 0);
+    // A joined record keeps its dot too. Below the floor, a version that differs from that of the other replicas is dropped as a stray.
+    const dot = deriveJoinedDot(state, existing?.version.dot);
     const joined =
-      isStubLatest && hasExactState(record, state)
+      (isStubLatest || compareDots(record, dot) > 0) && hasExactState(record, state)
         ? record
-        : encodeSiblingRecord(record, state, deriveJoinedDot(state, existing?.version.dot), checksum);
+        : encodeSiblingRecord(record, state, dot, checksum);
     if (path === 'write') this.#checkLimits(joined, state.siblings.length, existing);
     return await appender.merge(space, joined, keepsSiblings && path !== 'hand-back' ? 'handoff' : path);
   }
