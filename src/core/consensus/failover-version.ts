@@ -6,11 +6,20 @@
  * So the rule compares write times. An adopted value keeps its original write time, which marks it as a copy.
  */
 
+import type { Checksum } from '../bytes/crc32.ts';
 import { compareTimes } from '../clock/hybrid-logical-clock.ts';
 import type { NodeId } from '../config.ts';
 import { compareDots } from '../record/dot.ts';
-import { actorChecksum, valueTime, lastWriteTime, type VersionWithHistory } from '../record/history.ts';
+import {
+  actorChecksum,
+  valueTime,
+  lastWriteTime,
+  nextHistory,
+  type VersionWithHistory,
+} from '../record/history.ts';
+import { encodeRecord, type StoredRecord } from '../record/record.ts';
 import type { Takeover } from '../record/tagged-fields.ts';
+import { decodeIntent } from '../record/write-intent.ts';
 import type { LateVersion } from '../ring/home-regions.ts';
 
 /**
@@ -32,7 +41,8 @@ export function decideFailoverOutcome(
   // A replayed delete may keep the write time of a local ancestor (late-write.ts). An adopted value has no ancestor with its write time.
   const isInherited = base.history?.ancestors.some((ancestor) => compareTimes(ancestor, writeTime) === 0);
   const isCopy = compareTimes(writeTime, valueTime(base)) < 0 && isInherited !== true;
-  const isChangedLocally = writeTime.wallMs > sinceMs && !isCopy;
+  const isAdopted = base.history?.takeover !== undefined && base.history.valueWritten === undefined;
+  const isChangedLocally = writeTime.wallMs > sinceMs && !isCopy && !isAdopted;
   if (!isDropped && !isChangedLocally && compareTimes(lastWriteTime(version), writeTime) > 0) return 'adopt';
   return compareDots(base, version) >= 0 ? 'superseded' : 'override';
 }
@@ -51,6 +61,31 @@ export function createTakeover(
     baseTime !== undefined && baseTime.wallMs >= sinceMs ? baseTime : { wallMs: sinceMs, counter: 0 };
   const takeover = { wallMs, counter, nodeSum: actorChecksum(nodeId) };
   return compareTimes(lastWriteTime(version), takeover) > 0 ? takeover : undefined;
+}
+
+/**
+ * The record under which a rebuild restores a late version: a rewrite with the `takeover` field that an adoption would have set. Its dot
+ * directly follows that of the version, so it loses to the same later versions. Every replica must pass the same `nodeId`.
+ */
+export function markRestored(
+  record: StoredRecord,
+  {
+    sinceMs,
+    nodeId,
+    checksum,
+  }: { readonly sinceMs: number; readonly nodeId: NodeId; readonly checksum: Checksum },
+): StoredRecord {
+  const version = record.isIntent ? decodeIntent(record).before : record;
+  if (version === undefined || (version.history?.takeover?.wallMs ?? 0) >= sinceMs) return record;
+  const takeover = createTakeover(version, undefined, { sinceMs, nodeId });
+  if (takeover === undefined) return record;
+  const { dot, value, contentType, expiresAtMs, tombstone } = version.version;
+  const content = version.isStub
+    ? { tombstone: true }
+    : { value, contentType, expiresAtMs, tombstone, isTree: version.isTree };
+  const history = { ...nextHistory(version, true), valueWritten: undefined, takeover };
+  const fields = { key: version.key, dot: { ...dot, actor: `${dot.actor}~` }, history, ...content };
+  return encodeRecord(fields, checksum, version.token);
 }
 
 /** Whether `base` already includes the last multi-key transaction in the history of `version`. */

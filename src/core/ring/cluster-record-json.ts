@@ -86,7 +86,7 @@ function prefixToJson({ prefix, redis, sinceMs, groups }: SiblingPrefix): object
 }
 
 function regionsToJson(regions: Regions): object {
-  const { here, home, homes, beganEmpty, others, former, formerNodes, givenUpBy } = regions;
+  const { here, home, homes, beganEmpty, others, former, formerNodes, failoverEndMs, givenUpBy } = regions;
   const homeToJson = (entry: PrefixHome): object => {
     const { prefix, home: to, from, state, sinceMs, hadUpToMs, isReconciling, term } = entry;
     return { prefix, home: to, from, state, sinceMs, hadUpToMs, isReconciling, term };
@@ -103,6 +103,7 @@ function regionsToJson(regions: Regions): object {
     others: others.map(regionToJson),
     former: former?.map(({ founding, since }) => ({ founding, since })),
     formerNodes,
+    failoverEndMs,
     givenUpBy,
   };
 }
@@ -202,6 +203,7 @@ function parseRegions(fields: Fields): Regions {
     others: remoteRegions,
     ...(has('former') ? { former: readArray(fields, 'former').map(toFieldMap).map(parseFormerRegion) } : {}),
     ...(has('formerNodes') ? { formerNodes: readNodeIds(fields, 'formerNodes') } : {}),
+    ...(has('failoverEndMs') ? { failoverEndMs: readTimeMs(fields, 'failoverEndMs') } : {}),
     ...(has('givenUpBy') ? { givenUpBy: readString(fields, 'givenUpBy') } : {}),
   };
 }

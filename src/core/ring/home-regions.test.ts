@@ -102,3 +102,11 @@ test('a version from a transaction before a forced takeover is marked as possibl
     [undefined, undefined, true, false, true],
   );
 });
+
+test('during a reconciliation, even a version that should have been replicated is compared in a round', () => {
+  const known = new HomeRegions();
+  const taken = { ...open, prefix: 'order:', home: 'us', from: 'us', sinceMs: 50, hadUpToMs: 20 };
+  known.configure({ here: 'us', home: 'eu', others, homes: [{ ...taken, isReconciling: true }] });
+  const expected = { sinceMs: 50, isPartOfTransaction: false, isMergeable: true };
+  assert.deepEqual(known.detectLateVersion(versionOf('order:7', 10)), expected);
+});

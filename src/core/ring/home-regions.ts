@@ -8,7 +8,7 @@
 
 import type { NodeId } from '../config.ts';
 import { actorNodeId } from '../record/dot.ts';
-import { actorChecksum } from '../record/history.ts';
+import { actorChecksum, type VersionWithHistory } from '../record/history.ts';
 import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
 import type { Takeover } from '../record/tagged-fields.ts';
@@ -144,10 +144,10 @@ export class HomeRegions {
     const isPartOfTransaction =
       version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
     const isLate = version.wallMs > sinceMs || (isPartOfTransaction && entry.hadUpToMs !== undefined);
-    const mayBeSuperseded = entry.isReconciling === true && version.wallMs > hadUpToMs;
     // An import is backdated, so a rewrite's ballot could beat the import of a newer value.
     const isMergeable = !isLate && version.history?.isRewrite !== true;
-    return isLate || mayBeSuperseded ? { sinceMs, isPartOfTransaction, isMergeable } : undefined;
+    // `hadUpToMs` is an estimate from one replica per partition, so even an older version may be new to this region.
+    return isLate || entry.isReconciling === true ? { sinceMs, isPartOfTransaction, isMergeable } : undefined;
   }
 
   /** Whether the key has moved to this region, and another region wrote this version, before or after the move. */
@@ -171,10 +171,28 @@ export class HomeRegions {
     return this.#localNodeIds.has(actorNodeId(actor));
   }
 
-  /** Whether a write comes from the region that adopted a value. There are at most two regions (`regionsMax`). */
-  isFromAdoptingRegion(write: Pick<StoredRecord, 'actor'>, { nodeSum }: Takeover): boolean {
-    const wasAdoptedHere = [...this.#localNodeIds].some((nodeId) => actorChecksum(nodeId) === nodeSum);
-    return wasAdoptedHere === this.wasWrittenHere(write);
+  /**
+   * The `takeover` of `base`, if `write` comes from the region that adopted the value of `base`. There are at most two regions
+   * (`regionsMax`).
+   */
+  findTakeover(
+    write: Pick<StoredRecord, 'actor'>,
+    base: VersionWithHistory | undefined,
+  ): Takeover | undefined {
+    const takeover = base?.history?.takeover;
+    if (takeover === undefined) return undefined;
+    const wasAdoptedHere = [...this.#localNodeIds].some(
+      (nodeId) => actorChecksum(nodeId) === takeover.nodeSum,
+    );
+    return wasAdoptedHere === this.wasWrittenHere(write) ? takeover : undefined;
+  }
+
+  /** Whether this region took over the key by force, and made this write while the former home region could still write the key. */
+  isFromFailoverPeriod(write: KeyBytes & Pick<StoredRecord, 'wallMs'>): boolean {
+    const entry = this.#findEntry(write);
+    if (entry?.home !== localHome || entry.hadUpToMs === undefined || write.wallMs <= entry.sinceMs)
+      return false;
+    return entry.isReconciling === true || write.wallMs <= (this.#regions?.failoverEndMs ?? 0);
   }
 
   /** Whether the key is active-active, but still had a home region when this version was written. */

@@ -150,13 +150,21 @@ export function isRegionReconciling(entry: PrefixHome, region: string): boolean 
   return entry.isReconciling === true && entry.state === 'open' && entry.home === region;
 }
 
-/** Ends the reconciliation of this region's forced failovers. */
-export function finishReconciliation({ here, homes = [] }: Regions): readonly PrefixHome[] {
-  return homes.map((entry): PrefixHome => {
+/** Ends the reconciliation of this region's forced failovers, if there are any. `endMs` becomes their `failoverEndMs`. */
+export function finishReconciliation(regions: Regions, endMs: number): Regions {
+  const { here, homes = [], failoverEndMs = 0 } = regions;
+  if (!homes.some((entry) => isRegionReconciling(entry, here))) return regions;
+  const reconciledHomes = homes.map((entry): PrefixHome => {
     if (!isRegionReconciling(entry, here)) return entry;
     const { isReconciling: _, ...rest } = entry;
     return { ...rest, term: entry.term + 1 };
   });
+  return { ...regions, homes: reconciledHomes, failoverEndMs: Math.max(failoverEndMs, endMs) };
+}
+
+/** The fields that a region keeps when the other region is removed or added, because its own hints outlast that change. */
+export function keepFailoverFields({ formerNodes, failoverEndMs }: Partial<Regions> = {}): Partial<Regions> {
+  return { ...(formerNodes && { formerNodes }), ...(failoverEndMs !== undefined && { failoverEndMs }) };
 }
 
 /**
@@ -164,11 +172,8 @@ export function finishReconciliation({ here, homes = [] }: Regions): readonly Pr
  * becomes the home region of all keys except active-active keys. Those keys stay active-active, since a region that is added later may
  * write them too.
  */
-export function withoutRegion(
-  { here, homes = [], others, former = [] }: Regions,
-  name: string,
-  sinceVersion: number,
-): Regions {
+export function withoutRegion(regions: Regions, name: string, sinceVersion: number): Regions {
+  const { here, homes = [], others, former = [] } = regions;
   const removed = others.filter((region) => region.name === name);
   const isRetained = ({ founding }: RemovedRegion): boolean =>
     !removed.some((region) => region.founding === founding);
@@ -181,6 +186,7 @@ export function withoutRegion(
       ...former.filter(isRetained),
       ...removed.map(({ founding }) => ({ founding, since: sinceVersion })),
     ].slice(-removedRegionsMax),
+    ...keepFailoverFields(regions),
   };
 }
 

@@ -15,6 +15,7 @@ import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, nextToken, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { ReplicaTable } from '../../core/ring/cluster-record.ts';
+import type { HomeRegions } from '../../core/ring/home-regions.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
 import { mayBePurged } from '../../core/record/expiry-update.ts';
@@ -46,6 +47,8 @@ const batchBytes = 4 * 1024 * 1024;
 export interface BackupOptions {
   /** The replicas of each partition when the backup was taken. */
   readonly replicaTable: ReplicaTable;
+  /** The home regions of the keys when the backup was taken. */
+  readonly homes?: Pick<HomeRegions, 'findTakeover'> | undefined;
   readonly checksum: Checksum;
   readonly clock: Clock;
   readonly random: Random;
@@ -62,6 +65,7 @@ export class BackupRecords implements AsyncDisposable {
   readonly #cutoffs: readonly CacheCutoffs[];
   readonly #checksum: Checksum;
   readonly #partitioner: Partitioner;
+  readonly #homes: BackupOptions['homes'];
 
   private constructor(
     storesById: ReadonlyMap<NodeId, Store>,
@@ -75,6 +79,7 @@ export class BackupRecords implements AsyncDisposable {
     this.#pages = new OfflinePages(stores.map(({ pages }) => pages));
     this.#cutoffs = cutoffs;
     this.#checksum = options.checksum;
+    this.#homes = options.homes;
     this.#partitioner = stores[0]?.partitioner ?? murmur3;
     this.partitionCount = options.replicaTable.length;
   }
@@ -85,11 +90,14 @@ export class BackupRecords implements AsyncDisposable {
     const cutoffs: CacheCutoffs[] = [];
     const [firstDisk] = disks.values();
     const partitioner = firstDisk && (await readPartitioner(firstDisk));
-    const partitionCount = options.replicaTable.length;
+    const { replicaTable, checksum, clock, random } = options;
+    const partitionCount = replicaTable.length;
     for (const [id, disk] of disks) {
       await refuseNewerFormats(disk);
       const storeOptions = {
-        ...options,
+        checksum,
+        clock,
+        random,
         partitions: partitionCount,
         partitioner,
         disk,
@@ -117,7 +125,7 @@ export class BackupRecords implements AsyncDisposable {
           ];
           return base === undefined && write !== undefined && this.#isEvicted(write)
             ? undefined
-            : applyLateWrite(base, write);
+            : applyLateWrite(base, write, this.#homes);
         }),
       );
       // A blind write under
@@ -296,13 +304,17 @@ function mergeNewest(stored: StoredRecord, record: StoredRecord, checksum: Check
 function applyLateWrite(
   record: StoredRecord | undefined,
   write: StoredRecord | undefined,
+  homes: BackupOptions['homes'],
 ): StoredRecord | undefined {
   if (write === undefined || (record !== undefined && isGroupRecord(record))) return record;
   // A blind write in `record` is older than `write` only if it is the image of a write intent.
   if (record !== undefined && !record.isConsensus) return compareDots(write, record) > 0 ? write : record;
-  return adoptLateWrite(write.version, { base: record, floorMs: 0, cutoffMs: 0 }) === undefined
-    ? record
-    : write;
+  const lateWrite = {
+    dot: write.version.dot,
+    tombstone: write.tombstone,
+    takeover: homes?.findTakeover(write, record),
+  };
+  return adoptLateWrite(lateWrite, { base: record, floorMs: 0, cutoffMs: 0 }) === undefined ? record : write;
 }
 
 /**

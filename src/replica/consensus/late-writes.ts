@@ -20,16 +20,14 @@ export function applyLateWrite(
   prepareResult: PrepareResult,
   lateWrite: StoredRecord,
   checksum: Checksum,
-  homes?: Pick<HomeRegions, 'isFromAdoptingRegion'>,
+  homes?: Pick<HomeRegions, 'findTakeover'>,
 ): PrepareResult {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = prepareResult;
   // A key group may since have been created under this key's name, so the record now stores that group. In that case groups/key-migration.ts
   // applies the write inside the group.
   if (isUnreadable || (base !== undefined && isGroupRecord(base))) return prepareResult;
   const { dot, value, contentType, expiresAtMs, tombstone } = lateWrite.version;
-  const baseTakeover = base?.history?.takeover;
-  const takeover =
-    baseTakeover && homes?.isFromAdoptingRegion(dot, baseTakeover) === true ? baseTakeover : undefined;
+  const takeover = homes?.findTakeover(dot, base);
   const adoptedFields = adoptLateWrite({ dot, tombstone, takeover }, { base, floorMs, cutoffMs });
   if (adoptedFields === undefined) return prepareResult;
   const writeTime = lastWriteTime({ ...adoptedFields.dot, history: adoptedFields.history });

@@ -26,6 +26,7 @@ import { findActiveActiveOverlap } from '../../core/ring/home-transfer.ts';
 import { withStartTimes, type SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { MembersApi, MemberStatus, RemovedMember } from '../node-api.ts';
+import type { HintGuard } from '../regions/failover-hints.ts';
 import { RegionsService, type RegionsServiceOptions } from '../regions/regions-service.ts';
 import type { Membership } from './membership.ts';
 
@@ -41,6 +42,7 @@ export interface MembersServiceOptions {
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   /** The highest timestamp that this node has seen, in wall-clock milliseconds. */
   readonly lastTimestampMs: () => number;
+  readonly createHintGuard: () => Promise<HintGuard>;
   readonly regions: Pick<RegionsServiceOptions, 'peers' | 'scan'>;
 }
 
@@ -191,12 +193,13 @@ export class MembersService implements MembersApi {
     { siblings, groups, wholeGroups: migratedGroups }: SharedSettings,
     expected?: Pick<ClusterRecord, 'settings'>,
   ): Promise<ClusterRecord> {
-    const { membership, lastTimestampMs } = this.#options;
+    const { membership, lastTimestampMs, createHintGuard } = this.#options;
     if (membership.record.regions !== undefined) {
       throw badRequest(
         "these settings are shared by all regions, and can't change while there is more than one region",
       );
     }
+    const guardHints = (siblings ?? groups) && (await createHintGuard());
     // New sibling prefixes must take effect after every timestamp that this node has seen.
     const nowMs = lastTimestampMs() + 1;
     return await membership.change((record) => {
@@ -212,6 +215,7 @@ export class MembersService implements MembersApi {
           `keys under ${JSON.stringify(activeActivePrefix)} are permanently active-active, so they can't be in a key group`,
         );
       }
+      guardHints?.(record);
       return withSettings(record, {
         ...(siblings === undefined ? {} : withSiblingPrefixes(nowMs, siblings, previousSettings)),
         ...(groups === undefined ? {} : { groups }),

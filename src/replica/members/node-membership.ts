@@ -4,6 +4,7 @@ import type { NodeConfig } from '../../core/config.ts';
 import type { KeyValueApi } from '../node-api.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { PeerLiveness } from '../peers/peer-liveness.ts';
+import { createHintGuard } from '../regions/failover-hints.ts';
 import { HomeMoves } from '../regions/home-moves.ts';
 import type { NodeServices, EpochState } from '../epoch-state.ts';
 import { MembersService } from './members-service.ts';
@@ -54,6 +55,8 @@ export function createMembership(
     softwareVersion,
     silentMs: (node) => health.silentMs(node, clock.monotonicNow()),
     lastTimestampMs: () => nodeClock.last.wallMs,
+    createHintGuard: () =>
+      createHintGuard({ nodeContext: epochState().nodeContext, store, regions }, membership.record),
     regions: { peers: regions, scan: (from) => scan({ from, limit: 1 }) },
   });
   return { membership, service };

@@ -3,8 +3,25 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { linked, reconcile, takeOver } from '../../../test/support/sim/partial-failover.ts';
-import { areInSync, withTwoRegions, second } from '../../../test/support/sim/two-regions.ts';
+import {
+  afterTakeover,
+  assertValue,
+  hintRoute,
+  linked,
+  reconcile,
+  replicasOfKey,
+  stampHint,
+  stampWrite,
+  takeOver,
+} from '../../../test/support/sim/partial-failover.ts';
+import { bytes } from '../../../test/support/replica/sim-harness.ts';
+import {
+  areInSync,
+  first,
+  withTwoRegions,
+  second,
+  type TwoRegions,
+} from '../../../test/support/sim/two-regions.ts';
 
 const orders = Array.from({ length: 12 }, (_, at) => `order:${at}`);
 const increments = orders.map((key) => `INCR ${key}`);
@@ -82,3 +99,57 @@ test('a transaction is dropped whole although the new home last compared with a 
     const expected = orders.map((_, at) => (at === 0 ? 'us' : null));
     assert.deepEqual(await ask(us.nodes[0], readOrders), expected);
   }));
+
+async function loseAllReplicas({ us }: TwoRegions): Promise<void> {
+  for (const node of replicasOfKey(us)) node.replaceDisk();
+  assert.ok(await us.startAll(10 * second));
+}
+
+/** Two replicas of three nodes, so that one node keeps the cluster record. */
+const twoReplicas = { quorum: { n: 2, r: 1, w: 2 } };
+
+const longList = Array.from({ length: 2_000 }, (_, at) => `entry-${at}`).join(' ');
+
+for (const command of ['SET order:1 eu', 'DEL order:1', 'INCR order:1', `RPUSH order:1 ${longList}`]) {
+  test(`a hinted write of the new home replaces a later ${command.split(' ')[0]} that a rebuild has restored`, () =>
+    afterTakeover(async (regions, ask) => {
+      const { eu, us } = regions;
+      const replay = await stampHint(regions, us, 'us');
+      await ask(eu.nodes[0], command);
+      const lengthInEu = await ask(eu.nodes[0], 'LLEN order:1');
+      await loseAllReplicas(regions);
+      await reconcile(regions);
+      if (command.startsWith('RPUSH')) assert.equal(await ask(us.nodes[0], 'LLEN order:1'), lengthInEu);
+      const decide = () => ({ mutations: [], result: undefined });
+      const rewrite = await first(us).updateKeys({ key: bytes('order:1'), decide, isRewrite: true });
+      assert.equal(rewrite.kind, 'done');
+      await replay();
+      await assertValue(regions, ask, 'us');
+    }, twoReplicas));
+}
+
+test("a restored value does not count as a change in the new home, so the former home's later hint is applied", () =>
+  afterTakeover(async (regions, ask) => {
+    await regions.world.sleep(second);
+    await ask(regions.eu.nodes[0], 'SET order:1 older');
+    const replay = await stampHint(regions, regions.eu, 'newer');
+    await loseAllReplicas(regions);
+    await reconcile(regions);
+    await replay();
+    await assertValue(regions, ask, 'newer');
+  }, twoReplicas));
+
+test('a hint of the new home is kept until the rebuild of its key has finished', () =>
+  afterTakeover(async (regions, ask) => {
+    const { eu, us, world } = regions;
+    const { holder, target } = hintRoute(us);
+    const write = await stampWrite(regions, us, 'us');
+    await ask(eu.nodes[0], 'SET order:1 eu');
+    await loseAllReplicas(regions);
+    await holder.store?.putHint(target.id, write);
+    await world.sleep(20 * second);
+    assert.equal(holder.store?.hints().length, 1);
+    await reconcile(regions);
+    await regions.until(() => holder.store?.hints().length === 0);
+    await assertValue(regions, ask, 'us');
+  }, twoReplicas));

@@ -39,7 +39,7 @@ function nextHomes(
 ): readonly PrefixHome[] | undefined {
   const moves = new HomeMoves({
     config: { quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
-    regionPeers: { clusterRecords, findAutoEdit: () => undefined },
+    regionPeers: { clusterRecords, clockAheadMs: 0, findAutoEdit: () => undefined },
     isUp: (id) => !down.includes(id),
     statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeStatus,
     nodeClock: { nextMs: nowMs + 300, wallNow: nowMs },

@@ -15,7 +15,7 @@
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
-import { knownNodeIds, knownRegions, withHomes } from '../../core/ring/cluster-record.ts';
+import { knownNodeIds, knownRegions, withHomes, withNextVersion } from '../../core/ring/cluster-record.ts';
 import {
   isHandingOff,
   canRegionAdvance,
@@ -29,11 +29,12 @@ import type { NodeStatus } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
+import { boundTimestamps } from './failover-hints.ts';
 import type { RegionPeers } from './region-peers.ts';
 
 export interface HomeMovesOptions {
   readonly config: Pick<NodeConfig, 'quorum' | 'timing'>;
-  readonly regionPeers: Pick<RegionPeers, 'clusterRecords' | 'findAutoEdit'>;
+  readonly regionPeers: Pick<RegionPeers, 'clockAheadMs' | 'clusterRecords' | 'findAutoEdit'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly nodeClock: Pick<NodeClock, 'nextMs' | 'wallNow'>;
@@ -77,7 +78,9 @@ export class HomeMoves {
       const isReconciled =
         homes.some((entry) => isRegionReconciling(entry, localRegion)) &&
         this.#hasReachedStage(record, 'done');
-      return isReconciled ? (current) => withHomes(current, finishReconciliation(regions)) : undefined;
+      if (!isReconciled) return undefined;
+      const reconciled = finishReconciliation(regions, boundTimestamps(nodeClock.nextMs, regionPeers));
+      return (current) => ({ ...withNextVersion(current), regions: reconciled });
     }
     // A forced failover has nothing to fetch, so it must not wait for another move, or for the reconciliation of an earlier failover.
     const forcedMoves = advanceableMoves.filter(({ from, home }) => from === home);

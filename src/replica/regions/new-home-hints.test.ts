@@ -3,61 +3,23 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { linked, reconcile, takeOver, type Ask } from '../../../test/support/sim/partial-failover.ts';
-import { bytes } from '../../../test/support/replica/sim-harness.ts';
 import {
-  areInSync,
-  first,
-  withTwoRegions,
-  second,
-  type TwoRegions,
-} from '../../../test/support/sim/two-regions.ts';
-import { crc32 } from '../../core/bytes/crc32.ts';
-import { encodeRecord } from '../../core/record/record.ts';
-import { murmur3 } from '../../core/ring/partitioner.ts';
-import type { SimCluster } from '../../sim/sim-cluster.ts';
+  afterTakeover,
+  assertValue,
+  reconcile,
+  stampHint,
+} from '../../../test/support/sim/partial-failover.ts';
+import { bytes } from '../../../test/support/replica/sim-harness.ts';
+import { first, second } from '../../../test/support/sim/two-regions.ts';
 
 const key = bytes('order:1');
-
-/** Stamps a write now. The returned function makes it appear as a hint, and waits for its replay. */
-async function hint(
-  { world, until }: TwoRegions,
-  cluster: SimCluster,
-  value: string | null,
-): Promise<() => Promise<void>> {
-  const [holder, target] = cluster.nodes;
-  assert.ok(holder !== undefined && target !== undefined);
-  await world.sleep(second);
-  const dot = { wallMs: first(cluster).wallNow(), counter: 0, actor: `${holder.id}.hinted` };
-  const content = value === null ? { tombstone: true } : { value: bytes(value) };
-  await world.sleep(second);
-  return async () => {
-    await holder.store?.putHint(target.id, encodeRecord({ key, dot, ...content }, crc32, murmur3));
-    await until(() => holder.store?.hints().length === 0);
-  };
-}
-
-function afterTakeover(run: (regions: TwoRegions, ask: Ask) => Promise<void>): Promise<void> {
-  return withTwoRegions({}, async (regions) => {
-    const ask = await linked(regions);
-    regions.partition();
-    await takeOver(regions, 'order:');
-    await run(regions, ask);
-  });
-}
-
-async function assertValue(regions: TwoRegions, ask: Ask, expected: string | null): Promise<void> {
-  await regions.until(() => areInSync(regions));
-  for (const { nodes } of [regions.us, regions.eu])
-    assert.equal(await ask(nodes[2], 'GET order:1'), expected);
-}
 
 for (const command of ['SET order:1 eu', 'DEL order:1']) {
   test(`hinted writes of the new home replace the former home's later ${command}, in their own order and once each`, () =>
     afterTakeover(async (regions, ask) => {
       const { eu, us } = regions;
-      const replayFirst = await hint(regions, us, 'first');
-      const replaySecond = await hint(regions, us, 'second');
+      const replayFirst = await stampHint(regions, us, 'first');
+      const replaySecond = await stampHint(regions, us, 'second');
       await ask(eu.nodes[0], command);
       await reconcile(regions);
       const decide = () => ({ mutations: [], result: undefined });
@@ -77,7 +39,7 @@ for (const [command, value, expected] of [
 ] as const) {
   test(`a hinted ${value === null ? 'DEL' : 'SET'} meets a later ${command} on the former home's value by the usual rules`, () =>
     afterTakeover(async (regions, ask) => {
-      const replay = await hint(regions, regions.us, value);
+      const replay = await stampHint(regions, regions.us, value);
       await ask(regions.eu.nodes[0], 'INCR order:1');
       await reconcile(regions);
       await ask(regions.us.nodes[0], command);
@@ -89,8 +51,8 @@ for (const [command, value, expected] of [
 test("after the keys have moved back, only the hints of the region that took over replace the former home's write", () =>
   afterTakeover(async (regions, ask) => {
     const { eu, us, until, world } = regions;
-    const replayUs = await hint(regions, us, 'us');
-    const replayEu = await hint(regions, eu, 'older');
+    const replayUs = await stampHint(regions, us, 'us');
+    const replayEu = await stampHint(regions, eu, 'older');
     await ask(eu.nodes[0], 'SET order:1 eu');
     await reconcile(regions);
     await world.sleep(5 * second);

@@ -18,6 +18,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
+import { markRestored } from '../../core/consensus/failover-version.ts';
 import { isBelowFloor } from '../../core/floor/tombstone-floor.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { buildRun, type RunPage } from '../../core/record/entry-run.ts';
@@ -169,7 +170,9 @@ export class RegionReceiver {
       const isExcluded = homes?.awaitsReconciliation(record) === true && !isMerged(record);
       return isExcluded || lateVersions[index]?.isMergeable === false ? [] : index;
     });
-    const mergeableRecords = mergeableIndexes.flatMap((index) => incomingRecords[index] ?? []);
+    const mergeableRecords = mergeableIndexes
+      .flatMap((index) => incomingRecords[index] ?? [])
+      .map((record) => (restoringRecords?.has(record) === true ? this.#markRestored(record) : record));
     const { replicaCounts, refusals } = await this.#storeOnReplicas(mergeableRecords, senderId, pages);
     const adoptions = await Promise.all(
       incomingRecords.map(async (record, index) => {
@@ -255,6 +258,17 @@ export class RegionReceiver {
         return copy === undefined || !homes.wasWrittenHere(copy) || homes.wasWrittenHere(record);
       }),
     );
+  }
+
+  /** A restored late version must yield to this region's hinted writes, as an adopted one does. */
+  #markRestored(record: StoredRecord): StoredRecord {
+    const { homes, placement, checksum } = this.#nodeContext;
+    const sinceMs = homes?.detectLateVersion(record)?.sinceMs;
+    const [nodeId] = placement.replicaIds(partitionOf(record.token, placement.partitions));
+    if (sinceMs === undefined || nodeId === undefined || this.#isAlwaysMerged(record)) return record;
+    return placement.level < featureLevels.reconciledFailovers
+      ? record
+      : markRestored(record, { sinceMs, nodeId, checksum });
   }
 
   /** The indexes of the records that must wait until this node knows whether its region has taken over their keys. */

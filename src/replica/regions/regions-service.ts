@@ -19,7 +19,9 @@ import {
 import {
   anyRegion,
   startTransfers,
+  finishReconciliation,
   isHomeOfAnyKey,
+  keepFailoverFields,
   mergeHomeEntries,
   forceFailover,
   withoutRegion,
@@ -35,6 +37,7 @@ import type { NodeStatus } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../requests/api/request-outcomes.ts';
+import { boundTimestamps, type HintGuard } from './failover-hints.ts';
 import type { HomeApi } from './home-forwarder.ts';
 import { regionIdField, listRegionNodes, type RegionPeers } from './region-peers.ts';
 import { combineLag } from './region-lag.ts';
@@ -45,10 +48,12 @@ export interface RegionsServiceOptions {
   readonly config: NodeConfig;
   readonly membership: Membership;
   readonly members: Pick<MembersApi, 'settings'>;
-  readonly peers: Pick<RegionPeers, 'status' | 'forwarder' | 'wallNow'>;
+  readonly peers: Pick<RegionPeers, 'status' | 'forwarder' | 'wallNow' | 'clockAheadMs'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
+  readonly lastTimestampMs: () => number;
+  readonly createHintGuard: () => Promise<HintGuard>;
 }
 
 export class RegionsService implements RegionsApi {
@@ -150,6 +155,7 @@ export class RegionsService implements RegionsApi {
         ...(isEmpty ? { beganEmpty: true } : {}),
         others,
         ...(formerRegions === undefined ? {} : { former: formerRegions }),
+        ...keepFailoverFields(knownRegions(record)),
       };
       return withRegions(record, regions, { siblings, groups, wholeGroups: migratedGroups });
     });
@@ -159,7 +165,8 @@ export class RegionsService implements RegionsApi {
     targetHomes: ReadonlyMap<string, string>,
     { acceptLoss }: { readonly acceptLoss: boolean } = { acceptLoss: false },
   ): Promise<ClusterRecord> {
-    const { membership, members } = this.#options;
+    const { membership, members, createHintGuard } = this.#options;
+    const guardHints = acceptLoss ? undefined : await createHintGuard();
     return await membership.change((record) => {
       const { regions } = record;
       if (regions === undefined)
@@ -169,6 +176,7 @@ export class RegionsService implements RegionsApi {
         : startTransfers(regions, targetHomes, members.settings.groups);
       if (moves.some(({ home, state }) => state === 'ending' && home !== anyRegion))
         this.#assertHomesReady(moves);
+      if (moves.some(({ state }) => state === 'ending')) guardHints?.(record);
       return moves.length === 0 ? record : withHomes(record, mergeHomeEntries(regions.homes, moves));
     });
   }
@@ -231,7 +239,8 @@ export class RegionsService implements RegionsApi {
   }
 
   async remove({ name, acceptLoss }: Parameters<RegionsApi['remove']>[0]): Promise<ClusterRecord> {
-    return await this.#options.membership.change((record) => {
+    const { membership, peers, lastTimestampMs } = this.#options;
+    return await membership.change((record) => {
       const { regions } = record;
       const isConnected = regions?.others.some((region) => region.name === name) === true;
       if (regions === undefined || !isConnected)
@@ -242,7 +251,11 @@ export class RegionsService implements RegionsApi {
             `permanently stop the nodes of ${name}, and accept the loss of those writes`,
         );
       }
-      return withoutRegions(record, withoutRegion(regions, name, record.version + 1));
+      const endMs = boundTimestamps(Math.max(lastTimestampMs(), peers.wallNow), peers);
+      return withoutRegions(
+        record,
+        withoutRegion(finishReconciliation(regions, endMs), name, record.version + 1),
+      );
     });
   }
 

@@ -8,6 +8,8 @@ import type { NodeId } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
+import { createInitialRecord } from '../../core/ring/cluster-record.ts';
+import { actorChecksum } from '../../core/record/history.ts';
 import { encodeLedger, ledgerKey } from '../../core/transactions/ledger.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
@@ -21,6 +23,13 @@ import type { Store } from '../../storage/store.ts';
 import { openBackup } from './backup-folders.ts';
 
 const id = 'n1' as NodeId;
+const clusterRecord = createInitialRecord(
+  [{ id, weight: 1, zone: '', address: '127.0.0.1:7001', clients: '' }],
+  {
+    partitions: 1,
+    replicas: 1,
+  },
+);
 const ledger = ledgerKey('n1', 0);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const at = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
@@ -38,7 +47,7 @@ function openStore(root: string): Promise<Store> {
 }
 
 async function listBackup(root: string): Promise<readonly string[]> {
-  await using records = await openBackup(root, [id], [[id]]);
+  await using records = await openBackup(root, [id], clusterRecord);
   const found: string[] = [];
   const decoder = new TextDecoder();
   for await (const page of records.readBatches(0)) {
@@ -87,4 +96,26 @@ test('a backup has a hinted write or delete, although a later transaction holds 
   }
   await store.close();
   assert.deepEqual(await listBackup(root), ['deleted: ', 'set: hinted']);
+});
+
+test("a backup has a hinted write of the new home region, although the region has adopted the former home's later write", async (t) => {
+  const root = await mkdtemp(join(tmpdir(), 'backup-'));
+  t.after(() => rm(root, { recursive: true }));
+  const store = await openStore(root);
+  const takeover = { wallMs: 5, counter: 0, nodeSum: actorChecksum(id) };
+  const history = { ancestors: [], isComplete: true, isRewrite: false, written: at(8), takeover };
+  for (const [name, actor] of Object.entries({ 'new home': 'n1.a', 'former home': 'e1.a' })) {
+    const key = bytes(name);
+    await store.merge(
+      encodeRecord({ key, dot: at(9), value: bytes('adopted'), history }, zlibChecksum, murmur3),
+    );
+    const hint = encodeRecord(
+      { key, dot: { ...at(6), actor }, value: bytes('hinted') },
+      zlibChecksum,
+      murmur3,
+    );
+    await store.putHint('n2' as NodeId, hint);
+  }
+  await store.close();
+  assert.deepEqual(await listBackup(root), ['former home: adopted', 'new home: hinted']);
 });

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
-import type { ReplicaTable } from '../../core/ring/cluster-record.ts';
+import { knownNodeIds, knownRegions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { HomeRegions } from '../../core/ring/home-regions.ts';
 import { readChunk, type CollectionChunk } from '../../frontends/values/collection-chunks.ts';
 import { openLargeValue } from '../../frontends/values/redis-value.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
@@ -20,11 +21,19 @@ import { readOnlyDisk } from './read-only-disk.ts';
 export function openBackup(
   folder: string,
   nodeIds: readonly NodeId[],
-  replicaTable: ReplicaTable,
+  record: ClusterRecord,
 ): Promise<BackupRecords> {
+  const homes = new HomeRegions();
+  homes.configure(knownRegions(record), knownNodeIds(record));
   return BackupRecords.open(
     new Map(nodeIds.map((id) => [id, readOnlyDisk(new FileDisk({ root: join(folder, id) }))])),
-    { replicaTable, checksum: zlibChecksum, clock: new SystemClock(), random: new SystemRandom() },
+    {
+      replicaTable: record.owners,
+      homes,
+      checksum: zlibChecksum,
+      clock: new SystemClock(),
+      random: new SystemRandom(),
+    },
   );
 }
 

@@ -54,7 +54,7 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
   const { folder, manifest, client, task, firstPartition, overwrite } = options;
   await verifyFiles(folder, manifest.nodes, task);
   const nodeIds = manifest.nodes.map(({ id }) => id);
-  await using records = await openBackup(folder, nodeIds, manifest.record.owners);
+  await using records = await openBackup(folder, nodeIds, manifest.record);
   const { partitionCount } = records;
   const counts: Record<ImportOutcome, number> = { ...zeroCounts };
   const refused = new RefusedKeys();

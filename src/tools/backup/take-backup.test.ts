@@ -49,7 +49,7 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
   for (const { dataDirectory } of nodes)
     assert.deepEqual(await readdir(join(dataDirectory, snapshotsFolder)), []);
   const { record } = await readManifest(backup);
-  await using records = await openBackup(backup, ['n2' as NodeId], record.owners);
+  await using records = await openBackup(backup, ['n2' as NodeId], record);
   let found = 0;
   for (let partition = 0; partition < 16; partition++) {
     for await (const page of records.readBatches(partition)) found += page.length;
