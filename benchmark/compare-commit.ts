@@ -13,6 +13,7 @@
  *   npm run bench:beside -- 5ecfe3e                       a commit, which is installed in a temporary folder
  *   npm run bench:beside -- ../other --only http-put      a folder with an installed checkout; one kind of load
  *   npm run bench:beside -- db3acec4 --changes            counters, collections, transactions and jobs, beside `SET`
+ *   npm run bench:beside -- c19ced35 --regions            `SET` and `EXPIRE` of active-active keys, in two regions
  *   npm run compare                                       the bare server: the least that Node.js does for a request
  */
 
@@ -39,7 +40,7 @@ import { counts, gets, puts } from './suite/mix.ts';
 import type { Run } from './suite/results.ts';
 import { measureJobs } from './suite/sections/queues.ts';
 import { round, computeSpread } from './suite/spread.ts';
-import { groups, startVersion } from './suite/store-cluster.ts';
+import { groups, startRegions, startVersion } from './suite/store-cluster.ts';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -55,6 +56,8 @@ const { values, positionals } = parseArgs({
     only: { type: 'string', multiple: true, default: [''] },
     // Atomic updates instead of plain reads and writes. The other version must support key groups.
     changes: { type: 'boolean', default: false },
+    // Active-active keys in two regions of three nodes. The CPU time includes both regions.
+    regions: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
   },
 });
@@ -108,7 +111,19 @@ const changeLoads: readonly Load[] = [
   }),
   { ...ofRedis, name: 'ZADD, large', mix: { ...counts, commands: ['ZADD long # #'] }, numbers: members },
 ];
-const loads = values.changes ? changeLoads : plainLoads;
+const sessionPrefix = 'session:';
+const regionLoads: readonly Load[] = Object.entries({
+  SET: `SET ${sessionPrefix}# ${'x'.repeat(smallValueBytes)} EX 3600`,
+  EXPIRE: `EXPIRE ${sessionPrefix}# 3600`,
+}).flatMap(([name, command]) => {
+  const load = { ...ofRedis, mix: { ...counts, commands: [command] } };
+  return [
+    { ...load, name },
+    { ...load, name: `${name}, pipelined`, connections: 1, pipeline: 100 },
+  ];
+});
+const oneRegionLoads = values.changes ? changeLoads : plainLoads;
+const loads = values.regions ? regionLoads : oneRegionLoads;
 const jobs = { name: 'BullMQ job', count: 2_000 };
 
 const names = [...loads, ...(values.changes ? [jobs] : [])].map(({ name }) => name);
@@ -179,6 +194,17 @@ async function fillSortedSet({ server }: RunningContestant): Promise<void> {
   client.disconnect();
 }
 
+async function fillSessions({ server }: RunningContestant): Promise<void> {
+  const { hostname, port } = server.urls[0] ?? new URL('');
+  const client = new Redis(Number(port), hostname);
+  const [atOnce, value] = [100, 'x'.repeat(smallValueBytes)];
+  for (let first = 0; first < keys; first += atOnce)
+    await Promise.all(
+      Array.from({ length: atOnce }, (_, at) => client.setex(`${sessionPrefix}${first + at}`, 3_600, value)),
+    );
+  client.disconnect();
+}
+
 function report(name: string, { fresh, old }: Runs): void {
   const ratio = (of: (run: Run) => number | null): string => {
     const ratios = fresh.map((run, index) => (of(run) ?? Number.NaN) / (of(old[index] ?? run) ?? Number.NaN));
@@ -203,7 +229,7 @@ const [version] = positionals;
 if (version === undefined || values.help) {
   process.stdout.write(
     `npm run bench:beside -- <commit, or a folder with an installed checkout, or "${bare}">\n` +
-      '  [--starts 1] [--rounds 7] [--seconds 1] [--warm-up 3] [--changes] [--only <part of a name>]...\n\n' +
+      '  [--starts 1] [--rounds 7] [--seconds 1] [--warm-up 3] [--changes | --regions] [--only <part of a name>]...\n\n' +
       `Loads:\n${names.map((name) => `  ${name}\n`).join('')}`,
   );
   process.exit(values.help ? 0 : 2);
@@ -218,11 +244,11 @@ try {
   };
   const isFolder = existsSync(join(version, 'src/cli/main.ts'));
   if (!isFolder && version !== bare) install(version, folder);
-  const startStore = (checkout: string) => () =>
-    startVersion(resolve(checkout, 'src/cli/main.ts'), {
-      nodes: 3,
-      settings: values.changes ? { groups } : {},
-    });
+  const startStore = (checkout: string) => () => {
+    const program = resolve(checkout, 'src/cli/main.ts');
+    if (values.regions) return startRegions(program, sessionPrefix);
+    return startVersion(program, { nodes: 3, settings: values.changes ? { groups } : {} });
+  };
   const startOther = version === bare ? startBareServer : startStore(isFolder ? version : folder);
   const pooled = new Map<string, Runs>();
   for (let left = Number(values.starts); left > 0; left--) {
@@ -236,7 +262,10 @@ try {
       { ...storeHttp, id: 'this', server: await started.start(startStore(here)) },
       { ...storeHttp, id: 'other', server: await started.start(startOther) },
     ];
-    for (const server of servers) await fillKeys(bench, server, { to: keys, valueBytes: smallValueBytes });
+    for (const server of servers) {
+      if (values.regions) await fillSessions(server);
+      else await fillKeys(bench, server, { to: keys, valueBytes: smallValueBytes });
+    }
     for (const load of loads) {
       const isSpoken = version !== bare || load.protocol === storeHttp;
       if (!isSpoken || !chosen.has(load.name)) continue;
