@@ -75,6 +75,22 @@ export const interactionMutations: readonly Mutation[] = [
     tests: expiryUpdates,
   },
   {
+    name: 'hinted-expiry-update-stays-in-its-region',
+    guarantee: 'a hinted expiry update does not revive a purged key in the other region',
+    file: 'src/replica/requests/coordinator/coordinate-write.ts',
+    find: ' && !(isExpiryUpdate(record) && this.#copies.dependsOnHints(index))',
+    replace: '',
+    tests: activeActive,
+  },
+  {
+    name: 'old-expiry-hint-is-not-read',
+    guarantee: 'a read does not revive a purged key from the hint of an expiry update',
+    file: 'src/replica/replica-reads.ts',
+    find: '? undefined : storedHint',
+    replace: '? storedHint : storedHint',
+    tests: activeActive,
+  },
+  {
     name: 'expiry-hint-holds-floor',
     guarantee: 'a write whose hint an expiry update has replaced is not taken for purged',
     file: 'src/core/record/expiry-update.ts',

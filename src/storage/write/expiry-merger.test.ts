@@ -129,12 +129,10 @@ test('the stub of an expired update does not undo a write that the update has no
 test('a new or hinted expiry update does not revive a key whose tombstone has been purged', async (t) => {
   const { store } = await openStore(t);
   const update = expireAt(30, writeAt(10, 'in'));
-  await store.putHint(n2, update);
   await store.merge(writeAt(20));
   await raiseFloor(store, 25);
   assert.equal(await send(store, update, 'write'), 'STALE_VERSION');
   assert.equal(await send(store, update, 'replay'), 'STALE_VERSION');
-  assert.equal(await store.findHint(key, token), undefined);
   // Another replica has accepted the update, so the key is alive.
   assert.equal(await send(store, update, 'handoff'), 'stored');
   assert.equal(describeRecord(await store.get(key, token)), 'in of 30');

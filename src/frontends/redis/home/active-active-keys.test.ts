@@ -12,6 +12,8 @@ import {
   second,
   type TwoRegions,
 } from '../../../../test/support/sim/two-regions.ts';
+import { timeExpiryUpdate } from '../../../core/record/expiry-update.ts';
+import type { StoredRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { partitionOf } from '../../../core/ring/token.ts';
 import type { SimCluster } from '../../../sim/sim-cluster.ts';
@@ -144,4 +146,72 @@ test('an expiry update does not undo an old delete that is still a hint', () =>
     eu.network.heal();
     await until(() => fallbacks.every(({ store }) => store?.hints().length === 0) && areInSync(regions));
     for (const { nodes } of [eu, us]) assert.equal(await ask(nodes[0], 'EXISTS sess:7'), 0);
+  }));
+
+/**
+ * Deletes `sess:7` in `us`, and then stores an expiry update of its value only as hints in `eu`. Runs `story` once the replicas have purged
+ * the tombstone. The fallbacks of `eu` are still cut off from its replicas, and their frames to most nodes of `us` are still in transit.
+ */
+function withPurgedSession(
+  story: (
+    regions: TwoRegions,
+    nodes: { readonly replicas: readonly SimNode[]; readonly fallbacks: readonly SimNode[] },
+  ) => Promise<void>,
+): Promise<void> {
+  return withTwoRegions({ nodes: 5, timing: { floorMs: 2_000, floorLagMs: 10_000 } }, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const { network } = eu;
+    const ask = await enableSessions(regions);
+    const key = bytes('sess:7');
+    const partition = partitionOf(murmur3.tokenOf(key), eu.placement.partitions);
+    const replicaIds = eu.placement.replicaIds(partition);
+    const replicas = replicaIds.flatMap((replicaId) => eu.nodes.filter(({ id }) => id === replicaId));
+    const fallbacks = eu.nodes.filter(({ id }) => !replicaIds.includes(id));
+    const [fallbackIds, usIds] = [fallbacks.map(({ id }) => id), us.nodes.map(({ id }) => id)];
+    const usLeaderIds = us.placement.replicaIds(partition).slice(0, 1);
+    assert.equal(await ask(eu.nodes[0], 'SET sess:7 in EX 900'), 'OK');
+    await until(() => areInSync(regions));
+    network.partition(replicaIds, usIds);
+    network.partition(fallbackIds, usLeaderIds);
+    await world.sleep(second);
+    assert.equal(await ask(us.nodes[0], 'DEL sess:7'), 1);
+    await world.sleep(15 * second);
+    // The network fails between the read and the write of an `EXPIRE`.
+    const coordinator = apiOf(fallbacks[0]);
+    const { record } = (await coordinator.get({ key })) as { readonly record?: StoredRecord };
+    assert.ok(record !== undefined);
+    network.partition(fallbackIds, replicaIds);
+    await world.sleep(5 * second);
+    network.partition(fallbackIds, usIds, 'hold');
+    const { dot, value } = record.version;
+    const writeTimes = timeExpiryUpdate(record, coordinator.wallNow());
+    const update = { key, value, context: dot, originalVersion: dot, writeTimes };
+    assert.equal((await coordinator.put(update)).kind, 'stored');
+    network.rejoin(replicaIds, usIds);
+    network.rejoin(fallbackIds, usLeaderIds);
+    await until(() => [...replicas, ...us.nodes].every(({ store }) => store?.status().keys === 0));
+    await story(regions, { replicas, fallbacks });
+    network.heal();
+    await until(() => fallbacks.every(({ store }) => store?.hints().length === 0) && areInSync(regions));
+    for (const { nodes } of [eu, us]) assert.equal(await ask(nodes[0], 'EXISTS sess:7'), 0);
+  });
+}
+
+test('a hinted expiry update does not revive a purged key in the other region', () =>
+  withPurgedSession(async ({ eu, us, world }, { fallbacks }) => {
+    eu.network.rejoin(
+      fallbacks.map(({ id }) => id),
+      us.nodes.map(({ id }) => id),
+    );
+    await world.sleep(second);
+  }));
+
+test('a hinted expiry update does not revive a purged key through a read', () =>
+  withPurgedSession(async ({ eu, world }, { replicas, fallbacks: [fallback] }) => {
+    // The fallback reaches neither the target of its hint nor the first replica, which would send it the floor.
+    const replica = replicas.slice(1).find(({ id }) => id !== fallback?.store?.hints()[0]?.target);
+    assert.ok(fallback !== undefined && replica !== undefined);
+    eu.network.rejoin([fallback.id], [replica.id]);
+    await world.sleep(5 * second);
+    assert.notEqual((await apiOf(fallback).get({ key: bytes('sess:7') })).kind, 'found');
   }));

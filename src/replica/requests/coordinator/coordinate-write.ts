@@ -17,6 +17,7 @@
 import type { NodeId } from '../../../core/config.ts';
 import { formatTimeout } from '../../../core/text/format-duration.ts';
 import { buildRun, type EntryRun } from '../../../core/record/entry-run.ts';
+import { isExpiryUpdate } from '../../../core/record/expiry-update.ts';
 import type { ErrorCode } from '../../../core/errors.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import {
@@ -283,7 +284,9 @@ class CoordinatedWrites implements OpenBatch {
       const { w: required, run } = this.#batch;
       this.#resolve(index, { kind: 'stored', dot: this.#dotOf(index), acknowledged: required, required });
       const record = regionSender && run.records[index];
-      if (record !== undefined) regionSender?.send(record);
+      // Only a replica can tell whether an expiry update still has a key to apply to. The other region would store it unchecked.
+      if (record !== undefined && !(isExpiryUpdate(record) && this.#copies.dependsOnHints(index)))
+        regionSender?.send(record);
       return true;
     }
     if (this.#consensusIndexes?.has(index) === true && this.#tallies.isDecided(index))
