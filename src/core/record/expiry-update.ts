@@ -18,19 +18,26 @@ import { encodeRecord, type StoredRecord } from './record.ts';
 import type { PlainWriteTimes } from './tagged-fields.ts';
 
 /** The actor of every restamped version, so that replicas which restamp the same version get the same record. */
-const restampActor = '~restamped';
+export const restampActor = '~restamped';
 
 /** Whether a record is an expiry update, restamped or not. */
 export function isExpiryUpdate({ writeTimes }: StoredRecord): boolean {
   return writeTimes !== undefined && compareTimes(writeTimes.written, writeTimes.valueWritten) > 0;
 }
 
-/** The write times of an expiry update of `record` at `nowMs`. The update follows `record`, even if this node's clock is behind. */
-export function timeExpiryUpdate(record: StoredRecord, nowMs: number): PlainWriteTimes {
+/**
+ * The write times of an expiry update of `record` at `nowMs`. The update follows `record`, even if this node's clock is behind. If the
+ * record still holds siblings, `siblingTime` is the timestamp of the one that was read.
+ */
+export function timeExpiryUpdate(
+  record: StoredRecord,
+  nowMs: number,
+  siblingTime?: HlcTime,
+): PlainWriteTimes {
   const { written, valueWritten } = resolveWriteTimes(record);
   return {
     written: nowMs > written.wallMs ? { wallMs: nowMs, counter: 0 } : nextTime(written),
-    valueWritten,
+    valueWritten: siblingTime ?? valueWritten,
   };
 }
 

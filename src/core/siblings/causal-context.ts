@@ -62,6 +62,11 @@ export function coversDot(context: CausalContext, dot: Dot): boolean {
   return (context.get(dot.actor) ?? []).some((span) => spanCovers(span, dot));
 }
 
+/** Whether a span of any actor covers `time`. */
+export function coversTime(context: CausalContext, time: HlcTime): boolean {
+  return [...context.values()].some((spans) => spans.some((span) => spanCovers(span, time)));
+}
+
 function spanCovers({ after, to }: Span, time: HlcTime): boolean {
   return compareTimes(after, time) < 0 && compareTimes(time, to) <= 0;
 }

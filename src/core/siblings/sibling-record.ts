@@ -12,7 +12,7 @@ import { equalBytes } from '../bytes/bytes.ts';
 import type { Checksum } from '../bytes/crc32.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
-import { mergeByWriteTimes } from '../record/expiry-update.ts';
+import { isExpiryUpdate, mergeByWriteTimes, restampActor } from '../record/expiry-update.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
 import { decodeIntent } from '../record/write-intent.ts';
 import { encodeRecord, type StoredRecord, type Version } from '../record/record.ts';
@@ -37,6 +37,18 @@ export function hasOnlyExpiryUpdates(record: StoredRecord): boolean {
   if (!hasSiblings(record)) return false;
   const { causalContext, expiryUpdates } = readSiblings(record);
   return expiryUpdates !== undefined && causalContext.size === 0;
+}
+
+/** Whether an expiry update may have given the record its dot. Such a record is joined with siblings even if they have been disabled. */
+export function reflectsExpiryUpdate(record: StoredRecord): boolean {
+  if (!hasSiblings(record)) return record.writeTimes !== undefined;
+  return (readSiblings(record).expiryUpdates?.length ?? 0) > 0;
+}
+
+/** The timestamp of the newest sibling with this value; undefined if the record has no such sibling. */
+export function findSiblingTime(record: StoredRecord, value: Uint8Array): HlcTime | undefined {
+  if (!hasSiblings(record)) return undefined;
+  return readSiblings(record).siblings.findLast((sibling) => equalBytes(sibling.value, value))?.dot;
 }
 
 /**
@@ -73,15 +85,9 @@ export function readSiblings(record: StoredRecord): SiblingState {
       ? { siblings: [], causalContext: contextForLww(record.version.dot) }
       : readSiblings(after);
   }
-  const { dot, contentType, value, expiresAtMs, tombstone } = record.version;
+  const { dot, contentType, value } = record.version;
   const decoded = contentType === siblingsContentType ? decodeSiblings(value) : undefined;
-  if (decoded === undefined) {
-    const hasNoValue = tombstone || record.isStub;
-    return {
-      siblings: hasNoValue ? [] : [{ dot, contentType, expiresAtMs, value }],
-      causalContext: contextForLww(dot),
-    };
-  }
+  if (decoded === undefined) return readLwwVersion(record);
   const { isNewWrite, previousWriteTime, ...state } = decoded;
   if (!isNewWrite) return state;
   const { siblings, causalContext, expiryUpdates } = state;
@@ -99,10 +105,26 @@ export function readSiblings(record: StoredRecord): SiblingState {
   };
 }
 
+/** A version with write times is ordered by the time of its value, not by its dot. */
+function readLwwVersion(record: StoredRecord): SiblingState {
+  const { writeTimes, version } = record;
+  const { contentType, value, expiresAtMs, tombstone } = version;
+  const dot = writeTimes === undefined ? version.dot : { ...writeTimes.valueWritten, actor: restampActor };
+  const causalContext = contextForLww(dot);
+  if (tombstone || record.isStub) return { siblings: [], causalContext };
+  const siblings = [{ dot, contentType, expiresAtMs, value }];
+  if (writeTimes === undefined || !isExpiryUpdate(record)) return { siblings, causalContext };
+  return {
+    siblings,
+    causalContext,
+    expiryUpdates: [{ siblingDot: dot, time: writeTimes.written, expiresAtMs }],
+  };
+}
+
 /**
  * Merges two records of one key. If the key keeps siblings, the records are joined when either holds siblings. For any other key, they are
- * joined only when both hold siblings. In all other cases the later record wins. If `siblingKeys` is omitted, the key is assumed to keep siblings,
- * so that nothing is lost.
+ * joined only when both hold siblings, or one holds siblings and either reflects an expiry update. In all other cases the later record wins.
+ * If `siblingKeys` is omitted, the key is assumed to keep siblings, so that nothing is lost.
  */
 export function reconcileRecords(
   left: StoredRecord,
@@ -112,9 +134,9 @@ export function reconcileRecords(
 ): StoredRecord {
   const [leftHasSiblings, rightHasSiblings] = [hasSiblings(left), hasSiblings(right)];
   const shouldJoin =
-    siblingKeys === undefined || siblingKeys.has(left)
-      ? leftHasSiblings || rightHasSiblings
-      : leftHasSiblings && rightHasSiblings;
+    leftHasSiblings === rightHasSiblings
+      ? leftHasSiblings
+      : siblingKeys === undefined || siblingKeys.has(left) || [left, right].some(reflectsExpiryUpdate);
   if (shouldJoin) return joinRecords(left, right, checksum, siblingKeys?.lwwCutoffMs(left));
   return leftHasSiblings || rightHasSiblings
     ? mergeRecords(left, right)

@@ -9,13 +9,18 @@
  * Last-write-wins (LWW) versions date from a time when siblings were disabled for the key. Only the newest LWW version is kept, since LWW
  * writes replace earlier versions without a context. If siblings were disabled and later re-enabled, an LWW version written in between also
  * replaces the siblings from the earlier period.
+ *
+ * An expiry update from such a time carries a *copy* of its value (record/expiry-update.ts). It knows the timestamp of the original, but not
+ * its actor. So the copy replaces the sibling with that timestamp, and is dropped if that sibling has been deleted or replaced.
  */
 
 import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
+import { restampActor } from '../record/expiry-update.ts';
 import {
   coversAny,
   coversDot,
+  coversTime,
   joinContexts,
   latestTimestamp,
   newestLwwDot,
@@ -56,10 +61,15 @@ export function joinStates(left: SiblingState, right: SiblingState, lwwCutoffMs 
     ...left.siblings.filter(({ dot }) => hasSibling(right, dot) || !coversDot(right.causalContext, dot)),
     ...right.siblings.filter(({ dot }) => !hasSibling(left, dot) && !coversDot(left.causalContext, dot)),
   ]
-    .filter((sibling) => !isOverwritten(sibling))
+    .filter(
+      (sibling) => !isOverwritten(sibling) && !isStaleCopy(sibling, left) && !isStaleCopy(sibling, right),
+    )
     .sort((first, second) => compareDots(first.dot, second.dot));
   const isGone = (dot: Dot): boolean => coversDot(causalContext, dot) && !hasSibling({ siblings }, dot);
-  const updates = [...(left.expiryUpdates ?? []), ...(right.expiryUpdates ?? [])];
+  const updates = [...(left.expiryUpdates ?? []), ...(right.expiryUpdates ?? [])].map((update) => {
+    const copyDot = { ...update.siblingDot, actor: restampActor };
+    return hasSibling({ siblings }, copyDot) ? { ...update, siblingDot: copyDot } : update;
+  });
   const expiryUpdates = selectLatestUpdates(updates.filter(({ siblingDot }) => !isGone(siblingDot)));
   return { siblings: applyUpdates(siblings, expiryUpdates), causalContext, expiryUpdates };
 }
@@ -70,6 +80,15 @@ export function latestWriteTime({ causalContext, expiryUpdates = [] }: SiblingSt
     (latest, { time }) => (latest === undefined || compareTimes(time, latest) > 0 ? time : latest),
     latestTimestamp(causalContext),
   );
+}
+
+/** Whether the state holds the value that was written at `time`, or a copy of it. */
+export function hasValueOf({ siblings }: SiblingState, time: HlcTime): boolean {
+  return siblings.some(({ dot }) => compareTimes(dot, time) === 0);
+}
+
+function isStaleCopy({ dot }: Sibling, state: SiblingState): boolean {
+  return dot.actor === restampActor && coversTime(state.causalContext, dot) && !hasValueOf(state, dot);
 }
 
 function hasSibling({ siblings }: Pick<SiblingState, 'siblings'>, dot: Dot): boolean {

@@ -11,6 +11,7 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import { assert, StoreError } from '../../core/errors.ts';
 import { noDot } from '../../core/record/dot.ts';
 import { timeExpiryUpdate } from '../../core/record/expiry-update.ts';
+import { findSiblingTime } from '../../core/siblings/sibling-record.ts';
 import { exactTime, type TimeBounds } from '../../core/clock/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import {
@@ -270,7 +271,8 @@ function createPlainWrite(
   if (mutation.kind === 'delete') return createDelete(partitioner, { key, client, context }, onOutcome);
   // Only a `touch` writes a value after a read, and it rewrites the value that it read.
   const { version, record } = read?.kind === 'found' ? read : {};
-  const writeTimes = record && timeExpiryUpdate(record, wallNow());
+  const writeTimes =
+    record && version && timeExpiryUpdate(record, wallNow(), findSiblingTime(record, version.value));
   const content = version ?? mutation;
   assert('value' in content && mutation.kind !== 'keep', 'expected an inline value in a plain write');
   const [{ value, contentType }, { expiresAtMs }, originalVersion] = [content, mutation, version?.dot];

@@ -3,15 +3,20 @@ import { test, type TestContext } from 'node:test';
 
 import fc from 'fast-check';
 
+import { expiryUpdateOf } from '../../../test/support/storage/expiry-update.ts';
 import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
+import { compareDots } from '../../core/record/dot.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import { createStub } from '../../core/record/expired-stub.ts';
 import { mergeByWriteTimes, timeExpiryUpdate } from '../../core/record/expiry-update.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
+import { contextForDot, contextForLww, emptyContext } from '../../core/siblings/causal-context.ts';
+import { encodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
+import { readSiblings } from '../../core/siblings/sibling-record.ts';
 import type { LogStore } from '../log-store.ts';
 import type { MergePath } from '../store.ts';
 
@@ -147,4 +152,105 @@ test('the hint of an expiry update holds back the floor for the write whose hint
   // The target has received the first update after all.
   await store.removeHint(n2, updates[0] ?? assert.fail());
   assert.equal(describeRecord(await store.findHint(key, token, n2)), 'in of 40');
+});
+
+/** A write to a key that keeps siblings, or a delete if there is no value. */
+function siblingWriteAt(wallMs: number, text?: string, causalContext = emptyContext): StoredRecord {
+  const sibling = { dot: dotAt(0), contentType: '', expiresAtMs: 0, value: encoder.encode(text) };
+  const tombstone = text === undefined;
+  const value = encodeSiblings({ siblings: tombstone ? [] : [sibling], causalContext }, true);
+  const fields = { key, dot: dotAt(wallMs), value, contentType: siblingsContentType, tombstone };
+  return encodeRecord(fields, crc32, murmur3);
+}
+
+function describeSiblings(record: StoredRecord | undefined): readonly string[] {
+  return (record === undefined ? [] : readSiblings(record).siblings).map(({ value, expiresAtMs }) => {
+    const text = new TextDecoder().decode(value);
+    return expiresAtMs === 0 ? text : `${text} of ${expiresAtMs - 1e6}`;
+  });
+}
+
+function permutations<Item>(items: readonly Item[]): Item[][] {
+  if (items.length === 0) return [[]];
+  return items.flatMap((item, index) =>
+    permutations(items.toSpliced(index, 1)).map((rest) => [item, ...rest]),
+  );
+}
+
+const enableSiblings = ({ siblingKeys }: LogStore): void =>
+  siblingKeys.follow([{ prefix: 'session:', redis: 'newest', sinceMs: 40 }]);
+const oldValue = writeAt(10, 'old');
+const oldSibling = siblingWriteAt(10, 'old');
+const [firstUpdate, laterUpdate] = [expireAt(30, oldValue), expireAt(35, oldValue)];
+const siblingUpdateAt = (wallMs: number): StoredRecord =>
+  expiryUpdateOf(key, { siblingDot: dotAt(10), wallMs, expiresAtMs: 1e6 + wallMs });
+
+for (const [setting, outcome, records, expected] of [
+  ['enabled', 'undoes no earlier delete', [firstUpdate, writeAt(20), siblingWriteAt(50, 'new')], ['new']],
+  [
+    'enabled',
+    'undoes no earlier write',
+    [firstUpdate, writeAt(20, 'a'), siblingWriteAt(50, 'b')],
+    ['a', 'b'],
+  ],
+  [
+    'enabled',
+    'undoes no later delete',
+    [firstUpdate, oldValue, siblingWriteAt(50, undefined, contextForLww(dotAt(10)))],
+    [],
+  ],
+  [
+    'enabled',
+    'loses to a later update',
+    [firstUpdate, laterUpdate, siblingWriteAt(50, 'new')],
+    ['old of 35', 'new'],
+  ],
+  [
+    'enabled',
+    'loses to a later update of its sibling',
+    [firstUpdate, oldValue, siblingUpdateAt(50)],
+    ['old of 50'],
+  ],
+  [
+    'disabled',
+    'undoes no delete of its sibling',
+    [firstUpdate, oldSibling, siblingWriteAt(20, undefined, contextForDot(dotAt(10)))],
+    [],
+  ],
+  ['disabled', 'applies to its sibling', [firstUpdate, oldSibling, siblingUpdateAt(20)], ['old of 30']],
+  [
+    'disabled',
+    'leaves no restamped delete behind',
+    [mergeByWriteTimes(firstUpdate, writeAt(20), crc32), oldSibling, writeAt(20)],
+    [],
+  ],
+  ['disabled', 'undoes no plain delete', [firstUpdate, oldSibling, writeAt(20)], []],
+] as const) {
+  test(`after siblings have been ${setting}, an expiry update ${outcome}`, async (t) => {
+    for (const arrivals of permutations(records)) {
+      const { store } = await openStore(t);
+      if (setting === 'enabled') enableSiblings(store);
+      for (const record of arrivals)
+        await Promise.all([send(store, record, 'replay'), store.putHint(n2, record)]);
+      const order = arrivals.map(({ wallMs }) => wallMs).join();
+      const stored = (await store.get(key, token)) ?? assert.fail(order);
+      assert.deepEqual(describeSiblings(stored), expected, order);
+      // Otherwise a replica that holds one of the records would never fetch the result.
+      assert.ok(
+        records.every((record) => compareDots(stored, record) >= 0),
+        `dot ${order}`,
+      );
+      assert.deepEqual(describeSiblings(await store.findHint(key, token, n2)), expected, `hints ${order}`);
+    }
+  });
+}
+
+test('after siblings have been enabled, a hinted expiry update does not revive a purged value', async (t) => {
+  const { store } = await openStore(t);
+  await store.merge(writeAt(20));
+  await raiseFloor(store, 25);
+  enableSiblings(store);
+  assert.equal(await send(store, firstUpdate, 'replay'), 'STALE_VERSION');
+  await store.merge(siblingWriteAt(50, 'new'));
+  assert.equal(await send(store, firstUpdate, 'replay'), 'STALE_VERSION');
 });

@@ -18,7 +18,7 @@ import {
 } from '../../core/record/expiry-update.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { hasSiblings } from '../../core/siblings/sibling-record.ts';
+import { hasSiblings, reflectsExpiryUpdate } from '../../core/siblings/sibling-record.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
@@ -31,6 +31,8 @@ export interface ExpiryMergerOptions {
   readonly reader: LogReader;
   readonly floors: TombstoneFloors;
   readonly checksum: Checksum;
+  /** Joins a record with the siblings that its key still holds from a time when it kept siblings. */
+  readonly joinSiblings: (space: KeySpace, record: StoredRecord, path: MergePath) => Promise<MergeResult>;
 }
 
 export class ExpiryMerger {
@@ -41,7 +43,7 @@ export class ExpiryMerger {
   }
 
   async merge(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
-    const { appender, floors, checksum } = this.#options;
+    const { appender, floors, checksum, joinSiblings } = this.#options;
     const newestDot = (): Dot => appender.newestVersion(space, record)?.dot ?? noDot;
     for (;;) {
       const dot = newestDot();
@@ -50,8 +52,11 @@ export class ExpiryMerger {
           ? undefined
           : (appender.stagedRecord(record, space) ?? (await this.#read(space, record, path)));
       if (compareDots(newestDot(), dot) !== 0) continue;
-      if (stored === 'unreadable' || (stored !== undefined && hasSiblings(stored)))
-        return await appender.merge(space, record, path);
+      if (stored === 'unreadable') return await appender.merge(space, record, path);
+      if (stored !== undefined && hasSiblings(stored)) {
+        const shouldJoin = [stored, record].some(reflectsExpiryUpdate);
+        return await (shouldJoin ? joinSiblings(space, record, path) : appender.merge(space, record, path));
+      }
       if (!space.isReplicaSpace)
         return await appender.merge(space, stored ? mergeIntoHint(stored, record, checksum) : record);
       const version = stored
@@ -61,15 +66,10 @@ export class ExpiryMerger {
     }
   }
 
-  /**
-   * Throws `STALE_VERSION` for a new or hinted expiry update whose value may have been deleted and purged. If the key is alive, and this
-   * replica has merely missed it, other replicas store the update and pass it on.
-   */
   #admitToAbsentKey(record: StoredRecord, path: MergePath): StoredRecord {
     const { index, floors, checksum } = this.#options;
+    checkValueNotPurged(record, path, floors);
     if (!floors.isAuthoritative(partitionOf(record.token, floors.partitions))) return record;
-    if ((path === 'write' || path === 'replay') && mayBePurged(record, floors.tokenFloor(record.token)))
-      throw new StoreError('STALE_VERSION', 'the key was deleted before its new expiry time arrived');
     return applyEvictionCutoff(record, index.cutoffs.cutoffFor(record), checksum);
   }
 
@@ -86,6 +86,19 @@ export class ExpiryMerger {
       throw error;
     }
   }
+}
+
+/**
+ * Throws `STALE_VERSION` for a new or hinted expiry update whose value may have been deleted and purged. Call it if the replica lacks that
+ * value. If the value is alive, and this replica has merely missed it, other replicas store the update and pass it on.
+ */
+export function checkValueNotPurged(record: StoredRecord, path: MergePath, floors: TombstoneFloors): void {
+  if (!floors.isAuthoritative(partitionOf(record.token, floors.partitions))) return;
+  if ((path === 'write' || path === 'replay') && mayBePurged(record, floors.tokenFloor(record.token)))
+    throw new StoreError(
+      'STALE_VERSION',
+      'the expiry was not changed, because the value has probably been deleted. Read the key, and repeat the command if the key still exists',
+    );
 }
 
 /** Returns the version to append for a record without siblings: the record itself, or the winner under a dot that beats both. */

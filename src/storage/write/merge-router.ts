@@ -30,7 +30,10 @@ export class MergeRouter {
   constructor(options: MergeRouterOptions) {
     this.#options = options;
     this.#siblingMerger = new SiblingMerger(options);
-    this.#expiryMerger = new ExpiryMerger(options);
+    this.#expiryMerger = new ExpiryMerger({
+      ...options,
+      joinSiblings: (space, record, path) => this.#siblingMerger.merge(space, record, path),
+    });
   }
 
   /** Merges a record into a key space; see `Store.merge`. */

@@ -4,7 +4,7 @@
  *
  * If a key is no longer configured to keep siblings, incoming siblings are still joined with stored siblings, since the replicas may not
  * have seen each other's writes. But if either record of such a key is a plain version (one without siblings), the later dot wins.
- * An expiry update replaces no version, so it is always joined.
+ * The dot of an expiry update says nothing about the age of its value, so such a record is always joined.
  *
  * A join must first read the stored record, which is asynchronous. Merges of the same key are therefore serialised. Otherwise two merges
  * could read the same stored record, and one result would be lost.
@@ -13,6 +13,7 @@
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
+import { mergeIntoHint } from '../../core/record/expiry-update.ts';
 import { keyToString } from '../../core/record/key-bytes.ts';
 import { compareVersions } from '../../core/record/merge.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
@@ -23,21 +24,26 @@ import { siblingsCountMax } from '../../core/siblings/sibling-codec.ts';
 import {
   deriveJoinedDot,
   hasExactState,
-  hasOnlyExpiryUpdates,
   hasSiblings,
   joinedActor,
   nextJoinedDot,
   encodeSiblingRecord,
   readSiblings,
+  reflectsExpiryUpdate,
 } from '../../core/siblings/sibling-record.ts';
-import { pruneContext, joinStates, type SiblingState } from '../../core/siblings/sibling-state.ts';
+import {
+  hasValueOf,
+  pruneContext,
+  joinStates,
+  type SiblingState,
+} from '../../core/siblings/sibling-state.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace } from '../index/log-index.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { LogReader } from '../read/log-reader.ts';
 import { countsTowardQuorum, type MergePath, type MergeResult } from '../store.ts';
 import type { Appender } from './appender.ts';
-import { orderAgainstStored } from './expiry-merger.ts';
+import { checkValueNotPurged, orderAgainstStored } from './expiry-merger.ts';
 
 export interface SiblingMergerOptions {
   readonly appender: Appender;
@@ -77,12 +83,15 @@ export class SiblingMerger {
     const keepsSiblings = siblingKeys.has(record);
     const hasNoStoredSiblings = existing === undefined || !hasSiblings(existing);
     const floorMs = floors.tokenFloor(record.token);
+    const valueTime = record.writeTimes?.valueWritten;
+    if (valueTime !== undefined && (existing === undefined || !hasValueOf(readSiblings(existing), valueTime)))
+      checkValueNotPurged(record, path, floors);
     // If neither record has siblings, the newest version wins as usual.
     if (hasNoStoredSiblings && !hasSiblings(record)) {
       const version = existing ? orderAgainstStored(record, existing, { path, floorMs, checksum }) : record;
       return await appender.merge(space, version, path);
     }
-    if (hasNoStoredSiblings && !keepsSiblings && !hasOnlyExpiryUpdates(record))
+    if (hasNoStoredSiblings && !keepsSiblings && !involvesExpiryUpdate(record, existing))
       return await appender.merge(space, this.#withJoinedDot(record), path);
     const lwwCutoffMs = siblingKeys.lwwCutoffMs(record);
     const isBelowFloor = existing !== undefined && existing.wallMs <= floorMs;
@@ -94,8 +103,12 @@ export class SiblingMerger {
     if (existing !== undefined && compareVersions(record.version, existing.version) === 0)
       return { changed: false, stored: existing.version };
     const incoming = readSiblings(record);
+    // A record with write times may have a later dot than its state implies. The result must be later still, or its sender would never fetch it.
+    const mustOutrank =
+      valueTime !== undefined && existing !== undefined && compareDots(record, existing) > 0;
     if (
       stored !== undefined &&
+      !mustOutrank &&
       hasExactState(stored, joinStates(readSiblings(stored), incoming, lwwCutoffMs))
     ) {
       // Replicas that joined the same writes in a different order may have given the result different dots. All adopt the latest dot.
@@ -118,7 +131,7 @@ export class SiblingMerger {
     // Encoding a stub's state anew would give a tombstone, whose fingerprint differs from that of the version on the other replicas.
     const isStubLatest = record.isStub && (existing === undefined || compareDots(record, existing) > 0);
     // A joined record keeps its dot too. Below the floor, a version that differs from that of the other replicas is dropped as a stray.
-    const dot = deriveJoinedDot(state, existing?.version.dot);
+    const dot = deriveJoinedDot(state, (mustOutrank ? record : existing)?.version.dot);
     const joined =
       (isStubLatest || compareDots(record, dot) > 0) && hasExactState(record, state)
         ? record
@@ -135,10 +148,11 @@ export class SiblingMerger {
     const { checksum, appender, siblingKeys } = this.#options;
     const stored = await this.#readStored(space, record, 'handoff');
     const hasNoStoredSiblings = stored === undefined || !hasSiblings(stored);
-    if (hasNoStoredSiblings && !hasSiblings(record)) return await appender.merge(space, record);
+    if (hasNoStoredSiblings && !hasSiblings(record))
+      return await appender.merge(space, stored ? mergeIntoHint(stored, record, checksum) : record);
     if (
       stored === undefined ||
-      (hasNoStoredSiblings && !siblingKeys.has(record) && !hasOnlyExpiryUpdates(record))
+      (hasNoStoredSiblings && !siblingKeys.has(record) && !involvesExpiryUpdate(record, stored))
     ) {
       return await appender.merge(space, this.#withJoinedDot(record));
     }
@@ -189,6 +203,10 @@ export class SiblingMerger {
         `${bytesMax} bytes: read the siblings, and write one value with the context of that read`,
     );
   }
+}
+
+function involvesExpiryUpdate(record: StoredRecord, stored: StoredRecord | undefined): boolean {
+  return reflectsExpiryUpdate(record) || (stored !== undefined && reflectsExpiryUpdate(stored));
 }
 
 /**

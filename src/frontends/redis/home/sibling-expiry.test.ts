@@ -193,6 +193,31 @@ for (const isDeleted of [false, true]) {
     }));
 }
 
+test('an expiry update undoes no hinted delete although the last region has disabled siblings since', () =>
+  withCarts({ nodes: 5 }, async ({ eu, world, ask, until }) => {
+    const key = bytes('cart:1');
+    const replicaIds = eu.placement.replicaIds(partitionOf(murmurHash(key), eu.placement.partitions));
+    const replica = eu.nodes.find(({ id }) => replicaIds.includes(id)) ?? assert.fail();
+    const fallbacks = eu.nodes.filter(({ id }) => !replicaIds.includes(id));
+    await first(eu).members.regions.remove({ name: 'us', acceptLoss: true });
+    await world.sleep(second);
+    const { context } = await apiOf(replica).siblings.write({ key, value: bytes('old') });
+    eu.network.partition(
+      replicaIds,
+      fallbacks.map(({ id }) => id),
+    );
+    await world.sleep(3 * second);
+    assert.equal((await apiOf(fallbacks[0]).siblings.delete({ key, context })).kind, 'stored');
+    await world.sleep(second);
+    assert.equal(await ask(replica, 'EXPIRE cart:1 5000'), 1);
+    await apiOf(replica).members.set({ siblings: [] });
+    await world.sleep(second);
+    assert.equal(await ask(replica, 'EXPIRE cart:1 9000'), 1);
+    eu.network.heal();
+    await until(() => fallbacks.every(({ store }) => store?.hints().length === 0));
+    assert.equal(await ask(replica, 'GET cart:1'), null);
+  }));
+
 test('below level 6, an expiry update rewrites the value in a format that earlier releases can read', () =>
   withCarts({ foundingLevel: 5, upgrade: 'manual' }, async ({ eu, us, ask, sync }) => {
     await ask(eu, 'SET cart:1 old');
