@@ -15,7 +15,7 @@ import { replicaLimits } from './replica-limits.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { partitionOfHighBits } from '../core/ring/token.ts';
-import { mayBePurged } from '../core/record/expiry-update.ts';
+import { mayRevivePurgedValue } from '../core/record/expiry-update.ts';
 import { hasOnlyExpiryUpdates } from '../core/siblings/sibling-record.ts';
 import type { GetRequest, ReplicaRecords } from '../protocol/messages.ts';
 import type { Store } from '../storage/store.ts';
@@ -149,7 +149,8 @@ export class ReplicaReads {
     const storedHint = await store.findHint(keyView(key), key.token);
     // Only a replica can tell whether an expiry update still has a key to apply to. This node may have missed the latest floor, but no floor
     // is above its closed timestamp.
-    const hint = storedHint && mayBePurged(storedHint, closedTimestamp.closedMs) ? undefined : storedHint;
+    const hint =
+      storedHint && mayRevivePurgedValue(storedHint, closedTimestamp.closedMs) ? undefined : storedHint;
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
     if (hint !== undefined && hint.wallMs > store.evictionCutoffFor(hint) && !hasOnlyExpiryUpdates(hint))
       return hint;

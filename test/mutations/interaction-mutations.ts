@@ -70,8 +70,8 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'expiry-update-respects-purge',
     guarantee: 'a delayed expiry update does not revive a purged key',
     file: 'src/storage/write/expiry-merger.ts',
-    find: "(path === 'write' || path === 'replay') && mayBePurged(",
-    replace: 'false && mayBePurged(',
+    find: 'mayRevivePurgedValue(record, floors.tokenFloor(record.token))',
+    replace: 'false',
     tests: expiryUpdates,
   },
   {

@@ -27,9 +27,11 @@ export function compareTimes(left: HlcTime, right: HlcTime): number {
   return left.wallMs - right.wallMs || left.counter - right.counter;
 }
 
-/** The timestamp that directly follows `time`. */
-export function nextTime({ wallMs, counter }: HlcTime): HlcTime {
-  return counter < hlcCounterMax ? { wallMs, counter: counter + 1 } : { wallMs: wallMs + 1, counter: 0 };
+/** The timestamp that follows `time` by `steps`. If the counter would overflow, the start of the next millisecond. */
+export function nextTime({ wallMs, counter }: HlcTime, steps = 1): HlcTime {
+  return counter + steps <= hlcCounterMax
+    ? { wallMs, counter: counter + steps }
+    : { wallMs: wallMs + 1, counter: 0 };
 }
 
 export class HybridLogicalClock {

@@ -29,7 +29,7 @@ export function isExpiryUpdate({ writeTimes }: StoredRecord): boolean {
  * The write times of an expiry update of `record` at `nowMs`. The update follows `record`, even if this node's clock is behind. If the
  * record still holds siblings, `siblingTime` is the timestamp of the one that was read.
  */
-export function timeExpiryUpdate(
+export function computeExpiryUpdateTimes(
   record: StoredRecord,
   nowMs: number,
   siblingTime?: HlcTime,
@@ -50,7 +50,7 @@ export function mergeByWriteTimes(left: StoredRecord, right: StoredRecord, check
 
 /**
  * Merges a record into a stored hint. The hint's dot grows as little as possible. An expiry update may carry the only copy of its value, so
- * its hint must keep the tombstone floor below the time of that value (`mayBePurged`).
+ * its hint must keep the tombstone floor below the time of that value (`mayRevivePurgedValue`).
  */
 export function mergeIntoHint(hint: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
   if (outranks(hint, record)) return hint;
@@ -60,7 +60,7 @@ export function mergeIntoHint(hint: StoredRecord, record: StoredRecord, checksum
 }
 
 /** Whether the value of an expiry update is so old that it may have been deleted, and its tombstone purged. */
-export function mayBePurged(record: StoredRecord, floorMs: number): boolean {
+export function mayRevivePurgedValue(record: StoredRecord, floorMs: number): boolean {
   return isExpiryUpdate(record) && resolveWriteTimes(record).valueWritten.wallMs < floorMs;
 }
 

@@ -17,7 +17,7 @@
  *           15  u8   length of the content type
  *           16  u32  length of the value
  *           20       actor, content type, value
- *   update   0  u64  time of the update (expiry-updates.ts)
+ *   update   0  u64  time of the update (sibling-expiry.ts)
  *            8  u48  expiry time in wall milliseconds; 0 for no expiry
  *           14  u64  time of the sibling's dot
  *           22  u8   length of the actor of the sibling's dot
@@ -32,7 +32,7 @@ import { encodedLength, type Field } from '../bytes/field-codecs.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { actorInterner, contentTypeInterner } from '../record/record-text.ts';
 import type { CausalContext, Span } from './causal-context.ts';
-import type { ExpiryUpdate } from './expiry-updates.ts';
+import type { ExpiryUpdate } from './sibling-expiry.ts';
 import type { Sibling, SiblingState } from './sibling-state.ts';
 
 export const siblingsContentType = 'application/vnd.mini-dynamo.siblings';

@@ -10,7 +10,7 @@
 
 import { equalBytes } from '../bytes/bytes.ts';
 import type { Checksum } from '../bytes/crc32.ts';
-import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
+import { nextTime, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { isExpiryUpdate, mergeByWriteTimes, restampActor } from '../record/expiry-update.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
@@ -196,17 +196,12 @@ export function encodeSiblingRecord(
  */
 export function deriveJoinedDot(state: SiblingState, previous: Dot | undefined): Dot {
   const latest = latestWriteTime(state) ?? { wallMs: 0, counter: 0 };
-  const dot = { ...advanceTime(latest, Math.max(0, state.siblings.length - 1)), actor: joinedActor };
+  const dot = { ...nextTime(latest, Math.max(0, state.siblings.length - 1)), actor: joinedActor };
   if (previous === undefined || compareDots(dot, previous) > 0) return dot;
   return nextJoinedDot(previous);
 }
 
 /** Returns a dot for a joined record, whose timestamp immediately follows the given one. */
 export function nextJoinedDot(previous: HlcTime): Dot {
-  return { ...advanceTime(previous, 1), actor: joinedActor };
-}
-
-function advanceTime({ wallMs, counter }: HlcTime, count: number): HlcTime {
-  const next = counter + count;
-  return next <= 0xffff ? { wallMs, counter: next } : { wallMs: wallMs + 1, counter: 0 };
+  return { ...nextTime(previous), actor: joinedActor };
 }

@@ -28,7 +28,7 @@ import {
   type CausalContext,
   type Span,
 } from './causal-context.ts';
-import { applyUpdates, selectLatestUpdates, type ExpiryUpdate } from './expiry-updates.ts';
+import { applyExpiryUpdates, selectLatestUpdates, type ExpiryUpdate } from './sibling-expiry.ts';
 
 export interface Sibling {
   readonly dot: Dot;
@@ -71,7 +71,7 @@ export function joinStates(left: SiblingState, right: SiblingState, lwwCutoffMs 
     return hasSibling({ siblings }, copyDot) ? { ...update, siblingDot: copyDot } : update;
   });
   const expiryUpdates = selectLatestUpdates(updates.filter(({ siblingDot }) => !isGone(siblingDot)));
-  return { siblings: applyUpdates(siblings, expiryUpdates), causalContext, expiryUpdates };
+  return { siblings: applyExpiryUpdates(siblings, expiryUpdates), causalContext, expiryUpdates };
 }
 
 /** Returns the timestamp of the latest write that the state reflects; undefined if there is none. */

@@ -10,7 +10,7 @@
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { assert, StoreError } from '../../core/errors.ts';
 import { noDot } from '../../core/record/dot.ts';
-import { timeExpiryUpdate } from '../../core/record/expiry-update.ts';
+import { computeExpiryUpdateTimes } from '../../core/record/expiry-update.ts';
 import { findSiblingTime } from '../../core/siblings/sibling-record.ts';
 import { exactTime, type TimeBounds } from '../../core/clock/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -272,7 +272,7 @@ function createPlainWrite(
   // Only a `touch` writes a value after a read, and it rewrites the value that it read.
   const { version, record } = read?.kind === 'found' ? read : {};
   const writeTimes =
-    record && version && timeExpiryUpdate(record, wallNow(), findSiblingTime(record, version.value));
+    record && version && computeExpiryUpdateTimes(record, wallNow(), findSiblingTime(record, version.value));
   const content = version ?? mutation;
   assert('value' in content && mutation.kind !== 'keep', 'expected an inline value in a plain write');
   const [{ value, contentType }, { expiresAtMs }, originalVersion] = [content, mutation, version?.dot];

@@ -18,7 +18,7 @@ import type { ReplicaTable } from '../../core/ring/cluster-record.ts';
 import type { HomeRegions } from '../../core/ring/home-regions.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
-import { mayBePurged } from '../../core/record/expiry-update.ts';
+import { mayRevivePurgedValue } from '../../core/record/expiry-update.ts';
 import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
 import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
@@ -220,7 +220,7 @@ export class BackupRecords implements AsyncDisposable {
       if (store === undefined || replicaStores.includes(store)) return false;
       const floorMs = store.partitionFloor(partition);
       if (floorMs === noFloorMs) return false;
-      return record.wallMs <= floorMs || (isOnlyHinted && mayBePurged(record, floorMs));
+      return record.wallMs <= floorMs || (isOnlyHinted && mayRevivePurgedValue(record, floorMs));
     });
     return replicasWithoutKey.length >= majority;
   }

@@ -42,7 +42,7 @@ type SiblingOptions = Omit<RequestOptions, 'context' | 'originalVersion' | 'onDo
 export interface SiblingsApi {
   /** The keys that keep siblings. Use this interface for these keys, and ordinary reads and writes for all other keys. */
   readonly keys: SiblingKeys;
-  /** True if every member can store expiry updates (core/siblings/expiry-updates.ts). */
+  /** True if every member can store expiry updates (core/siblings/sibling-expiry.ts). */
   readonly storesExpiryUpdates: boolean;
   read(request: SiblingOptions & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
   /** Replaces the siblings that the context covers. All other siblings are kept alongside the new value. */

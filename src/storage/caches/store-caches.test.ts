@@ -6,7 +6,7 @@ import { crc32 } from '../../core/bytes/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
-import { timeExpiryUpdate } from '../../core/record/expiry-update.ts';
+import { computeExpiryUpdateTimes } from '../../core/record/expiry-update.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { silentObserver } from '../../ports/observer.ts';
@@ -107,7 +107,7 @@ test('an expiry update does not revive a key whose delete has been evicted', asy
   const opened = await CachingStore.open(t);
   const { key, token, version } = old;
   const dot = { ...version.dot, wallMs: 3_000 };
-  const update = { key, dot, value: version.value, writeTimes: timeExpiryUpdate(old, 3_000) };
+  const update = { key, dot, value: version.value, writeTimes: computeExpiryUpdateTimes(old, 3_000) };
   await opened.store.merge(createRecord({ key: 'cache:old', wallMs: 1_500, tombstone: true }));
   await opened.caches.raiseCutoffs([{ prefix: 'cache:', cutMs: 2_000 }]);
   await opened.store.merge(encodeRecord(update, crc32, token));

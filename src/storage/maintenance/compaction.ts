@@ -249,7 +249,7 @@ class Compaction {
     const expiresAtMs = readEncodedExpiry(bytes, entry.payloadStart);
     if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
     const record = decodeRecord(entryPayload(entry, bytes), index.partitioner);
-    // An expiry update that has not arrived yet may extend the value, and a stub would delete it (core/siblings/expiry-updates.ts).
+    // An expiry update that has not arrived yet may extend the value, and a stub would delete it (core/siblings/sibling-expiry.ts).
     if (siblingKeys.has(record) && homes.getHome(record).kind === 'active-active') return undefined;
     const stub = createStub(record, checksum);
     return stub && replacePayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);

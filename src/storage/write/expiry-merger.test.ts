@@ -11,7 +11,7 @@ import { StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import { createStub } from '../../core/record/expired-stub.ts';
-import { mergeByWriteTimes, timeExpiryUpdate } from '../../core/record/expiry-update.ts';
+import { mergeByWriteTimes, computeExpiryUpdateTimes } from '../../core/record/expiry-update.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { contextForDot, contextForLww, emptyContext } from '../../core/siblings/causal-context.ts';
@@ -35,7 +35,7 @@ function writeAt(wallMs: number, text?: string, recordKey = key): StoredRecord {
 
 /** An expiry update of `record`. Its expiry time is a million more than its own time. */
 function expireAt(wallMs: number, record: StoredRecord): StoredRecord {
-  const [{ value }, writeTimes] = [record.version, timeExpiryUpdate(record, wallMs)];
+  const [{ value }, writeTimes] = [record.version, computeExpiryUpdateTimes(record, wallMs)];
   const fields = { key: record.key, dot: dotAt(wallMs), value, expiresAtMs: 1e6 + wallMs, writeTimes };
   return encodeRecord(fields, crc32, murmur3);
 }

@@ -12,7 +12,7 @@ import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import {
   applyEvictionCutoff,
-  mayBePurged,
+  mayRevivePurgedValue,
   mergeByWriteTimes,
   mergeIntoHint,
 } from '../../core/record/expiry-update.ts';
@@ -60,7 +60,7 @@ export class ExpiryMerger {
       if (!space.isReplicaSpace)
         return await appender.merge(space, stored ? mergeIntoHint(stored, record, checksum) : record);
       const version = stored
-        ? orderAgainstStored(record, stored, { path, floorMs: floors.tokenFloor(record.token), checksum })
+        ? chooseVersionToAppend(record, stored, { path, floorMs: floors.tokenFloor(record.token), checksum })
         : this.#admitToAbsentKey(record, path);
       return await appender.merge(space, version, path);
     }
@@ -94,7 +94,10 @@ export class ExpiryMerger {
  */
 export function checkValueNotPurged(record: StoredRecord, path: MergePath, floors: TombstoneFloors): void {
   if (!floors.isAuthoritative(partitionOf(record.token, floors.partitions))) return;
-  if ((path === 'write' || path === 'replay') && mayBePurged(record, floors.tokenFloor(record.token)))
+  if (
+    (path === 'write' || path === 'replay') &&
+    mayRevivePurgedValue(record, floors.tokenFloor(record.token))
+  )
     throw new StoreError(
       'STALE_VERSION',
       'the expiry was not changed, because the value has probably been deleted. Read the key, and repeat the command if the key still exists',
@@ -102,7 +105,7 @@ export function checkValueNotPurged(record: StoredRecord, path: MergePath, floor
 }
 
 /** Returns the version to append for a record without siblings: the record itself, or the winner under a dot that beats both. */
-export function orderAgainstStored(
+export function chooseVersionToAppend(
   record: StoredRecord,
   stored: StoredRecord,
   options: { readonly path: MergePath; readonly floorMs: number; readonly checksum: Checksum },

@@ -43,7 +43,7 @@ import { storageLimits } from '../storage-limits.ts';
 import type { LogReader } from '../read/log-reader.ts';
 import { countsTowardQuorum, type MergePath, type MergeResult } from '../store.ts';
 import type { Appender } from './appender.ts';
-import { checkValueNotPurged, orderAgainstStored } from './expiry-merger.ts';
+import { checkValueNotPurged, chooseVersionToAppend } from './expiry-merger.ts';
 
 export interface SiblingMergerOptions {
   readonly appender: Appender;
@@ -88,7 +88,9 @@ export class SiblingMerger {
       checkValueNotPurged(record, path, floors);
     // If neither record has siblings, the newest version wins as usual.
     if (hasNoStoredSiblings && !hasSiblings(record)) {
-      const version = existing ? orderAgainstStored(record, existing, { path, floorMs, checksum }) : record;
+      const version = existing
+        ? chooseVersionToAppend(record, existing, { path, floorMs, checksum })
+        : record;
       return await appender.merge(space, version, path);
     }
     if (hasNoStoredSiblings && !keepsSiblings && !involvesExpiryUpdate(record, existing))

@@ -14,7 +14,7 @@ import { createRecord, type RecordFields } from '../../../test/support/storage/s
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
-import { timeExpiryUpdate } from '../../core/record/expiry-update.ts';
+import { computeExpiryUpdateTimes } from '../../core/record/expiry-update.ts';
 import { nextHistory } from '../../core/record/history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { contextForDot } from '../../core/siblings/causal-context.ts';
@@ -314,7 +314,7 @@ test('a deleted value that survives only on an outdated disk is not merged', asy
 test('a hinted expiry update is not merged if the replicas have purged its key', async (t) => {
   const record = createRecord({ key: 'a', value: 'x', wallMs: 1_000 });
   const { key, token, version } = record;
-  const [dot, writeTimes] = [{ ...version.dot, wallMs: 3_000 }, timeExpiryUpdate(record, 3_000)];
+  const [dot, writeTimes] = [{ ...version.dot, wallMs: 3_000 }, computeExpiryUpdateTimes(record, 3_000)];
   const hint = encodeRecord({ key, dot, value: version.value, writeTimes }, crc32, token);
   assert.equal(await isMerged(t, { holderIds: [], syncedIds: ['n1', 'n2', 'n3'], hint }), false);
   assert.ok(await isMerged(t, { holderIds: [], syncedIds: [], hint }));

@@ -12,7 +12,7 @@ import {
   second,
   type TwoRegions,
 } from '../../../../test/support/sim/two-regions.ts';
-import { timeExpiryUpdate } from '../../../core/record/expiry-update.ts';
+import { computeExpiryUpdateTimes } from '../../../core/record/expiry-update.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { partitionOf } from '../../../core/ring/token.ts';
@@ -184,7 +184,7 @@ function withPurgedSession(
     await world.sleep(5 * second);
     network.partition(fallbackIds, usIds, 'hold');
     const { dot, value } = record.version;
-    const writeTimes = timeExpiryUpdate(record, coordinator.wallNow());
+    const writeTimes = computeExpiryUpdateTimes(record, coordinator.wallNow());
     const update = { key, value, context: dot, originalVersion: dot, writeTimes };
     assert.equal((await coordinator.put(update)).kind, 'stored');
     network.rejoin(replicaIds, usIds);

@@ -32,7 +32,7 @@ export function selectLatestUpdates(updates: readonly ExpiryUpdate[]): readonly 
 }
 
 /** Gives each sibling the expiry of its update, if it has one. */
-export function applyUpdates<Sibling extends { readonly dot: Dot; readonly expiresAtMs: number }>(
+export function applyExpiryUpdates<Sibling extends { readonly dot: Dot; readonly expiresAtMs: number }>(
   siblings: readonly Sibling[],
   updates: readonly ExpiryUpdate[],
 ): readonly Sibling[] {
