@@ -1,12 +1,14 @@
 /**
  * Scenario: Redis clients in two regions, while faults strike in both. The link fails, and `us` takes over two key prefixes by force, one
  * after the other. Only clients of `eu` append to the lists under those prefixes, during the partition and after it. Clients of `us` run
- * updates that change nothing. Meanwhile clients of both regions keep active-active sessions (`session-workload.ts`).
+ * updates that change nothing. Meanwhile clients of both regions keep active-active sessions (`session-workload.ts`). In most runs, both
+ * regions also write the same keys during the partition (`conflict-workload.ts`), and these keys change their home again soon after it.
  *
  * At the end each list must hold every acknowledged entry once, in order, and no deleted session may have returned.
  */
 
 import type { Violation } from '../checkers/violation.ts';
+import { ConflictWorkload } from '../clients/conflict-workload.ts';
 import { History } from '../clients/history.ts';
 import { classifyReply, type MixedCluster } from '../clients/mixed-client.ts';
 import { SessionWorkload } from '../clients/session-workload.ts';
@@ -19,7 +21,7 @@ import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { RegionPair } from './region-pair.ts';
 import { toViolations } from './fault-phase.ts';
 
-const coveragePoints = ['failover.second-prefix', 'failover.sessions'];
+const coveragePoints = ['failover.second-prefix', 'failover.sessions', 'failover.moved-again'];
 
 const second = 1_000_000;
 const durationMicros = 30 * second;
@@ -30,6 +32,7 @@ const lists = [
   { key: 'order:quiet', pauseMicrosMax: 10 * second },
   { key: 'cart:quiet', pauseMicrosMax: 6 * second },
 ];
+const conflictPrefix = 'order:conflict:';
 const sessionPrefix = 'session:';
 const sessionCount = 30;
 const attemptsMax = 40;
@@ -62,10 +65,19 @@ async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
     await sessionWorkload.runMultiRegionSession([euClients, usClients], sessionPrefix, random);
   };
   const writers = lists.map((list) => new ListWriter(list, random.fork(list.key)));
+  const conflictWorkload = new ConflictWorkload(conflictPrefix, {
+    newHome: usClients,
+    formerHome: euClients,
+  });
+  const runFailover = async (): Promise<void> => {
+    await failOver(run, regionPair);
+    if (random.fork('conflicts').below(4) === 0) regionPair.heal();
+    else await healAfterConflicts(run, regionPair, conflictWorkload);
+  };
   const faultCount = await regionPair.runUnderFaults(
     () =>
       Promise.all([
-        failOver(run, regionPair),
+        runFailover(),
         ...writers.flatMap((writer) => [writer.runAppends(euClients), writer.runNoOpUpdates(usClients)]),
         ...Array.from({ length: isActiveActive ? sessionCount : 0 }, runSession),
       ]),
@@ -77,6 +89,7 @@ async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
       ...toViolations('failovers-come-to-rest', errors),
       ...(await Promise.all(writers.map((writer) => writer.check(usClients)))).flat(),
       ...(await sessionWorkload.check(euClients, () => false)),
+      ...(await conflictWorkload.check()),
       ...(await regionPair.mixedLoad.check()),
     ],
     operations: sessionWorkload.sessions.length + writers.reduce((sum, { sentCount }) => sum + sentCount, 0),
@@ -89,7 +102,7 @@ async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
 async function changeHome(
   { world }: ScenarioRun,
   cluster: SimCluster,
-  [prefix, home]: readonly [prefix: string, home: 'us' | 'any'],
+  [prefix, home]: readonly [prefix: string, home: 'us' | 'eu' | 'any'],
 ): Promise<boolean> {
   const random = world.random.fork(`home of ${prefix}`);
   const client = new SimClient({ world, history: new History(), random });
@@ -126,7 +139,35 @@ async function failOver(run: ScenarioRun, regionPair: RegionPair): Promise<void>
     if (didFailOver && prefix !== prefixes[0]) world.coverage.count('failover.second-prefix');
     await world.sleep(random.skewed(0, 5 * second));
   }
+}
+
+/**
+ * Runs the conflicting writes while all replicas of a partition are cut off from the rest of their region, which then stores only hints.
+ * Then heals the link while nodes that may hold those hints are cut off, and changes the keys' home again.
+ */
+async function healAfterConflicts(
+  run: ScenarioRun,
+  regionPair: RegionPair,
+  workload: ConflictWorkload,
+): Promise<void> {
+  const { world, plan } = run;
+  const { eu, us } = regionPair;
+  const random = regionPair.random.fork('hints');
+  const { nodes, network, placement } = random.pick([us, us, eu]);
+  const targetIds = placement.replicaIds(random.below(plan.partitions));
+  const connectedIds = nodes.map(({ id }) => id).filter((id) => !targetIds.includes(id));
+  const holderIds = connectedIds.slice(0, plan.quorum.w);
+  const otherIds = [...targetIds, ...connectedIds.slice(holderIds.length)];
+  network.partition(targetIds, connectedIds);
+  await workload.run(random);
+  network.rejoin(targetIds, connectedIds);
+  network.partition(holderIds, otherIds);
   regionPair.heal();
+  const [didMove] = await Promise.all([
+    changeHome(run, us, [conflictPrefix, random.pick(['any', 'eu'] as const)]),
+    world.sleep(random.between(5 * second, 15 * second)).then(() => network.rejoin(holderIds, otherIds)),
+  ]);
+  if (didMove) world.coverage.count('failover.moved-again');
 }
 
 /** Waits until the failovers are reconciled, and both regions hold the same versions. */
@@ -136,7 +177,11 @@ async function waitForReconciliation(regionPair: RegionPair): Promise<readonly s
     // Faults may have kept the initial sync from finishing until now.
     if (nodes.some(({ api }) => api?.readiness().read !== true)) return false;
     const homes = nodes.map(({ api }) => JSON.stringify(api?.members.record.regions?.homes));
-    return new Set(homes).size === 1 && !/isReconciling|filling/.test(homes.join()) && regionPair.areInSync();
+    return (
+      new Set(homes).size === 1 &&
+      !/isReconciling|ending|stopped|filling/.test(homes.join()) &&
+      regionPair.areInSync()
+    );
   };
   return (await regionPair.eu.waitUntil(isDone, convergeTimeoutMicros, retryMicros))
     ? []
