@@ -23,9 +23,10 @@ export function createPlannedCluster(
   {
     groups = [],
     caches,
+    siblings = [siblingPrefix],
     namePrefix = 'n',
     network,
-  }: Pick<NodeConfig, 'groups' | 'caches'> & {
+  }: Pick<NodeConfig, 'groups' | 'caches' | 'siblings'> & {
     /** The prefix of the node names. */
     readonly namePrefix?: string;
     /** An existing cluster's network to share, so that the two clusters can be linked as regions. */
@@ -60,7 +61,7 @@ export function createPlannedCluster(
       valueBytesMax: 1 << 20,
       timing: plan.timing,
       hintedHandoff: plan.hintedHandoff,
-      siblings: [siblingPrefix],
+      siblings,
       groups,
       ...(caches === undefined ? {} : { caches }),
       ...(startsAtFirstLevel ? { foundingLevel: firstLevel } : {}),

@@ -3,6 +3,7 @@
  * between them. Faults are injected in both while clients run, and the regions are partitioned from each other, sometimes for minutes.
  */
 
+import type { NodeConfig } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
 import { FaultInjector } from '../fault-injector.ts';
@@ -33,15 +34,16 @@ export class RegionPair {
   readonly #world: World;
   readonly #plan: SwarmPlan;
 
-  constructor({ world, plan, openStore }: ScenarioRun) {
+  constructor({ world, plan, openStore }: ScenarioRun, settings: Pick<NodeConfig, 'siblings'> = {}) {
     this.#world = world;
     this.#plan = plan;
     this.random = world.random.fork('regions');
-    this.eu = createPlannedCluster(world, plan, openStore, { namePrefix: 'e', ...mixedCacheConfig(plan) });
+    const config = { ...settings, ...mixedCacheConfig(plan) };
+    this.eu = createPlannedCluster(world, plan, openStore, { namePrefix: 'e', ...config });
     this.us = createPlannedCluster(world, plan, openStore, {
       namePrefix: 'u',
       network: this.eu.network,
-      ...mixedCacheConfig(plan),
+      ...config,
     });
     this.mixedLoad = new MixedLoad({ world, plan, cluster: this.eu });
   }

@@ -21,3 +21,9 @@ test('two regions converge after partitions and crashes, and either may lose its
   const paths = ['regions.follower-lost-all', 'regions.home-lost', 'regions.fetched'];
   await coverRarePaths(plan, { paths, firstSeed: 24 });
 });
+
+test('expiry updates of active-active keys with siblings undo no delete or write', async () => {
+  const workload = { ...benchmarkPlan.workload, operationsPerClient: 2, expiryPerMillion: 200_000 };
+  const plan = regions.adaptPlan({ ...benchmarkPlan, nodes: 3, faults: noFaults, workload });
+  await coverRarePaths(plan, { paths: ['regions.stale-expiry-update'], firstSeed: 2 });
+});

@@ -1,7 +1,8 @@
 /**
  * Scenario: clients write in one of two regions and read in both, while nodes crash and the regions are partitioned (`region-pair.ts`). The
  * region that accepts writes is the home region, and the other is its follower. In half of the runs some keys become active-active during
- * the run, and clients write them in both regions.
+ * the run, and clients write them in both regions. If the plan has many expiring values, clients also update the expiry of active-active
+ * keys that keep siblings (`cart-workload.ts`).
  *
  * Afterwards the follower may lose some or all of its disks. Alternatively, the home region is lost, and clients fail over to the follower.
  * The former home region then restarts on its old disks. Its nodes must exit, because the region has been removed. Finally the region
@@ -19,6 +20,7 @@ import { checkLiveness } from '../checkers/liveness.ts';
 import { checkFollowerMonotonicReads } from '../checkers/follower-monotonic-reads.ts';
 import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 import { checkReplicasConverge } from '../checkers/replicas-converge.ts';
+import { cartPrefix, CartWorkload } from '../clients/cart-workload.ts';
 import { attributePurgedDeletes } from '../clients/purged-deletes.ts';
 import { returnedDot, History, type Operation, type ReadOperation } from '../clients/history.ts';
 import { RegionClients } from '../clients/region-clients.ts';
@@ -26,10 +28,12 @@ import { SimClient } from '../clients/sim-client.ts';
 import { keyNames, runWorkload } from '../clients/workload.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { formatDot } from '../../core/record/dot.ts';
+import { latestLevel } from '../../core/ring/cluster-level.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { isSloppy, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
+import { connectClients } from './mixed-load.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { RegionPair } from './region-pair.ts';
@@ -44,12 +48,15 @@ const coveragePoints = [
   'regions.sent',
   'regions.freed',
   'regions.reached',
+  'regions.stale-expiry-update',
 ];
 
 /** What is lost after the fault injection phase. Each run picks one entry at random. */
 const lossKinds = ['follower', 'none', 'home', 'none', 'some disks', 'none', 'none', 'none'] as const;
 const convergeTimeoutMicros = 60_000_000;
 const exitTimeoutMicros = 60_000_000;
+/** The cart workload runs if at least this share of the plan's writes has an expiry. */
+const cartsExpiryPerMillionMin = 200_000;
 
 export const regions: Scenario = { name: 'regions', coveragePoints, adaptPlan, runScenario };
 
@@ -66,6 +73,7 @@ async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
   const scenario = new RegionScenario(run);
   const { eu, us } = scenario;
   const errors = await scenario.link();
+  const carts = await scenario.setUpCarts();
   const followerHistory = new History();
   const activeActiveRandom = world.random.fork('free keys');
   const activeActivePrefix =
@@ -85,6 +93,7 @@ async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
   const faultCount = await scenario.runUnderFaults(() =>
     Promise.all([
       runWorkload({ world, cluster: eu, workload, history }),
+      carts?.run(),
       ...(activeActivePrefix === undefined
         ? [scenario.runReads(us, followerHistory)]
         : [
@@ -129,6 +138,7 @@ async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
     violations: [
       ...(await scenario.check(checkInput)),
       ...(home === eu ? await scenario.mixedLoad.check() : []),
+      ...(carts !== undefined && loss === 'none' ? await carts.check() : []),
     ],
     operations: history.operations.length,
     acknowledged: history.operations.filter(({ end }) => end?.outcome.kind === 'stored').length,
@@ -136,14 +146,38 @@ async function runScenario(run: ScenarioRun): Promise<ScenarioReport> {
   };
 }
 
+function hasCarts({ workload }: SwarmPlan): boolean {
+  return workload.expiryPerMillion >= cartsExpiryPerMillionMin;
+}
+
 class RegionScenario extends RegionPair {
   readonly #world: World;
   readonly #plan: SwarmPlan;
 
   constructor(run: ScenarioRun) {
-    super(run);
+    super(run, hasCarts(run.plan) ? { siblings: [cartPrefix] } : {});
     this.#world = run.world;
     this.#plan = run.plan;
+  }
+
+  /** Makes the carts active-active. Resolves to their workload, or to undefined if this run has none. */
+  async setUpCarts(): Promise<CartWorkload | undefined> {
+    const [world, plan, clusters] = [this.#world, this.#plan, [this.eu, this.us]];
+    if (!hasCarts(plan)) return undefined;
+    await this.makeActiveActive(cartPrefix.prefix, world.random.fork('home of carts'));
+    const key = new TextEncoder().encode(cartPrefix.prefix);
+    const isReady = (): boolean =>
+      clusters
+        .flatMap(({ nodes }) => nodes)
+        .every(({ api }) => api?.isActiveActive(key) === true && api.members.record.level === latestLevel);
+    if (!(await this.eu.waitUntil(isReady, convergeTimeoutMicros))) return undefined;
+    return new CartWorkload(
+      world,
+      clusters.map((cluster, index) => ({
+        cluster,
+        redis: connectClients({ world, plan, cluster }, { randomLabel: `clients of carts ${index}` }),
+      })),
+    );
   }
 
   /** Makes the keys with this prefix active-active, retrying until enough nodes are available. */
