@@ -66,14 +66,29 @@ export class LogReader {
     const table = space.table(token);
     const firstSlot = this.#firstVisibleSlot(space, table, table.find(token));
     if (firstSlot < 0) return undefined;
-    // The usual case: one small entry, read synchronously.
-    if (table.lengthAt(firstSlot) <= synchronousReadBytesMax && table.findNext(firstSlot) < 0) {
-      const cached = this.#readFromTail(space, key, token, firstSlot);
-      if (cached !== undefined) return cached;
-      const record = this.#readFromDisk(space, token, firstSlot);
-      return record.hasKey(key) ? record : undefined;
+    return isSingleSmallEntry(table, firstSlot)
+      ? this.#readSync(space, key, token, firstSlot)
+      : this.#getFromCandidates(space, key, token, firstSlot);
+  }
+
+  /** Like `get`, but returns undefined unless the record can be read without waiting. */
+  peek(space: KeySpace, key: Uint8Array, token: Token): StoredRecord | undefined {
+    const table = space.table(token);
+    const slot = this.#firstVisibleSlot(space, table, table.find(token));
+    if (slot < 0 || !isSingleSmallEntry(table, slot)) return undefined;
+    try {
+      return this.#readSync(space, key, token, slot);
+    } catch {
+      // The entry is now marked as corrupt, and `get` reports the error.
+      return undefined;
     }
-    return this.#getFromCandidates(space, key, token, firstSlot);
+  }
+
+  #readSync(space: KeySpace, key: Uint8Array, token: Token, slot: number): StoredRecord | undefined {
+    const cached = this.#readFromTail(space, key, token, slot);
+    if (cached !== undefined) return cached;
+    const record = this.#readFromDisk(space, token, slot);
+    return record.hasKey(key) ? record : undefined;
   }
 
   async #getFromCandidates(
@@ -315,4 +330,9 @@ export class LogReader {
       throw error;
     }
   }
+}
+
+/** The usual case, which is read synchronously: the token has one entry, and that entry is small. */
+function isSingleSmallEntry(table: PartitionIndex, slot: number): boolean {
+  return table.lengthAt(slot) <= synchronousReadBytesMax && table.findNext(slot) < 0;
 }

@@ -108,6 +108,14 @@ test('the last write wins, with its last expiry, however records are ordered, re
   await fc.assert(property, { numRuns: 200, seed: 1 });
 });
 
+test('an expiry update does not undo a delete that precedes it in the same run', async (t) => {
+  const { store } = await openStore(t);
+  const value = writeAt(10, 'in');
+  await store.merge(value);
+  await store.mergeRun(buildRun([writeAt(20), expireAt(30, value)], crc32), 'handoff');
+  assert.equal(describeRecord(await store.get(key, token)), 'absent');
+});
+
 test('a delete that has outranked an expiry update survives a restart from the log', async (t) => {
   const { store, harness } = await openStore(t);
   const value = writeAt(10, 'in');

@@ -66,6 +66,18 @@ export class ExpiryMerger {
     }
   }
 
+  /**
+   * Whether `record` can be appended like an ordinary write, provided that this happens synchronously. That is the usual case: it follows
+   * the stored version both by its dot and by its write times.
+   */
+  followsStored(space: KeySpace, record: StoredRecord): boolean {
+    const { appender, reader, checksum } = this.#options;
+    if (appender.newestVersion(space, record) === undefined) return false;
+    const stored = appender.stagedRecord(record, space) ?? reader.peek(space, record.key, record.token);
+    if (stored === undefined || hasSiblings(stored)) return false;
+    return mergeByWriteTimes(stored, record, checksum) === record;
+  }
+
   #admitToAbsentKey(record: StoredRecord, path: MergePath): StoredRecord {
     const { index, floors, checksum } = this.#options;
     checkValueNotPurged(record, path, floors);

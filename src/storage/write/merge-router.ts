@@ -50,8 +50,29 @@ export class MergeRouter {
   /** See `Store.mergeRun`. */
   mergeRun(run: EntryRun, path: MergePath): Promise<MergeOutcomes> {
     const { records } = run;
-    if (records.some((record) => this.#findMerger(record, path) !== undefined))
-      return this.#mergeMixedRun(run, path);
+    if (!records.some((record) => this.#findMerger(record, path) !== undefined))
+      return this.#mergeRegularRun(run, path);
+    const isRegular = this.#findRegular(records, path);
+    return isRegular.includes(false)
+      ? this.#mergeMixedRun(run, isRegular, path)
+      : this.#mergeRegularRun(run, path);
+  }
+
+  /** For each record of a run, whether its dot decides the merge. An earlier record of the run may change the stored version of its key. */
+  #findRegular(records: readonly StoredRecord[], path: MergePath): readonly boolean[] {
+    const { replicaSpace } = this.#options.index;
+    const seenTokens = new Set<number>();
+    return records.map((record) => {
+      const isFirst = !seenTokens.has(record.token.low);
+      seenTokens.add(record.token.low);
+      const merger = this.#findMerger(record, path);
+      if (merger !== this.#expiryMerger) return merger === undefined;
+      return isFirst && path !== 'replay' && this.#expiryMerger.followsStored(replicaSpace, record);
+    });
+  }
+
+  #mergeRegularRun(run: EntryRun, path: MergePath): Promise<MergeOutcomes> {
+    const { records } = run;
     const pendingOutcomes = this.#options.appender.mergeRun(run, path);
     if (!this.#options.homes.hasActiveActiveKeys) return pendingOutcomes;
     return pendingOutcomes.then((outcomes) => this.#recheckLosers(records, outcomes, path));
@@ -93,12 +114,17 @@ export class MergeRouter {
   }
 
   /** Merges a run in which some records need the stored record. */
-  async #mergeMixedRun({ records, pages }: EntryRun, path: MergePath): Promise<MergeOutcomes> {
+  async #mergeMixedRun(
+    { records, pages }: EntryRun,
+    isRegular: readonly boolean[],
+    path: MergePath,
+  ): Promise<MergeOutcomes> {
     const { index, checksum } = this.#options;
-    const isRegular = records.map((record) => this.#findMerger(record, path) === undefined);
     const regularRecords = records.filter((_, position) => isRegular[position]);
     const [regularOutcomes, otherOutcomes] = await Promise.all([
-      regularRecords.length === 0 ? [] : this.mergeRun(buildRun(regularRecords, checksum, pages), path),
+      regularRecords.length === 0
+        ? []
+        : this.#mergeRegularRun(buildRun(regularRecords, checksum, pages), path),
       Promise.all(
         records
           .filter((_, position) => isRegular[position] === false)
