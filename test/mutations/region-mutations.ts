@@ -304,14 +304,6 @@ export const regionMutations: readonly Mutation[] = [
     tests: ['src/replica/regions/failover-rebuilds.test.ts'],
   },
   {
-    name: 'region-hints-outlast-rebuilds',
-    guarantee: 'a hint from the time of a failover is kept until a round has compared it',
-    file: 'src/replica/repair/replay-writes.ts',
-    find: ' || homes?.isFromFailoverPeriod(write) === true',
-    replace: '',
-    tests: ['src/replica/regions/failover-rebuilds.test.ts'],
-  },
-  {
     name: 'region-moves-wait-for-hints',
     guarantee: 'a prefix changes its home only once the hints of its failover are delivered',
     file: 'src/replica/regions/regions-service.ts',

@@ -187,14 +187,6 @@ export class HomeRegions {
     return wasAdoptedHere === this.wasWrittenHere(write) ? takeover : undefined;
   }
 
-  /** Whether this region took over the key by force, and made this write while the former home region could still write the key. */
-  isFromFailoverPeriod(write: KeyBytes & Pick<StoredRecord, 'wallMs'>): boolean {
-    const entry = this.#findEntry(write);
-    if (entry?.home !== localHome || entry.hadUpToMs === undefined || write.wallMs <= entry.sinceMs)
-      return false;
-    return entry.isReconciling === true || write.wallMs <= (this.#regions?.failoverEndMs ?? 0);
-  }
-
   /** Whether the key is active-active, but still had a home region when this version was written. */
   predatesActiveActive(version: KeyBytes & Pick<StoredRecord, 'wallMs'>): boolean {
     return (

@@ -100,7 +100,7 @@ export async function replayWrites(
   { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
   writes: readonly StoredRecord[],
 ): Promise<RefusalsByRecord> {
-  const { config, placement, consensus, groupKeys, homes, rpc, clock, checksum } = nodeContext;
+  const { config, placement, consensus, groupKeys, rpc, clock, checksum } = nodeContext;
   const replicaSetOf = ({ token }: StoredRecord): ReplicaSet =>
     getReplicaSet(placement, partitionOf(token, placement.partitions));
   const replies = await sendToReplicas(nodeContext, writes, replicaSetOf);
@@ -128,9 +128,7 @@ export async function replayWrites(
         plainWriteQuorum(config.quorum);
     // If the key has joined a key group, clients read the key from the group's record. The write must
     // then always go through `consensus.replay`.
-    // So must a write from the time of a failover, which a rebuild could still overwrite with the former home region's version.
-    const needsRound = groupKeys.has(write) || homes?.isFromFailoverPeriod(write) === true;
-    if (!needsRound && targetRefusal !== 'AGREED') {
+    if (!groupKeys.has(write) && targetRefusal !== 'AGREED') {
       if (isDurable || !canDeleteCopy(targetRefusal)) return targetRefusal;
       if (!refusals.includes('AGREED') && !refusals.includes('STALE_VERSION')) return 'QUORUM_NOT_MET';
     }
