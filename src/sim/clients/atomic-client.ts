@@ -19,7 +19,7 @@ const newCoordinatorOneIn = 20;
 
 export interface AtomicRun {
   readonly world: World;
-  readonly cluster: Pick<SimCluster, 'nodes' | 'waitUntil'>;
+  readonly cluster: Pick<SimCluster, 'nodes' | 'network' | 'waitUntil'>;
   readonly history: History;
   /**
    * For each key or key group, the coordinator that all clients currently use for its updates. Undefined if every update goes to a random

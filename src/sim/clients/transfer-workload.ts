@@ -23,6 +23,7 @@ import { checkUpdatesLinearizable, type ListOperation } from '../checkers/update
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { tinyPageLimits } from '../plans/planned-cluster.ts';
 import { AtomicClient, encodeEntry, decodeList, type AtomicRun } from './atomic-client.ts';
+import { repeatUntilDone } from './repeat-until-done.ts';
 import { SimClient } from './sim-client.ts';
 
 /**
@@ -70,8 +71,9 @@ export class TransferWorkload {
       for (let account = 0; account < accountCount; account++) {
         const key = bankKey(bank, `account ${account}`);
         const openAccount = (api: NodeApi): Promise<UpdateOutcome<undefined>> => api.update({ key, decide });
-        while ((await client.call(world.random.pick(cluster.nodes), openAccount)).kind !== 'done')
-          await world.sleep(openRetryMicros);
+        await repeatUntilDone(this.#run, openRetryMicros, async () => {
+          return (await client.call(world.random.pick(cluster.nodes), openAccount)).kind === 'done';
+        });
       }
     }
   }

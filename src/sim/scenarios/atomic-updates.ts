@@ -22,6 +22,7 @@ import {
   decodeList,
   type AtomicRun,
 } from '../clients/atomic-client.ts';
+import { repeatUntilDone } from '../clients/repeat-until-done.ts';
 import { addKeyGroup } from '../clients/add-key-group.ts';
 import { keyName } from '../clients/workload.ts';
 import { createPlannedCluster, tinyPageLimits } from '../plans/planned-cluster.ts';
@@ -198,7 +199,11 @@ export class ListClient {
 
   /** Repeats an operation until it succeeds. */
   async performUntilDone(key: string, kind: ListOperation['kind']): Promise<void> {
-    while ((await this.perform(key, kind)).endMicros === undefined) await this.#run.world.sleep(1_000_000);
+    await repeatUntilDone(
+      this.#run,
+      1_000_000,
+      async () => (await this.perform(key, kind)).endMicros !== undefined,
+    );
   }
 
   async perform(key: string, kind: ListOperation['kind']): Promise<ListOperation> {

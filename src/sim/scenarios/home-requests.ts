@@ -174,7 +174,7 @@ class CrossRegionLists {
     return new ListClient(
       {
         ...this.#run,
-        cluster: { nodes, waitUntil },
+        cluster: { nodes, network: this.#regionPair.eu.network, waitUntil },
         operations,
         coordinators: undefined,
         sendUpdate,
