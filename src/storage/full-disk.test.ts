@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import { crc32 } from '../core/bytes/crc32.ts';
+import type { NodeId } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { NewPages, encodeVersionId } from '../core/btree/page-id.ts';
 import { noPages, BTree } from '../core/btree/btree.ts';
@@ -70,6 +71,27 @@ async function fill(store: LogStore, from = 0): Promise<number> {
 }
 
 describe('a full disk of constant size', () => {
+  test('removes hints although its reserve is too small for all removals at once', async () => {
+    const full = new FullDisk();
+    const store = await full.open();
+    const target = 'n2' as NodeId;
+    const hints: StoredRecord[] = [];
+    while (store.status().state === 'open') {
+      const hint = valueOf(hints.length);
+      await store.putHint(target, hint).then(
+        () => hints.push(hint),
+        () => undefined,
+      );
+    }
+    for (let pass = 0; pass < 40 && store.hints().length > 0; pass++) {
+      await Promise.allSettled(hints.map((hint) => store.removeHint(target, hint)));
+      await full.beat(store);
+    }
+    await full.beat(store, 5);
+    assert.deepEqual([store.hints(), store.status().state], [[], 'open']);
+    await store.close();
+  });
+
   test('accepts deletes while it refuses values, and deletes alone make it writable again', async () => {
     const full = new FullDisk();
     const store = await full.open();
