@@ -29,7 +29,6 @@ async function start(): Promise<{ store: LogStore; replica: Replica; counters: C
   const store = await openTestStore(new SimDisk());
   const counters = silentCounters();
   const closedTimestamp = {
-    closedMs,
     check: (timestamp: number): void => {
       if (timestamp <= closedMs) throw new StoreError('STALE_VERSION', 'promised away');
     },

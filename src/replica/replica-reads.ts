@@ -15,11 +15,9 @@ import { replicaLimits } from './replica-limits.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { partitionOfHighBits } from '../core/ring/token.ts';
-import { mayRevivePurgedValue } from '../core/record/expiry-update.ts';
 import { hasOnlyExpiryUpdates } from '../core/siblings/sibling-record.ts';
 import type { GetRequest, ReplicaRecords } from '../protocol/messages.ts';
 import type { Store } from '../storage/store.ts';
-import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
 
 /** The empty set of non-authoritative key indexes, shared by nearly all replies. */
 const noIndexes: ReadonlySet<number> = new Set();
@@ -33,7 +31,6 @@ export interface ReplicaReadsOptions {
   readonly owns: (partition: number) => boolean;
   /** True if this node still has every write that it acknowledged in the partition. Called only for partitions that this node owns. */
   readonly isAuthoritative: (partition: number) => boolean;
-  readonly closedTimestamp: Pick<ClosedTimestamp, 'closedMs'>;
   /** Called with the error of each failed read. */
   readonly onReadError: (error: unknown) => void;
 }
@@ -145,12 +142,8 @@ export class ReplicaReads {
     position: number,
     result: RecordsBuilder,
   ): Promise<StoredRecord | undefined> {
-    const { store, closedTimestamp } = this.#options;
-    const storedHint = await store.findHint(keyView(key), key.token);
-    // Only a replica can tell whether an expiry update still has a key to apply to. This node may have missed the latest floor, but no floor
-    // is above its closed timestamp.
-    const hint =
-      storedHint && mayRevivePurgedValue(storedHint, closedTimestamp.closedMs) ? undefined : storedHint;
+    const { store } = this.#options;
+    const hint = await store.findHint(keyView(key), key.token);
     // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
     if (hint !== undefined && hint.wallMs > store.evictionCutoffFor(hint) && !hasOnlyExpiryUpdates(hint))
       return hint;

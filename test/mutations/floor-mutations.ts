@@ -63,8 +63,8 @@ export const floorMutations: readonly Mutation[] = [
     name: 'floor-below-oldest-hint',
     guarantee: 'a floor stays below the oldest hint that anybody keeps',
     file: 'src/core/floor/floor-decision.ts',
-    find: 'oldestHint.wallMs - 1 < floorMs',
-    replace: 'oldestHint.wallMs - 1 < -floorMs',
+    find: 'hintReorderMsMax <= floorMs',
+    replace: 'hintReorderMsMax <= -floorMs',
     tests: ['src/core/floor/floor-decision.test.ts'],
   },
   {

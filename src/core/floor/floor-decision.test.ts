@@ -15,12 +15,22 @@ describe('the floor may rise', () => {
     assert.deepEqual(target, { kind: 'up-to', floorMs: 300, limitedBy: 'a write in flight at n2' });
   });
 
-  test('to below the oldest hint that any member keeps', () => {
+  test('to below every write that the oldest hint of any member may hold', () => {
     const target = computeFloorTarget([
-      { node: n1, closedTimestampMs: 500, oldestHint: { target: n3, wallMs: 300 }, foreignPartitions: [] },
-      { node: n2, closedTimestampMs: 400, oldestHint: { target: n1, wallMs: 350 }, foreignPartitions: [] },
+      {
+        node: n1,
+        closedTimestampMs: 50_000,
+        oldestHint: { target: n3, wallMs: 30_000 },
+        foreignPartitions: [],
+      },
+      {
+        node: n2,
+        closedTimestampMs: 40_000,
+        oldestHint: { target: n1, wallMs: 35_000 },
+        foreignPartitions: [],
+      },
     ]);
-    assert.deepEqual(target, { kind: 'up-to', floorMs: 299, limitedBy: 'a hint on n1 for n3' });
+    assert.deepEqual(target, { kind: 'up-to', floorMs: 24_999, limitedBy: 'a hint on n1 for n3' });
   });
 
   test('not while any member is silent', () => {

@@ -10,6 +10,7 @@
 import type { NodeId } from '../config.ts';
 import { formatRoughDuration } from '../text/format-duration.ts';
 import { equalHashes, type RangeHash } from '../merkle/range-hash.ts';
+import { hintReorderMsMax } from './tombstone-floor.ts';
 
 /** A member's reply. `closedTimestampMs` is undefined if the member did not reply. */
 export type MemberReply =
@@ -46,8 +47,8 @@ export function computeFloorTarget(replies: readonly MemberReply[]): FloorTarget
       limitedBy = `a write in flight at ${reply.node}`;
     }
     const { oldestHint, node } = reply;
-    if (oldestHint !== undefined && oldestHint.wallMs - 1 < floorMs) {
-      floorMs = oldestHint.wallMs - 1;
+    if (oldestHint !== undefined && oldestHint.wallMs - hintReorderMsMax <= floorMs) {
+      floorMs = oldestHint.wallMs - hintReorderMsMax - 1;
       limitedBy = `a hint on ${node} for ${oldestHint.target}`;
     }
   }

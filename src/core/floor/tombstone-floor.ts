@@ -13,6 +13,12 @@ import type { VersionFingerprint } from '../record/record.ts';
 /** The initial floor: all versions lie above it. */
 export const noFloorMs = 0;
 
+/**
+ * How much older than a stored hint a record may be, and still be merged into that hint (storage/write/hint-merge.ts). The floor stays this
+ * far below the oldest hint. It covers concurrent writes, and a write that is hinted only after its RPC to a replica has timed out.
+ */
+export const hintReorderMsMax = 5_000;
+
 /** Whether a version's timestamp is at or below the floor. */
 export function isBelowFloor(version: Pick<VersionFingerprint, 'dot'>, floorMs: number): boolean {
   return version.dot.wallMs <= floorMs;

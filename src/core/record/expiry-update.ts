@@ -10,6 +10,7 @@
  * their replicas differ.
  */
 
+import { equalBytes } from '../bytes/bytes.ts';
 import type { Checksum } from '../bytes/crc32.ts';
 import { compareTimes, hlcCounterMax, nextTime, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { lastWriteTime } from './history.ts';
@@ -59,9 +60,35 @@ export function mergeIntoHint(hint: StoredRecord, record: StoredRecord, checksum
   return restamp(record, compareTimes(valueWritten, hint) > 0 ? valueWritten : hint, checksum);
 }
 
+/** Whether two records carry values that were written at the same time. */
+export function hasSameValueTime(left: StoredRecord, right: StoredRecord): boolean {
+  return compareTimes(resolveWriteTimes(left).valueWritten, resolveWriteTimes(right).valueWritten) === 0;
+}
+
+/** Whether two records are the same expiry update, although one of them may have been restamped. */
+export function isSameExpiryUpdate(left: StoredRecord, right: StoredRecord): boolean {
+  if (!isExpiryUpdate(left) || outranks(left, right) || outranks(right, left)) return false;
+  return left.expiresAtMs === right.expiresAtMs && equalBytes(left.version.value, right.version.value);
+}
+
 /** Whether the value of an expiry update is so old that it may have been deleted, and its tombstone purged. */
 export function mayRevivePurgedValue(record: StoredRecord, floorMs: number): boolean {
   return isExpiryUpdate(record) && resolveWriteTimes(record).valueWritten.wallMs < floorMs;
+}
+
+/**
+ * The hints of one key as reads may see them. Whoever reads a hint may pass it on, and that copy may arrive after a delete has been purged.
+ * So an expiry update is shown only under the timestamp of its value, and only if one of the hints keeps the floor below that timestamp.
+ */
+export function selectReadableHints(hints: readonly StoredRecord[], checksum: Checksum): StoredRecord[] {
+  const oldestMs = Math.min(...hints.map(({ wallMs }) => wallMs));
+  return hints
+    .filter((hint) => !mayRevivePurgedValue(hint, oldestMs))
+    .map((hint) =>
+      mayRevivePurgedValue(hint, hint.wallMs)
+        ? restamp(hint, resolveWriteTimes(hint).valueWritten, checksum)
+        : hint,
+    );
 }
 
 /**

@@ -186,6 +186,12 @@ export class ReadTally {
     this.add({ from, isAuthoritative: true, fingerprint: isNewer ? reportedVersion : version });
   }
 
+  /** Counts a node's reply as the newest version, because it has the same content under another dot. */
+  markUpToDate(from: NodeId): void {
+    const reply = this.#replies.get(from);
+    if (reply !== undefined) this.#replies.set(from, { ...reply, fingerprint: this.#newest });
+  }
+
   /**
    * Forgets a version that a replica refused because the version is older than the tombstone floor. Replies with that version are
    * then treated as empty and non-authoritative.

@@ -87,8 +87,13 @@ export function hasValueOf({ siblings }: SiblingState, time: HlcTime): boolean {
   return siblings.some(({ dot }) => compareTimes(dot, time) === 0);
 }
 
-function isStaleCopy({ dot }: Sibling, state: SiblingState): boolean {
-  return dot.actor === restampActor && coversTime(state.causalContext, dot) && !hasValueOf(state, dot);
+/** Whether a sibling is the copy that an expiry update has made of its value. */
+export function isCopy({ dot }: Sibling): boolean {
+  return dot.actor === restampActor;
+}
+
+function isStaleCopy(sibling: Sibling, state: SiblingState): boolean {
+  return isCopy(sibling) && coversTime(state.causalContext, sibling.dot) && !hasValueOf(state, sibling.dot);
 }
 
 function hasSibling({ siblings }: Pick<SiblingState, 'siblings'>, dot: Dot): boolean {

@@ -18,8 +18,9 @@ import type { ReplicaTable } from '../../core/ring/cluster-record.ts';
 import type { HomeRegions } from '../../core/ring/home-regions.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
-import { mayRevivePurgedValue } from '../../core/record/expiry-update.ts';
-import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
+import { isExpiryUpdate, mayRevivePurgedValue } from '../../core/record/expiry-update.ts';
+import { readSiblings, reconcileRecords } from '../../core/siblings/sibling-record.ts';
+import { hasValueOf } from '../../core/siblings/sibling-state.ts';
 import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -189,8 +190,9 @@ export class BackupRecords implements AsyncDisposable {
       copiesByKey.set(keyId, [...(copiesByKey.get(keyId) ?? []), copy]);
     }
     for (const [keyId, keyCopies] of copiesByKey) {
-      for (const { record } of keyCopies) {
-        if (this.#isStray(record, keyCopies)) continue;
+      for (const copy of keyCopies) {
+        if (this.#isStray(copy, keyCopies)) continue;
+        const { record } = copy;
         const stored = newest.get(keyId);
         newest.set(keyId, stored === undefined ? record : mergeNewest(stored, record, this.#checksum));
         if (!record.isConsensus)
@@ -204,23 +206,26 @@ export class BackupRecords implements AsyncDisposable {
   /**
    * Whether a version survives only on an outdated disk: a majority of its replicas are in sync beyond its timestamp, and lack its key or
    * have a later version. The other holders of the key must be a minority, because a replica's copy may have been taken just before the
-   * partition moved to it.
+   * partition moved to it. The hint of an expiry update is judged by the value that it carries.
    */
-  #isStray(record: StoredRecord, keyCopies: readonly Copy[]): boolean {
+  #isStray({ record, replicaStore }: Copy, keyCopies: readonly Copy[]): boolean {
+    const valueTime =
+      replicaStore === undefined && isExpiryUpdate(record) ? record.writeTimes?.valueWritten : undefined;
+    const supportsRecord = (other: StoredRecord): boolean =>
+      valueTime === undefined ? compareDots(other, record) <= 0 : hasValueOf(readSiblings(other), valueTime);
     const replicaStores = keyCopies.flatMap((copy) =>
-      compareDots(copy.record, record) > 0 ? [] : (copy.replicaStore ?? []),
+      supportsRecord(copy.record) ? (copy.replicaStore ?? []) : [],
     );
     const partition = partitionOf(record.token, this.partitionCount);
     const replicaIds = this.#replicaTable[partition] ?? outOfRange();
     const majority = Math.floor(replicaIds.length / 2) + 1;
     if (replicaStores.length >= majority) return false;
-    const isOnlyHinted = keyCopies.every(({ replicaStore }) => replicaStore === undefined);
     const replicasWithoutKey = replicaIds.filter((id) => {
       const store = this.#intactStores.get(id);
       if (store === undefined || replicaStores.includes(store)) return false;
       const floorMs = store.partitionFloor(partition);
       if (floorMs === noFloorMs) return false;
-      return record.wallMs <= floorMs || (isOnlyHinted && mayRevivePurgedValue(record, floorMs));
+      return record.wallMs <= floorMs || (valueTime !== undefined && mayRevivePurgedValue(record, floorMs));
     });
     return replicasWithoutKey.length >= majority;
   }

@@ -8,6 +8,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
+import { selectReadableHints } from '../../core/record/expiry-update.ts';
 import { Fingerprints, tokenWords } from '../../core/record/fingerprint.ts';
 import { errorCodeOf, outOfRange } from '../../core/errors.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
@@ -249,17 +250,20 @@ export class LogReader {
     return records;
   }
 
-  /** The newest version of a key among the hints for `target`, or among all hints if `target` is omitted. */
+  /** See `Store.findHint`. */
   async findHint(key: Uint8Array, token: Token, target?: NodeId): Promise<StoredRecord | undefined> {
-    let newest: StoredRecord | undefined;
+    const hints: StoredRecord[] = [];
     for (const [hintTarget, space] of [...this.#index.hints]) {
       if (target !== undefined && hintTarget !== target) continue;
       const record = await this.get(space, key, token);
-      if (record !== undefined)
-        newest =
-          newest === undefined ? record : reconcileRecords(newest, record, this.#checksum, this.#siblingKeys);
+      if (record !== undefined) hints.push(record);
     }
-    return newest;
+    const [first, ...others] = target === undefined ? selectReadableHints(hints, this.#checksum) : hints;
+    if (first === undefined) return undefined;
+    return others.reduce(
+      (newest, hint) => reconcileRecords(newest, hint, this.#checksum, this.#siblingKeys),
+      first,
+    );
   }
 
   /** The timestamp of the oldest hint for each target node. */

@@ -7,11 +7,16 @@ import { expiryUpdateOf } from '../../../test/support/storage/expiry-update.ts';
 import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import type { NodeId } from '../../core/config.ts';
-import { StoreError } from '../../core/errors.ts';
+import { errorCodeOf, StoreError } from '../../core/errors.ts';
+import { computeFloorTarget } from '../../core/floor/floor-decision.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import { createStub } from '../../core/record/expired-stub.ts';
-import { mergeByWriteTimes, computeExpiryUpdateTimes } from '../../core/record/expiry-update.ts';
+import {
+  mergeByWriteTimes,
+  computeExpiryUpdateTimes,
+  isExpiryUpdate,
+} from '../../core/record/expiry-update.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { contextForDot, contextForLww, emptyContext } from '../../core/siblings/causal-context.ts';
@@ -238,8 +243,11 @@ for (const [setting, outcome, records, expected] of [
     for (const arrivals of permutations(records)) {
       const { store } = await openStore(t);
       if (setting === 'enabled') enableSiblings(store);
-      for (const record of arrivals)
-        await Promise.all([send(store, record, 'replay'), store.putHint(n2, record)]);
+      const refusedHints = [];
+      for (const record of arrivals) {
+        const [isHinted] = await Promise.all([tryHint(store, record), send(store, record, 'replay')]);
+        if (!isHinted) refusedHints.push(record);
+      }
       const order = arrivals.map(({ wallMs }) => wallMs).join();
       const stored = (await store.get(key, token)) ?? assert.fail(order);
       assert.deepEqual(describeSiblings(stored), expected, order);
@@ -248,7 +256,12 @@ for (const [setting, outcome, records, expected] of [
         records.every((record) => compareDots(stored, record) >= 0),
         `dot ${order}`,
       );
-      assert.deepEqual(describeSiblings(await store.findHint(key, token, n2)), expected, `hints ${order}`);
+      // The target gets the refused hints from another node.
+      const { store: target } = await openStore(t);
+      if (setting === 'enabled') enableSiblings(target);
+      for (const hint of [(await store.findHint(key, token, n2)) ?? assert.fail(), ...refusedHints])
+        await send(target, hint, 'replay');
+      assert.deepEqual(describeSiblings(await target.get(key, token)), expected, `hints ${order}`);
     }
   });
 }
@@ -261,4 +274,95 @@ test('after siblings have been enabled, a hinted expiry update does not revive a
   assert.equal(await send(store, firstUpdate, 'replay'), 'STALE_VERSION');
   await store.merge(siblingWriteAt(50, 'new'));
   assert.equal(await send(store, firstUpdate, 'replay'), 'STALE_VERSION');
+});
+
+/** Whether the store takes the hint. A refusal must let the coordinator try another node. */
+async function tryHint(store: LogStore, record: StoredRecord): Promise<boolean> {
+  return await store.putHint(n2, record).then(
+    () => true,
+    (error: unknown) => {
+      assert.equal(errorCodeOf(error), 'NOT_READY');
+      return false;
+    },
+  );
+}
+
+const minute = 60_000;
+const deletedValue = writeAt(minute, 'deleted');
+const deletedSibling = siblingWriteAt(minute, 'deleted');
+const siblingDelete = siblingWriteAt(minute + 1, undefined, contextForDot(dotAt(minute)));
+
+for (const gapMs of [10, minute]) {
+  const laterMs = minute + gapMs;
+  for (const [description, setting, hints, deletion] of [
+    [
+      'an expiry update and a later sibling',
+      'enabled',
+      [expireAt(laterMs, deletedValue), siblingWriteAt(laterMs + 1, 'new')],
+      writeAt(minute + 1),
+    ],
+    [
+      'an expiry update and a later expiry update of its sibling',
+      'enabled',
+      [
+        expireAt(laterMs, deletedValue),
+        expiryUpdateOf(key, { siblingDot: dotAt(minute), wallMs: laterMs + 1, expiresAtMs: 2e6 }),
+      ],
+      writeAt(minute + 1),
+    ],
+    ['two siblings', 'enabled', [deletedSibling, siblingWriteAt(laterMs, 'new')], siblingDelete],
+    [
+      'a write and an expiry update of an older value',
+      'disabled',
+      [deletedValue, expireAt(laterMs, writeAt(10, 'old'))],
+      writeAt(minute + 1),
+    ],
+  ] as const) {
+    test(`the hints of ${description}, ${gapMs} ms apart, revive no purged value in either order`, async (t) => {
+      for (const arrivals of permutations<StoredRecord>(hints)) {
+        const [{ store: fallback }, { store: replica }] = [await openStore(t), await openStore(t)];
+        if (setting === 'enabled') for (const store of [fallback, replica]) enableSiblings(store);
+        for (const hint of arrivals) await tryHint(fallback, hint);
+        await replica.merge(deletion);
+        const { target, wallMs } = (await fallback.oldestHint()) ?? assert.fail();
+        const floor = computeFloorTarget([
+          { node: n2, closedTimestampMs: 1e6, oldestHint: { target, wallMs }, foreignPartitions: [] },
+        ]);
+        await raiseFloor(replica, floor.kind === 'up-to' ? floor.floorMs : assert.fail());
+        const hint = (await fallback.findHint(key, token, n2)) ?? assert.fail();
+        await send(replica, hint, isExpiryUpdate(hint) ? 'replay' : 'handoff');
+        const values = describeSiblings(await replica.get(key, token)).filter((text) => text !== 'new');
+        assert.deepEqual(values, [], arrivals.map((record) => record.wallMs).join());
+      }
+    });
+  }
+}
+
+test('hints of concurrent writes are joined although they arrive out of order', async (t) => {
+  const { store } = await openStore(t);
+  enableSiblings(store);
+  await store.putHint(n2, siblingWriteAt(minute + 1_000, 'b'));
+  await store.putHint(n2, siblingWriteAt(minute, 'a'));
+  assert.deepEqual(describeSiblings(await store.findHint(key, token, n2)), ['a', 'b']);
+});
+
+test('a delete is merged into a hint however late it arrives', async (t) => {
+  const { store } = await openStore(t);
+  await store.putHint(n2, expireAt(2 * minute, writeAt(10, 'in')));
+  await store.putHint(n2, writeAt(20));
+  assert.equal(describeRecord(await store.findHint(key, token, n2)), 'absent');
+});
+
+test('a read sees the hint of an expiry update only while another hint holds the floor below its value', async (t) => {
+  const { store } = await openStore(t);
+  const n3 = 'n3' as NodeId;
+  await store.putHint(n2, firstUpdate);
+  assert.equal(await store.findHint(key, token), undefined);
+  await store.putHint(n3, oldValue);
+  const hint = await store.findHint(key, token);
+  assert.deepEqual([describeRecord(hint), hint?.wallMs], ['old of 30', 10]);
+  await store.removeHint(n3, oldValue);
+  enableSiblings(store);
+  await store.putHint(n3, siblingWriteAt(50, 'new'));
+  assert.deepEqual(describeSiblings(await store.findHint(key, token)), ['new']);
 });

@@ -14,7 +14,6 @@ import {
   applyEvictionCutoff,
   mayRevivePurgedValue,
   mergeByWriteTimes,
-  mergeIntoHint,
 } from '../../core/record/expiry-update.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
@@ -24,6 +23,7 @@ import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
 import { countsTowardQuorum, type MergePath, type MergeResult } from '../store.ts';
 import type { Appender } from './appender.ts';
+import { mergePlainHint } from './hint-merge.ts';
 
 export interface ExpiryMergerOptions {
   readonly appender: Appender;
@@ -57,8 +57,7 @@ export class ExpiryMerger {
         const shouldJoin = [stored, record].some(reflectsExpiryUpdate);
         return await (shouldJoin ? joinSiblings(space, record, path) : appender.merge(space, record, path));
       }
-      if (!space.isReplicaSpace)
-        return await appender.merge(space, stored ? mergeIntoHint(stored, record, checksum) : record);
+      if (!space.isReplicaSpace) return await appender.merge(space, mergePlainHint(stored, record, checksum));
       const version = stored
         ? chooseVersionToAppend(record, stored, { path, floorMs: floors.tokenFloor(record.token), checksum })
         : this.#admitToAbsentKey(record, path);

@@ -13,7 +13,6 @@
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
-import { mergeIntoHint } from '../../core/record/expiry-update.ts';
 import { keyToString } from '../../core/record/key-bytes.ts';
 import { compareVersions } from '../../core/record/merge.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
@@ -44,6 +43,7 @@ import type { LogReader } from '../read/log-reader.ts';
 import { countsTowardQuorum, type MergePath, type MergeResult } from '../store.ts';
 import type { Appender } from './appender.ts';
 import { checkValueNotPurged, chooseVersionToAppend } from './expiry-merger.ts';
+import { checkJoinedHint, mergePlainHint } from './hint-merge.ts';
 
 export interface SiblingMergerOptions {
   readonly appender: Appender;
@@ -151,7 +151,7 @@ export class SiblingMerger {
     const stored = await this.#readStored(space, record, 'handoff');
     const hasNoStoredSiblings = stored === undefined || !hasSiblings(stored);
     if (hasNoStoredSiblings && !hasSiblings(record))
-      return await appender.merge(space, stored ? mergeIntoHint(stored, record, checksum) : record);
+      return await appender.merge(space, mergePlainHint(stored, record, checksum));
     if (
       stored === undefined ||
       (hasNoStoredSiblings && !siblingKeys.has(record) && !involvesExpiryUpdate(record, stored))
@@ -162,6 +162,7 @@ export class SiblingMerger {
     if (hasExactState(stored, state)) return { changed: false, stored: stored.version };
     if (hasTreeSibling(state, [stored, record]))
       return await appender.merge(space, this.#withJoinedDot(record));
+    checkJoinedHint(stored, record, state);
     return await appender.merge(space, encodeSiblingRecord(record, state, nextJoinedDot(stored), checksum));
   }
 

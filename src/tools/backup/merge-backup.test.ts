@@ -317,7 +317,9 @@ test('a hinted expiry update is not merged if the replicas have purged its key',
   const [dot, writeTimes] = [{ ...version.dot, wallMs: 3_000 }, computeExpiryUpdateTimes(record, 3_000)];
   const hint = encodeRecord({ key, dot, value: version.value, writeTimes }, crc32, token);
   assert.equal(await isMerged(t, { holderIds: [], syncedIds: ['n1', 'n2', 'n3'], hint }), false);
+  assert.equal(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1', 'n2'], hint }), false);
   assert.ok(await isMerged(t, { holderIds: [], syncedIds: [], hint }));
+  assert.ok(await isMerged(t, { holderIds: ['n2', 'n3'], syncedIds: ['n1', 'n2', 'n3'], hint }));
 });
 
 test('a value that replicas lack is merged unless a majority proves that it was deleted', async (t) => {

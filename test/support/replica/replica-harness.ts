@@ -65,7 +65,7 @@ export function createReplica(
     readonly config?: NodeConfig;
     /** Defaults to the placement derived from `config`. */
     readonly placement?: PlacementTable;
-    readonly closedTimestamp?: Pick<ClosedTimestamp, 'check' | 'closedMs'>;
+    readonly closedTimestamp?: Pick<ClosedTimestamp, 'check'>;
     /** Fetches B+tree pages from other nodes. The default returns no pages. */
     readonly fetch?: PageSources['fetch'];
     /** Ensures that the replica has all pages of each B+tree that it stores. By default, missing pages are requested through `fetch`. */
@@ -79,7 +79,7 @@ export function createReplica(
     isAuthoritative = () => true,
     config = pairConfig,
     placement = placementFor(config),
-    closedTimestamp = { check: () => undefined, closedMs: 0 },
+    closedTimestamp = { check: () => undefined },
     fetch = () => Promise.resolve([]),
     groups = [],
     trees = new TreeCompleteness({

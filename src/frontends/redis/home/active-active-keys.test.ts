@@ -12,6 +12,8 @@ import {
   second,
   type TwoRegions,
 } from '../../../../test/support/sim/two-regions.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
+import { buildRun } from '../../../core/record/entry-run.ts';
 import { computeExpiryUpdateTimes } from '../../../core/record/expiry-update.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
@@ -151,11 +153,13 @@ test('an expiry update does not undo an old delete that is still a hint', () =>
 /**
  * Deletes `sess:7` in `us`, and then stores an expiry update of its value only as hints in `eu`. Runs `story` once the replicas have purged
  * the tombstone. The fallbacks of `eu` are still cut off from its replicas, and their frames to most nodes of `us` are still in transit.
+ * `earlierRead` is the record that a fallback has read before the purge, if any.
  */
 function withPurgedSession(
   story: (
     regions: TwoRegions,
     nodes: { readonly replicas: readonly SimNode[]; readonly fallbacks: readonly SimNode[] },
+    earlierRead: StoredRecord | undefined,
   ) => Promise<void>,
 ): Promise<void> {
   return withTwoRegions({ nodes: 5, timing: { floorMs: 2_000, floorLagMs: 10_000 } }, async (regions) => {
@@ -187,10 +191,11 @@ function withPurgedSession(
     const writeTimes = computeExpiryUpdateTimes(record, coordinator.wallNow());
     const update = { key, value, context: dot, originalVersion: dot, writeTimes };
     assert.equal((await coordinator.put(update)).kind, 'stored');
+    const earlierRead = (await coordinator.get({ key })) as { readonly record?: StoredRecord };
     network.rejoin(replicaIds, usIds);
     network.rejoin(fallbackIds, usLeaderIds);
     await until(() => [...replicas, ...us.nodes].every(({ store }) => store?.status().keys === 0));
-    await story(regions, { replicas, fallbacks });
+    await story(regions, { replicas, fallbacks }, earlierRead.record);
     network.heal();
     await until(() => fallbacks.every(({ store }) => store?.hints().length === 0) && areInSync(regions));
     for (const { nodes } of [eu, us]) assert.equal(await ask(nodes[0], 'EXISTS sess:7'), 0);
@@ -215,3 +220,32 @@ test('a hinted expiry update does not revive a purged key through a read', () =>
     await world.sleep(5 * second);
     assert.notEqual((await apiOf(fallback).get({ key: bytes('sess:7') })).kind, 'found');
   }));
+
+// A write-back and `?regions=2` both send the record that was read. The simulated network would close a connection that stalls this long.
+test('a hinted expiry update does not revive a purged key through a delayed copy of a read', () =>
+  withPurgedSession(async (_, { replicas: [replica] }, earlierRead) => {
+    if (earlierRead !== undefined) await replica?.store?.mergeRun(buildRun([earlierRead], crc32), 'read');
+  }));
+
+for (const downCount of [2, 3]) {
+  test(`a session that is written while ${downCount} of its replicas are down stays readable after expiry updates`, () =>
+    withTwoRegions({ nodes: 5, timing: { floorMs: 2_000, floorLagMs: 10_000 } }, async (regions) => {
+      const { eu, world } = regions;
+      const ask = await enableSessions(regions);
+      const partition = partitionOf(murmur3.tokenOf(bytes('sess:7')), eu.placement.partitions);
+      const downIds = eu.placement.replicaIds(partition).slice(0, downCount);
+      const liveNodes = eu.nodes.filter(({ id }) => !downIds.includes(id));
+      eu.network.partition(
+        downIds,
+        liveNodes.map(({ id }) => id),
+      );
+      await world.sleep(5 * second);
+      assert.equal(await ask(liveNodes[0], 'SET sess:7 in EX 900'), 'OK');
+      for (const node of liveNodes) {
+        await world.sleep(20 * second);
+        assert.equal(await ask(node, 'EXPIRE sess:7 3000'), 1);
+        assert.equal(await ask(node, 'GET sess:7'), 'in');
+        assert.equal(await ask(node, 'TTL sess:7'), 3000);
+      }
+    }));
+}

@@ -13,6 +13,7 @@ import { formatTimeout } from '../../../core/text/format-duration.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import { buildRun } from '../../../core/record/entry-run.ts';
+import { isSameExpiryUpdate } from '../../../core/record/expiry-update.ts';
 import { compareVersions } from '../../../core/record/merge.ts';
 import { reconcileRecords } from '../../../core/siblings/sibling-record.ts';
 import { ReadTally, type ReplicaSet } from '../../../core/ring/quorum.ts';
@@ -169,8 +170,17 @@ class ReconciledRead {
       isAuthoritative: !reply.nonAuthoritativeIndexes.has(0),
       fingerprint: record?.version,
     });
-    if (this.#newest !== undefined) this.#tally.observe(this.#newest.version);
+    if (this.#newest !== undefined) this.#observe(this.#newest);
     return isAuthoritative;
+  }
+
+  /** The hint of an expiry update keeps a lower dot than the update has on the replicas (`mergeIntoHint`), but it confirms the update. */
+  #observe(newest: StoredRecord): void {
+    this.#tally.observe(newest.version);
+    for (const [node, record] of this.#recordsByNode) {
+      if (isSameExpiryUpdate(newest, record) && !this.#request.replicaSet.replicaIds.includes(node))
+        this.#tally.markUpToDate(node);
+    }
   }
 
   #mergeWithNewest(record: StoredRecord): StoredRecord {
@@ -240,7 +250,7 @@ class ReconciledRead {
       if (compareVersions(record.version, purgedRecord.version) === 0) this.#recordsByNode.delete(from);
       else this.#newest = this.#mergeWithNewest(record);
     }
-    if (this.#newest !== undefined) this.#tally.observe(this.#newest.version);
+    if (this.#newest !== undefined) this.#observe(this.#newest);
     if (!this.#tally.hasQuorum) this.#fanOut.queryNext();
   }
 
