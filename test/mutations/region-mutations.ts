@@ -291,7 +291,7 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-rebuild-marks-restored-values',
     guarantee: 'a hinted write of the new home region replaces a value that a rebuild has restored',
     file: 'src/replica/regions/region-receiver.ts',
-    find: '? this.#markRestored(record) :',
+    find: '? this.#rewriteWithTakeover(record) :',
     replace: '? record :',
     tests: ['src/replica/regions/failover-rebuilds.test.ts'],
   },

@@ -67,7 +67,7 @@ export function createTakeover(
  * The record under which a rebuild restores a late version: a rewrite with the `takeover` field that an adoption would have set. Its dot
  * directly follows that of the version, so it loses to the same later versions. Every replica must pass the same `nodeId`.
  */
-export function markRestored(
+export function rewriteWithTakeover(
   record: StoredRecord,
   {
     sinceMs,

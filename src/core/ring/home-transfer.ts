@@ -163,7 +163,7 @@ export function finishReconciliation(regions: Regions, endMs: number): Regions {
 }
 
 /** The fields that a region keeps when the other region is removed or added, because its own hints outlast that change. */
-export function keepFailoverFields({ formerNodes, failoverEndMs }: Partial<Regions> = {}): Partial<Regions> {
+export function pickFailoverFields({ formerNodes, failoverEndMs }: Partial<Regions> = {}): Partial<Regions> {
   return { ...(formerNodes && { formerNodes }), ...(failoverEndMs !== undefined && { failoverEndMs }) };
 }
 
@@ -186,7 +186,7 @@ export function withoutRegion(regions: Regions, name: string, sinceVersion: numb
       ...former.filter(isRetained),
       ...removed.map(({ founding }) => ({ founding, since: sinceVersion })),
     ].slice(-removedRegionsMax),
-    ...keepFailoverFields(regions),
+    ...pickFailoverFields(regions),
   };
 }
 

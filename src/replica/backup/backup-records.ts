@@ -19,8 +19,7 @@ import type { HomeRegions } from '../../core/ring/home-regions.ts';
 import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
 import { isExpiryUpdate, mayRevivePurgedValue } from '../../core/record/expiry-update.ts';
-import { readSiblings, reconcileRecords } from '../../core/siblings/sibling-record.ts';
-import { hasValueOf } from '../../core/siblings/sibling-state.ts';
+import { holdsValueOf, reconcileRecords } from '../../core/siblings/sibling-record.ts';
 import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -209,10 +208,9 @@ export class BackupRecords implements AsyncDisposable {
    * partition moved to it. The hint of an expiry update is judged by the value that it carries.
    */
   #isStray({ record, replicaStore }: Copy, keyCopies: readonly Copy[]): boolean {
-    const valueTime =
-      replicaStore === undefined && isExpiryUpdate(record) ? record.writeTimes?.valueWritten : undefined;
+    const isHintedUpdate = replicaStore === undefined && isExpiryUpdate(record);
     const supportsRecord = (other: StoredRecord): boolean =>
-      valueTime === undefined ? compareDots(other, record) <= 0 : hasValueOf(readSiblings(other), valueTime);
+      isHintedUpdate ? holdsValueOf(other, record) : compareDots(other, record) <= 0;
     const replicaStores = keyCopies.flatMap((copy) =>
       supportsRecord(copy.record) ? (copy.replicaStore ?? []) : [],
     );
@@ -225,7 +223,7 @@ export class BackupRecords implements AsyncDisposable {
       if (store === undefined || replicaStores.includes(store)) return false;
       const floorMs = store.partitionFloor(partition);
       if (floorMs === noFloorMs) return false;
-      return record.wallMs <= floorMs || (valueTime !== undefined && mayRevivePurgedValue(record, floorMs));
+      return record.wallMs <= floorMs || (isHintedUpdate && mayRevivePurgedValue(record, floorMs));
     });
     return replicasWithoutKey.length >= majority;
   }

@@ -24,7 +24,7 @@ export interface FailoverHintsOptions {
 export type HintGuard = (record: ClusterRecord) => void;
 
 /** An upper bound on the timestamps that either region has issued, given this node's latest timestamp. */
-export function boundTimestamps(
+export function computeTimestampBound(
   localMs: number,
   { clockAheadMs }: Pick<RegionPeers, 'clockAheadMs'>,
 ): number {
@@ -57,7 +57,7 @@ async function findUndeliveredHint(
     if (store.partitionFloor(partition) >= upToMs) return undefined;
   const [region] = regions.regionsIfAllActive ?? [];
   if (region === undefined && record.regions !== undefined)
-    return 'replication with the other region is stopped';
+    return 'replication with the other region is stopped, so its nodes cannot be asked. `mini-dynamo regions` shows why';
   const remoteIds = region?.nodes ?? [];
   const localIds = config.members.map(({ id }) => id);
   const downIds = [...localIds.filter((id) => !isUp(id)), ...remoteIds.filter((id) => !regions.isUp(id))];

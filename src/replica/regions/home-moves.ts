@@ -29,7 +29,7 @@ import type { NodeStatus } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
-import { boundTimestamps } from './failover-hints.ts';
+import { computeTimestampBound } from './failover-hints.ts';
 import type { RegionPeers } from './region-peers.ts';
 
 export interface HomeMovesOptions {
@@ -79,7 +79,7 @@ export class HomeMoves {
         homes.some((entry) => isRegionReconciling(entry, localRegion)) &&
         this.#hasReachedStage(record, 'done');
       if (!isReconciled) return undefined;
-      const reconciled = finishReconciliation(regions, boundTimestamps(nodeClock.nextMs, regionPeers));
+      const reconciled = finishReconciliation(regions, computeTimestampBound(nodeClock.nextMs, regionPeers));
       return (current) => ({ ...withNextVersion(current), regions: reconciled });
     }
     // A forced failover has nothing to fetch, so it must not wait for another move, or for the reconciliation of an earlier failover.

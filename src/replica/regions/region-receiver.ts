@@ -18,7 +18,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import { markRestored } from '../../core/consensus/failover-version.ts';
+import { rewriteWithTakeover } from '../../core/consensus/failover-version.ts';
 import { isBelowFloor } from '../../core/floor/tombstone-floor.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { buildRun, type RunPage } from '../../core/record/entry-run.ts';
@@ -172,7 +172,7 @@ export class RegionReceiver {
     });
     const mergeableRecords = mergeableIndexes
       .flatMap((index) => incomingRecords[index] ?? [])
-      .map((record) => (restoringRecords?.has(record) === true ? this.#markRestored(record) : record));
+      .map((record) => (restoringRecords?.has(record) === true ? this.#rewriteWithTakeover(record) : record));
     const { replicaCounts, refusals } = await this.#storeOnReplicas(mergeableRecords, senderId, pages);
     const adoptions = await Promise.all(
       incomingRecords.map(async (record, index) => {
@@ -261,14 +261,14 @@ export class RegionReceiver {
   }
 
   /** A restored late version must yield to this region's hinted writes, as an adopted one does. */
-  #markRestored(record: StoredRecord): StoredRecord {
+  #rewriteWithTakeover(record: StoredRecord): StoredRecord {
     const { homes, placement, checksum } = this.#nodeContext;
     const sinceMs = homes?.detectLateVersion(record)?.sinceMs;
     const [nodeId] = placement.replicaIds(partitionOf(record.token, placement.partitions));
     if (sinceMs === undefined || nodeId === undefined || this.#isAlwaysMerged(record)) return record;
     return placement.level < featureLevels.reconciledFailovers
       ? record
-      : markRestored(record, { sinceMs, nodeId, checksum });
+      : rewriteWithTakeover(record, { sinceMs, nodeId, checksum });
   }
 
   /** The indexes of the records that must wait until this node knows whether its region has taken over their keys. */

@@ -21,7 +21,7 @@ import {
   startTransfers,
   finishReconciliation,
   isHomeOfAnyKey,
-  keepFailoverFields,
+  pickFailoverFields,
   mergeHomeEntries,
   forceFailover,
   withoutRegion,
@@ -37,7 +37,7 @@ import type { NodeStatus } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../requests/api/request-outcomes.ts';
-import { boundTimestamps, type HintGuard } from './failover-hints.ts';
+import { computeTimestampBound, type HintGuard } from './failover-hints.ts';
 import type { HomeApi } from './home-forwarder.ts';
 import { regionIdField, listRegionNodes, type RegionPeers } from './region-peers.ts';
 import { combineLag } from './region-lag.ts';
@@ -155,7 +155,7 @@ export class RegionsService implements RegionsApi {
         ...(isEmpty ? { beganEmpty: true } : {}),
         others,
         ...(formerRegions === undefined ? {} : { former: formerRegions }),
-        ...keepFailoverFields(knownRegions(record)),
+        ...pickFailoverFields(knownRegions(record)),
       };
       return withRegions(record, regions, { siblings, groups, wholeGroups: migratedGroups });
     });
@@ -251,7 +251,7 @@ export class RegionsService implements RegionsApi {
             `permanently stop the nodes of ${name}, and accept the loss of those writes`,
         );
       }
-      const endMs = boundTimestamps(Math.max(lastTimestampMs(), peers.wallNow), peers);
+      const endMs = computeTimestampBound(Math.max(lastTimestampMs(), peers.wallNow), peers);
       return withoutRegions(
         record,
         withoutRegion(finishReconciliation(regions, endMs), name, record.version + 1),
