@@ -117,7 +117,8 @@ function outranks(record: StoredRecord, other: StoredRecord): boolean {
   return (valueOrder || compareTimes(times.written, otherTimes.written)) > 0;
 }
 
-function resolveWriteTimes(record: StoredRecord): PlainWriteTimes {
+/** The write times of any version without siblings, whether or not it stores them. */
+export function resolveWriteTimes(record: StoredRecord): PlainWriteTimes {
   const { writeTimes, history, wallMs, counter } = record;
   if (writeTimes !== undefined) return writeTimes;
   const { wallMs: writtenMs, counter: writtenCounter } =

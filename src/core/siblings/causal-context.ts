@@ -10,10 +10,15 @@
  * Last-write-wins (LWW) versions, written before the key kept siblings, are totally ordered. A writer that has seen one LWW version has in
  * effect seen all earlier LWW versions, whichever node wrote them. So the newest LWW version gets a span that starts at time zero. That
  * span is stored under the version's actor id, prefixed with `~`. Earlier releases preserve such spans.
+ *
+ * An LWW version may be a Paxos rewrite, whose dot is later than the write of its value. Other replicas may know that value only by the
+ * time of its write. So the context also records a rewrite's write times, as a span under the rewrite's dot, prefixed with `=`. That
+ * span covers no dot, and earlier releases preserve it too.
  */
 
-import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
-import { compareDots, type Dot } from '../record/dot.ts';
+import { compareTimes, nextTime, type HlcTime } from '../clock/hybrid-logical-clock.ts';
+import { compareDots, formatDot, parseDot, type Dot } from '../record/dot.ts';
+import type { PlainWriteTimes } from '../record/tagged-fields.ts';
 
 /** The range of timestamps from `after` (exclusive) to `to` (inclusive). */
 export interface Span {
@@ -24,10 +29,17 @@ export interface Span {
 /** Maps each actor to its spans, which are sorted and neither overlap nor touch. */
 export type CausalContext = ReadonlyMap<string, readonly Span[]>;
 
+/** An LWW version that Paxos has stored under a later dot than that of its value, with the same expiry or a new one. */
+export interface Rewrite extends PlainWriteTimes {
+  readonly dot: Dot;
+}
+
 export const emptyContext: CausalContext = new Map();
 
 /** The prefix of the actor id in a span that covers LWW versions. No node id starts with it. */
 const lwwPrefix = '~';
+/** The prefix of the dot under which the write times of a Paxos rewrite are stored. No node id starts with it. */
+const rewritePrefix = '=';
 const zeroTime: HlcTime = { wallMs: 0, counter: 0 };
 
 /**
@@ -44,6 +56,23 @@ export function contextForLww(dot: Dot): CausalContext {
   const { wallMs, counter, actor } = dot;
   const lwwSpans = [{ after: zeroTime, to: { wallMs, counter } }];
   return new Map([...contextForDot(dot), [lwwPrefix + actor, lwwSpans]]);
+}
+
+/** Returns a context that covers a Paxos rewrite, like `contextForLww`, and records its write times. */
+export function contextForRewrite({ dot, written, valueWritten }: Rewrite): CausalContext {
+  const spans = [{ after: previousTime(valueWritten), to: written }];
+  return new Map([...contextForLww(dot), [rewritePrefix + formatDot(dot), spans]]);
+}
+
+/** Returns the Paxos rewrites that the context records, sorted by dot. */
+export function listRewrites(context: CausalContext): Rewrite[] {
+  const rewrites: Rewrite[] = [];
+  for (const [key, [span]] of context) {
+    const dot = key.startsWith(rewritePrefix) ? parseDot(key.slice(rewritePrefix.length)) : undefined;
+    if (dot !== undefined && span !== undefined)
+      rewrites.push({ dot, written: span.to, valueWritten: nextTime(span.after) });
+  }
+  return rewrites.sort((left, right) => compareDots(left.dot, right.dot));
 }
 
 /** Returns the id of the newest LWW version in the context; undefined if there is none. */
@@ -121,6 +150,6 @@ export function latestTimestamp(context: CausalContext): HlcTime | undefined {
   return latest;
 }
 
-function previousTime({ wallMs, counter }: HlcTime): HlcTime {
+export function previousTime({ wallMs, counter }: HlcTime): HlcTime {
   return counter > 0 ? { wallMs, counter: counter - 1 } : { wallMs: wallMs - 1, counter: 0xffff };
 }

@@ -10,16 +10,29 @@
 
 import { equalBytes } from '../bytes/bytes.ts';
 import type { Checksum } from '../bytes/crc32.ts';
-import { nextTime, type HlcTime } from '../clock/hybrid-logical-clock.ts';
+import { compareTimes, nextTime, type HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
-import { isExpiryUpdate, mergeByWriteTimes, restampActor } from '../record/expiry-update.ts';
+import {
+  hasSameValueTime,
+  mergeByWriteTimes,
+  resolveWriteTimes,
+  restampActor,
+} from '../record/expiry-update.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
 import { decodeIntent } from '../record/write-intent.ts';
 import { encodeRecord, type StoredRecord, type Version } from '../record/record.ts';
-import { joinContexts, contextForDot, contextForLww } from './causal-context.ts';
+import type { PlainWriteTimes } from '../record/tagged-fields.ts';
+import {
+  joinContexts,
+  contextForDot,
+  contextForLww,
+  contextForRewrite,
+  previousTime,
+} from './causal-context.ts';
 import { decodeSiblings, encodeSiblings, siblingsContentType } from './sibling-codec.ts';
+import type { ExpiryUpdate } from './sibling-expiry.ts';
 import type { SiblingKeys } from './sibling-keys.ts';
-import { joinStates, latestWriteTime, type SiblingState } from './sibling-state.ts';
+import { hasValueWrittenAt, joinStates, latestWriteTime, type SiblingState } from './sibling-state.ts';
 
 /**
  * The actor in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, whose
@@ -40,7 +53,7 @@ export function hasOnlyExpiryUpdates(record: StoredRecord): boolean {
 }
 
 /** Whether an expiry update may have given the record its dot. Such a record is joined with siblings even if they have been disabled. */
-export function reflectsExpiryUpdate(record: StoredRecord): boolean {
+export function mayHaveExpiryUpdateDot(record: StoredRecord): boolean {
   if (!hasSiblings(record)) return record.writeTimes !== undefined;
   return (readSiblings(record).expiryUpdates?.length ?? 0) > 0;
 }
@@ -105,6 +118,27 @@ export function readSiblings(record: StoredRecord): SiblingState {
   };
 }
 
+/**
+ * Like `readSiblings`, for a join with `other`. A stub from before siblings were enabled has lost its value, but it does not delete that
+ * value if `other` has updated the value's expiry.
+ */
+export function readSiblingsForJoin(record: StoredRecord, other: StoredRecord): SiblingState {
+  if (!record.isStub || hasSiblings(record)) return readSiblings(record);
+  const writeTimes = resolveWriteTimes(record);
+  const isUpdated = readSiblings(other).expiryUpdates?.some(({ siblingDot }) =>
+    [record, writeTimes.valueWritten].some((time) => compareTimes(siblingDot, time) === 0),
+  );
+  if (isUpdated !== true) return readSiblings(record);
+  const causalContext = contextForLww({ ...previousTime(writeTimes.valueWritten), actor: restampActor });
+  return { siblings: [], causalContext, expiryUpdates: toExpiryUpdates(record, writeTimes) };
+}
+
+/** Whether `record` holds the value that `update`, a version with write times, carries. A stub of that value counts too. */
+export function holdsValueOf(record: StoredRecord, update: StoredRecord): boolean {
+  if (record.isStub && !hasSiblings(record)) return hasSameValueTime(record, update);
+  return hasValueWrittenAt(readSiblings(record), resolveWriteTimes(update).valueWritten);
+}
+
 /** A version with write times is ordered by the time of its value, not by its dot. */
 function readLwwVersion(record: StoredRecord): SiblingState {
   const { writeTimes, version } = record;
@@ -113,12 +147,20 @@ function readLwwVersion(record: StoredRecord): SiblingState {
   const causalContext = contextForLww(dot);
   if (tombstone || record.isStub) return { siblings: [], causalContext };
   const siblings = [{ dot, contentType, expiresAtMs, value }];
-  if (writeTimes === undefined || !isExpiryUpdate(record)) return { siblings, causalContext };
-  return {
-    siblings,
-    causalContext,
-    expiryUpdates: [{ siblingDot: dot, time: writeTimes.written, expiresAtMs }],
-  };
+  if (writeTimes !== undefined)
+    return { siblings, causalContext, expiryUpdates: toExpiryUpdates(record, writeTimes) };
+  const times = resolveWriteTimes(record);
+  const isRewrite = compareTimes(times.valueWritten, dot) < 0;
+  return { siblings, causalContext: isRewrite ? contextForRewrite({ dot, ...times }) : causalContext };
+}
+
+/** The expiry update that a version without siblings amounts to, if any. */
+function toExpiryUpdates(
+  { expiresAtMs }: StoredRecord,
+  { written, valueWritten }: PlainWriteTimes,
+): ExpiryUpdate[] {
+  const siblingDot = { ...valueWritten, actor: restampActor };
+  return compareTimes(written, valueWritten) > 0 ? [{ siblingDot, time: written, expiresAtMs }] : [];
 }
 
 /**
@@ -136,7 +178,7 @@ export function reconcileRecords(
   const shouldJoin =
     leftHasSiblings === rightHasSiblings
       ? leftHasSiblings
-      : siblingKeys === undefined || siblingKeys.has(left) || [left, right].some(reflectsExpiryUpdate);
+      : siblingKeys === undefined || siblingKeys.has(left) || [left, right].some(mayHaveExpiryUpdateDot);
   if (shouldJoin) return joinRecords(left, right, checksum, siblingKeys?.lwwCutoffMs(left));
   return leftHasSiblings || rightHasSiblings
     ? mergeRecords(left, right)
@@ -157,7 +199,7 @@ export function joinRecords(
   const newerRecord = order >= 0 ? left : right;
   // A stub is the same version as its original, so there is nothing to join.
   if (order === 0 && (left.isStub || right.isStub)) return newerRecord;
-  const state = joinStates(readSiblings(left), readSiblings(right), lwwCutoffMs);
+  const state = joinStates(readSiblingsForJoin(left, right), readSiblingsForJoin(right, left), lwwCutoffMs);
   return hasExactState(newerRecord, state)
     ? newerRecord
     : encodeSiblingRecord(newerRecord, state, deriveJoinedDot(state, newerRecord.version.dot), checksum);

@@ -12,20 +12,23 @@
  *
  * An expiry update from such a time carries a *copy* of its value (record/expiry-update.ts). It knows the timestamp of the original, but not
  * its actor. So the copy replaces the sibling with that timestamp, and is dropped if that sibling has been deleted or replaced.
+ * A Paxos rewrite keeps its own dot, but stands for its value in the same way: it is deleted with that value, and takes its expiry updates.
  */
 
 import { compareTimes, type HlcTime } from '../clock/hybrid-logical-clock.ts';
-import { compareDots, type Dot } from '../record/dot.ts';
+import { compareDots, noDot, type Dot } from '../record/dot.ts';
 import { restampActor } from '../record/expiry-update.ts';
 import {
   coversAny,
   coversDot,
   coversTime,
+  listRewrites,
   joinContexts,
   latestTimestamp,
   newestLwwDot,
   filterContext,
   type CausalContext,
+  type Rewrite,
   type Span,
 } from './causal-context.ts';
 import { applyExpiryUpdates, selectLatestUpdates, type ExpiryUpdate } from './sibling-expiry.ts';
@@ -57,18 +60,21 @@ export function joinStates(left: SiblingState, right: SiblingState, lwwCutoffMs 
     compareDots(dot, newestLww) < 0 &&
     (dot.wallMs < lwwCutoffMs ||
       lwwDots.some((lwwDot) => lwwDot !== undefined && compareDots(dot, lwwDot) === 0));
+  const rewrites = listRewrites(causalContext);
+  const isStale = (sibling: Sibling, state: SiblingState): boolean =>
+    isStaleCopy(sibling, state) || isStaleRewrite(sibling, rewrites, state);
   const siblings = [
     ...left.siblings.filter(({ dot }) => hasSibling(right, dot) || !coversDot(right.causalContext, dot)),
     ...right.siblings.filter(({ dot }) => !hasSibling(left, dot) && !coversDot(left.causalContext, dot)),
   ]
-    .filter(
-      (sibling) => !isOverwritten(sibling) && !isStaleCopy(sibling, left) && !isStaleCopy(sibling, right),
-    )
+    .filter((sibling) => !isOverwritten(sibling) && !isStale(sibling, left) && !isStale(sibling, right))
     .sort((first, second) => compareDots(first.dot, second.dot));
   const isGone = (dot: Dot): boolean => coversDot(causalContext, dot) && !hasSibling({ siblings }, dot);
   const updates = [...(left.expiryUpdates ?? []), ...(right.expiryUpdates ?? [])].map((update) => {
     const copyDot = { ...update.siblingDot, actor: restampActor };
-    return hasSibling({ siblings }, copyDot) ? { ...update, siblingDot: copyDot } : update;
+    if (hasSibling({ siblings }, copyDot)) return { ...update, siblingDot: copyDot };
+    const rewrite = findLastRewrite(rewrites, update.siblingDot);
+    return rewrite === undefined ? update : { ...update, siblingDot: rewrite.dot };
   });
   const expiryUpdates = selectLatestUpdates(updates.filter(({ siblingDot }) => !isGone(siblingDot)));
   return { siblings: applyExpiryUpdates(siblings, expiryUpdates), causalContext, expiryUpdates };
@@ -82,9 +88,19 @@ export function latestWriteTime({ causalContext, expiryUpdates = [] }: SiblingSt
   );
 }
 
-/** Whether the state holds the value that was written at `time`, or a copy of it. */
-export function hasValueOf({ siblings }: SiblingState, time: HlcTime): boolean {
-  return siblings.some(({ dot }) => compareTimes(dot, time) === 0);
+/** Whether the state holds the value that was written at `time`, or a copy or rewrite of it. */
+export function hasValueWrittenAt({ siblings, causalContext }: SiblingState, time: HlcTime): boolean {
+  const rewrite = findLastRewrite(listRewrites(causalContext), time);
+  return (
+    siblings.some(({ dot }) => compareTimes(dot, time) === 0) ||
+    (rewrite !== undefined && hasSibling({ siblings }, rewrite.dot))
+  );
+}
+
+/** The newest rewrite of the value that was written, or rewritten, at `time`. */
+function findLastRewrite(rewrites: readonly Rewrite[], time: HlcTime): Rewrite | undefined {
+  const valueTime = rewrites.find(({ dot }) => compareTimes(dot, time) === 0)?.valueWritten ?? time;
+  return rewrites.findLast(({ valueWritten }) => compareTimes(valueWritten, valueTime) === 0);
 }
 
 /** Whether a sibling is the copy that an expiry update has made of its value. */
@@ -93,7 +109,20 @@ export function isCopy({ dot }: Sibling): boolean {
 }
 
 function isStaleCopy(sibling: Sibling, state: SiblingState): boolean {
-  return isCopy(sibling) && coversTime(state.causalContext, sibling.dot) && !hasValueOf(state, sibling.dot);
+  return (
+    isCopy(sibling) && coversTime(state.causalContext, sibling.dot) && !hasValueWrittenAt(state, sibling.dot)
+  );
+}
+
+/** Whether a sibling is one of `rewrites`, and `state` has deleted or replaced its value without having seen the rewrite. */
+function isStaleRewrite({ dot }: Sibling, rewrites: readonly Rewrite[], state: SiblingState): boolean {
+  const rewrite = rewrites.find((candidate) => compareDots(candidate.dot, dot) === 0);
+  if (rewrite === undefined) return false;
+  const { written, valueWritten } = rewrite;
+  const lwwDot = newestLwwDot(state.causalContext) ?? noDot;
+  if (compareTimes(lwwDot, valueWritten) !== 0 || hasValueWrittenAt(state, valueWritten)) return false;
+  // If Paxos has changed the expiry, the original may be missing merely because it has expired. A copy has the later expiry.
+  return lwwDot.actor === restampActor || compareTimes(written, valueWritten) === 0;
 }
 
 function hasSibling({ siblings }: Pick<SiblingState, 'siblings'>, dot: Dot): boolean {

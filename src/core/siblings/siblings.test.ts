@@ -6,6 +6,7 @@ import { expiryUpdateOf } from '../../../test/support/storage/expiry-update.ts';
 import { crc32 } from '../bytes/crc32.ts';
 import type { HlcTime } from '../clock/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
+import { nextHistory } from '../record/history.ts';
 import { encodeRecord, type StoredRecord } from '../record/record.ts';
 import { encodeContextToken, parseContextToken } from './context-token.ts';
 import {
@@ -26,7 +27,13 @@ import {
   patchPreviousWriteTime,
 } from './sibling-codec.ts';
 import { SiblingKeys } from './sibling-keys.ts';
-import { joinRecords, reconcileRecords, visibleVersion, readSiblings } from './sibling-record.ts';
+import {
+  hasSiblings,
+  joinRecords,
+  reconcileRecords,
+  visibleVersion,
+  readSiblings,
+} from './sibling-record.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
 import { murmur3 } from '../ring/partitioner.ts';
 
@@ -61,6 +68,8 @@ const anyWrites = fc.array(
     actor: fc.constantFrom('n1.a', 'n2.a', 'n3.a'),
     sees: fc.array(fc.nat({ max: 7 })),
     isPlain: fc.boolean(),
+    /** Whether some replicas hold a Paxos rewrite of this write, if it is a plain value. */
+    isRewritten: fc.boolean(),
     /** Expiry updates of this write's sibling. Their timestamps may tie. */
     updates: fc.array(
       fc.record({ wallMs: fc.integer({ min: 9, max: 11 }), expiresAtMs: fc.nat({ max: 3 }) }),
@@ -94,6 +103,12 @@ test('joining is commutative, associative and idempotent', () => {
           .reduce(joinContexts, emptyContext);
         const dot = { wallMs: at + 1, counter: 0, actor };
         records.push(isPlain ? plainOf(at, dot) : writeOf({ value: at, seen }, dot));
+      }
+      for (const [at, record] of records.slice().entries()) {
+        if (writes[at]?.isRewritten !== true || hasSiblings(record) || record.tombstone) continue;
+        const dot = { wallMs: record.wallMs, counter: 5, actor: 'n4.a' };
+        const fields = { key, dot, value: record.version.value, history: nextHistory(record, true) };
+        records.push(encodeRecord(fields, crc32, murmur3));
       }
       for (const [at, { actor, updates }] of writes.entries()) {
         const siblingDot = { wallMs: at + 1, counter: 0, actor };

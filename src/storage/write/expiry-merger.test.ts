@@ -17,11 +17,12 @@ import {
   computeExpiryUpdateTimes,
   isExpiryUpdate,
 } from '../../core/record/expiry-update.ts';
+import { nextHistory } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { contextForDot, contextForLww, emptyContext } from '../../core/siblings/causal-context.ts';
 import { encodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
-import { readSiblings } from '../../core/siblings/sibling-record.ts';
+import { readSiblings, reconcileRecords } from '../../core/siblings/sibling-record.ts';
 import type { LogStore } from '../log-store.ts';
 import type { MergePath } from '../store.ts';
 
@@ -197,6 +198,22 @@ const oldSibling = siblingWriteAt(10, 'old');
 const [firstUpdate, laterUpdate] = [expireAt(30, oldValue), expireAt(35, oldValue)];
 const siblingUpdateAt = (wallMs: number): StoredRecord =>
   expiryUpdateOf(key, { siblingDot: dotAt(10), wallMs, expiresAtMs: 1e6 + wallMs });
+const history = nextHistory(oldValue, true);
+/** A Paxos rewrite of `oldValue`, from before its key became active-active. */
+const rewrite = encodeRecord({ key, dot: dotAt(20), value: oldValue.version.value, history }, crc32, murmur3);
+const paxosUpdate = encodeRecord(
+  {
+    key,
+    dot: dotAt(20),
+    value: oldValue.version.value,
+    expiresAtMs: 1e6 + 20,
+    history: { ...nextHistory(oldValue), valueWritten: dotAt(10) },
+  },
+  crc32,
+  murmur3,
+);
+const expiring = { key, dot: dotAt(10), value: new Uint8Array(100), expiresAtMs: 25 };
+const oldStub = createStub(encodeRecord(expiring, crc32, murmur3), crc32) ?? assert.fail();
 
 for (const [setting, outcome, records, expected] of [
   ['enabled', 'undoes no earlier delete', [firstUpdate, writeAt(20), siblingWriteAt(50, 'new')], ['new']],
@@ -365,4 +382,57 @@ test('a read sees the hint of an expiry update only while another hint holds the
   enableSiblings(store);
   await store.putHint(n3, siblingWriteAt(50, 'new'));
   assert.deepEqual(describeSiblings(await store.findHint(key, token)), ['new']);
+});
+
+for (const [outcome, records, expected] of [
+  ['an expiry update applies to a Paxos rewrite', [rewrite, firstUpdate, siblingUpdateAt(50)], ['old of 50']],
+  ['an expiry update applies to a stub', [oldStub, firstUpdate, siblingUpdateAt(50)], ['old of 50']],
+  [
+    'a delete that has read an expiry update covers a Paxos rewrite',
+    [rewrite, firstUpdate, siblingWriteAt(50, undefined, readSiblings(firstUpdate).causalContext)],
+    [],
+  ],
+  [
+    'a delete that has read a value covers its Paxos rewrite',
+    [rewrite, oldValue, siblingWriteAt(50, undefined, contextForLww(dotAt(10)))],
+    [],
+  ],
+  [
+    'a delete covers, despite a blind write, a Paxos rewrite',
+    [rewrite, siblingWriteAt(45, 'new'), siblingWriteAt(50, undefined, contextForLww(dotAt(10)))],
+    ['new'],
+  ],
+  [
+    'an expiry update applies, despite a blind write, to a Paxos rewrite',
+    [rewrite, firstUpdate, siblingWriteAt(45, 'new'), siblingUpdateAt(50)],
+    ['old of 50', 'new'],
+  ],
+  [
+    'an expired original does not delete a Paxos expiry update',
+    [paxosUpdate, oldStub, siblingWriteAt(45, 'new')],
+    ['old of 20', 'new'],
+  ],
+] as const) {
+  test(`after siblings have been enabled, ${outcome} of the same value`, async (t) => {
+    for (const arrivals of permutations<StoredRecord>(records)) {
+      const { store } = await openStore(t);
+      enableSiblings(store);
+      for (const record of arrivals) await send(store, record, 'handoff');
+      const order = arrivals.map(({ wallMs }) => wallMs).join();
+      assert.deepEqual(describeSiblings(await store.get(key, token)), expected, order);
+      const read = arrivals.reduce((left, right) => reconcileRecords(left, right, crc32, store.siblingKeys));
+      assert.deepEqual(describeSiblings(read), expected, `read ${order}`);
+    }
+  });
+}
+
+test('after siblings have been enabled, a rewrite or stub shows that the value of a hinted expiry update is not purged', async (t) => {
+  for (const stored of [rewrite, oldStub]) {
+    const { store } = await openStore(t);
+    await store.merge(stored);
+    await raiseFloor(store, 22);
+    enableSiblings(store);
+    assert.equal(await send(store, firstUpdate, 'replay'), 'stored');
+    assert.equal(describeRecord(await store.get(key, token)), 'old of 30');
+  }
 });

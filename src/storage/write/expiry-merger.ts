@@ -17,7 +17,7 @@ import {
 } from '../../core/record/expiry-update.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { hasSiblings, reflectsExpiryUpdate } from '../../core/siblings/sibling-record.ts';
+import { hasSiblings, mayHaveExpiryUpdateDot } from '../../core/siblings/sibling-record.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
@@ -54,7 +54,7 @@ export class ExpiryMerger {
       if (compareDots(newestDot(), dot) !== 0) continue;
       if (stored === 'unreadable') return await appender.merge(space, record, path);
       if (stored !== undefined && hasSiblings(stored)) {
-        const shouldJoin = [stored, record].some(reflectsExpiryUpdate);
+        const shouldJoin = [stored, record].some(mayHaveExpiryUpdateDot);
         return await (shouldJoin ? joinSiblings(space, record, path) : appender.merge(space, record, path));
       }
       if (!space.isReplicaSpace) return await appender.merge(space, mergePlainHint(stored, record, checksum));

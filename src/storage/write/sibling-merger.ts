@@ -27,15 +27,12 @@ import {
   joinedActor,
   nextJoinedDot,
   encodeSiblingRecord,
+  holdsValueOf,
   readSiblings,
-  reflectsExpiryUpdate,
+  readSiblingsForJoin,
+  mayHaveExpiryUpdateDot,
 } from '../../core/siblings/sibling-record.ts';
-import {
-  hasValueOf,
-  pruneContext,
-  joinStates,
-  type SiblingState,
-} from '../../core/siblings/sibling-state.ts';
+import { pruneContext, joinStates, type SiblingState } from '../../core/siblings/sibling-state.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace } from '../index/log-index.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -83,8 +80,7 @@ export class SiblingMerger {
     const keepsSiblings = siblingKeys.has(record);
     const hasNoStoredSiblings = existing === undefined || !hasSiblings(existing);
     const floorMs = floors.tokenFloor(record.token);
-    const valueTime = record.writeTimes?.valueWritten;
-    if (valueTime !== undefined && (existing === undefined || !hasValueOf(readSiblings(existing), valueTime)))
+    if (record.writeTimes !== undefined && (existing === undefined || !holdsValueOf(existing, record)))
       checkValueNotPurged(record, path, floors);
     // If neither record has siblings, the newest version wins as usual.
     if (hasNoStoredSiblings && !hasSiblings(record)) {
@@ -104,10 +100,10 @@ export class SiblingMerger {
     // A stub (core/record/expired-stub.ts) lists no siblings, but it is the same version as its original, not a deletion of them.
     if (existing !== undefined && compareVersions(record.version, existing.version) === 0)
       return { changed: false, stored: existing.version };
-    const incoming = readSiblings(record);
+    const incoming = stored === undefined ? readSiblings(record) : readSiblingsForJoin(record, stored);
     // A record with write times may have a later dot than its state implies. The result must be later still, or its sender would never fetch it.
     const mustOutrank =
-      valueTime !== undefined && existing !== undefined && compareDots(record, existing) > 0;
+      record.writeTimes !== undefined && existing !== undefined && compareDots(record, existing) > 0;
     if (
       stored !== undefined &&
       !mustOutrank &&
@@ -125,7 +121,7 @@ export class SiblingMerger {
     const state =
       stored === undefined
         ? incoming
-        : joinWithStored(readSiblings(stored), incoming, { pruneUpToMs, lwwCutoffMs });
+        : joinWithStored(readSiblingsForJoin(stored, record), incoming, { pruneUpToMs, lwwCutoffMs });
     if (hasTreeSibling(state, [existing, record])) {
       if (path === 'write') throw treeSiblingError();
       return await appender.merge(space, this.#withJoinedDot(record), path);
@@ -158,7 +154,11 @@ export class SiblingMerger {
     ) {
       return await appender.merge(space, this.#withJoinedDot(record));
     }
-    const state = joinStates(readSiblings(stored), readSiblings(record), siblingKeys.lwwCutoffMs(record));
+    const state = joinStates(
+      readSiblingsForJoin(stored, record),
+      readSiblingsForJoin(record, stored),
+      siblingKeys.lwwCutoffMs(record),
+    );
     if (hasExactState(stored, state)) return { changed: false, stored: stored.version };
     if (hasTreeSibling(state, [stored, record]))
       return await appender.merge(space, this.#withJoinedDot(record));
@@ -209,7 +209,7 @@ export class SiblingMerger {
 }
 
 function involvesExpiryUpdate(record: StoredRecord, stored: StoredRecord | undefined): boolean {
-  return reflectsExpiryUpdate(record) || (stored !== undefined && reflectsExpiryUpdate(stored));
+  return mayHaveExpiryUpdateDot(record) || (stored !== undefined && mayHaveExpiryUpdateDot(stored));
 }
 
 /**
