@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { withSimCluster, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
+import { formatDot } from '../../core/record/dot.ts';
 import type { SiblingWriteOutcome } from './siblings-api.ts';
 
 const siblings = [{ prefix: 'cart/', redis: 'refuse' }] as const;
@@ -34,5 +35,26 @@ test('if a replica may still get an oversized sibling write, its outcome is unkn
     const outcome = await write(stage, 20_000);
     assert.ok(outcome.kind === 'unknown');
     assert.match(outcome.message.split('it may still take effect. ')[1] ?? '', reason);
+  });
+});
+
+test('the ETag of a single-value read of siblings deletes nothing silently, and replaces no sibling', async () => {
+  await withSimCluster({ siblings }, async (stage) => {
+    const node = stage.node(1);
+    const readSizes = async (): Promise<number[]> => {
+      const outcome = await node.siblings.read({ key });
+      return outcome.kind === 'found' ? outcome.siblings.map(({ value }) => value.length) : [];
+    };
+    for (const bytes of [1, 2]) await write(stage, bytes);
+    // A node reads like this until it has learned that siblings are enabled.
+    const read = await node.get({ key });
+    assert.ok(read.kind === 'found');
+    const context = `"${formatDot(read.version.dot)}"`;
+
+    const refused = await node.siblings.delete({ key, context });
+    assert.ok(refused.kind === 'refused');
+    assert.match(refused.message, /names none of the siblings of this key.*read the key again/);
+    assert.equal((await node.siblings.write({ key, context, value: new Uint8Array(3) })).kind, 'stored');
+    assert.deepEqual(await readSizes(), [1, 2, 3]);
   });
 });

@@ -6,7 +6,7 @@
  */
 
 import type { Checksum } from '../../core/bytes/crc32.ts';
-import { parseDot } from '../../core/record/dot.ts';
+import { parseDot, type Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
@@ -25,7 +25,7 @@ import {
   patchPreviousWriteTime,
 } from '../../core/siblings/sibling-codec.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
-import { readSiblings } from '../../core/siblings/sibling-record.ts';
+import { joinedActor, readSiblings } from '../../core/siblings/sibling-record.ts';
 import { formatExactSize } from '../../core/text/format-size.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -115,6 +115,11 @@ export class SiblingRequests implements SiblingsApi {
       if (readOutcome.kind === 'unavailable')
         return { kind: 'refused', code: readOutcome.code, message: readOutcome.message };
       contextToken = readOutcome.context;
+    } else if (parseEtags(contextToken).some((dot) => dot && this.#namesNoSibling(request.key, dot))) {
+      const message =
+        'this ETag names none of the siblings of this key, so the delete would have no effect: read the key again, and send the ' +
+        'X-Causal-Context of that read';
+      return { kind: 'refused', code: 'BAD_REQUEST', message };
     }
     const write = { ...request, value: new Uint8Array(0), context: contextToken };
     const causalContext = this.#parseContext(write);
@@ -127,7 +132,7 @@ export class SiblingRequests implements SiblingsApi {
   }: SiblingWrite): CausalContext | Extract<WriteOutcome, { readonly kind: 'refused' }> {
     if (context === undefined || context.trim() === '') return emptyContext;
     const causalContext =
-      parseContextToken(key, context.trim(), this.#checksum) ?? this.#parseEtags(key, context);
+      parseContextToken(key, context.trim(), this.#checksum) ?? this.#contextForEtags(key, context);
     const message =
       'this is not a causal context of this key: send the context from your last read of the key, unchanged';
     return causalContext ?? { kind: 'refused', code: 'BAD_REQUEST', message };
@@ -145,13 +150,20 @@ export class SiblingRequests implements SiblingsApi {
    * Interprets a list of ETags as a causal context. Clients may still have the ETag of the single value that the key had before siblings
    * were enabled for it. A write with that ETag replaces all values from before siblings were enabled.
    */
-  #parseEtags(key: Uint8Array, etags: string): CausalContext | undefined {
+  #contextForEtags(key: Uint8Array, etags: string): CausalContext | undefined {
     const sinceMs = this.keys.sinceMs(keyBytes(key));
-    const contexts = etags.split(',').map((etag) => {
-      const dot = parseDot(etag.trim().replace(/^(W\/)?"|"$/g, ''));
-      return dot && (dot.wallMs < sinceMs ? contextForLww(dot) : contextForDot(dot));
-    });
+    const contexts = parseEtags(etags).map(
+      (dot) => dot && (dot.wallMs < sinceMs ? contextForLww(dot) : contextForDot(dot)),
+    );
     return contexts.reduce((joined, next) => joined && next && joinContexts(joined, next));
+  }
+
+  /**
+   * Whether an ETag is that of a joined record from after siblings were enabled. A node that has not yet learned of that change returns
+   * such an ETag with the newest sibling. It does not tell which sibling that was, so it covers none.
+   */
+  #namesNoSibling(key: Uint8Array, dot: Dot): boolean {
+    return dot.actor === joinedActor && dot.wallMs >= this.keys.sinceMs(keyBytes(key));
   }
 
   async #write(
@@ -196,4 +208,9 @@ export class SiblingRequests implements SiblingsApi {
     );
     return { ...outcome, context };
   }
+}
+
+/** Parses a comma-separated list of ETags. An item that is no ETag becomes undefined. */
+function parseEtags(etags: string): (Dot | undefined)[] {
+  return etags.split(',').map((etag) => parseDot(etag.trim().replace(/^(W\/)?"|"$/g, '')));
 }

@@ -11,6 +11,7 @@ import type { SharedSettings } from '../../core/config.ts';
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { joinedActor } from '../../core/siblings/sibling-record.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { Violation } from '../checkers/violation.ts';
@@ -24,8 +25,8 @@ const key = new TextEncoder().encode(keyText);
 interface Write {
   readonly id: number;
   readonly isDelete: boolean;
-  /** The ids of the values that the client read before this write. */
-  readonly readIds: readonly number[];
+  /** The ids of the values that the client read before this write, and that its causal context covers. */
+  readIds: readonly number[];
   /** The version that the client read before this write, if it used the single-value API. */
   readonly readVersion: Dot | undefined;
   /** Whether the node treated this write as a sibling, according to its version of the cluster record. */
@@ -137,6 +138,10 @@ export class SiblingToggleWorkload {
       write.isSibling = api.siblings.keys.has(keyBytes(key));
       const value = new TextEncoder().encode(String(write.id));
       if (write.isSibling) {
+        const { actor, wallMs = 0 } = readResult?.dot ?? {};
+        // This ETag covers no sibling, so a write is concurrent with the value that was read. A delete must be refused instead.
+        if (!isDelete && actor === joinedActor && wallMs >= api.siblings.keys.sinceMs(keyBytes(key)))
+          write.readIds = [];
         const request = { key, context: readResult?.context };
         return isDelete
           ? await api.siblings.delete(request)
