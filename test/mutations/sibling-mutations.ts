@@ -208,4 +208,12 @@ export const siblingMutations: readonly Mutation[] = [
     replace: '',
     tests: mergerTests,
   },
+  {
+    name: 'siblings-delete-names-a-sibling',
+    guarantee: 'an acknowledged delete removes the sibling that the client read',
+    file: 'src/replica/siblings/sibling-requests.ts',
+    find: 'dot && this.#namesNoSibling(request.key, dot)',
+    replace: 'dot && false',
+    tests: ['src/replica/siblings/sibling-requests.test.ts'],
+  },
 ];
