@@ -11,6 +11,7 @@ import { pushItems, popListItems, type ListEnd } from '../collections/list.ts';
 import { parseCount } from '../collections/positions.ts';
 import { scoredMemberReplies, getSortedSet, popSortedMembers } from '../collections/sorted-set.ts';
 import { defineCommand, type Traits } from '../command/define-command.ts';
+import { checkDestinationLength } from '../databases/database.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble } from '../command/numbers.ts';
 import { arrayReply, CommandError, nullReply, type Reply } from '../protocol/reply.ts';
@@ -52,13 +53,13 @@ export const popCommands: readonly Command[] = [
     'blmove source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
     'list write 6.2.0 denyoom noscript blocking',
     'Like LMOVE, but blocks until there is an element.',
-    (args) => moveElement(args, parseEnd(args[3]), parseEnd(args[4])),
+    (args) => moveElementBlocking(args, parseEnd(args[3]), parseEnd(args[4])),
   ),
   definePop(
     'brpoplpush source destination timeout',
     'list write 2.2.0 denyoom noscript blocking',
     'Like RPOPLPUSH, but blocks until there is an element.',
-    (args) => moveElement(args, 'tail', 'head'),
+    (args) => moveElementBlocking(args, 'tail', 'head'),
   ),
   definePop(
     'zmpop numkeys key [key ...] <MIN | MAX> [COUNT count]',
@@ -158,6 +159,16 @@ function popEventName(end: ListEnd): string {
 
 function pushEventName(end: ListEnd): string {
   return end === 'head' ? 'lpush' : 'rpush';
+}
+
+/** A blocking move declares only its source to the store. */
+function moveElementBlocking(args: Args, from: ListEnd, to: ListEnd): PopFunction {
+  const [, , destination = Buffer.alloc(0)] = args;
+  const move = moveElement(args, from, to);
+  return (handle) => {
+    unblockOnError(() => checkDestinationLength(destination, handle.database));
+    return move(handle);
+  };
 }
 
 function moveElement([, , destination = Buffer.alloc(0)]: Args, from: ListEnd, to: ListEnd): PopFunction {

@@ -4,6 +4,9 @@
  * internal keys.
  */
 
+import { limits } from '../../../core/limits.ts';
+import { CommandError } from '../protocol/reply.ts';
+
 export interface Database {
   readonly index: number;
   /** The prefix of the database's stored keys; empty for database 0. */
@@ -24,6 +27,16 @@ const reservedPrefixes = [internalPrefix, ...databases.slice(1).map(({ prefix })
 /** Converts a key name in a database to the stored key, by adding the database's prefix. */
 export function toStoredKey({ prefix }: Database, name: Uint8Array): Buffer {
   return prefix.length === 0 && Buffer.isBuffer(name) ? name : Buffer.concat([prefix, name]);
+}
+
+/**
+ * Throws `CommandError` if a key is too long to be read in the database with this index. The store checks only the keys that an operation
+ * declares, so a command that writes to another key must check it.
+ */
+export function checkDestinationLength(name: Uint8Array, index: number): void {
+  const byteCount = (databases[index]?.prefix.length ?? 0) + name.length;
+  if (byteCount > limits.keyBytesMax)
+    throw new CommandError(`KEY_TOO_LARGE the destination exceeds the limit of ${limits.keyBytesMax} bytes`);
 }
 
 /** Converts a stored key to its name in a database, by removing the prefix. Returns undefined if the key is not in that database. */

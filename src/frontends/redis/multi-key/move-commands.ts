@@ -11,6 +11,7 @@ import { argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
+import { checkDestinationLength } from '../databases/database.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, okReply, type Reply } from '../protocol/reply.ts';
@@ -49,6 +50,7 @@ export const moveCommands: readonly Command[] = [
         const target = handle.forKey(args[1] ?? emptyBuffer, parseInteger(args[2], 'value'));
         if (target === handle) throw sameKeyError();
         if (!handle.exists || target.exists) return integerReply(0);
+        checkDestinationLength(target.name, target.database);
         moveValue(handle, target);
         handle.events.push('move_from');
         target.events.push('move_to');
@@ -115,6 +117,7 @@ function copy(handle: KeyHandle, args: Args): Reply {
   if (target === handle) throw sameKeyError();
   const { value, expiresAtMs } = handle;
   if (value === undefined || (target.exists && !allowsReplace)) return integerReply(0);
+  if (target.database !== handle.database) checkDestinationLength(target.name, target.database);
   replaceValue(target, cloneValue(value, handle.treeThresholdBytes), expiresAtMs);
   target.events.push('copy_to');
   return integerReply(1);

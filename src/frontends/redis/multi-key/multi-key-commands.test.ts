@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { withGroupedRedis } from '../../../../test/support/redis/grouped-redis.ts';
+import { limits } from '../../../core/limits.ts';
 
 type Exchange = readonly [request: string, reply: unknown];
 
@@ -290,6 +291,33 @@ test('a blocked client gets an item by an atomic move, whichever node the item w
       [0, ['job']],
     );
   }));
+
+const longestKey = 'k'.repeat(limits.keyBytesMax);
+const keyTooLarge = /^-KEY_TOO_LARGE /;
+
+test(
+  'nothing is moved or copied to a key that is too long to be read',
+  plays([
+    ['RPUSH jobs a b', 2],
+    [`BLMOVE jobs ${longestKey}k LEFT LEFT 0`, keyTooLarge],
+    [`BRPOPLPUSH jobs ${longestKey}k 0`, keyTooLarge],
+    [`BLMOVE missing ${longestKey}k LEFT LEFT 0`, keyTooLarge],
+    [`BLMOVE jobs ${longestKey} LEFT LEFT 0`, 'a'],
+    // The prefix of the database counts toward the limit.
+    [`MOVE ${longestKey} 1`, keyTooLarge],
+    [`COPY jobs ${longestKey} DB 1`, keyTooLarge],
+    [`LRANGE ${longestKey} 0 -1`, ['a']],
+    ['LRANGE jobs 0 -1', ['b']],
+  ]),
+);
+
+test(
+  'a script can still use an undeclared key above the length limit, as in earlier releases',
+  plays([
+    [`EVAL "return redis.call('INCR', ARGV[1])" 1 first ${longestKey}k`, 1],
+    [`EVAL "return redis.call('DEL', ARGV[1])" 1 first ${longestKey}k`, 1],
+  ]),
+);
 
 test(
   'the result of a radius search is stored in another key, scored by position or by distance',
