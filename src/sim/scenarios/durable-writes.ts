@@ -46,6 +46,7 @@ import { LoadSampler } from '../load-sampler.ts';
 import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimCluster } from '../sim-cluster.ts';
+import type { SimNode } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 import {
   selectUnreliableNodes,
@@ -385,14 +386,21 @@ class DurableWritesScenario {
         if (path.startsWith('snapshot/')) node.disk.removeNow(path);
       }
     }
+    // The unreliable nodes start last. Their logs may hold unacknowledged writes that a read error kept out of their checkpoints, and
+    // anti-entropy would copy those into the other indexes.
+    await this.#cluster.startAll(startTimeoutMicros, this.#reliableNodes);
+    const indexes = await this.#dumpIndexes();
     await this.#startAll();
-    return await this.#dumpIndexes();
+    return indexes;
+  }
+
+  get #reliableNodes(): readonly SimNode[] {
+    return this.#cluster.nodes.filter(({ id }) => !this.#unreliableIds.has(id));
   }
 
   /** Returns the index of each node, except for nodes whose disks may have lost durable data. */
   async #dumpIndexes(): Promise<NodeIndex[]> {
-    const nodes = this.#cluster.nodes.filter(({ id }) => !this.#unreliableIds.has(id));
-    return await Promise.all(nodes.map((node) => dumpIndex(node)));
+    return await Promise.all(this.#reliableNodes.map((node) => dumpIndex(node)));
   }
 
   async #captureState(): Promise<{
