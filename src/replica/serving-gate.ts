@@ -15,6 +15,7 @@
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { createDeferred } from '../core/async/deferred.ts';
+import { countMachines, mapMachines } from '../core/ring/placement-machines.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import type { PeerIdentity } from '../ports/transport.ts';
 import { replicaLimits } from './replica-limits.ts';
@@ -22,7 +23,7 @@ import type { AdmissionGate } from './requests/admission/admission-gate.ts';
 
 interface ServingGateOptions {
   /** Returns the current configuration, whose members may change over time. */
-  readonly config: () => Pick<NodeConfig, 'members' | 'quorum'>;
+  readonly config: () => Pick<NodeConfig, 'id' | 'members' | 'quorum'>;
   readonly clock: Clock;
   /** The number of members that are up, this node included. */
   readonly liveMemberCount: () => number;
@@ -78,9 +79,8 @@ export class ServingGate {
   /** See `NodeApi.confirmLevel`. */
   confirmLevel(): Promise<void> | undefined {
     if (this.#isReady) return undefined;
-    const { config, isEpochStale } = this.#options;
     const check = (): void => {
-      if (!isEpochStale() && (this.#reachedPeers.size > 0 || config().quorum.w === 1)) return;
+      if (this.#isLevelConfirmed()) return;
       throw new StoreError(
         'NOT_READY',
         'this node has yet to learn its cluster configuration from a peer; try again or use another node',
@@ -90,6 +90,16 @@ export class ServingGate {
       );
     };
     return (this.#isWaitingForPeers ? this.#firstContact.promise : Promise.resolve()).then(check);
+  }
+
+  #isLevelConfirmed(): boolean {
+    const { config, isEpochStale } = this.#options;
+    // The wait for peers ends early only if the node stops.
+    if (this.#isWaitingForPeers || isEpochStale()) return false;
+    const { id, members, quorum } = config();
+    // The workers of one node share a disk, so they forget the level together.
+    const machines = mapMachines(members, quorum.n);
+    return countMachines([id, ...this.#reachedPeers], machines) > 1 || quorum.w === 1;
   }
 
   /** Holds client requests during a placement change. */

@@ -251,6 +251,14 @@ export const interactionMutations: readonly Mutation[] = [
     tests: ['src/frontends/redis/transactions/aborted-operations.test.ts'],
   },
   {
+    name: 'another-machine-confirms-the-level',
+    guarantee: 'workers with an empty disk do not run a transaction command by command',
+    file: 'src/replica/serving-gate.ts',
+    find: 'mapMachines(members, quorum.n)',
+    replace: 'mapMachines(members, Infinity)',
+    tests: ['src/frontends/redis/transactions/aborted-operations.test.ts'],
+  },
+  {
     name: 'merge-respects-cutoffs',
     guarantee: 'merging a backup revives no cache key whose delete was evicted',
     file: 'src/replica/backup/backup-records.ts',

@@ -302,6 +302,22 @@ test('a node with an empty disk runs no transaction or script in part before it 
       assert.match(String(reply), /^(?:OK,OK|1,1|null|-(?:TRYAGAIN|STOPPING|UNKNOWN) [^,]*)$/);
   }));
 
+test('workers that lost their disk together do not confirm the level of the cluster to each other', () =>
+  withSimCluster({ foundingLevel: firstLevel, nodes: 6, workers: 2 }, async (stage) => {
+    const { cluster, world } = stage;
+    assert.ok(await cluster.waitUntil(() => stage.node(1).supportsTransactions, 60 * second));
+    const [workers, others] = [cluster.nodes.slice(0, 2), cluster.nodes.slice(2)];
+    cluster.network.partition(
+      workers.map(({ id }) => id),
+      others.map(({ id }) => id),
+    );
+    for (const worker of workers) worker.replaceDisk();
+    assert.ok(await cluster.startAll(10 * second, workers));
+    await world.sleep(3 * second);
+    const reply = await transact(clientsOf(stage)(1), 'SET a 1', 'SET b 1');
+    assert.match(String(reply), /^-TRYAGAIN this node has yet to learn its cluster configuration/);
+  }));
+
 test('a script changes nothing if one of its commands meets more members or keys than it may handle', async (context) => {
   const { node, call } = await startRedisHarness(context);
   const namesOf = (count: number): string[] => Array.from({ length: count }, (_, at) => String(at));
