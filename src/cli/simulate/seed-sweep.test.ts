@@ -70,7 +70,7 @@ describe('sweeping over seeds', () => {
     const { totals, digest } = await sweep({ createRunner, requiredCounters: ['rare'] });
     assert.equal(totals.seeds, 9);
     assert.equal(digest, (await sweep({ createRunner })).digest);
-    assert.equal((await sweep({ createRunner, requiredCounters: ['never'] })).totals.seeds, 400);
+    assert.equal((await sweep({ createRunner, requiredCounters: ['never'] })).totals.seeds, 2_000);
   });
 
   test('a seed whose two runs differ counts as a violation', async () => {

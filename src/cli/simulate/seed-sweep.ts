@@ -21,7 +21,8 @@ export interface SweepOptions {
   readonly plan: SwarmPlan | undefined;
   readonly rerunEvery: number;
   /**
-   * Names of coverage counters that must become nonzero. If one is still zero after `seeds` seeds, more seeds are run, up to 400 in total.
+   * Names of coverage counters that must become nonzero. If one is still zero after `seedCount` seeds, more seeds are run, up to
+   * `coverageSeedCount` in total.
    */
   readonly requiredCounters?: readonly string[];
   readonly onProgress?: (totals: SweepTotals) => void;
@@ -53,7 +54,8 @@ export interface SweepResult {
  * thread has work.
  */
 const blockSizeMax = 8;
-const coverageSeedsMax = 400;
+/** The number of seeds within which every rare code path must be reached. The rarest occur about once in 300 seeds. */
+export const coverageSeedCount = 2_000;
 
 /** Runs and checks the seeds. Stops early once the lowest failing seed is known. */
 export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
@@ -68,7 +70,7 @@ export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
   };
   const hashes = new Map<number, string>();
   const endSeed = options.firstSeed + options.seedCount;
-  const coverageEnd = options.firstSeed + Math.max(options.seedCount, coverageSeedsMax);
+  const coverageEnd = options.firstSeed + Math.max(options.seedCount, coverageSeedCount);
   let nextSeed = options.firstSeed;
   let failure: SeedReport | undefined;
   const onReport = (report: SeedReport): void => {

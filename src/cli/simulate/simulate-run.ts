@@ -11,7 +11,7 @@ import { derivePlan } from '../../sim/plans/run-seed.ts';
 import { seedMax } from '../../sim/kernel/sim-random.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatScenario, readScenarioFile, type Scenario } from './scenario-file.ts';
-import { sweepSeeds, type SweepResult, type SweepTotals } from './seed-sweep.ts';
+import { coverageSeedCount, sweepSeeds, type SweepResult, type SweepTotals } from './seed-sweep.ts';
 import { describeFailure } from './simulate-failure.ts';
 import { shrinkFailure } from './simulate-shrink.ts';
 import { writeHistory, writeTrace } from './simulate-record.ts';
@@ -20,11 +20,7 @@ import { printDiagnostic, printLine } from '../../program/terminal.ts';
 
 /** To check determinism, one seed in twenty is run twice, and both traces must have the same hash. */
 const rerunEvery = 20;
-/**
- * With at least this many seeds, the command fails unless every code path in `coveragePoints` is reached. A path that is never reached means
- * that the injected faults are too weak.
- */
-const coverageSeedsMin = 200;
+/** If one of these code paths is not reached in `coverageSeedCount` seeds, the injected faults are too weak, and the command fails. */
 const coveragePoints = scenarios.flatMap((scenario) => scenario.coveragePoints);
 /** The interval between progress lines. It is shorter if standard error is a terminal. */
 const ttyProgressIntervalMs = 500;
@@ -105,7 +101,7 @@ function resolveSeedCount(options: SimulateOptions): number {
 
 function reportSuccess({ totals, digest }: SweepResult, loadedScenario: Scenario | undefined): void {
   const missedPoints = coveragePoints.filter((name) => totals.coverage.read(name) === 0);
-  if (loadedScenario === undefined && totals.seeds >= coverageSeedsMin && missedPoints.length > 0) {
+  if (loadedScenario === undefined && totals.seeds >= coverageSeedCount && missedPoints.length > 0) {
     throw new CommandFailure(
       `✘ the faults are too weak. These rare code paths were never reached: ${missedPoints.join(', ')}`,
     );
