@@ -54,7 +54,7 @@ export interface SweepResult {
  * thread has work.
  */
 const blockSizeMax = 8;
-/** The number of seeds within which every rare code path must be reached. The rarest occur about once in 300 seeds. */
+/** The number of seeds within which every rare code path must be reached. The rarest occur once in a few hundred seeds. */
 export const coverageSeedCount = 2_000;
 
 /** Runs and checks the seeds. Stops early once the lowest failing seed is known. */
