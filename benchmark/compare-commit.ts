@@ -26,7 +26,7 @@ import { parseArgs } from 'node:util';
 
 import { Redis } from 'ioredis';
 
-import { startBareServer, ProcessRegistry } from './server-process.ts';
+import { startBareServer, ProcessRegistry, type RunningServer } from './server-process.ts';
 import {
   fillKeys,
   measureAlternately,
@@ -40,7 +40,8 @@ import { counts, gets, puts } from './suite/mix.ts';
 import type { Run } from './suite/results.ts';
 import { measureJobs } from './suite/sections/queues.ts';
 import { round, computeSpread } from './suite/spread.ts';
-import { groups, startRegions, startVersion } from './suite/store-cluster.ts';
+import { groups, startVersion } from './suite/store-cluster.ts';
+import { startRegions } from './suite/two-regions.ts';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -244,9 +245,9 @@ try {
   };
   const isFolder = existsSync(join(version, 'src/cli/main.ts'));
   if (!isFolder && version !== bare) install(version, folder);
-  const startStore = (checkout: string) => () => {
+  const startStore = (checkout: string) => (): Promise<RunningServer> => {
     const program = resolve(checkout, 'src/cli/main.ts');
-    if (values.regions) return startRegions(program, sessionPrefix);
+    if (values.regions) return startRegions(program, sessionPrefix, 'any');
     return startVersion(program, { nodes: 3, settings: values.changes ? { groups } : {} });
   };
   const startOther = version === bare ? startBareServer : startStore(isFolder ? version : folder);

@@ -12,7 +12,6 @@ import { clusterSchema } from '../../src/frontends/http/openapi/response-schemas
 import type { ClusterNode } from '../../src/config/cluster-node.ts';
 import { defaultQuorumFor } from '../../src/config/cluster-settings.ts';
 import { mainPath } from '../../src/program/process-flags.ts';
-import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { fetchText, type RunningServer } from '../server-process.ts';
@@ -61,32 +60,6 @@ export async function startVersion(
     folder: dataRoot,
     stop: () => (removed ??= cluster.remove()),
   };
-}
-
-/** Starts two regions of three nodes, in which the keys under `prefix` are active-active. Clients connect to the first region. */
-export async function startRegions(program: string, prefix: string): Promise<RunningServer> {
-  const nodes = (await findFreePorts(3)).map((port, at) => ({ id: `u${at + 1}`, addr: `127.0.0.1:${port}` }));
-  const us = await startVersion(program, { nodes: 3, settings: { nodes } });
-  let eu: RunningStore | undefined;
-  const stop = async (): Promise<void> => void (await Promise.all([eu?.stop(), us.stop()]));
-  try {
-    eu = await startVersion(program, { nodes: 3 });
-    const { cliArgs } = eu.cluster.local;
-    const run = (...words: string[]) =>
-      promisify(execFile)(process.execPath, [program, ...words, ...cliArgs]);
-    await run('regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu');
-    // The change is refused until the initial sync has finished, and then takes a few seconds.
-    const isActiveActive = async (): Promise<boolean> => {
-      const result = await run('settings', '--home', `${prefix}=any`).catch(() => undefined);
-      return result?.stdout.includes('are active-active') === true;
-    };
-    if (!(await waitUntil(isActiveActive, { timeoutMs: settledWithinMs })))
-      throw new Error('the keys did not become active-active');
-    return { urls: eu.urls, pids: [...eu.pids, ...us.pids], stop };
-  } catch (error) {
-    await stop();
-    throw error;
-  }
 }
 
 /**

@@ -1,0 +1,58 @@
+/** Starts two linked regions of three real nodes each, for benchmarks. */
+
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import type { RunningServer } from '../server-process.ts';
+import { startVersion, type RunningStore } from './store-cluster.ts';
+
+export type RegionName = 'eu' | 'us';
+
+/** `urls` are those of `eu`. */
+export interface RunningRegions extends RunningServer, Readonly<Record<RegionName, RunningStore>> {
+  /** Moves the keys under the prefix from their home region to another region, or to `any`, and waits until the move has ended. */
+  moveKeys(from: RegionName, to: RegionName | 'any'): Promise<void>;
+}
+
+const movedWithinMs = 60_000;
+
+/** Starts the regions with `program`, and sets the home of the keys under `prefix`. The home of all other keys is `eu`. */
+export async function startRegions(
+  program: string,
+  prefix: string,
+  home: 'us' | 'any',
+): Promise<RunningRegions> {
+  const run = async ({ cluster }: RunningStore, ...words: string[]): Promise<string> =>
+    (await promisify(execFile)(process.execPath, [program, ...words, ...cluster.local.cliArgs])).stdout;
+  const nodes = (await findFreePorts(3)).map((port, at) => ({ id: `u${at + 1}`, addr: `127.0.0.1:${port}` }));
+  const us = await startVersion(program, { nodes: 3, settings: { nodes } });
+  const eu = await startVersion(program, { nodes: 3 }).catch(async (error: unknown) => {
+    await us.stop();
+    throw error;
+  });
+  const stop = async (): Promise<void> => void (await Promise.all([eu.stop(), us.stop()]));
+  const moveKeys: RunningRegions['moveKeys'] = async (from, to) => {
+    const region = from === 'eu' ? eu : us;
+    const movedText = `Keys under ${prefix} ${to === 'any' ? 'are active-active' : `have the home region ${to}`}`;
+    let isAccepted = false;
+    // The change is refused until the regions are in sync, and then takes a few seconds.
+    const hasMoved = async (): Promise<boolean> => {
+      const change = isAccepted ? [] : ['--home', `${prefix}=${to}`];
+      const settings = await run(region, 'settings', ...change).catch(() => undefined);
+      isAccepted ||= settings !== undefined;
+      return settings?.includes(movedText) === true;
+    };
+    if (!(await waitUntil(hasMoved, { timeoutMs: movedWithinMs })))
+      throw new Error(`the home of the keys did not change to ${to}`);
+  };
+  try {
+    await run(eu, 'regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu');
+    await moveKeys('eu', home);
+    return { urls: eu.urls, pids: [...eu.pids, ...us.pids], stop, eu, us, moveKeys };
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}
