@@ -37,6 +37,22 @@ test('detects a stale reply, an update applied twice, and a refused update that 
   );
 });
 
+test('only a blind write into a migrating group may replace a version with a higher dot', () => {
+  const { endMicros: _, ...write } = operation(3, 'replace');
+  const read = (id: number): ListOperation => ({
+    ...operation(id, 'read'),
+    result: { dot: dot(15), list: [3] },
+  });
+  assert.match(findViolations(...begun, write, read(4)).join(), /although #2 had returned/);
+  const groupWrite = { ...write, mayLowerDot: true };
+  assert.deepEqual(findViolations(...begun, groupWrite, read(4)), []);
+  const later = operation(5, 'replace', [5]);
+  assert.match(
+    findViolations(...begun, groupWrite, read(4), later, read(6)).join(),
+    /although #5 had returned/,
+  );
+});
+
 test('detects an update that was reported as already applied but is in no list', () => {
   for (const kind of ['append', 'replace', 'delete'] as const) {
     const lost = findViolations(...begun, operation(3, kind), operation(4, 'read', [1, 2]));

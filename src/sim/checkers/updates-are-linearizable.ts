@@ -25,6 +25,8 @@ export interface ListOperation {
   isRefused?: boolean;
   /** True if the operation was sent as a blind write. */
   isBlind?: boolean;
+  /** True for a blind write into a key group whose keys are still being migrated. Its dot may be lower than that of the value it replaces. */
+  mayLowerDot?: boolean;
   /** The version and the list after the operation, from its reply. Undefined if the reply only confirmed the update. */
   result?: { readonly dot: Dot; readonly list: readonly number[] };
 }
@@ -34,8 +36,8 @@ const guarantee = 'changes-form-one-line';
 export function checkUpdatesLinearizable(operations: readonly ListOperation[]): Violation[] {
   return [...groupByKey(operations)].flatMap(([key, keyOperations]) =>
     [
-      ...findForks(keyOperations),
-      ...findStaleReplies(keyOperations),
+      ...findForks(omitReplacedOutsideVersions(keyOperations)),
+      ...findStaleReplies(omitReplacedOutsideVersions(keyOperations)),
       ...findImpossibleUpdates(keyOperations),
       ...findLostUpdates(keyOperations),
     ].map((message) => ({
@@ -50,6 +52,23 @@ type ObservedOperation = ListOperation & Required<Pick<ListOperation, 'result' |
 
 function filterObserved(operations: readonly ListOperation[]): ObservedOperation[] {
   return operations.filter((operation): operation is ObservedOperation => operation.result !== undefined);
+}
+
+/** Omits the results that a write with `mayLowerDot` may have replaced although their dots are higher. */
+function omitReplacedOutsideVersions(operations: readonly ListOperation[]): readonly ListOperation[] {
+  const byEnd = filterObserved(operations).toSorted((left, right) => left.endMicros - right.endMicros);
+  const replacedIds = new Set<number>();
+  for (const write of operations.filter(({ mayLowerDot }) => mayLowerDot === true)) {
+    const firstSeen = byEnd.find(({ result }) => result.list[0] === write.id);
+    if (firstSeen === undefined) continue;
+    for (const { id, startMicros, result } of byEnd) {
+      const mayPrecede = startMicros < firstSeen.endMicros && result.list[0] !== write.id;
+      if (mayPrecede && compareDots(result.dot, firstSeen.result.dot) > 0) replacedIds.add(id);
+    }
+  }
+  return operations.map(({ result, ...operation }) =>
+    result === undefined || replacedIds.has(operation.id) ? operation : { ...operation, result },
+  );
 }
 
 /** Finds versions whose list does not extend the previous version's list, although no operation can have started a new list in between. */

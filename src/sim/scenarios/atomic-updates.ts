@@ -262,9 +262,11 @@ export class ListClient {
     const { id, key } = operation;
     const request = { key: encoder.encode(key), value: encoder.encode(String(id)) };
     operation.isBlind = true;
-    const outcome = await this.#atomicClient.client.call(this.#atomicClient.pickCoordinator(key), (api) =>
-      api.put(request),
-    );
+    const outcome = await this.#atomicClient.client.call(this.#atomicClient.pickCoordinator(key), (api) => {
+      const { groups, wholeGroups } = api.members.settings;
+      operation.mayLowerDot = api.groupOf(request.key) !== undefined && wholeGroups.length < groups.length;
+      return api.put(request);
+    });
     if (outcome.kind === 'stored' && !this.#run.isSloppy) finish({ dot: outcome.dot, list: [id] });
     else operation.isRefused = outcome.kind === 'refused' || outcome.kind === 'not-sent';
   }
