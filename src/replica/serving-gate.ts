@@ -94,7 +94,7 @@ export class ServingGate {
 
   #isLevelConfirmed(): boolean {
     const { config, isEpochStale } = this.#options;
-    // The wait for peers ends early only if the node stops.
+    // `#isWaitingForPeers` is still set here only if `stop` cut the wait short.
     if (this.#isWaitingForPeers || isEpochStale()) return false;
     const { id, members, quorum } = config();
     // The workers of one node share a disk, so they forget the level together.
