@@ -10,6 +10,7 @@
  */
 
 import { clientLimits } from '../client-limits.ts';
+import { processEventLoop, type EventLoop } from '../operations/event-loop.ts';
 import { readProcessMemory, type ProcessMemory } from './process-memory.ts';
 
 export interface ReplyLimits {
@@ -52,6 +53,8 @@ export function getProcessReplyBudget(): ReplyBudget {
 
 export class ReplyBudget {
   readonly limits: ReplyLimits;
+  /** Times the waits for this budget. */
+  readonly eventLoop: EventLoop;
   /** The most that one connection may hold of each pool. A single reply may take more of the main pool. */
   readonly connectionBytesMax: number;
   readonly #spareBytesMax: number;
@@ -61,7 +64,8 @@ export class ReplyBudget {
   #spareBytes = 0;
   #lastTicket = 0;
 
-  constructor(limits: ReplyLimits) {
+  constructor(limits: ReplyLimits, eventLoop = processEventLoop) {
+    this.eventLoop = eventLoop;
     this.limits = limits;
     this.#spareBytesMax = limits.bytesMax / 4;
     this.#mainBytesMax = limits.bytesMax * (3 / 4);

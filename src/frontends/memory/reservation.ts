@@ -8,6 +8,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { formatExactSize } from '../../core/text/format-size.ts';
+import type { CancelTimer } from '../../ports/clock.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { BudgetWaiter, ReplyBudget } from './reply-budget.ts';
 
@@ -146,7 +147,7 @@ export class Reservation {
     if (this.tryGrow(bytes)) return;
     if (this.#ticket === 0) {
       this.#ticket = budget.nextTicket();
-      this.#deadlineMs = performance.now() + (timeoutMs ?? budget.limits.waitMsMax);
+      this.#deadlineMs = budget.eventLoop.monotonicNow() + (timeoutMs ?? budget.limits.waitMsMax);
     }
     if (this.#mainBytes > 0 || !(await this.#waitForGrant(Math.max(bytes - this.bytes, this.upfrontBytes)))) {
       throw outOfMemoryError();
@@ -157,19 +158,20 @@ export class Reservation {
   async #waitForGrant(bytes: number): Promise<boolean> {
     const { account } = this;
     let waiter: BudgetWaiter | undefined;
-    let timer: NodeJS.Timeout | undefined;
+    let cancelTimer: CancelTimer | undefined;
     try {
       await this.#waitUnlessClosed((resolve) => {
         const onGranted = (): void => {
           this.#adjust(bytes, 0);
           resolve();
         };
-        timer = setTimeout(resolve, Math.max(0, this.#deadlineMs - performance.now()));
+        const { after, monotonicNow } = account.budget.eventLoop;
+        cancelTimer = after(Math.max(0, this.#deadlineMs - monotonicNow()), resolve);
         account.budget.enqueue((waiter = { bytes, ticket: this.#ticket, onGranted }));
       });
       return this.#mainBytes > 0;
     } finally {
-      clearTimeout(timer);
+      cancelTimer?.();
       if (waiter !== undefined) account.budget.dequeue(waiter);
     }
   }

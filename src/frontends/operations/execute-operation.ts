@@ -44,7 +44,7 @@ import {
 } from '../../replica/requests/api/request-outcomes.ts';
 import { toRefusal } from '../../replica/requests/api/write-validation.ts';
 import { RequestBatcher } from './request-batcher.ts';
-import { nextSlice } from './time-slices.ts';
+import { processEventLoop, type EventLoop } from './event-loop.ts';
 
 /**
  * The execution mode. The `plain` modes use quorum reads and writes without consensus. These modes access each key separately, so an
@@ -85,25 +85,22 @@ export interface Operation<Result> extends Omit<MultiKeyUpdateRequest<Result>, '
 }
 
 /** A frontend's access to the node. */
-export interface NodeAccess {
+export interface NodeAccess extends EventLoop {
   readonly node: NodeApi;
   readonly batcher: RequestBatcher;
   /** Returns the wall-clock time in milliseconds. */
   readonly wallNow: () => number;
-  /** Calls `callback` after at least `delayMs`, which is at most 2^31 - 1; returns a function that cancels the timer. */
-  readonly after: (delayMs: number, callback: () => void) => () => void;
-  /** Resolves when a long-running read may run its next time slice. The default is a timer without delay. */
-  readonly nextSlice?: () => Promise<void>;
 }
 
-/** Creates a `NodeAccess` that uses real timers. Quorum reads and writes are sent to `requests`. */
-export function createNodeAccess(node: NodeApi, wallNow: () => number, requests = node.requests): NodeAccess {
-  const after: NodeAccess['after'] = (delayMs, callback) => {
-    // The timer must not keep the process alive.
-    const timer = setTimeout(callback, delayMs).unref();
-    return () => clearTimeout(timer);
-  };
-  return { node, batcher: new RequestBatcher(requests, node.partitioner), wallNow, after, nextSlice };
+/** Creates a `NodeAccess`. Quorum reads and writes are sent to `requests`. */
+export function createNodeAccess(
+  node: NodeApi,
+  wallNow: () => number,
+  requests = node.requests,
+  eventLoop = processEventLoop,
+): NodeAccess {
+  const batcher = new RequestBatcher(requests, node.partitioner, eventLoop.setImmediate);
+  return { ...eventLoop, node, batcher, wallNow };
 }
 
 /** Executes an operation. If `decide` throws during an atomic update, the outcome is `refused`. In any other mode, the promise rejects. */
@@ -329,6 +326,6 @@ async function runDecide<Result>(
   for (;;) {
     const result = (await withPages(loader, run))?.result;
     if (result !== 'unfinished') return result;
-    await (access.nextSlice?.() ?? new Promise<void>((resolve) => access.after(0, resolve)));
+    await access.nextSlice();
   }
 }

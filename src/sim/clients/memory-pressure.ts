@@ -20,7 +20,6 @@ export function injectMemoryPressure(session: Session, world: World, random: Sim
     reservation,
     order: 0,
     usedBytes: clientLimits.unreservedBytesMax,
-    isSimulated: true,
   };
 }
 

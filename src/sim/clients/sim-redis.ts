@@ -14,6 +14,7 @@ import { SiblingResolver } from '../../frontends/redis/engine/sibling-resolver.t
 import { errorToReply } from '../../frontends/redis/engine/store-replies.ts';
 import { toTrackedCall } from '../../frontends/redis/tracking/tracking-commands.ts';
 import { serveWorkerUpdates } from '../../frontends/redis/workers/served-updates.ts';
+import { createEventLoop } from '../../frontends/operations/event-loop.ts';
 import { RequestBatcher } from '../../frontends/operations/request-batcher.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
@@ -64,6 +65,11 @@ export class SimRedis {
     const wallNow = (): number => node.wallNow();
     const after = (delayMs: number, callback: () => void): (() => void) =>
       scheduler.after(Math.ceil(delayMs * 1_000), () => scope.enter(callback));
+    const eventLoop = createEventLoop({
+      monotonicNow: () => 0,
+      startTimer: after,
+      setImmediate: (callback) => void after(0, callback),
+    });
     const batcher = new RequestBatcher(new SiblingResolver(node), node.partitioner, (send) => after(0, send));
     const config = {
       version: '',
@@ -74,7 +80,7 @@ export class SimRedis {
         return ids.map((id) => ({ ids: [id], host: id, port: 1 }));
       },
     };
-    const server = createDatabaseContext({ node, batcher, wallNow, after }, config, {
+    const server = createDatabaseContext({ ...eventLoop, node, batcher, wallNow }, config, {
       observer,
       random: random.fork('redis'),
       sessions: new Set(),
@@ -83,7 +89,7 @@ export class SimRedis {
     });
     void server.keyspaceEvents.watchSetting();
     serveForwardedCalls(server);
-    serveWorkerUpdates(server, { isSimulated: true });
+    serveWorkerUpdates(server);
     return server;
   }
 }

@@ -9,7 +9,8 @@
  */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { setImmediate as yieldToEventLoop, setTimeout as sleep } from 'node:timers/promises';
+import { yieldToEventLoop } from '../../../ports/clock.ts';
+import type { EventLoop } from '../../operations/event-loop.ts';
 import type { AdmissionApi } from '../../../replica/node-api.ts';
 
 /** The diagnostics channel on which Node.js publishes every accepted connection, whatever its protocol. */
@@ -23,18 +24,18 @@ export class StallBacklog {
   /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
   drainedStallCount = 0;
 
-  constructor(node: Pick<AdmissionApi, 'watchStalls'>) {
+  constructor(node: Pick<AdmissionApi, 'watchStalls'>, eventLoop: EventLoop) {
     node.watchStalls((stallCount) => {
-      if (stallCount > this.drainedStallCount) void this.#drain(stallCount);
+      if (stallCount > this.drainedStallCount)
+        eventLoop.after(packetDelayMs, () => void this.#drain(stallCount, eventLoop));
     });
   }
 
-  async #drain(stallCount: number): Promise<void> {
-    await sleep(packetDelayMs, undefined, { ref: false });
+  async #drain(stallCount: number, eventLoop: EventLoop): Promise<void> {
     let idleTicks = 0;
     const onAccept = (): void => void (idleTicks = 0);
     subscribe(acceptChannel, onAccept);
-    while (idleTicks++ < idleTicksMin) await yieldToEventLoop();
+    while (idleTicks++ < idleTicksMin) await yieldToEventLoop(eventLoop);
     unsubscribe(acceptChannel, onAccept);
     this.drainedStallCount = Math.max(this.drainedStallCount, stallCount);
   }

@@ -1,7 +1,6 @@
 /** Executes the plan (`plan.ts`) of a command call. The call runs locally or in another region, either as one operation or split by key. */
 
 import { mapSliced, isSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
-import { isTickOverBudget } from '../../operations/time-slices.ts';
 import { runKeyByKey, runByQuorum } from './split-by-key.ts';
 import { extractKeys, type Call } from '../command/command.ts';
 import { runInElementChunks } from './element-chunks.ts';
@@ -121,7 +120,7 @@ function executePlan(
         return runSpeculatively(earlierWrites, (checkWriteOrder) =>
           runPlanned(session, declaredPlan, work, { meter, checkWriteOrder }),
         );
-      return runPlanned(session, declaredPlan, isFast ? work : withYield(work, meter), { meter });
+      return runPlanned(session, declaredPlan, isFast ? work : withYield(session, work, meter), { meter });
     }
   }
 }
@@ -130,9 +129,9 @@ function executePlan(
 const fastArgsMax = 64;
 
 /** Makes a read wait for a time slice if the current tick is already long. Many clients may send slow reads at the same moment. */
-function withYield(work: OperationBody, meter: OperationMeter): OperationBody {
+function withYield({ server }: Session, work: OperationBody, meter: OperationMeter): OperationBody {
   return (handle) =>
-    meter.isReadOnly && meter.hasClientConnection && isTickOverBudget()
+    meter.isReadOnly && meter.hasClientConnection && server.isTickOverBudget()
       ? runAfterYield(work, handle)
       : work(handle);
 }

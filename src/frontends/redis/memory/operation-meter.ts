@@ -29,8 +29,6 @@ export interface MeteredRequest {
   readonly order: number;
   /** The bytes that the request's operations have charged. */
   usedBytes: number;
-  /** Set in the simulator, where the real clock must not influence a request. */
-  readonly isSimulated?: boolean;
 }
 
 /** The part of a session that its meters use. */
@@ -82,7 +80,7 @@ export class OperationMeter implements ReadMemoryBudget {
   }
 
   get hasClientConnection(): boolean {
-    return this.#request !== undefined && this.#request.isSimulated !== true;
+    return this.#request !== undefined;
   }
 
   get isOverdrawn(): boolean {

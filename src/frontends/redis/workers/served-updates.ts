@@ -38,8 +38,8 @@ const senderEarlierWrites: EarlierWrites = {
   wait: () => Promise.reject(tooEarlyError),
 };
 
-/** Registers the handler, if this node has other workers. `isSimulated` is that of `MeteredRequest`. */
-export function serveWorkerUpdates(server: DatabaseContext, { isSimulated = false } = {}): void {
+/** Registers the handler, if this node has other workers. */
+export function serveWorkerUpdates(server: DatabaseContext): void {
   const encoder = new ReplyEncoder();
   const sessions = new ForwardedSessions(server);
   server.node.workers?.serve(updatesService, async (content, client) => {
@@ -55,7 +55,6 @@ export function serveWorkerUpdates(server: DatabaseContext, { isSimulated = fals
       reservation,
       order: 0,
       usedBytes: 0,
-      isSimulated,
     };
     session.request = request;
     const pendingResults = decodeCalls(session, header, parts).map(({ run }, index) => {
