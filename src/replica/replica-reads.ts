@@ -23,7 +23,7 @@ import type { Store } from '../storage/store.ts';
 const noIndexes: ReadonlySet<number> = new Set();
 
 /** A read that omits large values returns only the size of a record that is larger than this. */
-const largeRecordBytes = 64 * 1024;
+export const largeRecordBytes = 64 * 1024;
 
 export interface ReplicaReadsOptions {
   readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHint' | 'evictionCutoffFor'>;
@@ -82,13 +82,12 @@ export class ReplicaReads {
     }
   }
 
-  /**
-   * Reads records for a peer. Records that don't fit in one reply are omitted and marked as non-authoritative, and the peer then requests each of them
-   * separately.
-   */
+  /** Reads records for a peer. Records that don't fit in one reply are omitted, and the peer then requests them again. */
   recordsForPeer(keys: readonly TokenKey[], readOptions?: ReadOptions): MaybePromise<ReplicaRecords> {
     const stored = this.records(keys, readOptions);
-    return stored instanceof Promise ? stored.then(truncateToMessage) : truncateToMessage(stored);
+    return stored instanceof Promise
+      ? stored.then((resolved) => truncateToMessage(resolved, readOptions))
+      : truncateToMessage(stored, readOptions);
   }
 
   /** The fingerprints for a list of tokens, each given as two 32-bit words. Never throws or rejects. */
@@ -176,20 +175,27 @@ async function resolveAfter(
   return result;
 }
 
-/** Omits the records that don't fit in one reply, and marks them as non-authoritative. If only one key was requested, its record is always sent. */
-function truncateToMessage(stored: ReplicaRecords): ReplicaRecords {
-  const { records, nonAuthoritativeIndexes } = stored;
-  let bytes = 0;
-  const omittedIndexes = new Set(nonAuthoritativeIndexes);
-  const fittingRecords = records.map((record, index) => {
-    bytes += record?.length ?? 0;
-    if (bytes <= replicaLimits.batchedCallBytesMax || records.length === 1) return record;
-    if (record !== undefined) omittedIndexes.add(index);
-    return undefined;
+/**
+ * Omits the records that don't fit in one reply. They are marked as non-authoritative, so that no peer takes them for absent, and their
+ * sizes are reported if the peer has asked for that. If only one key was requested, its record is always sent.
+ */
+function truncateToMessage(stored: ReplicaRecords, readOptions: ReadOptions | undefined): ReplicaRecords {
+  if (stored.records.length === 1) return stored;
+  let freeBytes: number = replicaLimits.batchedCallBytesMax;
+  let omittedSizes: Map<number, number> | undefined;
+  const records = stored.records.map((record, index) => {
+    if (record !== undefined && record.length > freeBytes) {
+      (omittedSizes ??= new Map(stored.omittedSizes)).set(index, record.length);
+      return undefined;
+    }
+    freeBytes -= record?.length ?? 0;
+    return record;
   });
-  return omittedIndexes.size === nonAuthoritativeIndexes.size
-    ? stored
-    : { ...stored, records: fittingRecords, nonAuthoritativeIndexes: omittedIndexes };
+  if (omittedSizes === undefined) return stored;
+  const nonAuthoritativeIndexes = new Set([...stored.nonAuthoritativeIndexes, ...omittedSizes.keys()]);
+  return readOptions?.omitsLargeValues === true
+    ? { records, nonAuthoritativeIndexes, omittedSizes }
+    : { records, nonAuthoritativeIndexes };
 }
 
 /** Replaces each fingerprint that this node is not authoritative for with "unknown". */

@@ -6,6 +6,14 @@ const together = 'src/replica/requests/coordinator/coordinator.test.ts';
 
 export const batchMutations: readonly Mutation[] = [
   {
+    name: 'refetch-has-its-own-message',
+    guarantee: 'a record that is fetched again does not compete with other records for the space of a reply',
+    file: 'src/replica/peers/rpc/joined-request.ts',
+    find: "if (kind === 'get') return request.isJoinable === true;",
+    replace: "if (kind === 'get') return true;",
+    tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
+  },
+  {
     name: 'refusal-of-many-names-its-record',
     guarantee: 'the refused record of a batch is named, whichever replica refused it',
     file: 'src/replica/replica.ts',

@@ -26,7 +26,7 @@ const records = Array.from({ length: 40 }, (_, index) =>
 );
 
 function requestFor(kind: string, keys: readonly StoredRecord[]): Request {
-  if (kind === 'get') return { kind, timeoutMs, keys };
+  if (kind === 'get') return { kind, timeoutMs, keys, isJoinable: true };
   if (kind === 'get-fingerprints') return { kind, timeoutMs, tokens: packTokens(keys) };
   const run = buildRun(keys, crc32);
   if (kind === 'claim') return { kind, timeoutMs, run };

@@ -1,6 +1,7 @@
 /**
  * Joins several requests for one peer into one request, and splits the reply into one reply for each original request. A replica handles
- * each key of a request independently, so joining changes no result.
+ * each key of a request independently, so joining changes no result, with one exception: the requests share the space of one reply. A
+ * request for records is therefore joined only if its caller fetches the omitted records again, as the caller of a prepare always does.
  */
 
 import type { Checksum } from '../../../core/bytes/crc32.ts';
@@ -37,14 +38,12 @@ export interface JoinOptions {
  */
 const toleranceMs = 2;
 
-/** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span, and
- * neither is the read of a large record. */
+/** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span. */
 export function isJoinable(request: Request & TraceContext): request is JoinableRequest {
+  if (request.traceparent !== undefined) return false;
   const { kind } = request;
-  const isJoinableKind = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
-  return (
-    isJoinableKind && request.traceparent === undefined && !(kind === 'get' && request.isUnbatched === true)
-  );
+  if (kind === 'get') return request.isJoinable === true;
+  return kind === 'put' || kind === 'claim' || kind === 'get-fingerprints';
 }
 
 export class JoinedRequest {

@@ -6,7 +6,8 @@
  * key is absent. A node that may have lost acknowledged writes of the key replies "unknown". If the replies differ or one is unknown, the
  * versions are fetched and merged (reconcile-read.ts).
  *
- * For a large record, the node returns only its size. Once the client's request has reserved that much memory, the key is read again alone.
+ * For a record that is large or does not fit in the reply, the node returns only its size, and the key is read again in a batch that fits.
+ * The client's request first reserves the memory for a large record. A node of an earlier release may reply "unknown" instead.
  *
  * Invariant: for every pending read, all replies so far are equal.
  */
@@ -19,6 +20,8 @@ import { voteWeight, jointVote, type ReplicaSet } from '../../../core/ring/quoru
 import { readsAsDeleted, type StoredRecord, type Version } from '../../../core/record/record.ts';
 import type { ReplicaRecords } from '../../../protocol/messages.ts';
 import type { NodeContext } from '../../node-context.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+import { largeRecordBytes } from '../../replica-reads.ts';
 import type { LargeFetchLimiter } from '../admission/large-fetch-limiter.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
@@ -40,8 +43,8 @@ export interface ReadBatch {
   readonly strict: boolean;
   readonly timeoutMs: number;
   readonly largeFetchLimiter: LargeFetchLimiter;
-  /** Set if the only read has been admitted for a large record. */
-  readonly isLarge?: true;
+  /** Set if an earlier batch has learned the sizes of these records. */
+  readonly isRefetch?: true;
   /** Called once for each read. */
   readonly onOutcome: (read: ReadRequest, outcome: ReadOutcome) => void;
 }
@@ -84,7 +87,7 @@ class CoordinatedReads {
   #replyCount = 0;
   /** The records of all keys in the batch, kept for read repair of replicas that turn out to be stale. */
   #records: ReplicaRecords['records'] | undefined;
-  /** The batch indexes of the reads that have left the batch, to be reconciled or read alone. */
+  /** The batch indexes of the reads that have left the batch, to be reconciled or read again. */
   #detachedIndexes: Set<number> | undefined;
   /** True once every read has been answered, except the reads that are being reconciled. */
   #isAnswered = false;
@@ -99,7 +102,7 @@ class CoordinatedReads {
       nodes: batch.nodes,
       // Don't query extra nodes during a rebalance: a departing replica's reply would not help, and would force reconciliation.
       queriesQuorumOnly: batch.replicaSet.isMoving,
-      recordSize: batch.isLarge === true ? 'large' : 'small',
+      allowsOmissions: batch.isRefetch !== true,
       deadlineMs: this.#deadlineMs,
       // Keep requesting full records until they arrive, since the overdue node may be the one that was asked for them.
       nextKind: () => (this.#records === undefined ? 'records' : 'fingerprints'),
@@ -119,7 +122,7 @@ class CoordinatedReads {
     } else if (reply instanceof Fingerprints) {
       this.#onFingerprints(from, reply);
     } else {
-      for (const [index, bytes] of reply.omittedSizes ?? []) this.#readLarge(index, bytes);
+      if (reply.omittedSizes !== undefined) this.#onOmitted(reply.omittedSizes);
       const fingerprints = this.#toFingerprints(from, reply);
       this.#records ??= reply.records;
       this.#onFingerprints(from, fingerprints);
@@ -127,36 +130,46 @@ class CoordinatedReads {
     this.#reconcileIfExhausted();
   }
 
-  /** Takes a read out of the batch, and starts it again alone if its client has memory for the record. */
-  #readLarge(index: number, bytes: number): void {
+  /** Takes the reads of omitted records out of the batch, and starts them again in batches that each fit in one reply. */
+  #onOmitted(sizes: ReadonlyMap<number, number>): void {
     const { reads, r, onOutcome } = this.#batch;
-    const read = reads[index];
-    if (read === undefined || this.#isAnswered || this.#isDetached(index)) return;
-    (this.#detachedIndexes ??= new Set()).add(index);
-    if (this.#isDone) this.#fanOut.stop();
-    const refusal = read.memory?.admit(read.token, bytes);
-    if (refusal !== undefined)
-      return onOutcome(read, { kind: 'unavailable', ...refusal, answered: 0, required: r });
-    const { clock } = this.#nodeContext;
-    const { largeFetchLimiter } = this.#batch;
-    const onDone: ReadBatch['onOutcome'] = (_, outcome) => {
-      onOutcome(read, outcome);
-      largeFetchLimiter.release(bytes);
-    };
+    const refetches: { readonly reads: ReadRequest[]; bytes: number }[] = [];
+    for (const [index, bytes] of sizes) {
+      const read = reads[index];
+      if (read === undefined || this.#isAnswered || this.#isDetached(index)) continue;
+      this.#detach(index);
+      const refusal = bytes > largeRecordBytes ? read.memory?.admit(read.token, bytes) : undefined;
+      const last = refetches.at(-1);
+      if (refusal !== undefined) {
+        onOutcome(read, { kind: 'unavailable', ...refusal, answered: 0, required: r });
+      } else if (last === undefined || last.bytes + bytes > replicaLimits.batchedCallBytesMax) {
+        refetches.push({ reads: [read], bytes });
+      } else {
+        last.reads.push(read);
+        last.bytes += bytes;
+      }
+    }
+    for (const refetch of refetches) this.#refetch(refetch.reads, refetch.bytes);
+  }
+
+  /** Reads records of `bytes` in total, once the limit on bytes in flight allows it. */
+  #refetch(reads: readonly ReadRequest[], bytes: number): void {
+    const { largeFetchLimiter, r } = this.#batch;
     // A client's own timeout includes the wait.
-    const deadlineMs = this.#deadlineMs + (read.options?.timeoutMs === undefined ? limits.queueWaitMsMax : 0);
+    const hasOwnTimeout = reads.some(({ options }) => options?.timeoutMs !== undefined);
+    const deadlineMs = this.#deadlineMs + (hasOwnTimeout ? 0 : limits.queueWaitMsMax);
+    let pendingCount = reads.length;
     largeFetchLimiter.acquire(bytes, () => {
-      const timeoutMs = Math.min(this.#batch.timeoutMs, deadlineMs - clock.monotonicNow());
-      if (timeoutMs <= 0)
-        return onDone(read, { kind: 'unavailable', ...queueTimeoutRefusal, answered: 0, required: r });
-      const singleBatch = {
-        ...this.#batch,
-        reads: [read],
-        isLarge: true,
-        timeoutMs,
-        onOutcome: onDone,
-      } as const;
-      coordinateReads(this.#nodeContext, this.#readRepair, singleBatch);
+      const nowMs = this.#nodeContext.clock.monotonicNow();
+      const timeoutMs = Math.min(this.#batch.timeoutMs, deadlineMs - nowMs);
+      const onOutcome: ReadBatch['onOutcome'] = (read, outcome) => {
+        this.#batch.onOutcome(read, outcome);
+        if (--pendingCount === 0) largeFetchLimiter.release(bytes);
+      };
+      const batch = { ...this.#batch, reads, isRefetch: true, timeoutMs, onOutcome } as const;
+      if (timeoutMs > 0) return coordinateReads(this.#nodeContext, this.#readRepair, batch);
+      for (const read of reads)
+        onOutcome(read, { kind: 'unavailable', ...queueTimeoutRefusal, answered: 0, required: r });
     });
   }
 
@@ -265,11 +278,15 @@ class CoordinatedReads {
     return this.#detachedIndexes !== undefined && this.#detachedIndexes.has(index);
   }
 
+  #detach(index: number): void {
+    (this.#detachedIndexes ??= new Set()).add(index);
+    if (this.#isDone) this.#fanOut.stop();
+  }
+
   #reconcile(index: number): void {
     const read = this.#batch.reads[index];
     if (read === undefined || this.#isDetached(index)) return;
-    (this.#detachedIndexes ??= new Set()).add(index);
-    if (this.#isDone) this.#fanOut.stop();
+    this.#detach(index);
     this.#nodeContext.observer.count('gets.reconciled');
     const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs };
     void reconcileRead(this.#nodeContext, this.#readRepair, request).then((outcome) =>

@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { apiOf, bytes, withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
-import { createRead } from '../api/client-request.ts';
+import { apiOf, bytes, keyOf, withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
+import type { NodeApi } from '../../node-api.ts';
+import { ReplicaReads } from '../../replica-reads.ts';
+import { createRead, type ReadRequest } from '../api/client-request.ts';
 import type { ReadMemoryBudget, ReadOutcome } from '../api/request-outcomes.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 
@@ -47,5 +49,81 @@ test('on every node, a batch fetches a large value only if its client admits the
         for (const [name, size] of Object.entries(sizes))
           assert.equal(Math.floor((asked.get(name) ?? 0) / 50_000), Math.floor(size / 50_000), name);
       }
+    }
+  }));
+
+const keys = Array.from({ length: 60 }, (_, index) => keyOf(index));
+const lengthOf = (outcome: ReadOutcome): number | string =>
+  outcome.kind === 'found' ? outcome.version.value.length : JSON.stringify(outcome);
+
+/** Reads the keys in one batch. */
+function readTogether(api: NodeApi, batchKeys: readonly Uint8Array[]): Promise<readonly ReadOutcome[]> {
+  const reads: ReadRequest[] = [];
+  const outcomes = batchKeys.map(
+    (key) => new Promise<ReadOutcome>((resolve) => void reads.push(createRead(murmur3, { key }, resolve))),
+  );
+  api.requests.get(reads);
+  return Promise.all(outcomes);
+}
+
+test('concurrent reads of a large value succeed while it is being rewritten', () =>
+  withSimCluster({}, async ({ node }) => {
+    const write = { key: keyOf(0), value: new Uint8Array(70_000) };
+    await node(1).put(write);
+    const writer = { isDone: false };
+    const rewrite = async (): Promise<void> => {
+      for (let count = 0; count < 10; count++) await node(1).put(write);
+      writer.isDone = true;
+    };
+    const read = async (api: NodeApi): Promise<void> => {
+      while (!writer.isDone)
+        for (const outcome of await readTogether(api, [write.key, write.key, write.key]))
+          assert.equal(lengthOf(outcome), write.value.length);
+    };
+    await Promise.all([rewrite(), read(node(2)), read(node(3))]);
+  }));
+
+for (const size of [10_000, 60_000]) {
+  test(`values of ${size} bytes that overflow a reply are fetched again, by reads and by atomic updates`, () =>
+    withSimCluster({ nodes: 5 }, async ({ node }) => {
+      const value = new Uint8Array(size);
+      await Promise.all(keys.map((key) => node(1).put({ key, value, w: 3 })));
+      for (const outcome of await readTogether(node(2), keys)) assert.equal(lengthOf(outcome), size);
+      const updates = keys.map((key) =>
+        node(2).updateKeys({
+          key,
+          decide: (values) => ({
+            mutations: [{ key, mutation: { kind: 'delete' } }],
+            result: values(key)?.value.length,
+          }),
+        }),
+      );
+      for (const outcome of await Promise.all(updates))
+        assert.equal(outcome.kind === 'done' ? outcome.result : JSON.stringify(outcome), size);
+    }));
+}
+
+test('a reply reports the sizes of the records that do not fit, even if the replica is not authoritative', () =>
+  withSimCluster({}, async ({ node, machine, cluster }) => {
+    for (const [index, size] of [30_000, 30_000, 10].entries())
+      await node(1).put({ key: keyOf(index), value: new Uint8Array(size), w: 3 });
+    const requested = keys.slice(0, 3).map((key) => createRead(murmur3, { key }, () => undefined));
+    for (const isAuthoritative of [true, false]) {
+      const reads = new ReplicaReads({
+        store: machine(1).store ?? assert.fail(),
+        partitionCount: cluster.placement.partitions,
+        owns: () => true,
+        isAuthoritative: () => isAuthoritative,
+        onReadError: assert.ifError,
+      });
+      const { records, omittedSizes } = await reads.recordsForPeer(requested, { omitsLargeValues: true });
+      assert.deepEqual(
+        records.map((record) => record?.version.value.length),
+        [30_000, undefined, 10],
+      );
+      assert.deepEqual(omittedSizes, new Map([[1, records[0]?.length]]));
+      const forEarlierRelease = await reads.recordsForPeer(requested);
+      assert.equal(forEarlierRelease.omittedSizes, undefined);
+      assert.ok(forEarlierRelease.nonAuthoritativeIndexes.has(1));
     }
   }));

@@ -36,10 +36,10 @@ export interface FanOutOptions {
   /** If true, the batch queries only as many nodes as the quorum needs, plus replacements for nodes that fail or are late. */
   readonly queriesQuorumOnly?: boolean;
   /**
-   * `small`: nodes return only the size of a large record. `large`: the only key has a large record, which needs a message of its own. By
-   * default, nodes return as many records as fit in their reply.
+   * True if the caller fetches omitted records again. Nodes then return only the size of a large record, and the request may share a
+   * message with others. By default the request has a message of its own, so the record of a single key always arrives.
    */
-  readonly recordSize?: 'small' | 'large';
+  readonly allowsOmissions?: boolean;
   /** The deadline of the reads, in monotonic time. */
   readonly deadlineMs: number;
   /** Returns the data to request from an additional node: full records, or only their fingerprints. */
@@ -120,7 +120,7 @@ export class ReadFanOut {
   #send(nodes: readonly NodeId[], kind: ReadKind): void {
     if (nodes.length === 0) return;
     const { config, rpc, clock, replica } = this.#nodeContext;
-    const { keys, deadlineMs, recordSize } = this.#options;
+    const { keys, deadlineMs, allowsOmissions } = this.#options;
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
     const tokens = kind === 'fingerprints' ? packTokens(keys) : [];
     if (peers.length > 0) {
@@ -137,7 +137,7 @@ export class ReadFanOut {
     if (peers.length === nodes.length) return;
     const localReply =
       kind === 'records'
-        ? replica.reads.records(keys, recordSize === 'small' ? omitLargeValues : undefined)
+        ? replica.reads.records(keys, allowsOmissions === true ? omitLargeValues : undefined)
         : replica.reads.fingerprints(tokens);
     if (localReply instanceof Promise)
       void localReply.then((resolved) => this.#onCallDone(config.id, resolved));
@@ -145,13 +145,11 @@ export class ReadFanOut {
   }
 
   #createGetRequest(timeoutMs: number): GetRequest {
-    const { keys, recordSize } = this.#options;
-    if (recordSize === 'large') return { kind: 'get', timeoutMs, keys, isUnbatched: true };
-    const omitsLargeValues =
-      recordSize === 'small' && this.#nodeContext.placement.level >= featureLevels.boundedReads;
-    return omitsLargeValues
-      ? { kind: 'get', timeoutMs, keys, omitsLargeValues }
-      : { kind: 'get', timeoutMs, keys };
+    const { keys, allowsOmissions } = this.#options;
+    if (allowsOmissions !== true) return { kind: 'get', timeoutMs, keys };
+    return this.#nodeContext.placement.level >= featureLevels.boundedReads
+      ? { kind: 'get', timeoutMs, keys, isJoinable: true, omitsLargeValues: true }
+      : { kind: 'get', timeoutMs, keys, isJoinable: true };
   }
 
   #extractReply(result: CallResult): ReplicaRecords | Fingerprints | undefined {
