@@ -88,7 +88,7 @@ export const consensusMutations: readonly Mutation[] = [
     name: 'agreement-told-of-nothing',
     guarantee: 'an update is never applied after its client was told that nothing was changed',
     file: 'src/replica/consensus/round.ts',
-    find: ' || proposal.updates.some(isSettled)',
+    find: ' || hasSettledUpdate(proposal)',
     replace: '',
     tests: [round],
   },
@@ -280,7 +280,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-bound-for-plain-writes',
     guarantee: 'after a crash no plain write is accepted below a lost promise',
-    file: 'src/replica/consensus/round.ts',
+    file: 'src/replica/consensus/fast-path.ts',
     find: 'if (record?.isConsensus !== true) return false;',
     replace: 'if (record?.isConsensus !== true) return true;',
     tests: [runs],
@@ -336,7 +336,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-confirmed',
     guarantee: "a condition that fails on one node's copy is confirmed by other replicas",
-    file: 'src/replica/consensus/round.ts',
+    file: 'src/replica/consensus/fast-path.ts',
     find: 'const newProposal = isSame',
     replace: 'const newProposal = isSame || chosen !== undefined',
     tests: [scenario],

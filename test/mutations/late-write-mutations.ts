@@ -216,7 +216,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'late-group-survives-the-fast-path',
     guarantee: 'the fast path never builds a group on a plain write of its name',
-    file: 'src/replica/consensus/round.ts',
+    file: 'src/replica/consensus/fast-path.ts',
     find: 'if (copy?.isConsensus === false && groupKeys.has(key)) return undefined;',
     replace: '',
     tests: ofGroups,

@@ -6,7 +6,7 @@ const steps = 'src/replica/transactions/multi-record.test.ts';
 const shared = 'src/replica/transactions/shared-rounds.test.ts';
 const ledgers = 'src/replica/transactions/transaction-ledgers.test.ts';
 const writeIntents = 'src/replica/transactions/write-intents.test.ts';
-const round = 'src/replica/consensus/round.ts';
+const commit = 'src/replica/transactions/commit.ts';
 const keyQueues = 'src/replica/consensus/key-queues.ts';
 const transactionLedgers = 'src/replica/transactions/transaction-ledgers.ts';
 const ledgerReads = 'src/replica/transactions/ledger-reads.ts';
@@ -42,18 +42,17 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-open-what-they-read',
     guarantee:
       "two transactions that each read a key that the other writes cannot both miss the other's write",
-    file: round,
-    find: 'const after = isChanged ? record : before;',
-    replace:
-      'const after = record;\n        if (ledgerKey !== undefined && !isChanged) return void pendingCount--;',
+    file: commit,
+    find: 'await accept(roundRecords.map(',
+    replace: 'await accept(roundRecords.filter(({ isChanged }) => isChanged).map(',
     tests: [steps],
   },
   {
     name: 'steps-enter-when-all-is-held',
     guarantee: 'a transaction commits only once a quorum holds each of its intents',
-    file: round,
-    find: 'overallResult = result;',
-    replace: 'if (ledgerKey === undefined) overallResult = result;',
+    file: commit,
+    find: "result !== 'chosen' || ",
+    replace: '',
     tests: [steps],
   },
   {

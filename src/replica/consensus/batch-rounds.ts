@@ -7,13 +7,13 @@ import type { Batch } from './key-queues.ts';
 import type { HeldLeases } from './key-leases.ts';
 import { collectRecordKeys, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import { Round } from './round.ts';
-import type { RoundResult, RoundListener, RoundOptions } from './round-types.ts';
+import type { RoundResult, RoundOptions } from './round-types.ts';
 
 /** The number of consecutive failures before backoff starts. Until then, waiting for the lease provides enough delay. */
 const failuresBeforeBackoff = 2;
 
 /** Runs rounds until the batch succeeds or fails, then releases the batch. Updates that are still pending return to their queues. */
-export class BatchRounds implements RoundListener {
+export class BatchRounds {
   readonly #batch: Batch<PendingUpdate>;
   readonly #options: RoundOptions;
   readonly #recordKeys: readonly NamedKey[];
@@ -42,11 +42,11 @@ export class BatchRounds implements RoundListener {
   }
 
   #startRound(): void {
-    if (isClockUnchecked(this.#options)) this.onRoundEnd('failed');
-    else new Round(this.#options, this.#batch, this).start();
+    if (isClockUnchecked(this.#options)) this.#onRoundEnd('failed');
+    else void new Round(this.#options, this.#batch).start((result) => this.#onRoundEnd(result));
   }
 
-  onRoundEnd(result: RoundResult): void {
+  #onRoundEnd(result: RoundResult): void {
     const batch = this.#batch;
     if (result === 'done') batch.onRoundDone();
     else for (const update of batch.pending) update.needsPrepare = true;

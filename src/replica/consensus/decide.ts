@@ -40,6 +40,15 @@ export interface RoundRecord {
   readonly pages: TreePages | undefined;
 }
 
+export function toRoundRecord(
+  { pages }: Pick<NodeContext, 'pages'>,
+  key: NamedKey,
+  prepareResult: PrepareResult,
+): RoundRecord {
+  const base = prepareResult.isUnreadable === true ? undefined : prepareResult.newest;
+  return { key, prepareResult, pages: pages.pagesOf(base) };
+}
+
 /** A record after all updates of the round. */
 export interface DecidedRecord {
   readonly roundRecord: RoundRecord;
@@ -472,6 +481,12 @@ function combinePageLoaders(roundRecords: readonly RoundRecord[]): PageLoader | 
   if (roundRecords.length === 1) return roundRecords[0]?.pages;
   const trees = roundRecords.flatMap(({ pages }) => pages ?? []);
   return trees.length === 0 ? undefined : DelegatingPageLoader.all(trees);
+}
+
+/** Whether an update of the proposal has its outcome already, because it has timed out. */
+export function hasSettledUpdate({ updates }: RoundProposal): boolean {
+  for (const { update } of updates) if (update.isSettled) return true;
+  return false;
 }
 
 /** Whether each record's new pages fit in one RPC. */

@@ -1,12 +1,9 @@
-import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import type { RunPage } from '../../core/record/entry-run.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
-import type { RoundProposal } from './decide.ts';
 import type { KeyLeases } from './key-leases.ts';
 import type { PaxosPhases } from './paxos-phases.ts';
 import type { NamedKey, UpdateContext } from './pending-update.ts';
@@ -34,14 +31,6 @@ export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
  */
 export type RoundResult = 'done' | 'needs prepare' | 'unfinished' | 'failed';
 
-/** The result of a stage: the end of the round, or `accepting` if the accept's callback will end it. */
-export type StageResult = MaybePromise<RoundResult | 'accepting'>;
-
-export interface RoundListener {
-  /** Called exactly once, possibly before `Round.start` returns. */
-  onRoundEnd(result: RoundResult): void;
-}
-
 export interface Ballot {
   readonly dot: Dot;
   /** The time at which the ballot was created, on the monotonic clock. */
@@ -51,16 +40,4 @@ export interface Ballot {
    * without a promise.
    */
   readonly mode: 'prepared' | 'fast' | 'read-only';
-}
-
-/** For each record, the pages that are sent with its accept. */
-export type PagesByRecord = readonly (readonly RunPage[])[];
-
-export interface RoundPlan {
-  readonly proposal: RoundProposal;
-  readonly ballot: Ballot;
-  /** The key of the ledger, if the round is a transaction. */
-  readonly ledgerKey: Uint8Array | undefined;
-  /** Undefined if no page was sent ahead. */
-  readonly pages: PagesByRecord | undefined;
 }

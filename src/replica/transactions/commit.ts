@@ -1,0 +1,108 @@
+/**
+ * The two-phase commit of a round that uses several records and changes at least one (rules T1 and T2 in docs/internals/consensus.md).
+ *
+ * The round's accept phase writes an intent to each record. The transaction then commits by adding an entry to a ledger, which is a key
+ * that stores transaction outcomes (transaction-ledgers.ts). That commit is itself an update of one record. Clients don't wait for the
+ * intents to be resolved.
+ */
+
+import type { Checksum } from '../../core/bytes/crc32.ts';
+import { encodeIntent } from '../../core/record/write-intent.ts';
+import { hasSettledUpdate, type DecidedRecord, type RoundProposal } from '../consensus/decide.ts';
+import { createCutoffTombstone } from '../consensus/late-writes.ts';
+import type { AcceptResult } from '../consensus/quorum-sizes.ts';
+import type { Dot } from '../../core/record/dot.ts';
+import type { NodeContext } from '../node-context.ts';
+import type { Transaction, TransactionLedgers } from './transaction-ledgers.ts';
+
+export interface CommitOptions {
+  readonly nodeContext: NodeContext;
+  readonly ledgers: TransactionLedgers;
+  /** The ballot of the round, which is the id of the transaction. */
+  readonly dot: Dot;
+  /** The key of the ledger. */
+  readonly ledger: Uint8Array;
+  /** Runs the round's accept phase. */
+  readonly accept: (intents: readonly DecidedRecord[]) => Promise<AcceptResult>;
+  /** Whether the promises for the ballot are still valid. */
+  readonly isValid: () => boolean;
+}
+
+const commitUnconfirmedRefusal = {
+  code: 'QUORUM_NOT_MET',
+  message: 'the commit of the transaction was not confirmed',
+} as const;
+
+/** Resolves to true once the transaction has committed. Otherwise, the updates that are still pending can safely run again. */
+export async function commitTransaction(
+  proposal: RoundProposal,
+  { nodeContext, ledgers, dot, ledger, accept, isValid }: CommitOptions,
+): Promise<boolean> {
+  const { clock, config, observer, checksum } = nodeContext;
+  const { updates, roundRecords } = proposal;
+  const keys = roundRecords.map(({ roundRecord }) => roundRecord.key.source);
+  const transaction: Transaction = { dot, ledger, keys };
+
+  // 1. Write an intent to every record (T1).
+  ledgers.begin(dot);
+  const result = await accept(roundRecords.map((record) => toIntent(record, transaction, checksum)));
+  if (result !== 'chosen' || hasSettledUpdate(proposal)) {
+    void ledgers.abort(transaction);
+    return false;
+  }
+
+  // 2. Commit (T2).
+  const dots = new Map(
+    roundRecords.map(({ roundRecord, record }) => [roundRecord.key.name, record.version.dot]),
+  );
+  for (const { update, writtenKeys } of updates)
+    update.uncommittedDots = [...new Set(writtenKeys.flatMap(({ name }) => dots.get(name) ?? []))];
+  // The client's request may have a longer timeout than the ledger update, so give the commit the extra time.
+  const commitDeadlineMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
+  const isCommitted = await ledgers.commit({
+    ...transaction,
+    isValid,
+    graceMs: Math.max(
+      ...updates.flatMap(({ update }) => [update.request.graceMs ?? 0, update.remainingMs(commitDeadlineMs)]),
+    ),
+  });
+  if (isCommitted === true) {
+    const transactionCount = updates.filter(({ update }) => update.isMultiRecord).length;
+    observer.count('steps.done', transactionCount);
+    if (transactionCount > 1) observer.count('steps.shared', transactionCount);
+    void ledgers.rollForward(transaction);
+    return true;
+  }
+  for (const { update } of updates) {
+    // If the commit's outcome is unknown, updates that wrote something fail. A client's retry can then learn the outcome from the
+    // records' versions. Read-only updates run again.
+    if (isCommitted === undefined && update.uncommittedDots.length > 0) update.fail(commitUnconfirmedRefusal);
+    update.uncommittedDots = [];
+  }
+  return false;
+}
+
+/** Fails the multi-key updates before they write intents that nobody could resolve. The other updates run again. */
+export function refuseWithoutLedger({ updates }: RoundProposal, { config }: NodeContext): void {
+  const message = `no quorum: too few nodes are up to store the transaction records of ${config.id}`;
+  for (const { update } of updates) {
+    update.runsAlone = true;
+    if (update.isMultiRecord) update.fail({ code: 'QUORUM_NOT_MET', message });
+  }
+}
+
+function toIntent(
+  { roundRecord, record, isChanged, newPages }: DecidedRecord,
+  { dot, ledger }: Transaction,
+  checksum: Checksum,
+): DecidedRecord {
+  const { key, prepareResult } = roundRecord;
+  const before = prepareResult.newest ?? createCutoffTombstone(key, prepareResult, dot, checksum);
+  const after = isChanged ? record : before;
+  const intent = encodeIntent(
+    { key: key.source, token: key.token, dot },
+    { ledger, before, after },
+    checksum,
+  );
+  return { roundRecord, isChanged, record: intent, newPages };
+}
