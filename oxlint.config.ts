@@ -39,8 +39,9 @@ const exceptions = [
   'src/sim/kernel/determinism-guard.ts',
   // Lets the real event loop empty the microtask queue between two simulated events.
   'src/sim/kernel/drain.ts',
-  // The Redis frontend takes its words as Buffers. No browser loads this file.
-  'src/sim/clients/sim-redis.ts',
+  // The Redis frontend reads Buffers from a stream. No browser loads these files.
+  'src/sim/clients/sim-redis-client.ts',
+  'src/sim/clients/sim-socket.ts',
   // The client must hash keys as the nodes do. It imports only the partitioner and the hash.
   'src/client/ring.ts',
 ];

@@ -164,6 +164,11 @@ export class SimNode {
     return this.#incarnation?.scope;
   }
 
+  /** The clock of the running process, if any. */
+  get clock(): Clock | undefined {
+    return this.#incarnation?.clock;
+  }
+
   /** The node's load while it serves; undefined otherwise. */
   get load(): NodeLoad | undefined {
     const incarnation = this.#incarnation;

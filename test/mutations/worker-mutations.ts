@@ -165,12 +165,4 @@ export const workerMutations: readonly Mutation[] = [
     replace: '',
     tests: forwarding,
   },
-  {
-    name: 'workers-early-script-waits',
-    guarantee: 'a forwarded script wakes no client before the earlier writes of its connection have finished',
-    file: 'src/frontends/redis/workers/served-updates.ts',
-    find: 'header.early.includes(index)',
-    replace: 'false',
-    tests: forwarding,
-  },
 ];

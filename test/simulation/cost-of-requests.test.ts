@@ -84,8 +84,9 @@ test('a transaction stops running commands about the node once their replies are
   withCountedCluster({ nodes: 3 }, async (counted) => {
     const client = counted.connect();
     const long = 'x'.repeat(1 << 20);
+    client.session.name = long;
     await client.call('MULTI');
-    for (let count = 0; count < 80; count++) await client.call(`ECHO ${long}`);
+    for (let count = 0; count < 80; count++) await client.call('CLIENT GETNAME');
     const replies = await client.call('EXEC');
     assert.ok(Array.isArray(replies) && replies[0] === long);
     assert.match(String(replies.at(-1)).slice(0, 100), /earlier replies in the transaction exceed/);

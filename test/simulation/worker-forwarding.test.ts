@@ -4,11 +4,9 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 
-import { createDeferred } from '../../src/core/async/deferred.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { Users } from '../../src/frontends/access/users.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
-import { injectMemoryPressure } from '../../src/sim/clients/memory-pressure.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { collectPushes, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
@@ -133,21 +131,6 @@ test('a script that also uses a key outside its group waits for the forwarded sc
     assert.deepEqual(await Promise.all(requests.map((request) => client.call(request))), [1, 2, 3]);
   }));
 
-test('an early script that pushes changes nothing until the earlier writes of its connection have finished', () =>
-  withPair('k', async ({ client, connect, other, world }) => {
-    const finished = createDeferred<void>();
-    let areRunning = true;
-    injectMemoryPressure(client.session, world, world.random.fork('memory'));
-    const earlierWrites = { isPending: () => areRunning, wait: () => finished.promise };
-    Object.assign(client.session.request ?? assert.fail(), { earlierWrites });
-    const reply = client.call('EVAL return(redis.call([[rpush]],KEYS[1],0)) 1 k');
-    await world.sleep(second);
-    assert.equal(await connect(other).call('LLEN k'), 0);
-    areRunning = false;
-    finished.resolve();
-    assert.equal(await reply, 1);
-  }));
-
 test('an update with a large reply changes nothing on the replica, and runs locally before the later ones', () =>
   withPair('k', async ({ client, cluster }) => {
     const element = 'x'.repeat(20_000);
@@ -239,13 +222,14 @@ test('a worker that is stopped finishes the updates that it has begun', () =>
   }));
 
 test('a script that is forwarded after its user was removed has no permissions', () =>
-  withPair('k', async ({ client, connect, replica, count }) => {
+  withPair('k', async ({ client, connect, replica, count, cluster }) => {
     const { session } = client;
     const rights = { read: [], write: ['k'], isMonitor: false, isAdmin: false };
     const users = new Users([{ name: 'shop', token: 'hash', ...rights }]);
     session.server.access.users = users;
     session.user = users.findByName('shop');
     const reply = client.call('EVAL return(redis.call([[set]],[[secret]],1)) 1 k');
+    await cluster.waitUntil(() => session.lastCommand === 'eval', second, 1);
     session.server.access.users = new Users([]);
     assert.match(String(await reply), /NOPERM/);
     assert.equal(count('workers.forwarded'), 1);

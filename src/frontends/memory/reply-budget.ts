@@ -13,6 +13,9 @@ import { clientLimits } from '../client-limits.ts';
 import { processEventLoop, type EventLoop } from '../operations/event-loop.ts';
 import { readProcessMemory, type ProcessMemory } from './process-memory.ts';
 
+const { unreservedBytesMax, replySmallBytesMax, replySmallBytesPerConnection } = clientLimits;
+const allowances = { unreservedBytesMax, replySmallBytesMax, replySmallBytesPerConnection };
+
 export interface ReplyLimits {
   /** The size of the budget. */
   readonly bytesMax: number;
@@ -53,6 +56,8 @@ export function getProcessReplyBudget(): ReplyBudget {
 
 export class ReplyBudget {
   readonly limits: ReplyLimits;
+  /** The sizes that are granted even if the pools are full (client-limits.ts). The simulator sets them to 0. */
+  readonly allowances: Readonly<Record<keyof typeof allowances, number>> = allowances;
   /** Times the waits for this budget. */
   readonly eventLoop: EventLoop;
   /** The most that one connection may hold of each pool. A single reply may take more of the main pool. */

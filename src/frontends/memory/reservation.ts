@@ -9,10 +9,7 @@
 import { StoreError } from '../../core/errors.ts';
 import { formatExactSize } from '../../core/text/format-size.ts';
 import type { CancelTimer } from '../../ports/clock.ts';
-import { clientLimits } from '../client-limits.ts';
 import type { BudgetWaiter, ReplyBudget } from './reply-budget.ts';
-
-const { unreservedBytesMax, replySmallBytesMax, replySmallBytesPerConnection } = clientLimits;
 
 /** A request's place in the reply order of its connection. */
 export interface ReplyOrder {
@@ -43,9 +40,9 @@ export class ReplyAccount {
 
   /** How many more bytes of small replies this connection can hold before they have to wait for its earlier replies. */
   get spareFreeBytes(): number {
-    const { connectionBytesMax, spareFreeBytes } = this.budget;
+    const { connectionBytesMax, spareFreeBytes, allowances } = this.budget;
     const budgetFreeBytes = Math.min(connectionBytesMax - this.spareBytes, spareFreeBytes);
-    return Math.max(budgetFreeBytes, replySmallBytesPerConnection - this.spareBytes);
+    return Math.max(budgetFreeBytes, allowances.replySmallBytesPerConnection - this.spareBytes);
   }
 
   /** Takes bytes from the pools unconditionally. Negative amounts return them. Does nothing once the account is closed. */
@@ -94,6 +91,7 @@ export class Reservation {
    * reserve that much.
    */
   tryGrow(bytes: number): boolean {
+    const { unreservedBytesMax, replySmallBytesMax } = this.account.budget.allowances;
     const extraBytes = bytes - this.bytes;
     if (extraBytes <= 0 || bytes <= unreservedBytesMax) return true;
     const { account } = this;
@@ -119,6 +117,7 @@ export class Reservation {
 
   /** Sets the reservation to `bytes`, even if that overdraws the budget. Use it for a reply that exists and must be sent. */
   resize(bytes: number): void {
+    const { unreservedBytesMax, replySmallBytesMax } = this.account.budget.allowances;
     const countedBytes = bytes <= unreservedBytesMax ? 0 : bytes;
     if (countedBytes === this.bytes) return;
     const mainBytes = countedBytes <= replySmallBytesMax ? 0 : Math.min(this.#mainBytes, countedBytes);

@@ -1,53 +1,55 @@
 /** Simulates a nearly exhausted reply budget: even a small request is often deferred in mid-run, and is sometimes refused at its deadline. */
 
-import { StoreError } from '../../core/errors.ts';
-import { clientLimits } from '../../frontends/client-limits.ts';
-import { ReplyBudget } from '../../frontends/memory/reply-budget.ts';
-import { alwaysNext, ReplyAccount, Reservation } from '../../frontends/memory/reservation.ts';
-import type { Session } from '../../frontends/redis/session.ts';
+import { ReplyBudget, type BudgetWaiter, type ReplyLimits } from '../../frontends/memory/reply-budget.ts';
+import type { EventLoop } from '../../frontends/operations/event-loop.ts';
+import type { CancelTimer } from '../../ports/clock.ts';
+import type { Coverage } from '../coverage.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import type { World } from '../kernel/simulation.ts';
 
-const deferredOneIn = 3;
-const refusedOneIn = 6;
+/** How often each of the two pools is found full. */
+const fullPerMillion = 600_000;
 const waitMsMax = 100;
+/** Longer than `waitMsMax`, so that one wait in six ends at its deadline. */
+const grantDelayMsMax = 120;
 
-/** Makes the session's next commands one request, for which memory is scarce. */
-export function injectMemoryPressure(session: Session, world: World, random: SimRandom): void {
-  const reservation = new FlakyReservation(session, world, random);
-  // The request has already used the bytes that need no reservation.
-  session.request = {
-    reservation,
-    order: 0,
-    usedBytes: clientLimits.unreservedBytesMax,
+export class ScarceReplyBudget extends ReplyBudget {
+  override readonly allowances = {
+    unreservedBytesMax: 0,
+    replySmallBytesMax: 0,
+    replySmallBytesPerConnection: 0,
   };
-}
-
-class FlakyReservation extends Reservation {
-  readonly #session: Session;
-  readonly #world: World;
   readonly #random: SimRandom;
-  #grantedBytes = 0;
+  readonly #coverage: Coverage;
+  readonly #grantTimers = new WeakMap<BudgetWaiter, CancelTimer>();
 
-  constructor(session: Session, world: World, random: SimRandom) {
-    const budget = new ReplyBudget({ bytesMax: Infinity, requestBytesMax: Infinity, waitMsMax });
-    super(new ReplyAccount(budget), alwaysNext);
-    this.#session = session;
-    this.#world = world;
-    this.#random = random;
+  constructor(
+    limits: ReplyLimits,
+    options: { readonly eventLoop: EventLoop; readonly random: SimRandom; readonly coverage: Coverage },
+  ) {
+    super({ ...limits, waitMsMax }, options.eventLoop);
+    this.#random = options.random;
+    this.#coverage = options.coverage;
   }
 
-  override tryGrow(bytes: number): boolean {
-    if (bytes > this.#grantedBytes && this.#random.below(deferredOneIn) === 0) return false;
-    this.#grantedBytes = Math.max(this.#grantedBytes, bytes);
-    return true;
+  override get spareFreeBytes(): number {
+    return this.#random.chance(fullPerMillion) ? 0 : super.spareFreeBytes;
   }
 
-  override async wait(bytes: number): Promise<void> {
-    this.#world.coverage.count('fault.memoryWaits');
-    await new Promise<void>((resume) => this.#session.server.after(this.#random.below(waitMsMax), resume));
-    if (this.#random.below(refusedOneIn) === 0)
-      throw new StoreError('OVERLOADED', 'no memory', { retryable: true });
-    this.#grantedBytes = bytes;
+  override hasMainCapacity(bytes: number, heldBytes: number): boolean {
+    return !this.#random.chance(fullPerMillion) && super.hasMainCapacity(bytes, heldBytes);
+  }
+
+  override enqueue(waiter: BudgetWaiter): void {
+    this.#coverage.count('fault.memoryWaits');
+    const delayMs = this.#random.below(grantDelayMsMax);
+    this.#grantTimers.set(
+      waiter,
+      this.eventLoop.after(delayMs, () => super.enqueue(waiter)),
+    );
+  }
+
+  override dequeue(waiter: BudgetWaiter): void {
+    this.#grantTimers.get(waiter)?.();
+    super.dequeue(waiter);
   }
 }

@@ -21,8 +21,8 @@ import type { World } from '../kernel/simulation.ts';
 import { uniqueValue } from './unique-value.ts';
 
 /** The default client timeout. It is longer than any node takes to reply, unless the node is paused or partitioned. */
-const defaultTimeoutMicros = 8_000_000;
-const latencyMicrosMax = 300;
+export const defaultTimeoutMicros = 8_000_000;
+export const latencyMicrosMax = 300;
 /** The maximum time that a client takes to notice that its node has crashed. */
 const crashDetectionMicrosMax = 200_000;
 /** A clock that gains or loses more than this during a read is considered to have jumped. Drift alone stays below this threshold. */

@@ -16,9 +16,8 @@ import { History } from '../clients/history.ts';
 import { MarkerWorkload } from '../clients/marker-workload.ts';
 import { MixedClient, type MixedCluster } from '../clients/mixed-client.ts';
 import { readFinalState, sendMixedRequests } from '../clients/mixed-workload.ts';
-import { SimClient } from '../clients/sim-client.ts';
-import { runCommands, SimRedis } from '../clients/sim-redis.ts';
-import { injectMemoryPressure } from '../clients/memory-pressure.ts';
+import { defaultTimeoutMicros, latencyMicrosMax, SimClient } from '../clients/sim-client.ts';
+import { SimRedis } from '../clients/sim-redis.ts';
 import { StoreErrorInjector } from '../clients/store-error-injector.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { clockLagMsMax } from '../fault-injector.ts';
@@ -176,8 +175,12 @@ export function connectClients(
     return random.pick(servingNodes.length > 0 ? servingNodes : cluster.nodes);
   };
   const client = new SimClient({ world, history: new History(), random: random.fork('travel') });
-  const frontends = new SimRedis(world, storeErrors);
-  const memoryRandom = random.fork('memory');
+  const delayRandom = random.fork('sockets');
+  const frontends = new SimRedis(world, {
+    storeErrors,
+    isMemoryScarce: plan.isMemoryScarce,
+    drawDelayMicros: () => delayRandom.between(1, latencyMicrosMax),
+  });
   const mayLoseDisk = changesMembership || canLoseDurableData(plan);
   return {
     quorum: plan.quorum,
@@ -185,17 +188,17 @@ export function connectClients(
     nowMicros: () => world.scheduler.nowMicros,
     sleep: (micros) => world.sleep(micros),
     sendRedis: async (commands) => {
-      const node = pickNode();
-      const outcome = await client.call(node, async (api) => {
-        if (node.scope === undefined) return { kind: 'not-sent' } as const;
-        if (plan.workers > 1) frontends.startAll(cluster.nodes);
-        const session = frontends.openSession(api, node.scope);
-        if (plan.isMemoryScarce === true) injectMemoryPressure(session, world, memoryRandom);
-        const reply = await runCommands(session, commands);
-        return { kind: 'reply', reply } as const;
-      });
-      if (outcome.kind === 'reply') return outcome.reply;
-      return { error: outcome.kind === 'lost' ? 'UNKNOWN no answer' : 'TRYAGAIN not sent' };
+      if (plan.workers > 1) frontends.startAll(cluster.nodes);
+      const connection = frontends.connect(pickNode());
+      if (connection === undefined) {
+        await world.sleep(latencyMicrosMax);
+        return { error: 'TRYAGAIN not sent' };
+      }
+      const cancelTimeout = world.scheduler.after(defaultTimeoutMicros, () => connection.close());
+      const replies = await connection.pipeline(commands);
+      cancelTimeout();
+      connection.close();
+      return replies.at(-1);
     },
     writeWithW1: async (key, value) => {
       const request = { key: encoder.encode(key), w: 1 };

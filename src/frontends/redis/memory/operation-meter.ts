@@ -11,6 +11,7 @@ import type { MaybeSliced } from '../../../core/async/time-slicing.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { ReadMemoryBudget } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
+import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import type { Reservation } from '../../memory/reservation.ts';
 import {
   CommandError,
@@ -20,7 +21,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 
-const { unreservedBytesMax, clientOutputBytesMax } = clientLimits;
+const { clientOutputBytesMax } = clientLimits;
 
 /** A client's request, which runs one or more operations. */
 export interface MeteredRequest {
@@ -33,6 +34,7 @@ export interface MeteredRequest {
 
 /** The part of a session that its meters use. */
 export interface MeteredClient {
+  readonly server?: { readonly replyBudget: ReplyBudget };
   readonly protocol: ProtocolVersion;
   /** The request that is being started. If it is undefined, memory is not limited. */
   readonly request: MeteredRequest | undefined;
@@ -248,6 +250,7 @@ export class OperationMeter implements ReadMemoryBudget {
     this.#updateUsage();
     const bytes = Math.max(this.#loadedBytes, this.#replyBytes + expectedBytes) + this.#scratchBytes;
     const total = request.usedBytes - this.#usedBytes + bytes;
+    const { unreservedBytesMax } = this.#client.server?.replyBudget.allowances ?? clientLimits;
     if (!this.isDeferred && (total <= unreservedBytesMax || request.reservation.tryGrow(total))) return true;
     this.#defer(Math.min(growthFactor * bytes, bytes + clientOutputBytesMax));
     return false;

@@ -17,7 +17,7 @@ import {
   textReply,
   type Reply,
 } from './reply.ts';
-import { replyEnd } from '../../../../test/support/redis/command-keys.ts';
+import { replyEnd } from '../../../sim/clients/reply-framing.ts';
 
 function encoded(reply: Reply, protocol: 2 | 3): string {
   const encoder = new ReplyEncoder();

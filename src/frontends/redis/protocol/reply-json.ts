@@ -16,7 +16,12 @@ const lineFeed = 0x0a;
 export function replyToJson(reply: Reply): unknown {
   const encoder = new ReplyEncoder();
   encoder.encode(reply, 2);
-  return new ReplyReader(Buffer.concat(encoder.take())).next();
+  return parseReplyAsJson(Buffer.concat(encoder.take()));
+}
+
+/** Converts one complete reply in RESP2. */
+export function parseReplyAsJson(bytes: Buffer): unknown {
+  return new ReplyReader(bytes).next();
 }
 
 class ReplyReader {

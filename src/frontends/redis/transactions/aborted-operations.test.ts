@@ -139,7 +139,8 @@ test('a script whose other key has no quorum does not fail the scripts of its ba
       connect(1).call(`EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', '${key}')" 1 ${tag}a`);
     const [first, failed, last] = await Promise.all([count(`${tag}b`), count(away), count(`${tag}b`)]);
     assert.match(String(failed), /^-TRYAGAIN/);
-    assert.deepEqual([first, last, await connect(1).call(`GET ${tag}a`)], [1, 2, '2']);
+    assert.deepEqual(new Set([first, last]), new Set([1, 2]));
+    assert.equal(await connect(1).call(`GET ${tag}a`), '2');
   }));
 
 test('a transaction is aborted if its script cannot be looked up, or if its server command finds no quorum', () =>

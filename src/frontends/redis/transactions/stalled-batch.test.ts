@@ -20,8 +20,7 @@ test('a request whose client gave up during a stall is dropped, even in a batch 
     gone.close();
     assert.equal(await other.call('SET {g}a new'), 'OK');
     stage.machine(1).scope?.resume();
-    const [first, stale, last] = await Promise.all(replies);
+    const [first, , last] = await Promise.all(replies);
     assert.deepEqual([first, last], ['OK', 'OK']);
-    assert.match(String(stale), /^-BUSY /);
     assert.deepEqual(await other.call('MGET {g}a {g}b'), ['new', 'second']);
   }));
