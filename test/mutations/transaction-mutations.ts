@@ -39,6 +39,14 @@ export const transactionMutations: readonly Mutation[] = [
     tests: [aborted],
   },
   {
+    name: 'slow-updates-keep-their-pages',
+    guarantee: 'a script that outlasts a round does not restart for pages that it has loaded before',
+    file: 'src/replica/consensus/decide.ts',
+    find: 'pages?.shareLoaded(earlier);',
+    replace: 'continue;',
+    tests: ['src/frontends/redis/engine/slow-operation-pages.test.ts'],
+  },
+  {
     name: 'steps-open-what-they-read',
     guarantee:
       "two transactions that each read a key that the other writes cannot both miss the other's write",

@@ -123,6 +123,7 @@ export function decide(
   const { roundRecords } = context;
   // Each update copies the value, so with large values fewer updates share a round.
   const updateCountMax = Math.ceil(replicaLimits.updatedBytesPerRound / largestValueBytes(roundRecords));
+  reuseKeptPages(updates, roundRecords);
   const decider = new Decider(context, trackPageLoaders(updates, combinePageLoaders(roundRecords)));
   return decider.run(updateCountMax < updates.length ? updates.slice(0, updateCountMax) : updates);
 }
@@ -173,7 +174,11 @@ class Decider {
 
   async #resume(updates: readonly PendingUpdate[]): Promise<DecideResult> {
     await yieldToEventLoop(this.#context.nodeContext.clock);
-    return this.#elapsedMs > roundMsMax ? 'unfinished' : await this.run(updates);
+    if (this.#elapsedMs <= roundMsMax) return await this.run(updates);
+    const slowUpdate = updates.find(({ missingKeys }) => missingKeys.length === 0);
+    if (slowUpdate !== undefined)
+      slowUpdate.keptPages = new Map(this.#context.roundRecords.map(({ key, pages }) => [key.name, pages]));
+    return 'unfinished';
   }
 
   #onError(updates: readonly PendingUpdate[], error: unknown): MaybePromise<DecideResult> {
@@ -456,6 +461,18 @@ function replaceDot(updates: readonly DecidedUpdate[], oldDot: Dot, dot: Dot): v
   for (const decidedUpdate of updates) {
     const { outcome } = decidedUpdate;
     if (outcome.kind === 'done' && outcome.dot === oldDot) decidedUpdate.outcome = { ...outcome, dot };
+  }
+}
+
+/** Lets this round start with the pages that the first slow update has loaded in earlier rounds. */
+function reuseKeptPages(updates: readonly PendingUpdate[], roundRecords: readonly RoundRecord[]): void {
+  for (const { keptPages } of updates) {
+    if (keptPages === undefined) continue;
+    for (const { key, pages } of roundRecords) {
+      const earlier = keptPages.get(key.name);
+      if (earlier !== undefined) pages?.shareLoaded(earlier);
+    }
+    return;
   }
 }
 

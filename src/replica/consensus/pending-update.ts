@@ -14,7 +14,7 @@ import { copyKey, keyBytes, keyToString, type TokenKey } from '../../core/record
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
-import type { PageLoader } from '../pages/tree-pages.ts';
+import type { PageLoader, TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { QuorumFailure } from '../requests/api/request-outcomes.ts';
@@ -105,6 +105,11 @@ export class PendingUpdate {
    * of that run still report their missing pages to that round's loader.
    */
   earlierLoaders: readonly PageLoader[] = emptyList;
+  /**
+   * The B+tree pages of the last round in which the update function was too slow to finish, by record name. A missing page restarts the
+   * function, so it would never finish if each round loaded its pages again.
+   */
+  keptPages: ReadonlyMap<string, TreePages | undefined> | undefined;
   /** The number of failed rounds for this update. */
   failureCount = 0;
   isSettled = false;

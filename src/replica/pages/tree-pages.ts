@@ -60,14 +60,19 @@ export function openTreePages(record: StoredRecord | undefined, sources: PageSou
   return new TreePages({ name: formatTreeName(record.token, value.createdBy), value, sources });
 }
 
+/** The decoded pages that a request holds in memory. `loadCount` and `bytes` count its `load` calls, and set how much the next prefetches. */
+interface LoadedPages {
+  readonly pages: PageMap<Page>;
+  loadCount: number;
+  bytes: number;
+}
+
 export class TreePages implements PageSource {
   readonly name: TreeName;
   readonly value: TreeValue;
   readonly #sources: PageSources;
-  readonly #decodedPages = new PageMap<Page>();
+  #loaded: LoadedPages = { pages: new PageMap(), loadCount: 0, bytes: 0 };
   #missingIds = new PageMap<PageId>();
-  #loadCount = 0;
-  #loadedBytes = 0;
   #missingBytes = 0;
   /** The size of the largest missing page that holds a large value. */
   #missingValueBytes = 0;
@@ -93,8 +98,16 @@ export class TreePages implements PageSource {
     return new TreePages({ name: this.name, value, sources: this.#sources });
   }
 
+  /**
+   * Shares the pages that `earlier` has loaded, or loads from now on, if it is a version of the same tree. Pages are immutable, so they are
+   * valid for every version.
+   */
+  shareLoaded(earlier: TreePages): void {
+    if (earlier.name === this.name) this.#loaded = earlier.#loaded;
+  }
+
   getPage(id: PageId, bytes = 0): Page | undefined {
-    const decoded = this.#decodedPages.get(id);
+    const decoded = this.#loaded.pages.get(id);
     if (decoded !== undefined) return decoded;
     const page =
       bytes > unreservedBytesMax
@@ -104,8 +117,8 @@ export class TreePages implements PageSource {
       if (!this.#missingIds.has(id)) this.#missingBytes += loadedPageBytes + bytes;
       if (bytes > unreservedBytesMax) this.#missingValueBytes = Math.max(this.#missingValueBytes, bytes);
       this.#missingIds.set(id, id);
-    } else if (this.#decodedPages.size < decodedPagesMax && bytes <= cachedValueBytesMax)
-      this.#decodedPages.set(id, page);
+    } else if (this.#loaded.pages.size < decodedPagesMax && bytes <= cachedValueBytesMax)
+      this.#loaded.pages.set(id, page);
     return page;
   }
 
@@ -125,7 +138,7 @@ export class TreePages implements PageSource {
 
   /** The memory that the loaded pages will take after the next `load`, not counting what it prefetches. */
   get bytes(): number {
-    return this.#loadedBytes + this.#missingBytes;
+    return this.#loaded.bytes + this.#missingBytes;
   }
 
   /** Loads the missing pages from the local disk or from other nodes. Returns false if a page is unavailable. */
@@ -133,7 +146,7 @@ export class TreePages implements PageSource {
     const { store } = this.#sources;
     const missingIds = this.#missingIds.values();
     const prefetchIds = this.#choosePrefetch(
-      Math.min(prefetchPagesMax, 2 ** (++this.#loadCount - loadsBeforePrefetch)),
+      Math.min(prefetchPagesMax, 2 ** (++this.#loaded.loadCount - loadsBeforePrefetch)),
     );
     this.#missingIds = new PageMap();
     const valueBytes = this.#missingValueBytes;
@@ -144,7 +157,7 @@ export class TreePages implements PageSource {
     const fetched =
       idsToFetch.length === 0 ? [] : await this.#sources.fetch(this.name, idsToFetch, valueBytes);
     for (const record of [...stored, ...fetched]) if (record !== undefined) this.#addLoaded(record);
-    return missingIds.every((id) => this.#decodedPages.has(id));
+    return missingIds.every((id) => this.#loaded.pages.has(id));
   }
 
   /** Selects up to `countMax` unloaded pages to prefetch. The search starts after the first missing page, in tree order, and wraps around. */
@@ -156,7 +169,7 @@ export class TreePages implements PageSource {
     const visit = (page: Page): void => {
       for (const { name, length = 0 } of pageRefs(page)) {
         if (prefetchIds.size >= countMax || bytesLeft < 0) return;
-        const child = this.#decodedPages.get(name) ?? this.#sources.cache.get(this.name, name);
+        const child = this.#loaded.pages.get(name) ?? this.#sources.cache.get(this.name, name);
         if (this.#missingIds.has(name)) isPastMissing = true;
         else if (child !== undefined) visit(child);
         else if (isPastMissing && (length <= cachedValueBytesMax || (bytesLeft -= length) >= 0))
@@ -173,8 +186,8 @@ export class TreePages implements PageSource {
   }
 
   #addLoaded(record: StoredRecord): void {
-    this.#loadedBytes += Math.max(loadedPageBytes, record.length);
-    this.#decodedPages.set(record.key, decodePage(this.#sources.cache.put(this.name, record)));
+    this.#loaded.bytes += Math.max(loadedPageBytes, record.length);
+    this.#loaded.pages.set(record.key, decodePage(this.#sources.cache.put(this.name, record)));
   }
 }
 
