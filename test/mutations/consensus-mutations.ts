@@ -328,9 +328,9 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-not-for-siblings',
     guarantee: 'a key that keeps siblings takes no atomic update',
-    file: 'src/storage/write/appender.ts',
-    find: "else if (path === 'change' || (",
-    replace: 'else if ((',
+    file: 'src/storage/write/acceptor-rules.ts',
+    find: '!(isPreparedAccept && keepsSiblings)',
+    replace: '!keepsSiblings',
     tests: [contract],
   },
   {

@@ -354,8 +354,8 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-when-siblings-change',
     guarantee: 'a hinted write is not lost when its key starts or stops keeping siblings',
     file: 'src/replica/repair/replay-writes.ts',
-    find: 'if (hint.isConsensus || placement.level < featureLevels.lateWrites) return false;',
-    replace: 'if (placement.level > 0) return false;',
+    find: ' || nodeContext.placement.level >= featureLevels.lateWrites;',
+    replace: ';',
     tests: ['src/replica/repair/replay-across-siblings.test.ts'],
   },
 ];

@@ -49,8 +49,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-claims-bind-nobody',
     guarantee: 'replicas accept the consensus versions of the home region, whatever they hold',
     file: 'src/storage/write/appender.ts',
-    find: 'const runsConsensus = homes.runsConsensusFor(record) && ',
-    replace: 'const runsConsensus = homes.remoteHome !== "" && ',
+    find: ' && modeOf(this.#options, record).usesPaxos',
+    replace: ' && !siblingKeys.has(record)',
     tests: ['src/storage/write/follower-region.test.ts'],
   },
   {
@@ -105,9 +105,17 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-home-grants-no-more',
     guarantee: 'a replica that knows of the new home region takes part in no round',
-    file: 'src/storage/write/appender.ts',
-    find: 'if (!homes.runsConsensusFor(prepare)) throw notHomeRegionError();',
+    file: 'src/storage/write/acceptor-rules.ts',
+    find: 'if (!modeOf(this.#options, prepare).isHomeRegion) throw notHomeRegionError();',
     replace: '',
+    tests: ['src/storage/write/follower-region.test.ts'],
+  },
+  {
+    name: 'region-packed-accepts-check-the-home',
+    guarantee: 'a replica outside the home region refuses a fast accept of any size',
+    file: 'src/storage/write/appender.ts',
+    find: 'this.acceptor.checkMode(record, path);\n      const promisedBallot',
+    replace: 'const promisedBallot',
     tests: ['src/storage/write/follower-region.test.ts'],
   },
   {

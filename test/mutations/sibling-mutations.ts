@@ -92,8 +92,8 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'siblings-are-not-agreed-on',
     guarantee: 'no earlier promise blocks the writes of a key that began to keep siblings',
     file: 'src/storage/write/appender.ts',
-    find: 'const runsConsensus = homes.runsConsensusFor(record) && !siblingKeys.has(record);',
-    replace: 'const runsConsensus = homes.runsConsensusFor(record);',
+    find: 'modeOf(this.#options, record).usesPaxos',
+    replace: 'modeOf(this.#options, record).isHomeRegion',
     tests: mergerTests,
   },
   {

@@ -199,12 +199,6 @@ export class HomeRegions {
     return this.getHome(key) === movingHome && this.#findEntry(key)?.isReconciling === true;
   }
 
-  /** Whether the replicas in this region run consensus for the key, and so must retain their Paxos promises for it. */
-  runsConsensusFor(key: KeyBytes): boolean {
-    const home = this.getHome(key);
-    return home === localHome || home === drainingHome;
-  }
-
   /** Whether this node still has work to do before keys can change their home region. */
   get hasTransferWork(): boolean {
     return this.#mustClearPromises || this.#needsFetch;

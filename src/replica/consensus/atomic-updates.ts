@@ -8,6 +8,7 @@
  * tombstone is purged.
  */
 
+import { modeOf } from '../../core/consensus/key-mode.ts';
 import type { NodeId } from '../../core/config.ts';
 import { noDot, type Dot } from '../../core/record/dot.ts';
 import { createTakeover, decideFailoverOutcome } from '../../core/consensus/failover-version.ts';
@@ -68,7 +69,7 @@ const none: readonly never[] = [];
 
 export class AtomicUpdates implements Consensus {
   readonly #coordinator: Coordinator;
-  readonly #homes: Pick<HomeRegions, 'getHome' | 'runsConsensusFor'>;
+  readonly #homes: Pick<HomeRegions, 'getHome'>;
   #phases: PaxosPhases;
   readonly #queues: KeyQueues<PendingUpdate>;
   readonly #updateContext: UpdateContext;
@@ -85,7 +86,7 @@ export class AtomicUpdates implements Consensus {
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly coordinator: Coordinator;
-    readonly homes: Pick<HomeRegions, 'getHome' | 'runsConsensusFor'>;
+    readonly homes: Pick<HomeRegions, 'getHome'>;
     readonly actor: string;
   }) {
     const { nodeContext, coordinator, homes, actor } = options;
@@ -265,7 +266,7 @@ export class AtomicUpdates implements Consensus {
       lateWrite,
     }: Pick<UpdateOptions, 'timeoutMs' | 'lateWrite'> & { readonly signal: AbortSignal | undefined },
   ): Promise<StoredRecord | undefined> {
-    if (!this.#homes.runsConsensusFor(key)) return undefined;
+    if (!modeOf(this.#nodeContext, key).isHomeRegion) return undefined;
     const chosenVersion = new Promise<StoredRecord | undefined>((resolve) => {
       const onOutcome = ({ kind }: UpdateOutcome<unknown>, chosenRecord?: StoredRecord): void =>
         resolve(kind === 'done' ? chosenRecord : undefined);

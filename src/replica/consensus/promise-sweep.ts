@@ -12,6 +12,7 @@
  * reports when it has no promises left for those keys.
  */
 
+import { modeOf } from '../../core/consensus/key-mode.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf, formatToken } from '../../core/ring/token.ts';
@@ -53,11 +54,11 @@ export class PromiseSweep {
   }
 
   async #sweep(signal: AbortSignal): Promise<number> {
-    const { clock, config, observer, consensus, replica, siblingKeys, homes } = this.#nodeContext;
+    const { clock, config, observer, consensus, replica, homes } = this.#nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
     const storedPromises = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
     const isRelevant = (promise: StoredRecord): boolean =>
-      homes?.runsConsensusFor(promise) !== false && replica.owns(promise.token) && !siblingKeys.has(promise);
+      modeOf(this.#nodeContext, promise).usesPaxos && replica.owns(promise.token);
     const relevantPromises = storedPromises.filter(isRelevant);
     const obsoletePromises = storedPromises.filter((promise) => !relevantPromises.includes(promise));
     await Promise.all(obsoletePromises.map((promise) => this.#store.removePromise(promise)));

@@ -15,6 +15,7 @@ import { buildRun } from '../../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
+import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import type { CancelTimer } from '../../ports/clock.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -89,6 +90,7 @@ function sweepOf(
     observer: silentObserver,
     placement: { partitions: 16 },
     replica,
+    siblingKeys: new SiblingKeys(),
     consensus: { settle: () => Promise.resolve(decided()) },
   } as unknown as NodeContext;
   const exchange = { store: store.pages, fetch: () => Promise.resolve([]) };

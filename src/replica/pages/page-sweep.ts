@@ -10,6 +10,7 @@
  * Each tree is read once after a restart or a membership change. After that, it is read only when its pages or its key have changed.
  */
 
+import { modeOf } from '../../core/consensus/key-mode.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { isExpiredBy } from '../../core/record/expired-stub.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -182,10 +183,10 @@ export class PageSweep {
    * the cost of a Paxos round.
    */
   #isPurgeOverdue(root: StoredRecord, partition: number): boolean {
-    const { config, homes } = this.#nodeContext;
+    const { config } = this.#nodeContext;
     const horizonMs = expiryHorizonMs(this.#nodeContext);
     const isFloorLate = this.#store.partitionFloor(partition) < horizonMs - 2 * config.timing.floorMs;
-    return isFloorLate && isExpiredBy(root, horizonMs) && homes?.runsConsensusFor(root) !== false;
+    return isFloorLate && isExpiredBy(root, horizonMs) && modeOf(this.#nodeContext, root).isHomeRegion;
   }
 
   /**
@@ -193,10 +194,10 @@ export class PageSweep {
    * one. A version is chosen as soon as a quorum has it, so it may not have reached the local disk yet.
    */
   async #recommit(record: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
-    const { consensus, config, clock, homes } = this.#nodeContext;
+    const { consensus, config, clock } = this.#nodeContext;
     // This region does not run consensus for the key. Later versions are blind writes or come from the key's home region, and bring their
     // own pages.
-    if (homes?.runsConsensusFor(record) === false) return record;
+    if (!modeOf(this.#nodeContext, record).isHomeRegion) return record;
     const chosenRecord = await consensus.settle(record, config.timing.requestTimeoutMs, signal);
     if (chosenRecord === undefined) return undefined;
     if (!(await this.#hasLocally(chosenRecord))) await sleep(clock, localWriteWaitMs, signal);

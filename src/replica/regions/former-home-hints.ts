@@ -7,6 +7,7 @@
  * (repair/replay-writes.ts) across regions.
  */
 
+import { chooseHintRoute } from '../../core/consensus/key-mode.ts';
 import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
@@ -16,7 +17,6 @@ import { partitionOf } from '../../core/ring/token.ts';
 import { callUntilAborted } from '../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canDeleteCopy } from '../repair/hand-over.ts';
-import { needsHome } from '../repair/replay-writes.ts';
 import type { RegionPeers } from './region-peers.ts';
 
 export interface HomeOfferOptions {
@@ -38,7 +38,9 @@ export async function offerHintsToHome(
   // compat(level 6): earlier releases never confirm a late write, so its hint would be kept for ever.
   const levels = [nodeContext.placement, ...regions.clusterRecords].map(({ level }) => level);
   if (Math.min(...levels) < featureLevels.reconciledFailovers) return refusals;
-  const writes = hints.filter((hint, index) => refusals[index] === undefined && needsHome(nodeContext, hint));
+  const writes = hints.filter(
+    (hint, index) => refusals[index] === undefined && chooseHintRoute(nodeContext, hint) === 'home region',
+  );
   if (writes.length === 0) return refusals;
   const settledWrites = await offerWrites(options, writes);
   const keptHints = new Set(writes.filter((write) => !settledWrites.has(write)));

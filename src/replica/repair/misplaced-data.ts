@@ -13,6 +13,7 @@
  *   superseded it yet, a hint is stored for every replica (replay-writes.ts).
  */
 
+import { chooseHintRoute } from '../../core/consensus/key-mode.ts';
 import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
@@ -25,7 +26,7 @@ import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import { splitIntoBatches, handOver, canDeleteCopy } from './hand-over.ts';
-import { needsHome, needsReplay, replayWrites } from './replay-writes.ts';
+import { needsReplay, replayWrites } from './replay-writes.ts';
 import type { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
 
 /** The interval between checks for misplaced records. Refused or undelivered records are retried at the next check. */
@@ -155,7 +156,8 @@ export class MisplacedDataMover {
         deliveredRecords.map(async (record) => {
           // A write that its new home region has yet to settle stays a hint, so that hinted handoff offers it there.
           const isSettled =
-            canDeleteCopy(replayRefusals.get(record)) && !needsHome(this.#nodeContext, record);
+            canDeleteCopy(replayRefusals.get(record)) &&
+            chooseHintRoute(this.#nodeContext, record) !== 'home region';
           const isStored = isSettled && !refusals.has(record) && !isExpiryUpdate(record);
           return isStored || (await this.#storeHint(replicaId, record, isSettled));
         }),

@@ -8,6 +8,7 @@
  * every prepare quorum. If replicas refuse the write, it is settled once a Paxos round has compared it with the key's value (W4).
  */
 
+import { chooseHintRoute, type KeyModeSettings } from '../../core/consensus/key-mode.ts';
 import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
 import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
@@ -16,7 +17,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { getReplicaSet } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import { hasSiblings, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
+import { toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
 import { plainWriteQuorum } from '../consensus/quorum-sizes.ts';
 import type { NodeContext } from '../node-context.ts';
 import { handOver, canDeleteCopy, type HandOverResult } from './hand-over.ts';
@@ -26,42 +27,16 @@ type RefusalsByRecord = ReadonlyMap<StoredRecord, ErrorCode | undefined>;
 
 const noReplyCode = 'REQUEST_TIMEOUT';
 
-/**
- * Whether a record must reach a quorum, because a Paxos round could otherwise miss it. That applies to a plain write to a key that may use
- * consensus. For any other record, delivery to the target replica is enough.
- */
-export function needsQuorum(
-  { siblingKeys, homes }: Pick<NodeContext, 'siblingKeys' | 'homes'>,
-  record: StoredRecord,
-): boolean {
-  return (
-    !record.isConsensus &&
-    !siblingKeys.has(record) &&
-    !hasSiblings(record) &&
-    homes?.runsConsensusFor(record) !== false
-  );
+/** Whether a record must reach a quorum, because a Paxos round could otherwise miss it. */
+export function needsQuorum(settings: KeyModeSettings, record: StoredRecord): boolean {
+  return chooseHintRoute(settings, record) === 'quorum';
 }
 
 /** Whether a hint is replayed to all replicas: it needs a quorum, or its key has started or stopped using consensus since. */
 export function needsReplay(nodeContext: NodeContext, hint: StoredRecord): boolean {
-  if (needsQuorum(nodeContext, hint)) return true;
-  const { siblingKeys, homes, placement } = nodeContext;
-  if (hint.isConsensus || placement.level < featureLevels.lateWrites) return false;
-  if (hasLeftConsensus(nodeContext, hint)) return true;
-  return hasSiblings(hint) && !siblingKeys.has(hint) && homes?.runsConsensusFor(hint) !== false;
-}
-
-/** Whether the key of a plain write has since started to keep siblings, or become active-active. */
-function hasLeftConsensus({ siblingKeys, homes }: NodeContext, write: StoredRecord): boolean {
-  return !hasSiblings(write) && (siblingKeys.has(write) || homes?.predatesActiveActive(write) === true);
-}
-
-/** Whether a record is a plain write of this region to a key whose consensus runs, or is about to run, in another region. */
-export function needsHome({ homes, siblingKeys }: NodeContext, record: StoredRecord): boolean {
-  if (homes === undefined || record.isConsensus || siblingKeys.has(record) || hasSiblings(record))
-    return false;
-  if (homes.runsConsensusFor(record) || homes.getHome(record).kind === 'active-active') return false;
-  return homes.wasWrittenHere(record);
+  const route = chooseHintRoute(nodeContext, hint);
+  if (route === 'target' || route === 'home region') return false;
+  return route === 'quorum' || nodeContext.placement.level >= featureLevels.lateWrites;
 }
 
 /**
@@ -115,8 +90,7 @@ export async function replayWrites(
     if (rpc.isStopped) return 'PLACEMENT_MISMATCH';
     if (isExpiryUpdate(write) && target !== undefined) return targetRefusal;
     const refusals = replicaSet.replicaIds.map(refusalOf);
-    // No round runs on such a key, and any one replica may hold a rewrite that would replace the write later.
-    if (hasLeftConsensus(nodeContext, write))
+    if (chooseHintRoute(nodeContext, write) === 'all replicas')
       return refusals.every(canDeleteCopy) || !canDeleteCopy(targetRefusal)
         ? targetRefusal
         : 'QUORUM_NOT_MET';

@@ -15,6 +15,8 @@ import {
   type StoredVersion,
   type Nack,
 } from '../../core/consensus/acceptor.ts';
+import { modeOf, type KeyModeSettings } from '../../core/consensus/key-mode.ts';
+import { StoreError } from '../../core/errors.ts';
 import { NackError } from '../../core/record/nack-error.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { getBase } from '../../core/record/history.ts';
@@ -23,10 +25,11 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
+import type { PartitionIndex } from '../index/partition-index.ts';
 import type { MergePath } from '../store.ts';
 import { InMemoryPromises } from './in-memory-promises.ts';
 
-export interface AcceptorRulesOptions {
+export interface AcceptorRulesOptions extends KeyModeSettings {
   readonly index: LogIndex;
   readonly floors: TombstoneFloors;
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
@@ -45,9 +48,33 @@ export class AcceptorRules {
     this.#options = options;
   }
 
-  /** Throws `CLAIMED` if this acceptor cannot promise the ballot of `prepare`. */
+  /** Throws `CLAIMED` or `HOME_AWAY` if this acceptor cannot promise the ballot of `prepare`. */
   checkPrepare(prepare: StoredRecord): void {
+    if (!modeOf(this.#options, prepare).isHomeRegion) throw notHomeRegionError();
     this.#throwIfNack(prepare, checkPrepare(this.#acceptorState(prepare), prepare));
+  }
+
+  /**
+   * Throws `HOME_AWAY` for an accept of a key that Paxos does not govern here. A prepared accept of a key that has started to keep siblings
+   * is the exception: it is merged with the siblings.
+   */
+  checkMode(record: StoredRecord, path: MergePath): void {
+    const isPreparedAccept = path === 'write' && record.isConsensus;
+    if (path !== 'change' && !isPreparedAccept) return;
+    const { usesPaxos, keepsSiblings } = modeOf(this.#options, record);
+    if (!usesPaxos && !(isPreparedAccept && keepsSiblings)) throw notHomeRegionError();
+  }
+
+  /**
+   * Whether the rules admit a record that has just been staged as a packed row, by the shortcuts of index-row.ts. The key has no other
+   * staged write, so the index holds its stored version. Changes nothing, and reads nothing from the disk.
+   */
+  admitsRow(record: StoredRecord, path: MergePath): boolean {
+    if (!modeOf(this.#options, record).usesPaxos) return !record.isConsensus;
+    const { index } = this.#options;
+    const table = index.replicaSpace.table(record.token);
+    const stored = storedVersionAt(index, table, table.find(record.token));
+    return checkMergeRule(this.#stateWith(record, stored), record, path) === undefined;
   }
 
   /** Throws `NackError` if the acceptor rules forbid storing this version. */
@@ -74,11 +101,16 @@ export class AcceptorRules {
   }
 
   #acceptorState(key: TokenKey): AcceptorState {
-    const { index, floors, newestVersion } = this.#options;
+    const { index, newestVersion } = this.#options;
+    return this.#stateWith(key, newestVersion(index.replicaSpace, key));
+  }
+
+  #stateWith(key: TokenKey, stored: StoredVersion | undefined): AcceptorState {
+    const { index, floors } = this.#options;
     const partition = partitionOf(key.token, floors.partitions);
     const isRebuilding = !floors.isAuthoritative(partition);
     return {
-      stored: newestVersion(index.replicaSpace, key),
+      stored,
       promised: this.#highestPromise(key),
       assumePromisedUpToMs: isRebuilding ? 0 : this.inMemoryPromises.assumePromisedUpToMs,
       isRebuilding,
@@ -109,6 +141,25 @@ export class AcceptorRules {
       storedPromises.table(key.token).find(key.token) >= 0 || this.#options.isStaged(storedPromises, key)
     );
   }
+}
+
+/** The version in a slot of the index; undefined if `slot` is negative. */
+export function storedVersionAt(
+  index: LogIndex,
+  table: PartitionIndex,
+  slot: number,
+): StoredVersion | undefined {
+  if (slot < 0) return undefined;
+  return {
+    dot: index.dotAt(table, slot),
+    isConsensus: table.isConsensusAt(slot),
+    isIntent: table.isIntentAt(slot),
+  };
+}
+
+/** The error for an atomic update of a key whose home region has changed. */
+function notHomeRegionError(): StoreError {
+  return new StoreError('HOME_AWAY', 'this region no longer runs consensus for this key');
 }
 
 function checkMergeRule(state: AcceptorState, record: StoredRecord, path: MergePath): Nack | undefined {

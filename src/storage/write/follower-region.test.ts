@@ -25,6 +25,21 @@ test('a later version replaces a consensus version if another region is the home
   await store.close();
 });
 
+test('an accept is refused outside the home region, whatever its size and path', async () => {
+  const { store } = await openOnDisk();
+  const base = createRecord({ key: 'a', wallMs: 5, isConsensus: true });
+  await store.merge(base);
+  store.homes.configure({ here: 'us', home: 'eu', others: [] });
+  for (const path of ['change', 'write'] as const) {
+    for (const length of [10, 500_000]) {
+      const next = createRecord({ key: 'a', wallMs: 10, from: base.version.dot, value: 'v'.repeat(length) });
+      const [outcome] = await store.mergeRun(encodeRun([next]), path);
+      assert.equal(outcome instanceof StoreError && outcome.code, 'HOME_AWAY', `${path}, ${length} bytes`);
+    }
+  }
+  await store.close();
+});
+
 test('a store that forgot its floors accepts versions below them, and collects them again below new floors', async () => {
   const { store } = await openOnDisk();
   const value = createRecord({ key: 'a', wallMs: 5, expiresAtMs: 8 });

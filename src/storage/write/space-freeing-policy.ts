@@ -10,6 +10,7 @@ import { decodeTreeValue, countPages } from '../../core/btree/tree-value.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import { rowWords } from '../index/index-row.ts';
+import { flagsWord } from '../index/index-slot.ts';
 import type { EntryLocation, EntryReader } from '../log/entry-reader.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -29,7 +30,7 @@ export class SpaceFreeingPolicy {
     if (entries.some((entry) => this.freesSpace(entry))) return true;
     if (rows === undefined) return false;
     for (let rowStart = 0; rowStart < rows.count * rowWords; rowStart += rowWords) {
-      if (rows.words[rowStart + 7] !== 0 && rows.recordAt(rowStart)?.tombstone === true) return true;
+      if (rows.words[rowStart + flagsWord] !== 0 && rows.recordAt(rowStart)?.tombstone === true) return true;
     }
     return false;
   }

@@ -15,7 +15,8 @@ import type { Batch, RunCopier } from '../log/batch.ts';
 import type { EntryLocation } from '../log/entry-reader.ts';
 import type { GroupCommit } from '../log/group-commit.ts';
 import type { IndexedVersion, KeySpace } from '../index/log-index.ts';
-import { rowWords } from '../index/index-row.ts';
+import { rowWords, runWord, positionWord } from '../index/index-row.ts';
+import { flagsWord } from '../index/index-slot.ts';
 import type { MultiMergeWaiter, MergeWaiter } from './merge-waiter.ts';
 
 /** The log's batching types, specialised for staged entries. */
@@ -210,8 +211,8 @@ export class StagedRows {
       this.#runs.push(lastRun);
     }
     lastRun.rowCount++;
-    this.words[rowStart + 13] = this.#runs.length - 1;
-    this.words[rowStart + 14] = index;
+    this.words[rowStart + runWord] = this.#runs.length - 1;
+    this.words[rowStart + positionWord] = index;
     this.#link(this.count++);
   }
 
@@ -220,11 +221,11 @@ export class StagedRows {
   }
 
   runAt(rowStart: number): StagedRun | undefined {
-    return this.#runs[this.words[rowStart + 13] ?? outOfRange()];
+    return this.#runs[this.words[rowStart + runWord] ?? outOfRange()];
   }
 
   recordAt(rowStart: number): StoredRecord | undefined {
-    return this.runAt(rowStart)?.run.records[this.words[rowStart + 14] ?? outOfRange()];
+    return this.runAt(rowStart)?.run.records[this.words[rowStart + positionWord] ?? outOfRange()];
   }
 
   /** Returns the offset in `words` of the row with the given token, or -1. */
@@ -236,7 +237,7 @@ export class StagedRows {
       const row = buckets[bucket] ?? outOfRange();
       if (row === 0) return -1;
       const rowStart = (row - 1) * rowWords;
-      if (words[rowStart + 1] === low && words[rowStart] === high && words[rowStart + 7] !== 0)
+      if (words[rowStart + 1] === low && words[rowStart] === high && words[rowStart + flagsWord] !== 0)
         return rowStart;
     }
   }

@@ -74,6 +74,7 @@ export function withSimCluster(
     };
   });
   const main = async (world: World): Promise<void> => {
+    let invalidRowCount = 0;
     const cluster = new SimCluster(world, {
       members,
       config: {
@@ -92,6 +93,7 @@ export function withSimCluster(
         const store = await openLogStore({
           ...ports,
           checksum: crc32,
+          onInvalidRow: () => invalidRowCount++,
           partitions: config.partitions,
           partitioner: config.partitioner,
           durability: { mode: 'always' },
@@ -114,6 +116,7 @@ export function withSimCluster(
       assert.ok(await cluster.waitUntil(hasGroups, 10 * second), 'groups begin');
     }
     await run(createHarness(world, cluster));
+    assert.equal(invalidRowCount, 0, "the acceptor's rules admit every packed row");
   };
   return inMacrotask(() => {
     runWorld({ seed }, main);

@@ -18,6 +18,7 @@
  * The request then has no effect here, and is passed to the group.
  */
 
+import { modeOf } from '../../../core/consensus/key-mode.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import { encodeRun, entryBytes, type RunVersion } from '../../../core/record/entry-run.ts';
@@ -183,19 +184,12 @@ export class RequestSender {
    * write path would refuse the write or treat it specially.
    */
   #needsConsensus(write: WriteRequest): boolean {
-    const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
+    const { replica, nodeClock } = this.#nodeContext;
     if (!replica.hasConsensusVersion(write.token)) return false;
     const { originalVersion, onDotAssigned, context: causalContext } = write.options ?? {};
-    if (
-      originalVersion !== undefined ||
-      onDotAssigned !== undefined ||
-      this.#isInGroup(write) ||
-      siblingKeys.has(write)
-    )
-      return false;
-    const isHomeRegion =
-      homes?.runsConsensusFor(write) !== false && validateHome(homes?.getHome(write)) === undefined;
-    return isHomeRegion && (causalContext === undefined || nodeClock.observe(causalContext));
+    if (originalVersion !== undefined || onDotAssigned !== undefined || this.#isInGroup(write)) return false;
+    const { home, usesPaxos } = modeOf(this.#nodeContext, write);
+    return usesPaxos && home === 'local' && (causalContext === undefined || nodeClock.observe(causalContext));
   }
 
   #sendViaConsensus(
