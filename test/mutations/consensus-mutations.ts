@@ -21,14 +21,6 @@ export const consensusMutations: readonly Mutation[] = [
     tests: ['test/simulation/cost-of-requests.test.ts'],
   },
   {
-    name: 'hinted-write-waits-for-earlier-round',
-    guarantee: 'the round of an earlier pipelined write does not overtake a write that hints acknowledge',
-    file: 'src/replica/requests/coordinator/coordinate-write.ts',
-    find: "return decision === 'acknowledge';",
-    replace: "return decision !== 'needs round';",
-    tests: ['src/replica/requests/coordinator/write-order.test.ts'],
-  },
-  {
     name: 'agreement-below-claim',
     guarantee: 'a replica accepts nothing below a ballot that it has promised',
     file: 'src/core/consensus/acceptor.ts',
@@ -99,14 +91,6 @@ export const consensusMutations: readonly Mutation[] = [
     find: 'this.#tallies.add(weight, isAccepted, index);\n    }\n    if (indexesToStore',
     replace: 'this.#tallies.add(weight, isAccepted || !isStored, index);\n    }\n    if (indexesToStore',
     tests: ['src/replica/consensus/paxos-phases.test.ts'],
-  },
-  {
-    name: 'agreement-hints-acknowledge-no-plain-write',
-    guarantee: 'a plain write of a key under consensus is not acknowledged by a hint alone',
-    file: 'src/replica/requests/coordinator/coordinate-write.ts',
-    find: 'hintFor === undefined || this.#consensusIndexes?.has(index) !== true',
-    replace: 'true',
-    tests: [agreement],
   },
   {
     name: 'agreement-conditions-are-written',

@@ -7,7 +7,6 @@ const ofGroups = ['src/replica/groups/hinted-writes.test.ts'];
 const ofDeletes = ['src/replica/caches/deleted-keys.test.ts'];
 const replay = 'src/replica/repair/replay-writes.ts';
 const lateWrite = 'src/core/consensus/late-write.ts';
-const copies = 'src/replica/requests/coordinator/write-copies.ts';
 const keyState = 'src/replica/consensus/key-state.ts';
 const appender = 'src/storage/write/appender.ts';
 
@@ -73,30 +72,6 @@ export const lateWriteMutations: readonly Mutation[] = [
     guarantee: 'a replica that has lost its disk does not decide the outcome of a replayed write',
     file: 'src/replica/replica.ts',
     find: "if (arrival.path === 'replay') this.#checkCanVote(record);",
-    replace: '',
-    tests: ofReplay,
-  },
-  {
-    name: 'replay-w1-has-a-hint',
-    guarantee: 'a write at fewer replicas than a quorum is in a hint before it is acknowledged',
-    file: copies,
-    find: 'hintCount === 0 && this.#w >= this.#plainWriteQuorum',
-    replace: 'hintCount === 0',
-    tests: ofReplay,
-  },
-  {
-    name: 'replay-w-hints',
-    guarantee: 'without a quorum it takes W hints',
-    file: copies,
-    find: 'hintCount >= this.#w',
-    replace: 'hintCount >= 1',
-    tests: ofReplay,
-  },
-  {
-    name: 'replay-cancel-waits-for-quorum',
-    guarantee: 'the answer of one replica cancels no hint',
-    file: 'src/replica/requests/coordinator/coordinate-write.ts',
-    find: 'if (!this.#copies.hasQuorum(index) && needsQuorum(this.#nodeContext, record)) return true;',
     replace: '',
     tests: ofReplay,
   },

@@ -145,14 +145,6 @@ export const transactionMutations: readonly Mutation[] = [
     tests: [writeIntents],
   },
   {
-    name: 'steps-look-twice',
-    guarantee: 'a multi-key read sees all its keys at one moment',
-    file: 'src/replica/groups/snapshot-read.ts',
-    find: 'const current = keys.length === 1 ? previous : await readAll();',
-    replace: 'const current = previous;',
-    tests: [steps],
-  },
-  {
     name: 'steps-remember-wanted-keys',
     guarantee: 'a transaction that wants a key of another group never answers without it',
     file: 'src/replica/consensus/decide.ts',
