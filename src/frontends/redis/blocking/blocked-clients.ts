@@ -6,6 +6,8 @@
  * arrival. So an empty key causes no writes, however many clients wait. If queues on different nodes compete for an element, consensus
  * decides which one gets it.
  *
+ * A client's keys are read concurrently, but tried in order: a queue's result is postponed until the earlier keys have turned out empty.
+ *
  * If a client disconnects while an element is being popped for it, the element is put back. When a client's timeout expires, its keys are
  * read again to confirm that they are empty.
  */
@@ -15,6 +17,7 @@ import type { VersionFingerprint } from '../../../core/record/record.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { toStoredKey } from '../databases/database.ts';
+import { mapInBatches } from '../engine/key-batches.ts';
 import type { KeyHandle, OperationBody } from '../engine/key-handle.ts';
 import { batchCpuMsMax } from '../redis-limits.ts';
 import { CommandError, errorReply, measureReply, type ErrorReply, type Reply } from '../protocol/reply.ts';
@@ -43,6 +46,10 @@ export class Waiter implements SessionWaiter {
   /** Whether a queue has a pop in flight for this client. Other queues skip the client in the meantime. */
   isPopping = false;
   readonly skippedQueues = new Set<WaiterQueue>();
+  /** The index of the last key that may serve the client so far. */
+  triedKeyIndex = 0;
+  /** What the queues of later keys will do for the client when their keys are tried. */
+  readonly postponed = new Map<WaiterQueue, () => Promise<void> | void>();
   cancelTimer: () => void = () => undefined;
   readonly #resolve: (reply: Reply) => void;
   #hasReplied = false;
@@ -63,6 +70,13 @@ export class Waiter implements SessionWaiter {
   /** Whether an element may be popped for this client. */
   get isWaiting(): boolean {
     return !this.#hasReplied && this.#pendingUnblock === undefined && !this.session.isDisconnected;
+  }
+
+  /** Postpones `action` if an earlier key of the client has yet to be tried. Returns false if the queue may act now. */
+  postpone(queue: WaiterQueue, action: () => Promise<void> | void): boolean {
+    const isEarly = (this.queues.get(queue) ?? 0) > this.triedKeyIndex;
+    if (isEarly) this.postponed.set(queue, action);
+    return isEarly;
   }
 
   sendReply(reply: Reply): void {
@@ -215,10 +229,16 @@ class WaiterQueue {
     });
     if ('kind' in result) return this.#retryOrFail(result, isTemporary(result));
     this.failure = undefined;
-    for (const [waiter, reply] of result.replies) waiter.unblock(reply);
+    for (const [waiter, reply] of result.replies) this.#unblock(waiter, reply);
     // By now, the queue of another key may have served some of these clients, or have a pop in flight for them.
-    const batch = result.batch.filter((waiter) => this.#isAvailableOrDefer(waiter));
+    const batch = result.batch.filter(
+      (waiter) =>
+        this.#isAvailableOrDefer(waiter) && !waiter.postpone(this, () => this.#serveAvailable([waiter])),
+    );
     if (batch.length > 0) await this.#serve(batch);
+    // The key has data, which may be for the clients behind the batch.
+    else if (result.batch.length > 0 && [...this.#waiters].some((waiter) => !result.batch.includes(waiter)))
+      void this.recheckAll();
     this.#firstCheckWaiters.clear();
     if (this.#waiters.size === 0) return;
     this.#unwatch ??= server.node.watch(
@@ -228,9 +248,19 @@ class WaiterQueue {
     );
   }
 
+  #unblock(waiter: Waiter, reply: Reply): void {
+    if (!waiter.postpone(this, () => waiter.unblock(reply))) waiter.unblock(reply);
+  }
+
   #isAvailableOrDefer(waiter: Waiter): boolean {
-    if (waiter.isPopping) waiter.skippedQueues.add(this);
-    return waiter.isWaiting && !waiter.isPopping;
+    const isBusy = waiter.isPopping || waiter.postponed.has(this);
+    if (isBusy) waiter.skippedQueues.add(this);
+    return waiter.isWaiting && !isBusy;
+  }
+
+  async #serveAvailable(waiters: readonly Waiter[]): Promise<void> {
+    const available = waiters.filter((waiter) => this.#isAvailableOrDefer(waiter));
+    if (available.length > 0) await this.#serve(available);
   }
 
   /** Finds the clients that would get an element or an error. */
@@ -354,10 +384,7 @@ class WaiterQueue {
     const [waiter] = batch;
     if (waiter === undefined || batch.length > 1) {
       const half = Math.ceil(batch.length / 2);
-      for (const part of [batch.slice(0, half), batch.slice(half)]) {
-        const available = part.filter((candidate) => this.#isAvailableOrDefer(candidate));
-        if (available.length > 0) await this.#serve(available);
-      }
+      for (const part of [batch.slice(0, half), batch.slice(half)]) await this.#serveAvailable(part);
     } else if (isTemporary(failure)) {
       // The client goes to the back of the queue, since a batch may not reach the clients behind it.
       if (this.#waiters.delete(waiter)) this.#waiters.add(waiter);
@@ -400,7 +427,7 @@ class WaiterQueue {
   #retryOrFail(failure: Reply, isRetryable: boolean): void {
     this.failure = failure;
     this.#lastVersion = undefined;
-    if (!isRetryable) for (const waiter of [...this.#waiters]) waiter.unblock(failure);
+    if (!isRetryable) for (const waiter of [...this.#waiters]) this.#unblock(waiter, failure);
     else if (this.#waiters.size > 0) {
       this.#cancelRetry ??= this.#server.after(clientLimits.redisWaitRetryMs, () => void this.check());
     }
@@ -427,10 +454,19 @@ export class BlockedClients {
     const { server } = waiter.session;
     const { wallNow } = server;
     const startedAtMs = wallNow();
-    for (const [keyIndex, key] of keys.entries()) {
-      const queue = this.#getOrCreateQueue(key, server);
-      if (!waiter.queues.has(queue)) await queue.add(waiter, keyIndex);
-      if (waiter.hasReplied) return;
+    for (let start = 0; start < keys.length; start += clientLimits.redisKeyConcurrencyMax) {
+      const checks = keys.slice(start, start + clientLimits.redisKeyConcurrencyMax).flatMap((key, offset) => {
+        const [queue, keyIndex] = [this.#getOrCreateQueue(key, server), start + offset];
+        return waiter.queues.has(queue) ? [] : [{ queue, keyIndex, check: queue.add(waiter, keyIndex) }];
+      });
+      for (const { queue, keyIndex, check } of checks) {
+        waiter.triedKeyIndex = keyIndex;
+        await check;
+        const action = waiter.postponed.get(queue);
+        waiter.postponed.delete(queue);
+        await action?.();
+        if (waiter.hasReplied) return;
+      }
     }
     if (timeoutMs === 0) return;
     const elapsedMs = Math.max(0, wallNow() - startedAtMs);
@@ -447,7 +483,7 @@ export class BlockedClients {
 
   async #timeOut(waiter: Waiter): Promise<void> {
     const queues = [...waiter.queues.keys()];
-    for (const queue of queues) await queue.check();
+    await mapInBatches(queues, (queue) => queue.check());
     const failedQueue = queues.find((queue) => queue.failure !== undefined);
     waiter.unblock(failedQueue?.failure ?? timeoutReply);
   }

@@ -182,3 +182,25 @@ test('no job is done twice, left behind or lost, whatever happens to nodes and b
     }
   }
 });
+
+test('the lists of a blocking pop are read concurrently, and tried in order', () =>
+  withSimCluster({ nodes: 5 }, async (stage) => {
+    const connect = clientsOf(stage);
+    const [client, rival] = [connect(1), connect(1)];
+    const names = ['a', 'b', 'c', 'd', 'e', 'f'];
+    await client.call('SET string 1');
+    for (const name of names) await client.call(`RPUSH ${name} 1 2`);
+    for (const [index, name] of names.entries()) {
+      for (const element of index < 3 ? ['1', '2'] : []) {
+        const pops = [client.call('BLPOP a b c d e f string 0'), rival.call('BLPOP f e d c b a 0')];
+        assert.deepEqual(await Promise.all(pops), [
+          [name, element],
+          [names.at(-1 - index), element],
+        ]);
+      }
+    }
+    stage.slowDown(1, 20);
+    const { reply, ms } = await timed(stage, client.call('BLPOP a b c d e f string 0'));
+    assert.match(JSON.stringify(reply), /WRONGTYPE/);
+    assert.ok(ms < 70, `${ms} ms`);
+  }));

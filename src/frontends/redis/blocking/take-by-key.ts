@@ -40,12 +40,16 @@ export async function takeOrBlock(
  * with `deferredReply`, and joins it again once the memory is reserved.
  */
 function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest {
+  /** The names of the keys that have data for the client, or have not been read yet. */
+  const candidateKeys = new Set<string | undefined>(request.keys.map((key) => key.toString('latin1')));
   const take: TakeRequest['take'] = (handle, keyIndex, attempt) => {
     const result = request.take(handle, keyIndex, attempt);
     if (handle.operation.isDryRun !== true) return result;
+    const name = request.keys[keyIndex]?.toString('latin1');
     if (result === undefined) {
+      candidateKeys.delete(name);
       // A client that goes on waiting holds no memory.
-      if (attempt === 'retry' || keyIndex === request.keys.length - 1) meter.release();
+      if (attempt === 'retry' || candidateKeys.size === 0) meter.release();
       return undefined;
     }
     try {
