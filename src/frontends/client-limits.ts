@@ -150,8 +150,8 @@ export const clientLimits = {
   /** Maximum size of a value that is copied into the reply buffer. Larger values are passed to the socket directly. */
   redisCopiedReplyBytesMax: 16 * kibibyte,
   /**
-   * Maximum keys of one `MGET`, `MSET` or `DEL` that are processed concurrently. This is enough for batching, and uses little memory even
-   * with the largest values.
+   * Maximum keys of one command, such as `MGET` or `DEL`, that are processed concurrently, not counting keys whose values are known to be
+   * small. This is enough for batching, and uses little memory even with the largest values.
    */
   redisKeyConcurrencyMax: 16,
   /** `KEYS` fails if it would return more keys than this, since its whole reply is held in memory. */

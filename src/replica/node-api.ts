@@ -343,6 +343,8 @@ export interface UpdateApi {
   isActiveActive(key: Uint8Array): boolean;
   /** True if this node is a replica of the key and all writes of the key need consensus. An atomic update is then as fast as a write. */
   isUnderConsensus(key: Uint8Array): boolean;
+  /** The size of this node's copy of the key, or 0 if it has none. Undefined if the node is not a replica, or the key is in a key group. */
+  localRecordBytes(key: Uint8Array): number | undefined;
 
   /** The size above which a collection is stored as a B+tree of pages; `Infinity` until every member can read that format. */
   readonly treeThresholdBytes: number;

@@ -312,6 +312,10 @@ export class MemoryNode implements NodeApi {
     return false;
   }
 
+  localRecordBytes(_key: Uint8Array): number | undefined {
+    return undefined;
+  }
+
   isActiveActive(): boolean {
     return false;
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLimits } from '../../client-limits.ts';
 import { limits } from '../../../core/limits.ts';
-import { distinct, mapInBatches } from './key-batches.ts';
+import { countBatchKeys, distinct, mapInBatches } from './key-batches.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
 test('results keep the order of the keys, and the number of concurrent requests is limited', async () => {
@@ -40,6 +40,35 @@ test('after a failure no further key is requested, and requests in flight are aw
   );
   assert.ok(started.length < 500);
   assert.equal(ended.length, started.length - 1);
+});
+
+test('a batch has up to 128 keys, of which at most 16 have large values or values of unknown size', () => {
+  const count = (sizeOf: (key: number) => number | undefined, start = 0): number =>
+    countBatchKeys(
+      Array.from({ length: 500 }, (_, index) => index),
+      start,
+      sizeOf,
+    );
+  assert.equal(
+    count(() => 100),
+    128,
+  );
+  assert.equal(
+    count(() => 100, 450),
+    50,
+  );
+  assert.equal(
+    count(() => 1 << 20),
+    16,
+  );
+  assert.equal(
+    count(() => undefined),
+    16,
+  );
+  assert.equal(
+    count((key) => (key < 30 ? 0 : 1 << 20)),
+    46,
+  );
 });
 
 test('an argument that is given twice counts once', () => {

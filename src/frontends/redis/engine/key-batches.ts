@@ -15,6 +15,24 @@ export function computeBatchSize(doneCount: number, bytes: number): number {
 }
 
 /**
+ * Returns the size of the batch that starts at `keys[start]`. It fits in one message, and has at most `redisKeyConcurrencyMax` keys whose
+ * values may be large. `sizeOf` returns the size of a key's value, if that is known.
+ */
+export function countBatchKeys<Key>(
+  keys: readonly Key[],
+  start: number,
+  sizeOf: (key: Key) => number | undefined,
+): number {
+  const candidates = keys.slice(start, start + limits.keysPerMessageMax);
+  if (candidates.length <= redisKeyConcurrencyMax) return candidates.length;
+  let largeCount = 0;
+  const end = candidates.findIndex(
+    (key) => (sizeOf(key) ?? Infinity) > limits.sampledReplyBytesMax && ++largeCount > redisKeyConcurrencyMax,
+  );
+  return end < 0 ? candidates.length : end;
+}
+
+/**
  * Runs the operation for each item, in concurrent batches. Resolves to the results in order, or rejects with the first failure. `getBatchSize`
  * receives the number of finished items and returns the size of the next batch, or 0 to stop.
  */

@@ -21,10 +21,10 @@ import {
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { ReplyBuilder } from '../memory/reply-builder.ts';
 import type { Session } from '../session.ts';
-import { distinct, mapInBatches, computeBatchSize } from './key-batches.ts';
+import { distinct, mapInBatches, computeBatchSize, countBatchKeys } from './key-batches.ts';
 import { runOperation, type OperationRequest } from './operation.ts';
 
-const { clientOutputBytesMax, clientPipelineMax, redisKeyConcurrencyMax } = clientLimits;
+const { clientOutputBytesMax, clientPipelineMax } = clientLimits;
 const tooLargeMessage = `the values exceed ${formatExactSize(clientOutputBytesMax)} in total; request fewer keys at once`;
 const tooLargeOutcome = {
   kind: 'unavailable',
@@ -38,6 +38,7 @@ const tooLargeOutcome = {
 export async function runKeyByKey(
   { command, args }: Call,
   run: (call: Call) => Promise<Reply>,
+  session?: Session,
 ): Promise<Reply> {
   const keys = distinct(args.slice(1));
   let hasFailed = false;
@@ -46,7 +47,9 @@ export async function runKeyByKey(
     hasFailed ||= reply.kind === 'error';
     return reply;
   };
-  const replies = await mapInBatches(keys, runOnKey, () => (hasFailed ? 0 : redisKeyConcurrencyMax));
+  const replies = await mapInBatches(keys, runOnKey, (doneCount) =>
+    hasFailed ? 0 : countNextKeys(session, keys, doneCount),
+  );
   const errors = replies.filter((reply) => reply.kind === 'error');
   const error = errors.find(({ text }) => text.startsWith('UNKNOWN ')) ?? errors[0];
   const deletedCount = sumReplies(replies);
@@ -92,11 +95,11 @@ async function runBatches(
     // The batches of all long commands take turns, so that they do not add up in one tick.
     if (doneCount > 0 && keyCount > 2 * clientPipelineMax) await session.server.nextSlice?.();
     const batchSize =
-      mergeMode === 'list'
-        ? computeBatchSize(doneCount, bytes)
-        : mergeMode === 'all'
-          ? clientPipelineMax
-          : redisKeyConcurrencyMax;
+      mergeMode === 'all'
+        ? clientPipelineMax
+        : mergeMode === 'list' && doneCount > 0
+          ? computeBatchSize(doneCount, bytes)
+          : countNextKeys(session, args, 1 + doneCount);
     const batchArgs = args
       .slice(0, 1)
       .concat(args.slice(1 + doneCount * step, 1 + (doneCount += batchSize) * step));
@@ -126,6 +129,10 @@ async function runBatches(
       );
   }
   return mergeMode === 'list' ? replyBuilder.finish() : mergeMode === 'all' ? okReply : integerReply(sum);
+}
+
+function countNextKeys(session: Session | undefined, keys: readonly Buffer[], start: number): number {
+  return countBatchKeys(keys, start, (key) => session?.node.localRecordBytes(session.toStoredKey(key)));
 }
 
 function sumReplies(replies: readonly Reply[]): number {
