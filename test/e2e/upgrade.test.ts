@@ -1,6 +1,7 @@
 /**
  * Nodes of each earlier release are replaced one by one while clients continue: a member joins in the middle, one node goes back to the
  * earlier release, and then all get the current one. Only then does the compatibility level rise, and the earlier release is refused.
+ * A release of the current level can still be rolled back to.
  */
 
 import assert from 'node:assert/strict';
@@ -11,7 +12,7 @@ import { formatAddress } from '../../src/program/address.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { firstLevel, featureLevels } from '../../src/core/ring/cluster-level.ts';
+import { firstLevel, featureLevels, latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases, type Release } from '../support/releases/release-list.ts';
 import { BusyClients, siblingPrefix } from './busy-clients.ts';
@@ -89,6 +90,11 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   );
   await run(mainPath, ...change);
   await clients.goOn();
+  if (release.level === latestLevel) {
+    await run(former, 'restart', 'n1', '--rolling');
+    await clients.goOn();
+    return await clients.end();
+  }
   await clients.end();
 
   assert.equal(await cluster.stop('n1'), 'stopped');

@@ -22,10 +22,9 @@ import renamed from './renamed-members.json' with { type: 'json' };
 const repository = path.join(import.meta.dirname, '../../..');
 const run = promisify(execFile);
 
-/** The modules that export `latestLevel` and the members of `OtherRelease`, by their paths in the earlier releases. */
+/** The modules that export `latestLevel` and most members of `OtherRelease`, by their paths in the earlier releases. */
 const entryPoints = [
   'core/ring/cluster-level.ts',
-  'replica/caches/serve-caches.ts',
   'replica/node-process.ts',
   'storage/caches/store-caches.ts',
   'storage/log-store.ts',
@@ -88,6 +87,9 @@ export async function loadPreviousRelease({
   const entry = path.join(folder, 'src/simulated-release.ts');
   const lines = [
     ...entryPoints.map((file) => `export * from './${file}';`),
+    hasFormerNames
+      ? "export * from './replica/caches/serve-caches.ts';"
+      : "export { startCaches as serveCaches } from './replica/caches/start-caches.ts';",
     ...renamedMembers.map(({ file, type }) => `export { ${type} } from './${file}';`),
   ];
   await writeFile(entry, lines.join('\n'));
