@@ -205,3 +205,45 @@ test('three nodes open the data of commit c19ced35, with its field expiries, hin
       [1, 1, 3, 1],
     );
   }));
+
+test('three nodes open the data of commit 1eae66eb, with its stubs, long histories, expiry updates and hash slots', () =>
+  withFormerData(
+    'level-6',
+    { n: 3, r: 2, w: 2, partitioner: 'redis-slots', siblings: [{ prefix: 'cart:', redis: 'newest' }] },
+    async (redis, cluster) => {
+      const values = {
+        plain: 'hello',
+        contended: '300',
+        '{shop}stock': '12',
+        hinted: '1',
+        from: '0',
+        to: '2',
+        gone: null,
+      };
+      assert.deepEqual(await redis.mget(Object.keys(values)), Object.values(values));
+      assert.deepEqual(
+        [await redis.get('cart:1'), await redis.pexpiretime('cart:1')],
+        ['apples', 4_102_444_800_000],
+      );
+      assert.deepEqual([await redis.hlen('long'), await redis.hget('long', 'f1499')], [1_500, 'v1499']);
+      assert.ok(
+        await waitUntil(async () => (await cluster.client('n1').fetchHintCount()) === 0, {
+          timeoutMs: waitTimeoutMs,
+        }),
+      );
+      // n3 has an older value of this key, which the stub must supersede.
+      await cluster.kill('n2');
+      assert.equal(await redis.get('stub'), null);
+      const changed = await redis
+        .multi()
+        .incr('from')
+        .incr('contended')
+        .incr('stub')
+        .incr('{shop}stock')
+        .exec();
+      assert.deepEqual(
+        changed?.map(([, answer]) => answer),
+        [1, 301, 1, 13],
+      );
+    },
+  ));
