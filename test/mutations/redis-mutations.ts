@@ -350,14 +350,6 @@ export const redisMutations: readonly Mutation[] = [
     tests: ['src/frontends/redis/connection/wake-order.test.ts'],
   },
   {
-    name: 'redis-early-script-waits',
-    guarantee: 'a script that wakes a client takes effect after the earlier writes of its connection',
-    file: 'src/frontends/redis/scripts/speculative-scripts.ts',
-    find: 'if (!earlierWrites.isPending()) return;',
-    replace: 'return;',
-    tests: ['src/frontends/redis/connection/wake-order.test.ts'],
-  },
-  {
     name: 'redis-refused-read-takes-nothing',
     guarantee: 'XREADGROUP consumes nothing from one stream if it fails on another',
     file: 'src/frontends/redis/blocking/take-request.ts',

@@ -165,4 +165,12 @@ export const workerMutations: readonly Mutation[] = [
     replace: '',
     tests: forwarding,
   },
+  {
+    name: 'worker-returns-messages',
+    guarantee: "the messages of a connection's scripts keep their order, whichever workers run the scripts",
+    file: 'src/frontends/redis/workers/served-updates.ts',
+    find: '(session.returnedMessages = [])',
+    replace: '[]',
+    tests: forwarding,
+  },
 ];

@@ -131,6 +131,37 @@ test('a script that also uses a key outside its group waits for the forwarded sc
     assert.deepEqual(await Promise.all(requests.map((request) => client.call(request))), [1, 2, 3]);
   }));
 
+test("a forwarded script's messages are sent by the client's own worker, also if the script shared a batch", () =>
+  withPair('{q}n', async ({ client, connect, replica, other, world, count }) => {
+    const listener = connect(replica);
+    const pushed = collectPushes(listener);
+    await listener.call('SUBSCRIBE events');
+    const senders = new Map<string, SimNode>();
+    for (const worker of [replica, other]) {
+      const { messages } = apiOf(worker);
+      const publish = messages.publish.bind(messages);
+      messages.publish = (message) => {
+        senders.set(Buffer.from(message.content).toString().slice(0, 6), worker);
+        return publish(message);
+      };
+    }
+    const script = 'EVAL redis.call([[incr]],KEYS[1]);redis.call([[publish]],[[events]],ARGV[1]) 1 {q}n';
+    const local = connect(replica);
+    const replies: Promise<unknown>[] = [];
+    for (let round = 0; round < 10; round++) {
+      replies.push(client.call(`${script} other${round}`), local.call(`${script} local${round}`));
+      await world.sleep(500);
+    }
+    await Promise.all(replies);
+    // A message that is too large for a response makes the script run on the client's worker.
+    await client.call(`${script} other${'x'.repeat(300_000)}`);
+    await world.sleep(second);
+    assert.deepEqual([count('workers.forwarded'), senders.size], [11, 21]);
+    for (const [text, worker] of senders)
+      assert.equal(worker.id, (text.startsWith('local') ? replica : other).id, text);
+    assert.equal(pushed.filter(([kind]) => kind === 'message').length, 21);
+  }));
+
 test('an update with a large reply changes nothing on the replica, and runs locally before the later ones', () =>
   withPair('k', async ({ client, cluster }) => {
     const element = 'x'.repeat(20_000);

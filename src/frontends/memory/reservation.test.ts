@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import fc from 'fast-check';
 import { createBudget, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
-import { computeReplyLimits, type ReplyBudget } from './reply-budget.ts';
+import { computeReplyLimits, ReplyBudget } from './reply-budget.ts';
 import { alwaysNext, ReplyAccount, Reservation, type ReplyOrder } from './reservation.ts';
 
 const mebibyte = 2 ** 20;
@@ -119,4 +119,15 @@ test('requests that grow, wait and leave in any order all finish, and return all
       assert.deepEqual([budget.waiterCount, budget.reservedBytes], [0, 0]);
     }),
   );
+});
+
+test('a request waits for its turn only as long as its connection makes progress', async () => {
+  const budget = new ReplyBudget({ bytesMax: mebibyte, requestBytesMax: mebibyte, waitMsMax: 1 });
+  const progress = [true, true, false];
+  const reservation = createClientReservation(budget, {
+    ...behind,
+    hasAdvanced: () => progress.shift() ?? true,
+  });
+  await assert.rejects(reservation.wait(mebibyte), { code: 'OVERLOADED' });
+  assert.deepEqual(progress, []);
 });

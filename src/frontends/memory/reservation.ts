@@ -17,6 +17,8 @@ export interface ReplyOrder {
   readonly isNext: boolean;
   /** Calls `callback` once the request is in turn, and the client is reading. If the connection closes, it may never be called. */
   whenNext(callback: () => void): void;
+  /** Whether the connection has made progress with its earlier replies since `whenNext` was called. */
+  hasAdvanced?(): boolean;
 }
 
 /** The turn of a request that has its connection to itself. */
@@ -142,7 +144,8 @@ export class Reservation {
     const { budget } = this.account;
     const hasUpfront = this.upfrontBytes > 0 && this.#mainBytes > 0;
     if (!hasUpfront) this.resize(retainedBytes);
-    await this.#waitUnlessClosed((resolve) => this.#replyOrder.whenNext(resolve));
+    while (!(await this.#waitForTurn()))
+      if (this.#replyOrder.hasAdvanced?.() !== true) throw outOfMemoryError();
     if (this.tryGrow(bytes)) return;
     if (this.#ticket === 0) {
       this.#ticket = budget.nextTicket();
@@ -150,6 +153,25 @@ export class Reservation {
     }
     if (this.#mainBytes > 0 || !(await this.#waitForGrant(Math.max(bytes - this.bytes, this.upfrontBytes)))) {
       throw outOfMemoryError();
+    }
+  }
+
+  /** Resolves to false if the request's turn has not come within `waitMsMax`. */
+  async #waitForTurn(): Promise<boolean> {
+    const { eventLoop, limits } = this.account.budget;
+    let isInTurn = false;
+    let cancelTimer: CancelTimer | undefined;
+    try {
+      await this.#waitUnlessClosed((resolve) => {
+        cancelTimer = eventLoop.after(limits.waitMsMax, resolve);
+        this.#replyOrder.whenNext(() => {
+          isInTurn = true;
+          resolve();
+        });
+      });
+      return isInTurn;
+    } finally {
+      cancelTimer?.();
     }
   }
 

@@ -12,6 +12,7 @@ import type { WaitingClient } from '../../replica/requests/admission/admission-g
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import type { Span } from '../../ports/tracing.ts';
+import type { ChannelMessage } from '../../protocol/pubsub-messages.ts';
 import { isAllowed, type Access } from '../access/access.ts';
 import type { Permission } from '../access/permission.ts';
 import type { User, Users } from '../access/users.ts';
@@ -29,7 +30,6 @@ import { SessionSubscriptions } from './pubsub/session-subscriptions.ts';
 import type { ScanCursors } from './keys/scan-cursor.ts';
 import type { DecodedValueCache } from './engine/decoded-value-cache.ts';
 import type { MeteredRequest, OperationMeter } from './memory/operation-meter.ts';
-import type { EarlierWrites } from './scripts/speculative-scripts.ts';
 import type { EventPartitioner } from './pubsub/event-partitioner.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyNotifiers } from './tracking/key-notifiers.ts';
@@ -103,7 +103,11 @@ export interface OpenTransaction {
   /** Whether the commands must be forwarded to another region. */
   needsForwarding(session: Session): boolean;
   /** Runs the queued commands. Throws `CommandError` if the whole transaction is rejected. */
-  runAndRecord(session: Session, watched?: readonly WatchedKey[]): Promise<Reply>;
+  runAndRecord(
+    session: Session,
+    request: MeteredRequest | undefined,
+    watched?: readonly WatchedKey[],
+  ): Promise<Reply>;
 }
 
 /** A key that must not change before `EXEC`. `dot` is its version id at the time of `WATCH`, or undefined if the key was missing. */
@@ -195,8 +199,11 @@ export class Session implements WaitingClient {
    * `READWRITE` sets this flag.
    */
   readsFromHome = false;
-  /** The request that was started last, while it runs. Its operations charge their memory to it. */
-  request: (MeteredRequest & { readonly earlierWrites?: EarlierWrites | undefined }) | undefined = undefined;
+  /**
+   * For a client of another worker, the messages that its scripts have published. They are returned with the replies, and that worker sends
+   * them, because only messages from one process keep their order.
+   */
+  returnedMessages: ChannelMessage[] | undefined = undefined;
   /** The operations that are waiting for memory, or for an earlier operation that is. */
   readonly deferredMeters: OperationMeter[] = [];
   lastCommand = '';

@@ -10,13 +10,18 @@
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { Permission } from '../../access/permission.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
+import type { MeteredRequest } from '../memory/operation-meter.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import type { TakeRequest } from '../blocking/take-request.ts';
 
 /** Runs a command. `args[0]` is the command name as the client sent it. Throws `CommandError` to reject the call. */
-export type CommandHandler = (session: Session, args: readonly Buffer[]) => Reply | Promise<Reply>;
+export type CommandHandler = (
+  session: Session,
+  args: readonly Buffer[],
+  request?: MeteredRequest,
+) => Reply | Promise<Reply>;
 
 /**
  * Runs a command on the value of its first key. The result must depend only on `handle` and `args`. To reject the call, the handler must

@@ -6,6 +6,7 @@
 import { clientLimits } from '../../client-limits.ts';
 import type { Reservation } from '../../memory/reservation.ts';
 import type { TimeSlices } from '../../operations/time-slices.ts';
+import type { MeteredRequest } from '../memory/operation-meter.ts';
 import { nullReply, measureReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { computeBatchSize } from '../engine/key-batches.ts';
@@ -16,7 +17,7 @@ import { createPendingRequest, PendingRequest, type Requester } from './pending-
 export interface ConnectionlessCall {
   readonly args?: readonly Buffer[];
   /** Executes the call. If it fails, the error becomes the reply. */
-  readonly run: () => Promise<Reply>;
+  readonly run: (request: MeteredRequest | undefined) => Promise<Reply>;
 }
 
 /** Options for a client that must get a reply to every call, even if the replies exceed the size limit. */
@@ -35,6 +36,7 @@ const keptErrorBytesMax = 512;
 
 export class ConnectionlessCalls implements Requester {
   readonly session: Session;
+  readonly #request: MeteredRequest | undefined;
   readonly #overflow: OverflowOptions | undefined;
   readonly #queue = new PendingQueue();
   #replyBytes = 0;
@@ -45,15 +47,16 @@ export class ConnectionlessCalls implements Requester {
    * All replies stay in memory until the last one arrives, so their total size is limited. If `overflow` is omitted, exceeding the limit
    * prevents further calls from starting.
    */
-  constructor(session: Session, overflow?: OverflowOptions) {
+  constructor(session: Session, request: MeteredRequest | undefined, overflow?: OverflowOptions) {
     this.session = session;
+    this.#request = request;
     this.#overflow = overflow;
   }
 
   /** Resolves to the replies of the calls that were started. At least one call is always started. */
   async run(calls: readonly ConnectionlessCall[]): Promise<readonly Reply[]> {
     const startedRequests: PendingRequest[] = [];
-    const { request } = this.session;
+    const request = this.#request;
     if (request !== undefined && calls.length > 1)
       request.reservation.upfrontBytes = clientLimits.replyUpfrontBytes;
     for (const { args, run } of calls) {
@@ -71,7 +74,7 @@ export class ConnectionlessCalls implements Requester {
       startedRequests.push(pending);
       if (pending.reply !== undefined) continue;
       this.#queue.begin(pending);
-      run().then(
+      run(request).then(
         (reply) => this.settle(pending, reply),
         (error: unknown) => pending.onThrown(error),
       );
@@ -91,7 +94,7 @@ export class ConnectionlessCalls implements Requester {
     // `tooLargeReply` says that the call was executed, so it must not hide a failure.
     const isShortError = reply.kind === 'error' && bytes <= keptErrorBytesMax;
     const overflowReply = this.#isOverReplyLimit && !isShortError ? this.#overflow?.tooLargeReply : undefined;
-    const { request } = this.session;
+    const request = this.#request;
     if (overflowReply !== undefined && request !== undefined)
       request.usedBytes = Math.max(0, request.usedBytes - bytes);
     pending.setReply(overflowReply ?? reply, bytes);

@@ -10,6 +10,7 @@ import { authorizeCall } from '../command/authorize-call.ts';
 import { lookupCommand } from '../command/command-table.ts';
 import { extractKeys, type Call, type Command } from '../command/command.ts';
 import { toKeyword } from '../command/command-args.ts';
+import type { MeteredRequest } from '../memory/operation-meter.ts';
 import { moveOffHeap } from '../memory/reply-builder.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, type Reply } from '../protocol/reply.ts';
@@ -27,16 +28,18 @@ export async function runHttpCalls(server: DatabaseContext, request: GatewayRequ
   const session = new Session({ id: 0, server, address: `${address}:0`, localAddress: '' });
   session.user = user;
   session.libraryName = client;
-  session.request = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
+  const metered = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
   const slices = new TimeSlices();
   // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.
   const runnableCalls = calls.map((args) => ({
     args,
-    run: async () => moveOffHeap(await runOne(session, args), 2),
+    run: async () => moveOffHeap(await runOne(session, metered, args), 2),
   }));
   const replies = isTransaction
-    ? [await runTransaction(session, calls, slices).catch(errorToReply)]
-    : await new ConnectionlessCalls(session, { tooLargeReply, skippedReply, slices }).run(runnableCalls);
+    ? [await runTransaction(session, metered, calls, slices).catch(errorToReply)]
+    : await new ConnectionlessCalls(session, metered, { tooLargeReply, skippedReply, slices }).run(
+        runnableCalls,
+      );
   const encoder = new ReplyEncoder();
   for (const reply of replies) {
     encoder.encode(reply, 2);
@@ -78,7 +81,11 @@ const tooLargeReply = errorReply(
   'ERR it was carried out, but the replies to this request exceed the size limit: send fewer commands at once',
 );
 
-async function runOne(session: Session, args: readonly Buffer[]): Promise<Reply> {
+async function runOne(
+  session: Session,
+  request: MeteredRequest | undefined,
+  args: readonly Buffer[],
+): Promise<Reply> {
   let call: Call;
   try {
     call = resolveCall(session, args);
@@ -90,7 +97,7 @@ async function runOne(session: Session, args: readonly Buffer[]): Promise<Reply>
     return errorToReply(error);
   }
   const startedAtMs = performance.now();
-  const reply = await runNestedCall(session, call);
+  const reply = await runNestedCall(session, call, request);
   const tookMs = performance.now() - startedAtMs;
   const isWrite = call.command.flags.includes('write');
   recordCall(session, { reply, tookMs, isWrite, getCall: () => call });
@@ -101,6 +108,7 @@ const execArgs = [Buffer.from('EXEC')];
 
 async function runTransaction(
   session: Session,
+  request: MeteredRequest | undefined,
   calls: GatewayRequest['calls'],
   slices: TimeSlices,
 ): Promise<Reply> {
@@ -115,7 +123,7 @@ async function runTransaction(
       `ERR a transaction over HTTP may contain at most ${serverCallsMax} server-wide commands, such as INFO or SCAN`,
     );
   const startedAtMs = performance.now();
-  const reply = await new Transaction(0, resolvedCalls).runAndRecord(session).catch(errorToReply);
+  const reply = await new Transaction(0, resolvedCalls).runAndRecord(session, request).catch(errorToReply);
   const tookMs = performance.now() - startedAtMs;
   recordCall(session, {
     reply,

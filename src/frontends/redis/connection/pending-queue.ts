@@ -10,7 +10,7 @@
  * - Requests that are forwarded to another region run concurrently, since that region preserves their order.
  * - A pub/sub message is sent once all earlier requests are done, but later requests don't wait for its delivery.
  * - A write that can wake a blocked client waits for all earlier writes, so that the woken client sees their results. Such writes
- *   may wait together (waking-writes.ts). A script starts early, and waits only if it reaches such a write (`EarlierWrites`).
+ *   may wait together (waking-writes.ts).
  */
 
 import { limits } from '../../../core/limits.ts';
@@ -42,8 +42,6 @@ export class PendingQueue {
    */
   #readKeyFilter = 0;
   #writtenKeyFilter = 0;
-  /** The scripts that wait for earlier writes. */
-  #waitingScripts: Map<PendingRequest, () => void> | undefined;
 
   push(pending: PendingRequest): void {
     if (this.#tail === undefined) this.head = pending;
@@ -92,7 +90,6 @@ export class PendingQueue {
     if (pending.needsForwarding) this.#forwardedCount--;
     if (pending.access === 'exclusive') this.#exclusiveCount--;
     else if (pending.access === 'publish') this.#publishCount--;
-    if (this.#waitingScripts !== undefined) this.#resumeOldestScript(this.#waitingScripts);
   }
 
   /** The number of running requests that later requests may have to wait for. */
@@ -103,30 +100,6 @@ export class PendingQueue {
   /** Whether only the order of waking writes, and no exclusive request, keeps this request from starting. */
   isBlockedOnlyByWrites(next: PendingRequest): boolean {
     return this.#exclusiveCount === 0 && this.#hasWriteToOtherKey(next.token);
-  }
-
-  /** Whether a write that precedes this running request has not finished. */
-  hasWriteBefore(request: PendingRequest): boolean {
-    for (let pending = this.head; pending !== undefined && pending !== request; pending = pending.next) {
-      if (pending.isRunning && pending.access === 'write') return true;
-    }
-    return false;
-  }
-
-  /** Resolves once `hasWriteBefore` is false. */
-  waitForWritesBefore(request: PendingRequest): Promise<void> {
-    if (!this.hasWriteBefore(request)) return Promise.resolve();
-    return new Promise((resume) => (this.#waitingScripts ??= new Map()).set(request, resume));
-  }
-
-  /** Resumes the oldest running write, if it is waiting for earlier ones. */
-  #resumeOldestScript(waitingScripts: Map<PendingRequest, () => void>): void {
-    let first = this.head;
-    while (first !== undefined && !(first.isRunning && first.access === 'write')) first = first.next;
-    if (first === undefined) return;
-    waitingScripts.get(first)?.();
-    waitingScripts.delete(first);
-    if (waitingScripts.size === 0) this.#waitingScripts = undefined;
   }
 
   /** Whether a request may start while the current requests are running. */
@@ -172,17 +145,23 @@ export class PendingQueue {
   }
 }
 
+interface ReplyConnection {
+  isWriteBlocked(): boolean;
+  /** Makes the connection call `PendingRequest.onHeadOfQueue` of its oldest request, if the client is reading. */
+  onWait(): void;
+}
+
 /** The turn of a request to send its reply, which comes when the request reaches the head of its queue. */
 export class QueueReplyOrder implements ReplyOrder {
   readonly #pending: PendingRequest;
   readonly #queue: PendingQueue;
-  readonly #scheduleCheck: () => void;
+  readonly #connection: ReplyConnection;
+  #lastHead: PendingRequest | undefined;
 
-  /** `scheduleCheck` makes the connection call `PendingRequest.onHeadOfQueue` of its oldest request, if the client is reading. */
-  constructor(pending: PendingRequest, queue: PendingQueue, scheduleCheck: () => void) {
+  constructor(pending: PendingRequest, queue: PendingQueue, connection: ReplyConnection) {
     this.#pending = pending;
     this.#queue = queue;
-    this.#scheduleCheck = scheduleCheck;
+    this.#connection = connection;
   }
 
   get isNext(): boolean {
@@ -191,7 +170,13 @@ export class QueueReplyOrder implements ReplyOrder {
 
   whenNext(callback: () => void): void {
     this.#pending.onHeadOfQueue = callback;
-    this.#scheduleCheck();
+    this.#lastHead = this.#queue.head;
+    this.#connection.onWait();
+  }
+
+  /** A client that is slow to read counts as progress. It has its own deadline, `unreadReplyTimeoutMs`. */
+  hasAdvanced(): boolean {
+    return this.#queue.head !== this.#lastHead || this.#connection.isWriteBlocked();
   }
 }
 

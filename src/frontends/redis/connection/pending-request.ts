@@ -20,7 +20,6 @@ import { lookupCommand } from '../command/command-table.ts';
 import type { MeteredRequest } from '../memory/operation-meter.ts';
 import type { PlainCommandReader } from '../protocol/plain-command.ts';
 import type { ProtocolVersion, Reply } from '../protocol/reply.ts';
-import type { EarlierWrites } from '../scripts/speculative-scripts.ts';
 import type { Session } from '../session.ts';
 import { readToReply, errorToReply, writeErrorToReply, writeToReply } from '../engine/store-replies.ts';
 
@@ -74,8 +73,6 @@ export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest
   mayWake = false;
   /** Whether the request is a waking write that runs together with its neighbours (waking-writes.ts). */
   isParked = false;
-  /** Set for a script that has started before the earlier writes of its connection have finished. */
-  earlierWrites: EarlierWrites | undefined = undefined;
   /**
    * Whether the request is forwarded to the key's home region. That region preserves request order, so
    * forwarded requests can be pipelined.

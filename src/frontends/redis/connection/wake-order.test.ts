@@ -150,15 +150,14 @@ test('waking writes take effect once if their keys move to another region while 
   assert.notEqual(link.sent.length, 0);
 });
 
-test('a script on its own key does not wait for earlier writes', async (context) => {
+test('a script on its own key waits for the earlier writes, as a script that releases a lock must', async (context) => {
   const { send } = await startAfterSlowWrite(context);
-  const limiter =
-    "redis.call('TIME') redis.call('INCR', KEYS[1]) return redis.call('PEXPIRE', KEYS[1], 1000)";
-  assert.deepEqual(await send(evalOf(limiter, 'a'), evalOf(increment, 'b'), evalOf(increment, 'b')), {
-    isOvertaken: true,
-    replies: [':1\r\n', ':1\r\n', ':2\r\n'],
-    updates: [1, 1, 1],
-  });
+  const { isOvertaken, replies } = await send(
+    evalOf(increment, 'a'),
+    evalOf(increment, 'b'),
+    evalOf(increment, 'b'),
+  );
+  assert.deepEqual({ isOvertaken, replies }, { isOvertaken: false, replies: [':1\r\n', ':1\r\n', ':2\r\n'] });
 });
 
 for (const [what, call] of Object.entries({
@@ -167,7 +166,7 @@ for (const [what, call] of Object.entries({
   'reads another key': "'HGET', 'slow', 'n'",
 })) {
   test(`a script that ${what} takes effect once, after the earlier writes, even if it catches errors`, async (context) => {
-    const { send, call: ask } = await startAfterSlowWrite(context);
+    const { send } = await startAfterSlowWrite(context);
     const script = `redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1]) local seen = redis.pcall(${call}) redis.pcall('SADD', KEYS[1], 1) return seen`;
     const { isOvertaken, replies } = await send(evalOf(script, 'k'), 'EXISTS k');
     assert.equal(isOvertaken, false);
@@ -175,13 +174,6 @@ for (const [what, call] of Object.entries({
       { 'wakes a client': ':1\r\n', publishes: ':0\r\n', 'reads another key': '$1\r\n1\r\n' }[what],
       ':1\r\n',
     ]);
-    // Further scripts are likely to do the same, so they are not run in vain.
-    assert.deepEqual(await send(evalOf(increment, 'n')), {
-      isOvertaken: false,
-      replies: [':1\r\n'],
-      updates: [1],
-    });
-    assert.equal(await ask('GET', 'n'), '$1\r\n1\r\n');
   });
 }
 

@@ -1,8 +1,7 @@
 /**
  * Keeps pipelines of waking writes fast. A waking write, such as `RPUSH`, can wake a blocked client, who must then see all earlier writes
  * of the connection. Running such writes one by one would cost a round trip each. So consecutive waking writes that have to wait are
- * *parked*, and then run as one transaction, in which none can become visible before another. A script is only a possible waking
- * write, so it starts early (scripts/speculative-scripts.ts).
+ * *parked*, and then run as one transaction, in which none can become visible before another.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -14,16 +13,11 @@ import { Transaction } from '../transactions/transaction.ts';
 import type { PendingQueue } from './pending-queue.ts';
 import { toCall, type PendingRequest, type Requester } from './pending-request.ts';
 
-/** An application whose scripts all wake clients, such as a job queue, wastes a pipeline of runs only once in this many scripts. */
-const speculationBackoffScripts = 1_000;
-
 export class WakingWrites {
   readonly #requester: Requester;
   readonly #queue: PendingQueue;
   #parkedWrites: PendingRequest[] = [];
   #parkedBytes = 0;
-  /** The number of scripts that still wait from the start, because a recent script had to run twice. */
-  #backoffRemaining = 0;
 
   constructor(requester: Requester, queue: PendingQueue) {
     this.#requester = requester;
@@ -40,25 +34,6 @@ export class WakingWrites {
     if (!next.mayWake || !next.batchesByKey || !canShareTransaction(this.#requester.session)) return false;
     if (this.#parkedBytes + next.requestBytes > clientLimits.wakingWriteBatchBytesMax) return false;
     return this.hasParked || this.#queue.isBlockedOnlyByWrites(next);
-  }
-
-  /** Whether a request that may not start yet is a script that can start nevertheless. If so, marks it. */
-  tryStartSpeculatively(next: PendingRequest): boolean {
-    const queue = this.#queue;
-    if (!next.mayWake || next.command?.script === undefined || this.#backoffRemaining > 0) return false;
-    if (next.needsForwarding || !queue.canStart(next, 'ignore waking')) return false;
-    next.earlierWrites = {
-      isPending: () => queue.hasWriteBefore(next),
-      wait: () => {
-        this.#backoffRemaining = speculationBackoffScripts;
-        return queue.waitForWritesBefore(next);
-      },
-    };
-    return true;
-  }
-
-  onStarted({ command }: PendingRequest): void {
-    if (this.#backoffRemaining > 0 && command?.script !== undefined) this.#backoffRemaining--;
   }
 
   park(pending: PendingRequest): void {
@@ -84,11 +59,10 @@ export class WakingWrites {
     const { session } = requester;
     const calls = writes.map(toCall);
     const keys = calls.flatMap(({ command, args }) => args[command.keyIndex ?? 1] ?? []);
-    session.request = first;
     // A region may have been added since the writes were parked. The reply of a forwarded transaction could not be split.
     const transactionReply: Reply | undefined =
       writes.length > 1 && canShareTransaction(session) && session.canRunAtomically(keys)
-        ? await new Transaction(0, calls).run(session).catch(errorToReply)
+        ? await new Transaction(0, calls).run(session, first).catch(errorToReply)
         : undefined;
     const isOutcomeUnknown =
       transactionReply?.kind === 'error' && transactionReply.text.startsWith('UNKNOWN ');
@@ -100,8 +74,7 @@ export class WakingWrites {
             ? transactionReply
             : undefined;
       // A refused transaction has changed nothing, so its writes run singly, and each gets its own reply.
-      if (reply === undefined) session.request = pending;
-      requester.settle(pending, reply ?? (await runNestedCall(session, toCall(pending))));
+      requester.settle(pending, reply ?? (await runNestedCall(session, toCall(pending), pending)));
     }
   }
 }

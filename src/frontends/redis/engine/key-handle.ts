@@ -10,6 +10,7 @@ import type { MaybeSliced } from '../../../core/async/time-slicing.ts';
 import type { Dot } from '../../../core/record/dot.ts';
 import { hasPassed, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
+import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { Mutation, CurrentValue } from '../../../replica/requests/api/update-request.ts';
 import { checkFieldExpirySupport } from '../../values/field-expiry.ts';
 import {
@@ -51,8 +52,8 @@ export interface OperationContext {
   readonly isDryRun?: boolean;
   /** A cache of the last decoded value. It is set only for read-only commands, which can safely share the decoded object. */
   readonly valueCache?: DecodedValueCache | undefined;
-  /** Set while a script runs early (scripts/speculative-scripts.ts). Aborts the run unless its connection's earlier writes have finished. */
-  checkWriteOrder?: (() => void) | undefined;
+  /** The `Session.returnedMessages` of the client whose request is running. A batch runs the requests of several clients. */
+  returnedMessages?: ChannelMessage[] | undefined;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
   /** Returns the handle of another key. Absent in a single-key operation; `KeyHandle.forKey` then returns the same handle for every key. */

@@ -7,6 +7,7 @@ import { compareBytes, equalBytes } from '../../../core/bytes/bytes.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
+import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { KeyValues, KeyMutation } from '../../../replica/requests/api/update-request.ts';
 import type { User } from '../../access/users.ts';
 import type { AccessMode } from '../../operations/execute-operation.ts';
@@ -104,7 +105,7 @@ export class OperationHandles implements OperationContext {
   /** The pub/sub messages to send; undefined until a command first uses `outbox`. */
   messages: Outbox | undefined;
   meter: OperationMeter | undefined = undefined;
-  checkWriteOrder: (() => void) | undefined = undefined;
+  returnedMessages: ChannelMessage[] | undefined = undefined;
   readonly #operation: OperationState;
   /** Whether the access path can handle several keys atomically. */
   readonly #isAtomic: boolean;
@@ -148,6 +149,7 @@ export class OperationHandles implements OperationContext {
       server,
       node: server.node,
       mayUseChannel: (channel) => sessions.every((session) => session.mayUseChannel(channel)),
+      operation: this,
     }));
   }
 
@@ -161,8 +163,6 @@ export class OperationHandles implements OperationContext {
   forKey(name: Buffer, database: number, use?: 'once'): KeyHandle {
     const { server, runMode, declaredKeys } = this.#operation;
     if (runMode === 'dry run') return new KeyHandle(undefined, this, { name, database });
-    // Commands such as `SORT` and `MOVE` reach keys that they do not declare.
-    this.checkWriteOrder?.();
     // An operation that does not use Paxos can access only its declared keys. If it declared just one, `name` has not been read from the
     // store.
     if (!this.#isAtomic && declaredKeys.length < 2) throw new UndeclaredKeyError(name);

@@ -5,8 +5,8 @@ import { runKeyByKey, runByQuorum } from './split-by-key.ts';
 import { extractKeys, type Call } from '../command/command.ts';
 import { runInElementChunks } from './element-chunks.ts';
 import { forwardCall, forwardWithoutBlocking } from '../home/forward-calls.ts';
-import type { KeyHandle, OperationContext, OperationBody } from './key-handle.ts';
-import { OperationMeter } from '../memory/operation-meter.ts';
+import type { KeyHandle, OperationBody } from './key-handle.ts';
+import { OperationMeter, type MeteredRequest } from '../memory/operation-meter.ts';
 import { chargeReply, meterReply } from '../memory/reply-builder.ts';
 import { Outbox } from '../pubsub/outbox.ts';
 import { planCall, planOperation, type Plan, type OperationPlan } from './plan.ts';
@@ -15,28 +15,30 @@ import type { Session } from '../session.ts';
 import { UndeclaredKeyError } from './operation-handles.ts';
 import { enqueueUpdate, isQueueBusy } from './operation-queues.ts';
 import { runOperation } from './operation.ts';
-import { runSpeculatively, type EarlierWrites } from '../scripts/speculative-scripts.ts';
 import { errorToReply } from './store-replies.ts';
 import { takeWithoutBlocking, takeOrBlock } from '../blocking/take-by-key.ts';
 import { routeUpdate } from '../workers/update-router.ts';
 
-/** Plans and runs a call. If `blockingMode` is `non-blocking`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
-export function runCall(session: Session, call: Call, blockingMode?: 'non-blocking'): Reply | Promise<Reply> {
-  const context = {
-    meter: new OperationMeter(session),
-    earlierWrites: session.request?.earlierWrites,
-    blockingMode,
-  };
+/**
+ * Plans and runs a call, and charges its memory to `request`. If `blockingMode` is `non-blocking`, a blocking command replies without
+ * blocking. Throws `CommandError` and `StoreError`.
+ */
+export function runCall(
+  session: Session,
+  call: Call,
+  request: MeteredRequest | undefined,
+  blockingMode?: 'non-blocking',
+): Reply | Promise<Reply> {
+  const context = { request, meter: new OperationMeter(session, request), blockingMode };
   // The compatibility level decides whether a command on several keys is atomic.
   const { keys, keyIndex } = call.command;
   const levelCheck = keys !== undefined && keyIndex === undefined ? session.node.confirmLevel() : undefined;
   return levelCheck?.then(() => planAndRun(session, call, context)) ?? planAndRun(session, call, context);
 }
 
-/** What a call needs of its request. `Session.request` is valid only until the call first waits. */
 interface CallContext {
   readonly meter: OperationMeter;
-  readonly earlierWrites: EarlierWrites | undefined;
+  readonly request: MeteredRequest | undefined;
   readonly blockingMode: 'non-blocking' | undefined;
 }
 
@@ -48,7 +50,6 @@ function planAndRun(session: Session, call: Call, context: CallContext): Reply |
   return routeUpdate(session, workers, {
     keys: extractKeys(call.command, call.args),
     calls: [call],
-    earlierWrites: context.earlierWrites,
     runHere: () => prepareAndRun(session, call, plan, context),
   });
 }
@@ -78,9 +79,13 @@ function prepareAndRun(
 /**
  * Like `runCall`, for a call that is part of a larger request. It never blocks, and it returns errors as replies instead of throwing them.
  */
-export async function runNestedCall(session: Session, call: Call): Promise<Reply> {
+export async function runNestedCall(
+  session: Session,
+  call: Call,
+  request: MeteredRequest | undefined,
+): Promise<Reply> {
   try {
-    return await runCall(session, call, 'non-blocking');
+    return await runCall(session, call, request, 'non-blocking');
   } catch (error) {
     return errorToReply(error);
   }
@@ -90,7 +95,7 @@ function executePlan(
   session: Session,
   call: Call,
   plan: Plan,
-  { meter, earlierWrites }: CallContext,
+  { meter, request }: CallContext,
 ): Reply | Promise<Reply> {
   const { command, args } = call;
   switch (plan.kind) {
@@ -99,7 +104,7 @@ function executePlan(
     case 'run':
       if (command.flags[0] === 'readonly' && command.run !== undefined)
         return runKeyspaceRead(session, call, meter);
-      return command.run?.(session, args) ?? runKeyless(session, call);
+      return command.run?.(session, args, request) ?? runKeyless(session, call);
     case 'wait':
       return takeOrBlock(session, plan.keys, plan.blocking(args, plan.keys), meter);
     case 'take':
@@ -107,7 +112,7 @@ function executePlan(
     case 'by key':
       return plan.mode
         ? runByQuorum(session, call, plan.mode, meter)
-        : runKeyByKey(call, (keyCall) => runNestedCall(session, keyCall));
+        : runKeyByKey(call, (keyCall) => runNestedCall(session, keyCall, request));
     default: {
       const { keys } = plan;
       // The keys of `MGET` are read on demand, page by page.
@@ -116,11 +121,7 @@ function executePlan(
       const work: OperationBody = (handle) =>
         runOnHandle(keys.length > 1 && !readsKeysOnDemand ? handle.forKeys(keys) : handle, call);
       const isFast = args.length <= fastArgsMax && command.flags.includes('fast');
-      if (earlierWrites !== undefined)
-        return runSpeculatively(earlierWrites, (checkWriteOrder) =>
-          runPlanned(session, declaredPlan, work, { meter, checkWriteOrder }),
-        );
-      return runPlanned(session, declaredPlan, isFast ? work : withYield(session, work, meter), { meter });
+      return runPlanned(session, declaredPlan, isFast ? work : withYield(session, work, meter), meter);
     }
   }
 }
@@ -153,13 +154,10 @@ export function runPlanned(
   session: Session,
   plan: OperationPlan,
   work: OperationBody,
-  {
-    meter = new OperationMeter(session),
-    checkWriteOrder,
-  }: Pick<OperationContext, 'meter' | 'checkWriteOrder'> = {},
+  meter: OperationMeter,
 ): Promise<Reply> {
   const meteredWork: OperationBody = (handle) => {
-    handle.operation.checkWriteOrder = checkWriteOrder;
+    handle.operation.returnedMessages = session.returnedMessages;
     return meter.begin(handle, work);
   };
   return meter.run(() => runWithKeys(session, plan, meteredWork, meter));

@@ -48,8 +48,8 @@ export function serveForwardedCalls(server: DatabaseContext): void {
     const session = sessions.open(header, client);
     // `run` stops starting calls once the replies are too large. The sending node resends the calls that got no reply.
     const account = new ReplyAccount(server.replyBudget);
-    session.request = { reservation: new Reservation(account, alwaysNext), order: 0, usedBytes: 0 };
-    const results = await new ConnectionlessCalls(session)
+    const request = { reservation: new Reservation(account, alwaysNext), order: 0, usedBytes: 0 };
+    const results = await new ConnectionlessCalls(session, request)
       .run(decodeCalls(session, header, parts))
       .finally(() => account.close());
     const replies = encodeReplies(encoder, results, header);
@@ -140,12 +140,15 @@ export function decodeCalls(
     const toCall = (callArgs: Args): Call => ({ command: lookupCommand(callArgs), args: callArgs });
     if (watched === undefined) {
       const [callArgs = []] = calls;
-      return { args: callArgs, run: async () => await runCall(session, toCall(callArgs)) };
+      return { args: callArgs, run: async (request) => await runCall(session, toCall(callArgs), request) };
     }
     const watchedKeys = watched.map((dot, index) => ({
       key: keys[index] ?? emptyBuffer,
       dot: parseDot(dot ?? ''),
     }));
-    return { run: async () => await new Transaction(database, calls.map(toCall)).run(session, watchedKeys) };
+    return {
+      run: async (request) =>
+        await new Transaction(database, calls.map(toCall)).run(session, request, watchedKeys),
+    };
   });
 }

@@ -36,8 +36,6 @@ export interface MeteredRequest {
 export interface MeteredClient {
   readonly server?: { readonly replyBudget: ReplyBudget };
   readonly protocol: ProtocolVersion;
-  /** The request that is being started. If it is undefined, memory is not limited. */
-  readonly request: MeteredRequest | undefined;
   /** The operations that have been deferred and have not finished, in order. */
   readonly deferredMeters: OperationMeter[];
 }
@@ -72,9 +70,10 @@ export class OperationMeter implements ReadMemoryBudget {
   /** Resumes this operation, if it is waiting for earlier deferred operations. */
   #wake: (() => void) | undefined;
 
-  constructor(client: MeteredClient) {
+  /** Without a `request`, memory is not limited. */
+  constructor(client: MeteredClient, request: MeteredRequest | undefined) {
     this.#client = client;
-    this.#request = client.request;
+    this.#request = request;
   }
 
   get protocol(): ProtocolVersion {

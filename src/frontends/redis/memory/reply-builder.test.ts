@@ -19,7 +19,7 @@ function build(
   lazy: Reply,
   protocol: ProtocolVersion = 2,
 ): { readonly reply: Reply; readonly pauses: number } {
-  const work = meterReply(lazy, new OperationMeter({ protocol, request: undefined, deferredMeters: [] }));
+  const work = meterReply(lazy, new OperationMeter({ protocol, deferredMeters: [] }, undefined));
   if (!isSliced(work)) return { reply: work, pauses: 0 };
   for (let pauses = 0; ; pauses++) {
     const part = work.next();

@@ -5,6 +5,7 @@
 
 import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
+import type { OperationMeter } from '../memory/operation-meter.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { formatCall, type Monitors, type MonitoredServer } from '../admin/monitors.ts';
 import type { DisplayedCall } from '../admin/redact-args.ts';
@@ -15,14 +16,23 @@ interface Publisher {
   readonly node: { readonly messages: Pick<MessagesApi, 'publish' | 'countLocalReceivers'> };
   /** The server, for reporting to `MONITOR` clients. Absent in contexts that cannot run commands, such as loading a function library. */
   readonly server?: MonitoredServer & { readonly monitors: Monitors };
+  /** The enclosing operation, whose fields describe the request that is running. */
+  readonly operation?: {
+    readonly returnedMessages: ChannelMessage[] | undefined;
+    readonly meter: Pick<OperationMeter, 'chargeReply'> | undefined;
+  };
 }
 
 /** The maximum number of commands buffered for `MONITOR`, since a script may run any number of commands. */
 const monitorLinesMax = 1_000;
+/** What a returned message adds to a worker's response, apart from its channel and content. */
+const messageOverheadBytes = 16;
 
 export class Outbox {
   readonly #publisher: Publisher;
   readonly #messages: ChannelMessage[] = [];
+  /** The messages that another worker publishes, each with its client's `Session.returnedMessages`. */
+  readonly #returns: { readonly message: ChannelMessage; readonly to: ChannelMessage[] }[] = [];
   readonly #monitorLines: string[] = [];
 
   constructor(publisher: Publisher) {
@@ -37,7 +47,12 @@ export class Outbox {
     if (!this.#publisher.mayUseChannel(message.channel))
       throw new CommandError('NOPERM No permissions to access a channel');
     const receiverCount = this.#publisher.node.messages.countLocalReceivers(message);
-    this.#messages.push(message);
+    const { returnedMessages, meter } = this.#publisher.operation ?? {};
+    if (returnedMessages === undefined) this.#messages.push(message);
+    else {
+      meter?.chargeReply(message.channel.length + message.content.length + messageOverheadBytes);
+      this.#returns.push({ message, to: returnedMessages });
+    }
     return receiverCount;
   }
 
@@ -50,6 +65,7 @@ export class Outbox {
   send(): readonly Promise<number>[] {
     const { server } = this.#publisher;
     for (const line of this.#monitorLines) server?.monitors.broadcast({ server, address: 'lua' }, line);
+    for (const { message, to } of this.#returns) to.push(message);
     return this.#messages.map((message) => this.#publisher.node.messages.publish(message));
   }
 }

@@ -210,8 +210,6 @@ export class ScriptMachine {
     }
     if (handle.operation.isMonitored === true) handle.outbox.addMonitorLine({ command, args });
     const { keyless, onKey, event, keyIndex } = command;
-    if (handle.operation.checkWriteOrder !== undefined && !isSafeToRunEarly(handle, command, args))
-      handle.operation.checkWriteOrder();
     if (keyless !== undefined) return keyless(handle, args);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
     // Fast path for single-key commands, since a script may run dozens of them.
@@ -220,15 +218,6 @@ export class ScriptMachine {
       onlyKey === undefined ? handle.forKeys(extractKeys(command, args)) : handle.forKey(onlyKey);
     return firstHandle.withEvent(event, onKey, args);
   }
-}
-
-/** Whether a command depends on nothing but the script's declared key, and can neither wake nor notify another client. */
-function isSafeToRunEarly({ name }: KeyHandle, command: Command, args: readonly Buffer[]): boolean {
-  const { keyIndex, mayWake = false } = command;
-  if (command.name === 'time') return true;
-  const keys = keyIndex === undefined ? extractKeys(command, args) : [args[keyIndex]];
-  const isDeclaredKey = keys.length === 1 && keys[0]?.equals(name) === true;
-  return isDeclaredKey && !(typeof mayWake === 'function' ? mayWake(args) : mayWake);
 }
 
 /** Runs `action`, and converts Lua errors and stack overflows to a `CommandError` for the client. */

@@ -30,11 +30,11 @@ export const transactionCommands: readonly Command[] = [
     'Runs the queued commands of a transaction atomically.',
     {
       bypassesMulti: true,
-      run: (session) => {
+      run: (session, _args, request) => {
         const { watched } = session;
         const transaction = takeTransaction(session, 'EXEC');
         if (watched instanceof CommandError) throw watched;
-        return transaction.runAndRecord(session, watched);
+        return transaction.runAndRecord(session, request, watched);
       },
     },
   ),

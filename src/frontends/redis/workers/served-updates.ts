@@ -7,13 +7,13 @@
  */
 
 import { StoreError } from '../../../core/errors.ts';
+import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { decodeCalls, encodeReplies, ForwardedSessions } from '../home/serve-forwarded-calls.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { Reply } from '../protocol/reply.ts';
-import type { EarlierWrites } from '../scripts/speculative-scripts.ts';
 import type { DatabaseContext, Session } from '../session.ts';
 import { errorToReply } from '../engine/store-replies.ts';
 import {
@@ -27,16 +27,6 @@ const needsMemoryError = new StoreError(
   'OVERLOADED',
   'the command needs more memory than a forwarded command may use; nothing was changed',
 );
-const tooEarlyError = new StoreError(
-  'OVERLOADED',
-  'the script has to wait for the earlier writes of its connection',
-);
-
-/** Only the sender knows when the earlier writes have finished. */
-const senderEarlierWrites: EarlierWrites = {
-  isPending: () => true,
-  wait: () => Promise.reject(tooEarlyError),
-};
 
 /** Registers the handler, if this node has other workers. */
 export function serveWorkerUpdates(server: DatabaseContext): void {
@@ -47,28 +37,20 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
     const { keyspaceEvents } = server;
     if (header.events !== (keyspaceEvents.isEnabled ? keyspaceEvents.flags : '')) {
       const results = header.steps.map(() => 'declined' as const);
-      return encodeForwarded<ResultsHeader>({ header: { acknowledged: undefined, results }, parts: [] });
+      return encodeForwarded<ResultsHeader>({
+        header: { acknowledged: undefined, results, sharded: [] },
+        parts: [],
+      });
     }
     const session = sessions.open(header, client);
     const reservation = new SmallReservation(session, header.steps.length);
-    const request: NonNullable<Session['request']> & { earlierWrites?: EarlierWrites | undefined } = {
-      reservation,
-      order: 0,
-      usedBytes: 0,
-    };
-    session.request = request;
-    const pendingResults = decodeCalls(session, header, parts).map(({ run }, index) => {
-      request.earlierWrites = header.early.includes(index) ? senderEarlierWrites : undefined;
-      return run()
-        .catch((error: unknown) =>
-          error === needsMemoryError
-            ? 'declined'
-            : error === tooEarlyError
-              ? 'too early'
-              : errorToReply(error),
-        )
-        .finally(() => reservation.pendingCount--);
-    });
+    const request = { reservation, order: 0, usedBytes: 0 };
+    const messages: ChannelMessage[] = (session.returnedMessages = []);
+    const pendingResults = decodeCalls(session, header, parts).map(({ run }) =>
+      run(request)
+        .catch((error: unknown) => (error === needsMemoryError ? ('declined' as const) : errorToReply(error)))
+        .finally(() => reservation.pendingCount--),
+    );
     const replies: Reply[] = [];
     const results = (await Promise.all(pendingResults)).map((result, index): UpdateResult => {
       if (typeof result === 'string') return result;
@@ -80,8 +62,11 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
     reservation.account.close();
     const acknowledged = session.takeMinAckCount();
     return encodeForwarded<ResultsHeader>({
-      header: { acknowledged, results },
-      parts: encodeReplies(encoder, replies, header),
+      header: { acknowledged, results, sharded: messages.map(({ isSharded }) => isSharded) },
+      parts: [
+        ...encodeReplies(encoder, replies, header),
+        ...messages.flatMap(({ channel, content }) => [channel, content]),
+      ],
     });
   });
 }

@@ -17,7 +17,6 @@ import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-mes
 import type { Call } from '../command/command.ts';
 import { encodeOperations, toEncodedReply } from '../home/forward-calls.ts';
 import { arrayReply, errorReply, type Reply } from '../protocol/reply.ts';
-import type { EarlierWrites } from '../scripts/speculative-scripts.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { writeErrorToReply } from '../engine/store-replies.ts';
 import { updatesService, type ResultsHeader, type UpdatesHeader } from './forwarded-update-format.ts';
@@ -29,7 +28,6 @@ export interface RoutedUpdate {
   readonly calls: readonly Call[];
   /** Present only for a transaction. */
   readonly watched?: readonly WatchedKey[];
-  readonly earlierWrites?: EarlierWrites | undefined;
   /** Runs the update on this worker. */
   readonly runHere: () => Reply | Promise<Reply>;
 }
@@ -72,7 +70,7 @@ interface Route {
 interface QueuedUpdate {
   readonly update: RoutedUpdate;
   readonly route: Route;
-  readonly resolve: (reply: Reply | Promise<Reply>) => void;
+  readonly resolve: (reply: Reply) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -153,7 +151,7 @@ class UpdateRouter {
     const forwardable: Call[] = [];
     let bytes = 0;
     for (const { command, args: commandArgs } of calls) {
-      // Such a command is about this connection or process, or publishes a message that must not overtake the connection's others.
+      // Such a command is about this connection or process, or replies with the number of this process's subscribers.
       if (command.run !== undefined || command.publishes === true) return undefined;
       // `MONITOR` shows the commands that a script runs.
       if (command.script !== undefined && this.#session.server.monitors.size > 0) return undefined;
@@ -198,22 +196,19 @@ class UpdateRouter {
       const result = results[index] ?? 'declined';
       if (result === 'declined') void this.#runHere(entry);
       else {
-        entry.resolve(result === 'too early' ? this.#rerunAfterWrites(entry) : result);
+        entry.resolve(result);
         this.#finish(entry.route);
       }
     }
   }
 
   /** Resolves to one result for each update, or to none if the whole message was declined. */
-  async #exchange({ worker, updates }: Message): Promise<readonly (Reply | 'declined' | 'too early')[]> {
+  async #exchange({ worker, updates }: Message): Promise<readonly (Reply | 'declined')[]> {
     const session = this.#session;
     const { keyspaceEvents } = session.server;
     const { header, parts } = encodeOperations(session, updates);
-    const early = updates.flatMap(({ entry }, index) =>
-      entry.update.earlierWrites?.isPending() === true ? [index] : [],
-    );
     const events = keyspaceEvents.isEnabled ? keyspaceEvents.flags : '';
-    const content = encodeForwarded<UpdatesHeader>({ header: { ...header, events, early }, parts });
+    const content = encodeForwarded<UpdatesHeader>({ header: { ...header, events }, parts });
     const response = await this.#workers.send(worker, {
       service: updatesService,
       content,
@@ -225,27 +220,31 @@ class UpdateRouter {
     if (response.kind === 'unknown')
       return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${response.message}`));
     const {
-      header: { acknowledged, results },
-      parts: encodedReplies,
+      header: { acknowledged, results, sharded },
+      parts: responseParts,
     } = decodeForwarded<ResultsHeader>(response.content);
     if (results.length !== updates.length)
       throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
     if (acknowledged !== undefined) session.recordAckCount(acknowledged);
     const declinedCount = results.filter((result) => result === 'declined').length;
     if (declinedCount > 0) session.server.observer.count('redis.updates_handed_back', declinedCount);
+    this.#publish(responseParts.slice(responseParts.length - 2 * sharded.length), sharded);
     let partIndex = 0;
     return results.map((result) => {
-      if (result === 'reply') return toEncodedReply(encodedReplies[partIndex++] ?? new Uint8Array(0));
+      if (result === 'reply') return toEncodedReply(responseParts[partIndex++] ?? new Uint8Array(0));
       return typeof result === 'number'
-        ? arrayReply(encodedReplies.slice(partIndex, (partIndex += result)).map(toEncodedReply))
+        ? arrayReply(responseParts.slice(partIndex, (partIndex += result)).map(toEncodedReply))
         : result;
     });
   }
 
-  /** Runs a discarded script again, once the earlier writes of its connection have finished. No other update of its key has started. */
-  async #rerunAfterWrites({ update, route }: QueuedUpdate): Promise<Reply> {
-    await update.earlierWrites?.wait();
-    return await this.run(route.recordKey, { ...update, earlierWrites: undefined });
+  /** Sends the messages that the forwarded scripts have published. The parts are copied, since a subscriber may keep them for long. */
+  #publish(parts: readonly Uint8Array[], sharded: ResultsHeader['sharded']): void {
+    const copyPart = (index: number): Buffer => Buffer.from(parts[index] ?? []);
+    for (const [index, isSharded] of sharded.entries()) {
+      const message = { channel: copyPart(2 * index), content: copyPart(2 * index + 1), isSharded };
+      void this.#session.node.messages.publish(message);
+    }
   }
 
   async #runHere({ update, route, resolve, reject }: QueuedUpdate): Promise<void> {
