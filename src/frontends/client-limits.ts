@@ -183,8 +183,10 @@ export const clientLimits = {
    * thousand.
    */
   subscriptionsMax: 100_000,
-  /** Maximum total size of the pipelined waking writes, such as `RPUSH`, that share one transaction. */
-  wakingWriteBatchBytesMax: 256 * 1024,
+  /** Maximum number of records in a merge of pipelined requests. A full pipeline of two-key scripts has this many. */
+  mergeRecordsMax: 256,
+  /** Maximum total size of the pipelined requests that are merged into one transaction. */
+  mergeBytesMax: 256 * 1024,
   /** Maximum blocked clients (`BLPOP`) served by one atomic update. */
   redisWaitersPerUpdate: 256,
   /**

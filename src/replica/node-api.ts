@@ -345,6 +345,8 @@ export interface UpdateApi {
   isUnderConsensus(key: Uint8Array): boolean;
   /** The size of this node's copy of the key, or 0 if it has none. Undefined if the node is not a replica, or the key is in a key group. */
   localRecordBytes(key: Uint8Array): number | undefined;
+  /** Whether this node has recently seen other clients update a record, so that an optional transaction should leave it out. */
+  isContended(recordKey: Uint8Array): boolean;
 
   /** The size above which a collection is stored as a B+tree of pages; `Infinity` until every member can read that format. */
   readonly treeThresholdBytes: number;

@@ -74,6 +74,10 @@ export class RequestPipeline {
     this.#atomicUpdates.switchEpoch(nodeContext);
   }
 
+  isContended(recordKey: Uint8Array): boolean {
+    return this.#atomicUpdates.isContended(recordKey);
+  }
+
   /** Returns the entry to consensus for components that are built before the pipeline, and that the pipeline depends on. */
   static lazyConsensus(pipeline: () => RequestPipeline): NodeContext['consensus'] {
     return {

@@ -68,7 +68,7 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-transaction-broken',
     guarantee: 'a transaction with a refused command does not run',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
+    file: 'src/frontends/redis/connection/request-runner.ts',
     find: 'if (refusal !== undefined) {\n        if (transaction !== undefined) transaction.isAborted = true;',
     replace: 'if (refusal !== undefined) {',
     tests: [byRedis],

@@ -20,6 +20,7 @@ import { operatorMutations } from './operator-mutations.ts';
 import { overloadMutations } from './overload-mutations.ts';
 import { pageMutations } from './page-mutations.ts';
 import { peerTlsMutations } from './peer-tls-mutations.ts';
+import { pipelineMutations } from './pipeline-mutations.ts';
 import { redisMutations } from './redis-mutations.ts';
 import { regionMutations } from './region-mutations.ts';
 import { replicaMutations } from './replica-mutations.ts';
@@ -57,6 +58,7 @@ export const mutations: readonly Mutation[] = [
   ...peerTlsMutations,
   ...accessMutations,
   ...redisMutations,
+  ...pipelineMutations,
   ...streamMutations,
   ...batchMutations,
   ...workerMutations,

@@ -94,7 +94,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-transaction-waits-for-exec',
     guarantee: 'no command between MULTI and EXEC is carried out before EXEC',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
+    file: 'src/frontends/redis/connection/request-runner.ts',
     find: 'if (transaction !== undefined && command?.bypassesMulti !== true) {',
     replace: 'if (transaction?.bytes === -1) {',
     tests: [stories],
@@ -138,30 +138,6 @@ export const redisMutations: readonly Mutation[] = [
     find: 'if (existing !== undefined) return existing.handle;',
     replace: 'if (existing !== undefined) return this.#createEntry(storedKey, name, database).handle;',
     tests: ['src/frontends/redis/engine/key-batches.test.ts'],
-  },
-  {
-    name: 'redis-key-order',
-    guarantee: 'pipelined requests on one key keep their order',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'return this.#queue.canStart(next) || wakingWrites?.tryStartSpeculatively(next) === true;',
-    replace: 'return true;',
-    tests: [connections],
-  },
-  {
-    name: 'redis-alone',
-    guarantee: 'nothing runs beside a command of several keys',
-    file: 'src/frontends/redis/connection/pending-queue.ts',
-    find: 'if (this.#exclusiveCount > 0) return false;',
-    replace: '',
-    tests: [connections],
-  },
-  {
-    name: 'redis-bits-cover-reads',
-    guarantee: 'a write waits for the reads of its key that came before it',
-    file: 'src/frontends/redis/connection/pending-queue.ts',
-    find: 'isWrite ? this.#writtenKeyFilter | this.#readKeyFilter : this.#writtenKeyFilter',
-    replace: 'this.#writtenKeyFilter',
-    tests: ['src/frontends/redis/connection/pending-queue.test.ts'],
   },
   {
     name: 'redis-plain-end-checked',
@@ -214,8 +190,8 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-http-hung-up-on',
     guarantee: 'an HTTP request that was smuggled into a Redis connection ends it',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: "if (isHttp(pending.args)) return this.#disconnect('http_on_redis');",
+    file: 'src/frontends/redis/connection/request-runner.ts',
+    find: "if (isHttp(pending.args)) return this.#session.hangUp('http_on_redis');",
     replace: '',
     tests: [stories],
   },
@@ -324,32 +300,6 @@ export const redisMutations: readonly Mutation[] = [
     tests: ['src/frontends/redis/transactions/shared-batches.test.ts'],
   },
   {
-    name: 'redis-waking-write-waits',
-    guarantee:
-      'a write that can wake a blocked client takes effect after the earlier writes of its connection',
-    file: 'src/frontends/redis/connection/pending-queue.ts',
-    find: 'if (next.mayWake && option === undefined && this.#hasWriteToOtherKey(next.token)) return false;',
-    replace: '',
-    tests: ['src/frontends/redis/connection/wake-order.test.ts'],
-  },
-  {
-    name: 'redis-parked-writes-wait',
-    guarantee:
-      'waking writes that share a transaction take effect after the earlier writes of their connection',
-    file: 'src/frontends/redis/connection/waking-writes.ts',
-    find: ' || this.#queue.nonPublishCount > parkedWrites.length',
-    replace: '',
-    tests: ['src/frontends/redis/connection/wake-order.test.ts'],
-  },
-  {
-    name: 'redis-parked-writes-run-once',
-    guarantee: 'waking writes are not repeated after a transaction with an unknown outcome',
-    file: 'src/frontends/redis/connection/waking-writes.ts',
-    find: 'isOutcomeUnknown\n            ? transactionReply\n            : undefined',
-    replace: 'undefined',
-    tests: ['src/frontends/redis/connection/wake-order.test.ts'],
-  },
-  {
     name: 'redis-refused-read-takes-nothing',
     guarantee: 'XREADGROUP consumes nothing from one stream if it fails on another',
     file: 'src/frontends/redis/blocking/take-request.ts',
@@ -403,14 +353,6 @@ export const redisMutations: readonly Mutation[] = [
     file: 'src/frontends/redis/engine/operation.ts',
     find: 'const mutations = (this.#mutations = handles.mutations);',
     replace: 'const mutations = (this.#mutations = handles.mutations);\n      void handles.messages?.send();',
-    tests: [messages],
-  },
-  {
-    name: 'messages-follow-earlier-writes',
-    guarantee: 'a message leaves after the writes that were sent before it on its connection',
-    file: 'src/frontends/redis/connection/pending-queue.ts',
-    find: "if (next.access === 'publish') return false;",
-    replace: '',
     tests: [messages],
   },
   {

@@ -93,6 +93,8 @@ export interface DatabaseContext extends NodeAccess, KeyNotifiers {
 export interface OpenTransaction {
   readonly calls: readonly { readonly args: readonly Buffer[] }[];
   readonly bytes: number;
+  /** Whether any command acts on the connection, the node, or the whole keyspace. */
+  readonly hasServerCommands: boolean;
   /** Set if a command was refused while it was being queued. `EXEC` then runs none of the commands. */
   isAborted: boolean;
   /** Queues a command for `EXEC`. The queued commands together have the same size limit as a single request. */
@@ -324,6 +326,12 @@ export class Session implements WaitingClient {
   toStoredKey(key: Uint8Array): Uint8Array {
     const { database } = this.server;
     return database.index === 0 ? key : toStoredKey(database, key);
+  }
+
+  /** The stored key of the record that holds a key: its key group, or else the key itself. */
+  toRecordKey(key: Uint8Array): Uint8Array {
+    const storedKey = this.toStoredKey(key);
+    return this.node.groupOf(storedKey) ?? storedKey;
   }
 
   /**

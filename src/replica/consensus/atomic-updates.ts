@@ -54,6 +54,7 @@ import { PaxosPhases } from './paxos-phases.ts';
 import { majorityRead } from './quorum-sizes.ts';
 import {
   PendingUpdate,
+  toNamedKey,
   type NamedKey,
   type UpdateContext,
   type UpdatePurpose,
@@ -61,6 +62,7 @@ import {
 } from './pending-update.ts';
 import type { RoundOptions } from './round-types.ts';
 import { BatchRounds } from './batch-rounds.ts';
+import { YieldingUpdates } from './yielding-updates.ts';
 
 /** The fraction of its timeout that a request may spend waiting for admission. */
 const admissionWaitFraction = 0.5;
@@ -72,6 +74,8 @@ export class AtomicUpdates implements Consensus {
   readonly #homes: Pick<HomeRegions, 'getHome'>;
   #phases: PaxosPhases;
   readonly #queues: KeyQueues<PendingUpdate>;
+  readonly #leases: KeyLeases;
+  readonly #yieldingUpdates: YieldingUpdates;
   readonly #updateContext: UpdateContext;
   readonly #replicaSetOf = (token: Token): ReplicaSet => this.#coordinator.replicaSetOf(token);
   readonly #ledgers = new TransactionLedgers({
@@ -100,13 +104,15 @@ export class AtomicUpdates implements Consensus {
       findSilentReplicas: (key, durationMs) => this.#findSilentReplicas(key, durationMs),
       onQueueTimeout: () => nodeContext.observer.count('key-queue.timeouts'),
     };
+    this.#leases = new KeyLeases(() => this.#nodeContext, this.#replicaSetOf);
+    this.#yieldingUpdates = new YieldingUpdates(() => this.#nodeContext);
     const roundOptions: RoundOptions = {
       phases: () => this.#phases,
       replicaSetOf: this.#replicaSetOf,
       describeReplicas: this.#updateContext.describeReplicas,
       actor,
       ledgers: this.#ledgers,
-      leases: new KeyLeases(() => this.#nodeContext, this.#replicaSetOf),
+      leases: this.#leases,
       read: (key) => this.#read(key),
       validateKey: (key) => validateUpdateHome(homes.getHome(key)) ?? validateNotReserved(key),
     };
@@ -124,6 +130,12 @@ export class AtomicUpdates implements Consensus {
 
   get #nodeContext(): NodeContext {
     return this.#phases.nodeContext;
+  }
+
+  /** See `NodeApi.isContended`. */
+  isContended(recordKey: Uint8Array): boolean {
+    const key = toNamedKey(recordKey, this.#nodeContext.partitioner);
+    return this.#leases.isContended(key) || this.#yieldingUpdates.shouldAvoid(key);
   }
 
   /** Runs a client's atomic update. Updating several records requires a compatibility level that supports transactions. Never rejects. */
@@ -358,7 +370,9 @@ export class AtomicUpdates implements Consensus {
   ): void {
     // The cast is safe because the outcome carries the result of `decide`, which has type `Result`.
     const onOutcome = callback as (outcome: UpdateOutcome<unknown>) => void;
-    this.#queues.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#updateContext));
+    const update = new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#updateContext);
+    if (purpose === 'request' || purpose === 'plain write') this.#yieldingUpdates.onEnqueued(update);
+    this.#queues.add(update);
   }
 
   /** Reads a key from a majority of its replicas. It bypasses admission control, since the update has already been admitted. */

@@ -8,6 +8,7 @@ import type { HeldLeases } from './key-leases.ts';
 import { collectRecordKeys, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import { Round } from './round.ts';
 import type { RoundResult, RoundOptions } from './round-types.ts';
+import { refuseIfUpdatedElsewhere, refuseYielding } from './yielding-updates.ts';
 
 /** The number of consecutive failures before backoff starts. Until then, waiting for the lease provides enough delay. */
 const failuresBeforeBackoff = 2;
@@ -29,7 +30,15 @@ export class BatchRounds {
 
   start(): void {
     const isContended = this.#recordKeys.some(this.#options.leases.isContended);
-    if (isContended && !this.#batch.pending.some(mayBeChosen)) void this.#startWithLeases();
+    const { pending } = this.#batch;
+    // The other updates form new batches, without the records of the refused ones.
+    if (
+      isContended
+        ? refuseYielding(pending)
+        : refuseIfUpdatedElsewhere(pending, this.#options.phases().nodeContext)
+    )
+      return this.#batch.finish();
+    if (isContended && !pending.some(mayBeChosen)) void this.#startWithLeases();
     else this.#startRound();
   }
 
@@ -51,7 +60,7 @@ export class BatchRounds {
     if (result === 'done') batch.onRoundDone();
     else for (const update of batch.pending) update.needsPrepare = true;
     if (result !== 'failed' && !batch.isUnlocked) {
-      if (result === 'unfinished') return void this.#resumeWithLeases();
+      if (result === 'unfinished' && !refuseYielding(batch.pending)) return void this.#resumeWithLeases();
       if (result === 'needs prepare' || this.#addQueuedUnderLease()) return this.#startRound();
     }
     if (this.#leases !== undefined) for (const release of this.#leases.values()) release();

@@ -9,6 +9,7 @@ import type { Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
+import { ContendedRecords } from './contended-records.ts';
 import type { LeaseResult } from './lease-keeper.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
@@ -19,28 +20,19 @@ export type HeldLeases = Map<string, () => void>;
 export class KeyLeases {
   readonly #getNodeContext: () => NodeContext;
   readonly #replicaSetOf: (token: Token) => ReplicaSet;
-  /** Maps a record name to the monotonic time until which the record is considered contended. Entries are in ascending order of time. */
-  readonly #contendedUntilMs = new Map<string, number>();
+  readonly #contended: ContendedRecords;
 
   constructor(nodeContext: () => NodeContext, replicaSetOf: (token: Token) => ReplicaSet) {
     this.#getNodeContext = nodeContext;
     this.#replicaSetOf = replicaSetOf;
+    this.#contended = new ContendedRecords(nodeContext().clock);
   }
 
-  markContended({ name }: NamedKey): void {
-    const nowMs = this.#getNodeContext().clock.monotonicNow();
-    this.#contendedUntilMs.delete(name);
-    this.#contendedUntilMs.set(name, nowMs + replicaLimits.contentionMs);
-    for (const [oldestName, untilMs] of this.#contendedUntilMs) {
-      if (untilMs > nowMs) break;
-      this.#contendedUntilMs.delete(oldestName);
-    }
+  markContended(key: NamedKey): void {
+    this.#contended.add(key);
   }
 
-  readonly isContended = ({ name }: NamedKey): boolean => {
-    const untilMs = this.#contendedUntilMs.get(name);
-    return untilMs !== undefined && untilMs > this.#getNodeContext().clock.monotonicNow();
-  };
+  readonly isContended = (key: NamedKey): boolean => this.#contended.has(key);
 
   /**
    * Acquires or extends the lease on each contended record. `recordKeys` must be sorted by name, to prevent deadlocks between nodes. `onExtended`

@@ -176,6 +176,10 @@ export class PendingUpdate {
     return recordKey;
   }
 
+  uses({ name }: NamedKey): boolean {
+    return this.#recordKeysByName?.has(name) ?? this.records[0]?.name === name;
+  }
+
   addAttempt(attempt: Attempt): void {
     this.attempts = append(this.attempts, attempt);
   }
@@ -273,7 +277,7 @@ export class PendingUpdate {
 }
 
 /** Copies the key, since the caller may reuse its buffer before the update runs. */
-function toNamedKey(key: Uint8Array, { tokenOf }: Partitioner): NamedKey {
+export function toNamedKey(key: Uint8Array, { tokenOf }: Partitioner): NamedKey {
   const source = allocateBytes(key.length);
   source.set(key);
   return {

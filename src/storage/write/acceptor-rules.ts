@@ -87,11 +87,11 @@ export class AcceptorRules {
     return canProposeFast(this.#acceptorState(key), dot);
   }
 
-  /** See `Store.hasConsensusVersion`. */
-  hasConsensusVersion(token: Token): boolean {
+  /** See `Store.consensusDot`. */
+  consensusDot(token: Token): Dot | undefined {
     const table = this.#options.index.replicaSpace.table(token);
     const slot = table.find(token);
-    return slot >= 0 && table.isConsensusAt(slot);
+    return slot >= 0 && table.isConsensusAt(slot) ? this.#options.index.dotAt(table, slot) : undefined;
   }
 
   #throwIfNack(key: TokenKey, nack: Nack | undefined): void {

@@ -308,6 +308,10 @@ export class MemoryNode implements NodeApi {
     return this.#grouped.readSnapshot(request);
   }
 
+  isContended(_recordKey: Uint8Array): boolean {
+    return false;
+  }
+
   isUnderConsensus(): boolean {
     return false;
   }

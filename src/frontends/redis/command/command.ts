@@ -186,8 +186,8 @@ export interface Command extends CommandSpec, Partial<Handlers> {
    */
   readonly selectVariant?: (args: readonly Buffer[]) => Command | undefined;
   /**
-   * Whether this call must not overlap with other pipelined calls of its connection, even if it has only one key. True by default for most
-   * multi-key commands.
+   * Whether a pipeline orders this call like one with several keys, even if it has only one (pipeline/classify-call.ts). True by default for
+   * most multi-key commands.
    */
   readonly isPipelineBarrier?: (args: readonly Buffer[]) => boolean;
   /** Whether this call writes the same result regardless of the current values of its keys, so that running it twice is harmless. */

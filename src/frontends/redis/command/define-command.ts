@@ -65,7 +65,7 @@ export function defineCommand(
   if (command.onKey === undefined) return command;
   const isWrite = flags.includes('write');
   const keyCommand = { ...command, event: options.event ?? (isWrite ? name : '') };
-  // A multi-key command may have a large reply or read undeclared keys, so it does not run concurrently with other pipelined commands.
+  // A multi-key command may have a large reply or read undeclared keys, so it counts as multi-key even in a call with one key.
   // Commands that only return a count are exempt.
   if (keys === undefined || !hasSingleKey(keys))
     return mergeMode === 'sum' ? keyCommand : { isPipelineBarrier: alwaysTrue, ...keyCommand };

@@ -1,6 +1,6 @@
 /**
- * Runs commands that arrive over HTTP or from another region, rather than on a Redis connection. They run with the same ordering and
- * concurrency as a pipeline.
+ * Runs commands that arrive over HTTP or from another region, rather than on a Redis connection. They keep the order of a
+ * pipeline, but start strictly in sequence and are never merged, so that the calls that have run are always a prefix.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -10,7 +10,8 @@ import type { MeteredRequest } from '../memory/operation-meter.ts';
 import { nullReply, measureReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { computeBatchSize } from '../engine/key-batches.ts';
-import { PendingQueue } from './pending-queue.ts';
+import { requestKinds } from '../pipeline/order-rules.ts';
+import { Scheduler } from '../pipeline/scheduler.ts';
 import { createPendingRequest, PendingRequest, type Requester } from './pending-request.ts';
 
 /** A single call or a transaction. `args` is undefined for a transaction. */
@@ -38,7 +39,8 @@ export class ConnectionlessCalls implements Requester {
   readonly session: Session;
   readonly #request: MeteredRequest | undefined;
   readonly #overflow: OverflowOptions | undefined;
-  readonly #queue = new PendingQueue();
+  readonly #scheduler = new Scheduler<PendingRequest>();
+  #runningCount = 0;
   #replyBytes = 0;
   #finishedCount = 0;
   #onFinished = (): void => {};
@@ -63,23 +65,27 @@ export class ConnectionlessCalls implements Requester {
       if (this.#overflow?.slices.isExpired === true) await this.#overflow.slices.next();
       // A transaction must not run concurrently with other calls.
       const pending = args === undefined ? new PendingRequest(this) : createPendingRequest(this, args, 0);
+      // Neither must a multi-key read, whose reply alone may reach the size limit.
+      if (pending.kind === requestKinds.multiKeyRead) pending.kind = requestKinds.exclusive;
       while (pending.reply === undefined && !this.#canStart(pending)) await this.#waitForCompletion();
       if (this.#isOverReplyLimit && this.#overflow === undefined) break;
       if (
         this.#isOverReplyLimit &&
         pending.command?.flags.includes('write') === false &&
-        pending.access !== 'publish'
+        pending.kind !== requestKinds.publish
       )
         pending.reply ??= this.#overflow?.skippedReply;
       startedRequests.push(pending);
       if (pending.reply !== undefined) continue;
-      this.#queue.begin(pending);
+      this.#scheduler.add(pending);
+      pending.isRunning = true;
+      this.#runningCount++;
       run(request).then(
         (reply) => this.settle(pending, reply),
         (error: unknown) => pending.onThrown(error),
       );
     }
-    while (this.#queue.runningCount > 0) await this.#waitForCompletion();
+    while (this.#runningCount > 0) await this.#waitForCompletion();
     return startedRequests.map(({ reply = nullReply }) => reply);
   }
 
@@ -88,7 +94,8 @@ export class ConnectionlessCalls implements Requester {
   }
 
   settle(pending: PendingRequest, reply: Reply): void {
-    this.#queue.end(pending);
+    this.#scheduler.finish(pending);
+    this.#runningCount--;
     const bytes = measureReply(reply);
     this.#replyBytes += bytes;
     // `tooLargeReply` says that the call was executed, so it must not hide a failure.
@@ -99,19 +106,16 @@ export class ConnectionlessCalls implements Requester {
       request.usedBytes = Math.max(0, request.usedBytes - bytes);
     pending.setReply(overflowReply ?? reply, bytes);
     this.#finishedCount++;
-    // Drop finished calls, since the conflict check scans the whole queue.
-    while (this.#queue.head?.isRunning === false) this.#queue.shift();
     this.#onFinished();
   }
 
   #canStart(next: PendingRequest): boolean {
     // Allow fewer concurrent reads than other calls, since each read may return a value of the maximum size.
-    const runningMax =
-      next.access === 'read'
-        ? computeBatchSize(this.#finishedCount, this.#replyBytes)
-        : clientLimits.clientPipelineMax;
+    const runningMax = next.isRead
+      ? computeBatchSize(this.#finishedCount, this.#replyBytes)
+      : clientLimits.clientPipelineMax;
     return (
-      (this.#overflow === undefined || this.#queue.runningCount < runningMax) && this.#queue.canStart(next)
+      (this.#overflow === undefined || this.#runningCount < runningMax) && this.#scheduler.canStart(next)
     );
   }
 

@@ -6,7 +6,7 @@
  * does.
  */
 
-import type { Token } from '../../../core/ring/token.ts';
+import { limits } from '../../../core/limits.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import type {
   ReadMemoryBudget,
@@ -15,23 +15,17 @@ import type {
 } from '../../../replica/requests/api/request-outcomes.ts';
 import type { Reservation } from '../../memory/reservation.ts';
 import type { BatchedRead, BatchedWrite } from '../../operations/request-batcher.ts';
-import { extractKeys, type Call, type Command } from '../command/command.ts';
+import type { Call, Command } from '../command/command.ts';
 import { lookupCommand } from '../command/command-table.ts';
 import type { MeteredRequest } from '../memory/operation-meter.ts';
+import { classifyCall, noToken } from '../pipeline/classify-call.ts';
+import { requestKinds, type Lane, type RequestKind } from '../pipeline/order-rules.ts';
+import type { ScheduledRequest } from '../pipeline/scheduler.ts';
 import type { PlainCommandReader } from '../protocol/plain-command.ts';
 import type { ProtocolVersion, Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { readToReply, errorToReply, writeErrorToReply, writeToReply } from '../engine/store-replies.ts';
-
-/**
- * Which requests may run concurrently with this one:
- *
- * - `read`: other reads, and writes of other keys.
- * - `write`: requests on other keys.
- * - `exclusive`: none.
- * - `publish`: later requests, and other `publish` requests. This request waits for all earlier requests that are not `publish`.
- */
-export type RequestAccess = 'read' | 'write' | 'exclusive' | 'publish';
+import { Transaction } from '../transactions/transaction.ts';
 
 /** The connection of a request. */
 export interface Requester {
@@ -44,16 +38,22 @@ export interface Requester {
 
 const noArgs: readonly Buffer[] = [];
 const noBytes: Buffer = Buffer.alloc(0);
-const noToken: Token = { high: 0, low: 0 };
 
-export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest, ReadMemoryBudget {
+export class PendingRequest
+  implements ScheduledRequest, BatchedRead, BatchedWrite, MeteredRequest, ReadMemoryBudget
+{
   readonly #requester: Requester;
-  access: RequestAccess = 'exclusive';
-  /** The hash of the key or key group. Requests with different tokens have different keys or groups. */
+  kind: RequestKind = requestKinds.barrier;
   token = noToken;
+  lane: Lane | undefined = undefined;
+  needsForwarding = false;
+  stage: ScheduledRequest['stage'] = 'unscheduled';
+  blocker: ScheduledRequest | undefined = undefined;
+  endsMerges = false;
+  /** The size of the request. That of `EXEC` includes the commands of `transaction`. */
   requestBytes = 0;
-  /** Whether this is a plain read or write. If so, the next four fields hold its key and the value to write. */
-  isPlain = false;
+  /** Set for a plain read or write. The next four fields then hold its key and the value to write. */
+  plainAccess: 'read' | 'write' | undefined = undefined;
   source = noBytes;
   keyStart = 0;
   keyLength = 0;
@@ -67,17 +67,8 @@ export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest
    * run.
    */
   args = noArgs;
-  /** Whether this request may be batched with other updates of the same key or key group. Those updates must also have this flag. */
-  batchesByKey = false;
-  /** Whether the request can wake a blocked client. If so, the request waits for earlier writes to other keys. */
-  mayWake = false;
-  /** Whether the request is a waking write that runs together with its neighbours (waking-writes.ts). */
-  isParked = false;
-  /**
-   * Whether the request is forwarded to the key's home region. That region preserves request order, so
-   * forwarded requests can be pipelined.
-   */
-  needsForwarding = false;
+  /** For an `EXEC` that can wait in the scheduler, its transaction. The session may have opened the next one by the time it runs. */
+  transaction: Transaction | undefined = undefined;
   isRunning = false;
   /** The tracing span; set only while a traced request runs. */
   span: Span | undefined = undefined;
@@ -165,18 +156,42 @@ export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest
 
   onThrown(error: unknown): void {
     if (!this.isRunning) return;
-    const isWrite = this.isPlain && this.access === 'write';
+    const isWrite = this.plainAccess === 'write';
     this.#requester.settle(this, isWrite ? writeErrorToReply(error) : errorToReply(error));
   }
 
-  /** Adds the database prefix to the key of a plain read or write. */
-  addKeyPrefix(prefix: Buffer): void {
-    const { source, keyStart, keyLength } = this;
-    this.source = Buffer.concat([prefix, source.subarray(keyStart, keyStart + keyLength)]);
-    this.keyStart = 0;
-    this.keyLength = this.source.length;
-    this.prefixLength = prefix.length;
-    this.token = this.#requester.session.node.partitioner.tokenOf(this.source);
+  /** Makes this request a plain read or write, once its key and its size are set. Adds the database prefix to the key. */
+  initPlain(access: 'read' | 'write'): void {
+    const { node, server, transaction } = this.#requester.session;
+    const { prefix } = server.database;
+    if (prefix.length > 0) {
+      this.source = Buffer.concat([
+        prefix,
+        this.source.subarray(this.keyStart, this.keyStart + this.keyLength),
+      ]);
+      this.keyStart = 0;
+      this.keyLength = this.source.length;
+      this.prefixLength = prefix.length;
+    }
+    this.plainAccess = access;
+    this.token = node.partitioner.tokenOf(this.source, this.keyStart, this.keyStart + this.keyLength);
+    if (transaction !== undefined) this.kind = requestKinds.queuing;
+    else this.kind = access === 'read' ? requestKinds.read : requestKinds.plainWrite;
+    // A large value is not stored until a later event-loop tick, so the next write could overtake it.
+    if (access === 'write' && this.requestBytes <= limits.batchBytesMax) this.lane = 'timestamps';
+  }
+
+  /** The name of the command; undefined for an invalid request. */
+  get name(): string | undefined {
+    return this.command?.name ?? (this.plainAccess && (this.plainAccess === 'read' ? 'get' : 'set'));
+  }
+
+  /** Whether the request reads keys, and runs beside other reads. */
+  get isRead(): boolean {
+    const { kind } = this;
+    return (
+      kind === requestKinds.read || kind === requestKinds.multiKeyRead || kind === requestKinds.orderedRead
+    );
   }
 
   /** Stores the reply and releases the request's data. */
@@ -185,6 +200,7 @@ export class PendingRequest implements BatchedRead, BatchedWrite, MeteredRequest
     this.source = noBytes;
     this.value = noBytes;
     this.command = undefined;
+    this.transaction = undefined;
     this.args = noArgs;
     this.reply = reply;
     this.replyBytes = replyBytes;
@@ -196,16 +212,12 @@ export function createPlainRequest(requester: Requester, reader: PlainCommandRea
   const { access, nameArgs, source, keyStart, keyLength, valueStart, valueLength } = reader;
   const pending = new PendingRequest(requester);
   pending.args = nameArgs;
-  pending.isPlain = true;
-  pending.access = access;
   pending.source = source;
   pending.keyStart = keyStart;
   pending.keyLength = keyLength;
-  pending.token = requester.session.node.partitioner.tokenOf(source, keyStart, keyStart + keyLength);
   if (access === 'write') pending.value = source.subarray(valueStart, valueStart + valueLength);
-  const { prefix } = requester.session.server.database;
-  if (prefix.length > 0) pending.addKeyPrefix(prefix);
   pending.requestBytes = reader.requestBytes;
+  pending.initPlain(access);
   return pending;
 }
 
@@ -221,35 +233,23 @@ export function createPendingRequest(
   try {
     const command = lookupCommand(args);
     pending.command = command;
-    if (command.publishes === true) pending.access = 'publish';
-    const { batchesByGroup } = command;
-    const [firstKey] = batchesByGroup === undefined ? [] : extractKeys(command, args);
-    const { session } = requester;
-    const group = firstKey && session.node.groupOf(session.toStoredKey(firstKey));
-    if (group !== undefined) {
-      pending.batchesByKey = batchesByGroup?.(args) === true;
-      pending.token = session.node.partitioner.tokenOf(group);
-      return pending;
-    }
-    const { keyIndex, isPipelineBarrier, mayWake = false } = command;
-    const [key, secondKey] = keyIndex === undefined ? extractKeys(command, args) : [args[keyIndex]];
-    // A request with no key, or with several keys, runs alone.
-    if (key === undefined || secondKey !== undefined || isPipelineBarrier?.(args) === true) return pending;
-    // A new expiry for an active-active key is a quorum read and write, which no queue keeps in order.
-    pending.batchesByKey =
-      command.batchesByKey === true && !(command.changesOnlyExpiry === true && session.isActiveActive(key));
-    pending.mayWake = typeof mayWake === 'function' ? mayWake(args) : mayWake;
-    pending.access = command.flags[0] === 'readonly' ? 'read' : 'write';
-    const { prefix } = requester.session.server.database;
-    pending.token = session.node.partitioner.tokenOf(
-      prefix.length === 0 ? key : Buffer.concat([prefix, key]),
-    );
-    if (command.fastPathArgCount === args.length) {
-      pending.isPlain = true;
+    const [, key] = args;
+    if (command.fastPathArgCount === args.length && key !== undefined) {
       pending.source = key;
       pending.keyLength = key.length;
       pending.value = args[2] ?? noBytes;
-      if (prefix.length > 0) pending.addKeyPrefix(prefix);
+      pending.initPlain(command.flags[0] === 'readonly' ? 'read' : 'write');
+      return pending;
+    }
+    const { session } = requester;
+    ({
+      kind: pending.kind,
+      token: pending.token,
+      lane: pending.lane,
+    } = classifyCall(session, { command, args }));
+    if (pending.kind === requestKinds.exclusive && session.transaction instanceof Transaction) {
+      pending.transaction = session.transaction;
+      pending.requestBytes += session.transaction.bytes;
     }
   } catch (error) {
     pending.reply = errorToReply(error);
@@ -259,9 +259,15 @@ export function createPendingRequest(
 
 /** Returns the command and arguments of a request. For a plain read or write, the arguments are rebuilt from the key and value. */
 export function toCall(pending: PendingRequest): Call {
-  const { isPlain, access, source, keyStart, keyLength, prefixLength, value } = pending;
-  if (!isPlain && pending.command !== undefined) return { command: pending.command, args: pending.args };
+  const { plainAccess, source, keyStart, keyLength, prefixLength, value } = pending;
+  if (plainAccess === undefined && pending.command !== undefined)
+    return { command: pending.command, args: pending.args };
   const key = source.subarray(keyStart + prefixLength, keyStart + keyLength);
-  const args = [...pending.args.slice(0, 1), key, ...(access === 'read' ? [] : [value])];
+  const args = [...pending.args.slice(0, 1), key, ...(plainAccess === 'read' ? [] : [value])];
   return { command: lookupCommand(args), args };
+}
+
+/** Returns the calls that a request runs: those of its transaction, or else its own. */
+export function listCalls(pending: PendingRequest): readonly Call[] {
+  return pending.transaction?.calls ?? [toCall(pending)];
 }

@@ -80,7 +80,7 @@ test('consecutive waking writes share one transaction, and each gets its own rep
 
 test('a request behind waking writes sees them, and a transaction has a bounded size', async (context) => {
   const { send } = await startAfterSlowWrite(context);
-  const third = 'x'.repeat(clientLimits.wakingWriteBatchBytesMax / 3);
+  const third = 'x'.repeat(clientLimits.mergeBytesMax / 3);
   const pushes = Array.from({ length: 5 }, (_, at) => `RPUSH l${at} ${at === 0 ? 'x' : third}`);
   const { replies, updates } = await send(...pushes, 'LLEN l0', 'RPUSH l0 y', 'LPOP l0 2');
   assert.deepEqual(replies.slice(-3), [':1\r\n', ':2\r\n', '*2\r\n$1\r\nx\r\n$1\r\ny\r\n']);

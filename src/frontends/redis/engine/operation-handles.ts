@@ -23,7 +23,7 @@ import {
 import type { DecodedValueCache } from './decoded-value-cache.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { Outbox } from '../pubsub/outbox.ts';
-import { CommandError, crossSlotError } from '../protocol/reply.ts';
+import { CommandError, crossSlotError, OperationAbortedError } from '../protocol/reply.ts';
 import { createSeededRandom } from './seeded-random.ts';
 import { canUpdateAtomically, type DatabaseContext, type Session } from '../session.ts';
 
@@ -63,6 +63,8 @@ export interface OperationState {
   readonly runMode: OperationMode;
   /** Whether the work never modifies a value, so that it may share decoded values with other operations. */
   readonly sharesValues: boolean;
+  /** Whether the operation is a merge of pipelined requests, which run singly if it is aborted or refused. */
+  readonly isMerge: boolean;
   /** The keys that the operation declared up front. */
   readonly declaredKeys: readonly Buffer[];
   /** The view of the operation's database. */
@@ -154,7 +156,10 @@ export class OperationHandles implements OperationContext {
   }
 
   get group(): OperationKeyGroup | undefined {
-    const { server } = this.#operation;
+    const { server, isMerge } = this.#operation;
+    // A script lists the group of its own first key, but the first key of a merge may be that of another member.
+    if (isMerge)
+      throw new OperationAbortedError(new CommandError('ERR a script that lists keys must run on its own'));
     const name = this.#isAtomic ? server.node.groupOf(this.#firstEntry.storedKey) : undefined;
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }

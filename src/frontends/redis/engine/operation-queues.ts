@@ -25,7 +25,7 @@ import {
   type OperationListener,
   type OperationRequest,
 } from './operation.ts';
-import { errorToReply } from './store-replies.ts';
+import { errorToReply, isRefusal, toRefusalReply } from './store-replies.ts';
 
 /** One client's request in a batch. */
 interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work'> {
@@ -142,7 +142,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   reject(error: unknown): void {
-    this.resolve(errorToReply(error));
+    this.resolve(toRefusalReply(errorToReply(error)));
   }
 
   async #failBatch(result: ErrorReply): Promise<void> {
@@ -150,8 +150,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     this.#sessions = [];
     // A single request may have aborted the whole batch: it met an error of the store, exceeded a limit, or used a key that is unavailable.
     // In that case, retry each request separately.
-    const shouldRetryIndividually =
-      failedRequests.length > 1 && !this.#isUnavailable && !result.text.startsWith('UNKNOWN ');
+    const shouldRetryIndividually = failedRequests.length > 1 && !this.#isUnavailable && isRefusal(result);
     for (const request of failedRequests)
       request.resolve(shouldRetryIndividually ? await this.#runIndividually(request) : result);
     this.#endBatch();

@@ -45,6 +45,7 @@ import {
   isCommandRefusal,
   failureToReply,
   errorToReply,
+  toRefusalReply,
   writeErrorToReply,
 } from './store-replies.ts';
 
@@ -59,6 +60,8 @@ export interface OperationRequest<Result = Reply> extends Pick<
   readonly work: OperationBody<Result>;
   /** Set for a dry run that modifies no value. A plain read never does. */
   readonly sharesValues?: boolean;
+  /** See `OperationState.isMerge`. */
+  readonly isMerge?: boolean | undefined;
   /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
   beforeRun?(): void;
   /** Called if the operation fails because the only record that it uses has no quorum, or because the node is overloaded. */
@@ -70,7 +73,10 @@ export interface OperationRequest<Result = Reply> extends Pick<
 /** Receives the result of an operation. Exactly one method is called, once. */
 export interface OperationListener<Result> {
   resolve(value: Result | ErrorReply): void;
-  /** Called with `UndeclaredKeyError` if the work accesses an undeclared key that cannot be read on demand. */
+  /**
+   * Called with `UndeclaredKeyError` if the work accesses an undeclared key that cannot be read on demand. An update that is rejected, for any
+   * reason, has changed nothing.
+   */
   reject(error: unknown): void;
 }
 
@@ -116,6 +122,8 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   readonly keys: readonly Uint8Array[] | undefined;
   readonly client: WaitingClient;
   readonly graceMs: number | undefined;
+  readonly isMerge: boolean;
+  readonly yieldsToContention: boolean;
   readonly options: Operation<Result>['options'];
   readonly seed: number;
   readonly listings: Listings | undefined;
@@ -148,6 +156,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     this.keys = keys.length > 1 ? storedKeysOf(database, keys.slice(1)) : undefined;
     this.client = (this.mode === 'update' ? undefined : sessions[0]) ?? this;
     this.graceMs = request.graceMs;
+    this.yieldsToContention = this.isMerge = request.isMerge === true;
     this.options = request.options;
     this.seed = server.random.below(seedLimit);
     this.listings = listings;
@@ -180,7 +189,8 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   #onFailed(outcome: Exclude<UpdateOutcome<unknown>, { readonly kind: 'done' }>): ErrorReply {
     const isUnavailable = 'code' in outcome && ['QUORUM_NOT_MET', 'OVERLOADED'].includes(outcome.code);
     if (isUnavailable && this.#usesOneRecord) this.#request.onUnavailable?.();
-    return failureToReply(outcome, this.mode);
+    const reply = failureToReply(outcome, this.mode);
+    return outcome.kind === 'refused' && this.mode === 'update' ? toRefusalReply(reply) : reply;
   }
 
   #onThrown(listener: OperationListener<Result>, error: unknown): void {
@@ -199,9 +209,9 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     // All clients of a batch have the same user, so the keys can be listed on behalf of any of them.
     const session = sessions.find(({ isDisconnected }) => !isDisconnected) ?? sessions[0];
     if (session === undefined || listings.size >= scriptScanPagesMax)
-      return listener.resolve(tooManyListingsReply);
+      return listener.resolve(toRefusalReply(tooManyListingsReply));
     const listing = await listKeys(session, query).catch(errorToReply);
-    if ('kind' in listing) return listener.resolve(listing);
+    if ('kind' in listing) return listener.resolve(toRefusalReply(listing));
     new RedisOperation(server, sessions, this.#request, listings.set(toQueryKey(query), listing)).start(
       listener,
     );
@@ -228,7 +238,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
       return this.#slicedOperation.runSlice(current.fingerprint, () => this.#run(current, time));
     } catch (error) {
       if (error instanceof MissingPagesError || error instanceof UndeclaredKeyError) throw error;
-      const value = error instanceof MissingListingError ? error : this.#toAbortReply(error);
+      const value = error instanceof MissingListingError ? error : toRefusalReply(this.#toAbortReply(error));
       return { mutations: [], result: { value, handles: undefined, mutations: [] } };
     }
   };

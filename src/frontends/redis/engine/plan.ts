@@ -38,6 +38,8 @@ export interface OperationPlan {
    * in flight.
    */
   readonly queueName?: string | undefined;
+  /** Whether the operation is a merge of pipelined requests (pipeline/run-merge.ts). */
+  readonly isMerge?: boolean | undefined;
 }
 
 /**

@@ -149,7 +149,10 @@ function runKeyspaceRead(session: Session, { command, args }: Call, meter: Opera
   return meter.run(async () => chargeReply((await command.run?.(session, args)) ?? nullReply, meter));
 }
 
-/** Runs a call or a transaction as one operation, and again whenever it has been deferred for lack of memory. */
+/**
+ * Runs a call or a transaction as one operation, and again whenever it has been deferred for lack of memory. An update that rejects has
+ * changed nothing.
+ */
 export function runPlanned(
   session: Session,
   plan: OperationPlan,
@@ -170,7 +173,7 @@ function runWithKeys(
   work: OperationBody,
   meter: OperationMeter,
 ): Promise<Reply> {
-  const { kind: mode, keys, queueName } = plan;
+  const { kind: mode, keys, queueName, isMerge } = plan;
   const { server } = session;
   const isQueued = queueName !== undefined && (mode === 'update' || isQueueBusy(server, queueName));
   meter.isReadOnly = !isQueued && (mode === 'read' || mode === 'plain read');
@@ -179,13 +182,14 @@ function runWithKeys(
     mode,
     keys,
     work,
+    isMerge,
     options: meter.isReadOnly ? { memory: meter } : undefined,
   });
   if (mode === 'update' && keys.length > 0) return result;
   return result.catch((error: unknown) => {
     if (!(error instanceof UndeclaredKeyError)) throw error;
     const extendedPlan = planOperation(session, [...keys, error.key], mode === 'update' ? mode : 'read');
-    return runWithKeys(session, extendedPlan, work, meter);
+    return runWithKeys(session, { ...extendedPlan, isMerge }, work, meter);
   });
 }
 

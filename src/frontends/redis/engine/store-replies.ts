@@ -87,6 +87,16 @@ export function failureToReply(outcome: Failure, mode: AccessMode): ErrorReply {
   );
 }
 
+/** Marks the error of an operation that has changed nothing, and never will. */
+export function toRefusalReply(reply: ErrorReply): ErrorReply {
+  return { ...reply, isRefusal: true };
+}
+
+/** Whether the parts of a failed operation may run again. The text of an error proves nothing: it may come from a script or another process. */
+export function isRefusal(reply: Reply): boolean {
+  return reply.kind === 'error' && reply.isRefusal === true;
+}
+
 /** Whether the error means that nothing was done, and that a retry may succeed. */
 export function isTemporary({ text }: ErrorReply): boolean {
   return /^(?:TRYAGAIN|BUSY|NOQUORUM) /.test(text);

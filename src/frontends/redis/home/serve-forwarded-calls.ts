@@ -130,7 +130,7 @@ export function decodeCalls(
   session: Session,
   { steps, database }: RequestHeader,
   parts: readonly Uint8Array[],
-): readonly ConnectionlessCall[] {
+): readonly (ConnectionlessCall & { readonly listCalls: () => readonly Call[] })[] {
   const args = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
   let end = 0;
   const takeArgs = (count: number): Args => args.slice(end, (end += count));
@@ -138,17 +138,22 @@ export function decodeCalls(
     const keys = takeArgs(watched?.length ?? 0);
     const calls = argCounts.map(takeArgs);
     const toCall = (callArgs: Args): Call => ({ command: lookupCommand(callArgs), args: callArgs });
+    const listCalls = (): readonly Call[] => calls.map(toCall);
     if (watched === undefined) {
       const [callArgs = []] = calls;
-      return { args: callArgs, run: async (request) => await runCall(session, toCall(callArgs), request) };
+      return {
+        args: callArgs,
+        listCalls,
+        run: async (request) => await runCall(session, toCall(callArgs), request),
+      };
     }
     const watchedKeys = watched.map((dot, index) => ({
       key: keys[index] ?? emptyBuffer,
       dot: parseDot(dot ?? ''),
     }));
     return {
-      run: async (request) =>
-        await new Transaction(database, calls.map(toCall)).run(session, request, watchedKeys),
+      listCalls,
+      run: async (request) => await new Transaction(database, listCalls()).run(session, request, watchedKeys),
     };
   });
 }

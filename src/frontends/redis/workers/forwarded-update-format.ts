@@ -12,13 +12,15 @@ export const updatesService = 'redis-2';
 export interface UpdatesHeader extends RequestHeader {
   /** The sender's `notify-keyspace-events`. A change of that setting reaches the other workers a moment later. */
   readonly events: string;
+  /** The indexes of the transactions that are merges. A refused merge is declined, since an encoded error would prove nothing. */
+  readonly merges: readonly number[];
 }
 
 /**
  * What became of one update:
  * - `reply`: its reply is the next part.
  * - A number: it is a transaction, whose replies are that many parts.
- * - `declined`: it has changed nothing, and the sender must run it. Every later update of its record is declined too.
+ * - `declined`: it has changed nothing, and the sender must run it. Every update that must follow it is declined too.
  */
 export type UpdateResult = 'reply' | number | 'declined';
 

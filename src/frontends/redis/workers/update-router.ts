@@ -28,6 +28,8 @@ export interface RoutedUpdate {
   readonly calls: readonly Call[];
   /** Present only for a transaction. */
   readonly watched?: readonly WatchedKey[];
+  /** Whether the transaction is a merge of pipelined requests (pipeline/run-merge.ts). */
+  readonly isMerge?: boolean;
   /** Runs the update on this worker. */
   readonly runHere: () => Reply | Promise<Reply>;
 }
@@ -42,13 +44,7 @@ export function routeUpdate(
   if (first === undefined || session.isForwarded) return update.runHere();
   let router = routers.get(session);
   if (router === undefined) routers.set(session, (router = new UpdateRouter(session, workers)));
-  return router.run(recordKeyOf(session, first), update);
-}
-
-/** The stored key of the record that holds a key. */
-function recordKeyOf(session: Session, key: Buffer): Uint8Array {
-  const stored = session.toStoredKey(key);
-  return session.node.groupOf(stored) ?? stored;
+  return router.run(session.toRecordKey(first), update);
 }
 
 const routers = new WeakMap<Session, UpdateRouter>();
@@ -147,7 +143,7 @@ class UpdateRouter {
     update: { calls, keys },
     route,
   }: QueuedUpdate): { readonly calls: readonly Call[]; readonly bytes: number } | undefined {
-    if (!keys.every((key) => equalBytes(recordKeyOf(this.#session, key), route.recordKey))) return undefined;
+    if (!keys.every((key) => equalBytes(this.#session.toRecordKey(key), route.recordKey))) return undefined;
     const forwardable: Call[] = [];
     let bytes = 0;
     for (const { command, args: commandArgs } of calls) {
@@ -207,8 +203,9 @@ class UpdateRouter {
     const session = this.#session;
     const { keyspaceEvents } = session.server;
     const { header, parts } = encodeOperations(session, updates);
+    const merges = updates.flatMap(({ entry }, index) => (entry.update.isMerge === true ? [index] : []));
     const events = keyspaceEvents.isEnabled ? keyspaceEvents.flags : '';
-    const content = encodeForwarded<UpdatesHeader>({ header: { ...header, events }, parts });
+    const content = encodeForwarded<UpdatesHeader>({ header: { ...header, events, merges }, parts });
     const response = await this.#workers.send(worker, {
       service: updatesService,
       content,

@@ -212,6 +212,11 @@ export interface MultiKeyUpdateRequest<Result>
   readonly key: Uint8Array;
   /** The other keys, if they are known in advance. The list may be incomplete. The update is fastest if all keys are in one key group. */
   readonly keys?: readonly Uint8Array[] | undefined;
+  /**
+   * True if the caller can do without atomicity across records. If the update uses several records and other clients are updating one of
+   * them, it is then refused instead of competing with those clients.
+   */
+  readonly yieldsToContention?: boolean | undefined;
   readonly decide: UpdateFunction<UpdateInput, MultiKeyDecision<Result>>;
 }
 

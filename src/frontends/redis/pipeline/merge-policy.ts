@@ -1,0 +1,74 @@
+/** Decides which requests can be members of a merge (scheduler.ts): those that would run as one atomic update on their own, too. */
+
+import { clientLimits } from '../../client-limits.ts';
+import { toBinaryText } from '../../values/text-codec.ts';
+import { authorizeCall } from '../command/authorize-call.ts';
+import { extractKeys, type Call } from '../command/command.ts';
+import { listCalls, type PendingRequest } from '../connection/pending-request.ts';
+import { planCall } from '../engine/plan.ts';
+import { CommandError } from '../protocol/reply.ts';
+import type { Session } from '../session.ts';
+import { requestKinds } from './order-rules.ts';
+import type { MergeCandidate, MergePolicy } from './scheduler.ts';
+
+export class SessionMergePolicy implements MergePolicy<PendingRequest> {
+  readonly bytesMax = clientLimits.mergeBytesMax;
+  readonly recordsMax = clientLimits.mergeRecordsMax;
+  readonly #session: Session;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  describe(request: PendingRequest): MergeCandidate | undefined {
+    const session = this.#session;
+    if (!isMergeable(session, request)) return undefined;
+    const keys = listCalls(request).flatMap(({ command, args }) => extractKeys(command, args));
+    if (keys.some((key) => session.keepsSiblings(key))) return undefined;
+    return {
+      records: keys.map((key) => toBinaryText(session.toRecordKey(key))),
+      bytes: request.requestBytes,
+    };
+  }
+
+  isContended(record: string): boolean {
+    return this.#session.node.isContended(Buffer.from(record, 'latin1'));
+  }
+}
+
+export function isMergeable(session: Session, request: PendingRequest): boolean {
+  const { kind, transaction } = request;
+  if (!kind.isWrite || kind === requestKinds.plainWrite || !allowsMerges(session)) return false;
+  const calls = listCalls(request);
+  if (transaction !== undefined) {
+    if (transaction.isAborted || calls.some((call) => authorizeCall(session, call) !== undefined))
+      return false;
+  }
+  // A transaction with one command on keys runs as that command does.
+  const keyedCalls = calls.filter(({ command }) => command.keys !== undefined);
+  return keyedCalls.length > 1
+    ? keyedCalls.some(({ command }) => command.flags.includes('write'))
+    : keyedCalls.some((call) => isAtomicUpdate(session, call));
+}
+
+/** A tracking client is excluded, because `NOLOOP` needs to know each of its commands. Keys in several regions share no transaction. */
+function allowsMerges(session: Session): boolean {
+  const { node, server } = session;
+  return (
+    server.transactions === 'all' &&
+    node.supportsTransactions &&
+    (node.members.record.regions?.others.length ?? 0) === 0 &&
+    server.tracking.getState(session) === undefined
+  );
+}
+
+/** `MSET` and a `DEL` of several keys never count, although they are atomic within one key group. */
+function isAtomicUpdate(session: Session, call: Call): boolean {
+  if (call.command.mergeMode !== undefined && call.args.length > 2) return false;
+  try {
+    return planCall(session, call).kind === 'update';
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return false;
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * The order of the requests of one connection: what a request waits for, given one earlier request that has not finished. The manual has
+ * the same rules as a table (docs/reference/redis-commands.md, "Pipelines").
+ *
+ * Requests on different keys are independent by default. The exceptions keep locks and queues safe. After `HSET job …; RPUSH queue job`,
+ * the worker that pops the job must find its hash. After `HSET account …; EVAL unlock`, so must the next holder of the lock.
+ */
+
+import type { Token } from '../../../core/ring/token.ts';
+
+/** How a class of requests is ordered against requests on other keys. Kinds are compared by identity. */
+export interface RequestKind {
+  readonly isWrite: boolean;
+  /** The earlier requests that must finish first. */
+  readonly follows: 'none' | 'writes' | 'all';
+  /** The later requests that wait until this one has finished. */
+  readonly holds: 'none' | 'writes' | 'all';
+}
+
+export const requestKinds = {
+  /** Reads one key. */
+  read: { isWrite: false, follows: 'none', holds: 'none' },
+  /** Writes one key without consensus, like `SET`. */
+  plainWrite: { isWrite: true, follows: 'none', holds: 'none' },
+  /** An atomic update of one key, like `INCR`. */
+  update: { isWrite: true, follows: 'none', holds: 'none' },
+  /** A script that declares one key, or a *waking write*: one that can wake a blocked client, like `RPUSH`. */
+  orderedWrite: { isWrite: true, follows: 'writes', holds: 'none' },
+  /** A read-only script that declares one key. */
+  orderedRead: { isWrite: false, follows: 'writes', holds: 'none' },
+  multiKeyRead: { isWrite: false, follows: 'writes', holds: 'writes' },
+  /** A transaction, a multi-key write, or a script on several keys or on a key group. */
+  exclusive: { isWrite: true, follows: 'all', holds: 'all' },
+  /** May block, or use the state of the connection or the server, like `SELECT`. Later requests are not even authorized before it ends. */
+  barrier: { isWrite: true, follows: 'all', holds: 'all' },
+  /** Later requests wait until its message is sent, but not until it is delivered. */
+  publish: { isWrite: false, follows: 'all', holds: 'none' },
+  /** `MULTI`, or a command that is queued after it. It is answered at once, and accesses no key. */
+  queuing: { isWrite: false, follows: 'none', holds: 'none' },
+} as const satisfies Readonly<Record<string, RequestKind>>;
+
+/**
+ * A path below the connection that applies the requests on one token in the order in which they start. Such requests share fsyncs, Paxos
+ * rounds and leases. The node timestamps small plain writes in order, and engine/operation-queues.ts has a queue per key and per key group.
+ */
+export type Lane = 'timestamps' | 'key queue' | 'group queue';
+
+/** What the rules need to know of a request. */
+export interface OrderedRequest {
+  readonly kind: RequestKind;
+  /** The hash of the request's only key. In the lane `group queue`, the hash of the key group. */
+  readonly token: Token;
+  readonly lane: Lane | undefined;
+  /** Whether the request is forwarded to another region, which keeps the order of the requests that it receives. */
+  readonly needsForwarding: boolean;
+}
+
+/** The step of an earlier request that a later request waits for. */
+export type Dependency = 'none' | 'start' | 'finish';
+
+const { read, update, orderedWrite, multiKeyRead } = requestKinds;
+
+export function findDependency(earlier: OrderedRequest, later: OrderedRequest): Dependency {
+  const isSameToken = earlier.token.low === later.token.low && earlier.token.high === later.token.high;
+  const hasKeyConflict = isSameToken && (earlier.kind.isWrite || later.kind.isWrite);
+  if (
+    hasKeyConflict ||
+    includes(later.kind.follows, earlier.kind) ||
+    includes(earlier.kind.holds, later.kind)
+  ) {
+    const sharesLane = isSameToken && earlier.lane !== undefined && earlier.lane === later.lane;
+    return sharesLane || (earlier.needsForwarding && later.needsForwarding) ? 'start' : 'finish';
+  }
+  // An update stays behind a waiting script or waking write, with which it may merge. Consecutive reads start together.
+  if (earlier.kind === orderedWrite) return later.kind === update ? 'start' : 'none';
+  return earlier.kind === multiKeyRead && later.kind === read ? 'start' : 'none';
+}
+
+function includes(scope: RequestKind['follows'], { isWrite }: RequestKind): boolean {
+  return scope === 'all' || (scope === 'writes' && isWrite);
+}

@@ -1,0 +1,229 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { findDependency, requestKinds, type Lane, type RequestKind } from './order-rules.ts';
+import { Scheduler, type ScheduledRequest } from './scheduler.ts';
+
+interface Request extends ScheduledRequest {
+  readonly text: string;
+  readonly index: number;
+  /** Undefined if the request cannot be merged. */
+  readonly records: readonly string[] | undefined;
+}
+
+const {
+  read,
+  plainWrite,
+  update,
+  orderedWrite,
+  orderedRead,
+  multiKeyRead,
+  exclusive,
+  barrier,
+  publish,
+  queuing,
+} = requestKinds;
+const commands: Readonly<Record<string, { kind: RequestKind; lane?: Lane; merges?: true }>> = {
+  GET: { kind: read },
+  SET: { kind: plainWrite, lane: 'timestamps' },
+  SETEX: { kind: plainWrite },
+  INCR: { kind: update, lane: 'key queue', merges: true },
+  DEL: { kind: update, merges: true },
+  PUSH: { kind: orderedWrite, lane: 'key queue', merges: true },
+  EVAL: { kind: orderedWrite, merges: true },
+  EVAL_RO: { kind: orderedRead },
+  EVAL_GROUP: { kind: exclusive, lane: 'group queue', merges: true },
+  MGET: { kind: multiKeyRead },
+  MSET: { kind: exclusive },
+  MULTI: { kind: queuing },
+  EXEC: { kind: exclusive, merges: true },
+  WATCH: { kind: barrier },
+  PUBLISH: { kind: publish },
+};
+
+/** Drives a scheduler as a connection does. The key `hot` is contended, and keys that start with `far` are in another region. */
+class Pipeline {
+  readonly scheduler = new Scheduler<Request>({
+    bytesMax: 6,
+    recordsMax: 4,
+    describe: ({ records }) => records && { records, bytes: 1 },
+    isContended: (record) => record === 'hot',
+  });
+  readonly requests: readonly Request[];
+  #addedCount = 0;
+
+  constructor(pipeline: string) {
+    this.requests = pipeline.split(', ').map((text, index) => {
+      const [name = '', ...keys] = text.split(' ');
+      const { kind, lane, merges } = commands[name] ?? assert.fail(name);
+      const token = { high: 0, low: Number.parseInt(keys[0] ?? '0', 36) };
+      const needsForwarding = text.includes(' far');
+      const initial = { stage: 'unscheduled', blocker: undefined, endsMerges: false } as const;
+      return { text, index, kind, lane, token, needsForwarding, records: merges && keys, ...initial };
+    });
+  }
+
+  /** Returns what starts now, each as a list of one request or of the members of a merge. */
+  advance(arrivalsMax = Infinity): Request[][] {
+    const { scheduler } = this;
+    const started: Request[][] = [];
+    for (const request of this.requests.slice(this.#addedCount, this.#addedCount + arrivalsMax)) {
+      if (!scheduler.canAdd(request)) break;
+      this.#addedCount++;
+      if (scheduler.add(request)) started.push([request]);
+    }
+    if (scheduler.mayHaveReady) started.push(...scheduler.takeReady().map((start) => [start].flat()));
+    return started;
+  }
+
+  finish(...indexes: number[]): void {
+    for (const request of this.requests) if (indexes.includes(request.index)) this.scheduler.finish(request);
+  }
+
+  /** Runs the pipeline in rounds, which `|` separates. Everything that has started finishes at the end of its round. */
+  run(merges?: 'refused'): string {
+    const rounds: string[] = [];
+    for (let started = this.advance(); started.length > 0; started = this.advance()) {
+      rounds.push(format(started));
+      for (const members of started) {
+        if (members.length > 1 && merges === 'refused') this.scheduler.onMergeRefused(members);
+        else this.finish(...members.map(({ index }) => index));
+      }
+    }
+    return rounds.join(' | ');
+  }
+}
+
+function format(started: readonly Request[][]): string {
+  return started.map((members) => members.map(({ text }) => text).join(' + ')).join(', ');
+}
+
+/** Each row has the rounds. It starts with the pipeline, unless that is in the same order. */
+const table: Readonly<Record<string, string | readonly [pipeline: string, rounds: string]>> = {
+  'commands on different keys run concurrently': 'GET a, SET b, INCR c, DEL d',
+  'commands on one key keep their order': 'GET a, GET a | SET a | INCR a | SETEX a | SETEX a | GET a',
+  'commands in one lane share a round':
+    'SET a, SET a | PUSH a, INCR a, PUSH a | GET a | EVAL_GROUP g, EVAL_GROUP g',
+  'a command that waits for its key holds up no other key': [
+    'SET a, INCR a, SET b, INCR b, INCR c',
+    'SET a, SET b, INCR c | INCR a, INCR b',
+  ],
+  'a command does not enter its lane ahead of a waiting one': 'INCR a | GET a | INCR a',
+  'a script follows all earlier writes': 'SET a | INCR a | EVAL lock | EVAL_RO b',
+  'a waking write follows earlier writes, but not reads of other keys': 'GET a, PUSH b, SET c | PUSH d',
+  'an update starts with the waking write before it': 'SET a | PUSH b, INCR c',
+  'nothing runs beside a multi-key write': 'GET a | MSET b c | GET d',
+  'a command waits for an earlier transaction': 'MULTI, EXEC a | DEL lock, SET b',
+  'a multi-key read follows earlier writes and holds later ones':
+    'INCR lock | MGET a b, MGET c d, GET e | SET f',
+  'a barrier runs alone': 'GET a | WATCH k | GET k, MULTI',
+  'a message follows all earlier commands, and later ones wait only until it is sent':
+    'SET a | PUBLISH, PUBLISH, SET b',
+  'forwarded requests are pipelined': 'SET a | PUSH far1, EXEC far2, WATCH far3, DEL far1 | GET b',
+  'waiting scripts, transactions and waking writes merge with the updates behind them':
+    'EVAL a | EVAL b + EXEC c d + PUSH e + DEL e',
+  'transactions are queued while earlier ones run': [
+    'MULTI, EXEC a, MULTI, EXEC b, MULTI, EXEC c',
+    'MULTI, EXEC a, MULTI, MULTI | EXEC b + EXEC c',
+  ],
+  'plain commands on other keys start at once, and do not end a merge': [
+    'EVAL a, EVAL b, GET x, SET y, EVAL c',
+    'EVAL a, GET x, SET y | EVAL b + EVAL c',
+  ],
+  'a merge waits for the non-members before its last member': [
+    'EVAL a, EVAL b, SETEX x, SETEX x, EVAL c',
+    'EVAL a, SETEX x | SETEX x | EVAL b + EVAL c',
+  ],
+  'a merge ends at a read of a member': 'SET x | PUSH a | GET a, PUSH b',
+  'a merge ends at a plain write after a transaction': 'SET x | EXEC a + EXEC b | SET y | EXEC c',
+  'a merge ends at a multi-key write': 'SET x | PUSH a + PUSH b | MSET c d | PUSH e + PUSH f',
+  'a merge ends before a contended record, and never skips it':
+    'SET x | PUSH a + PUSH b | PUSH hot | EVAL lock + PUSH c',
+  'a merge within one contended record is allowed': 'EVAL hot | EVAL hot + EXEC hot | EVAL a',
+  'a merge has a limit on records': 'SET x | EXEC a b + EXEC c d | EXEC e',
+  'a merge has a limit on size, and a lane waits for it':
+    'SET x | PUSH a + PUSH b + INCR b + INCR b + INCR b + INCR b | INCR b',
+};
+
+for (const [title, row] of Object.entries(table)) {
+  const [pipeline, rounds] = typeof row === 'string' ? [row.replaceAll(/ [|+] /g, ', '), row] : row;
+  test(title, () => assert.equal(new Pipeline(pipeline).run(), rounds));
+}
+
+test('the members of a refused merge run singly, in order', () => {
+  assert.equal(
+    new Pipeline('SET x, PUSH a, PUSH b, INCR c, EVAL d').run('refused'),
+    'SET x | PUSH a + PUSH b + INCR c + EVAL d | PUSH a | PUSH b, INCR c | EVAL d',
+  );
+});
+
+test('requests that keep arriving do not postpone a planned merge', () => {
+  const pipeline = new Pipeline('EVAL a, EVAL b, SET x, EVAL c, SET y, EVAL d');
+  pipeline.advance(4);
+  pipeline.finish(0);
+  assert.equal(format([...pipeline.advance(0), ...pipeline.advance()]), 'SET y');
+  pipeline.finish(2);
+  assert.equal(format(pipeline.advance()), 'EVAL b + EVAL c');
+});
+
+test('a merge does not wait for a read that is waiting for the reply of a member', () => {
+  const pipeline = new Pipeline('EVAL a, EVAL b, EVAL c, GET large, EVAL d');
+  pipeline.advance();
+  pipeline.finish(0);
+  assert.equal(format(pipeline.advance()), '');
+  pipeline.scheduler.onWaitForEarlier(pipeline.requests[3] ?? assert.fail());
+  assert.equal(format(pipeline.advance()), 'EVAL b + EVAL c');
+});
+
+test('in any interleaving, every request finishes once, and none starts before what it depends on', () => {
+  const names = [
+    ...Object.keys(commands).filter((name) => name !== 'MULTI'),
+    'PUSH',
+    'EVAL',
+    'EVAL',
+    'GET',
+    'SET',
+  ];
+  const request = fc.tuple(fc.constantFrom(...names), fc.constantFrom('a', 'b', 'c', 'd', 'e', 'hot'));
+  const choices = fc.infiniteStream(fc.noBias(fc.nat()));
+  const property = fc.property(
+    fc.array(request, { minLength: 1, maxLength: 30, size: 'max' }),
+    choices,
+    (args, random) => {
+      const below = (count: number): number => Number(random.next().value) % count;
+      const pipeline = new Pipeline(args.map((words) => words.join(' ')).join(', '));
+      const unfinished = new Set(pipeline.requests);
+      const awaitingMemory = new Set<Request>();
+      const running: Request[][] = [];
+      for (let step = 0; unfinished.size > 0; step++) {
+        assert.ok(step < 5_000, 'the pipeline hangs');
+        for (const members of pipeline.advance(below(8))) {
+          for (const member of members) {
+            assert.ok(unfinished.has(member) && !running.flat().includes(member));
+            for (const earlier of [...unfinished].filter(({ index }) => index < member.index)) {
+              const dependency = members.includes(earlier) ? 'none' : findDependency(earlier, member);
+              const runsSingly = running.some((others) => others.length === 1 && others[0] === earlier);
+              assert.ok(
+                dependency === 'none' || (dependency === 'start' && runsSingly && members.length === 1),
+              );
+            }
+          }
+          if (members[0]?.kind === publish) unfinished.delete(members[0]);
+          else running.push(members);
+        }
+        const members = running[below(running.length)] ?? [];
+        const [first] = members;
+        if (first === undefined || (awaitingMemory.has(first) && [...unfinished][0] !== first)) continue;
+        if (below(5) === 0) {
+          awaitingMemory.add(first);
+          pipeline.scheduler.onWaitForEarlier(first);
+          continue;
+        }
+        running.splice(running.indexOf(members), 1);
+        if (members.length > 1 && below(3) === 0) pipeline.scheduler.onMergeRefused(members);
+        else for (const member of members) if (unfinished.delete(member)) pipeline.scheduler.finish(member);
+      }
+    },
+  );
+  fc.assert(property, { numRuns: 1_000 });
+});
