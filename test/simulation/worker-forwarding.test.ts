@@ -153,13 +153,15 @@ test("a forwarded script's messages are sent by the client's own worker, also if
       await world.sleep(500);
     }
     await Promise.all(replies);
-    // A message that is too large for a response makes the script run on the client's worker.
-    await client.call(`${script} other${'x'.repeat(300_000)}`);
+    // Messages that are too large for a response make the script run on the client's worker.
+    await client.call(
+      `EVAL "for _ = 1, 10 do redis.call('publish', 'events', ARGV[1]) end" 1 {q}n other${'x'.repeat(30_000)}`,
+    );
     await world.sleep(second);
     assert.deepEqual([count('workers.forwarded'), senders.size], [11, 21]);
     for (const [text, worker] of senders)
       assert.equal(worker.id, (text.startsWith('local') ? replica : other).id, text);
-    assert.equal(pushed.filter(([kind]) => kind === 'message').length, 21);
+    assert.equal(pushed.filter(([kind]) => kind === 'message').length, 30);
   }));
 
 test('an update with a large reply changes nothing on the replica, and runs locally before the later ones', () =>

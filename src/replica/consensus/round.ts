@@ -48,6 +48,7 @@ import type { PaxosPhases } from './paxos-phases.ts';
 import type { AcceptResult } from './quorum-sizes.ts';
 import { collectRecordKeys, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import type { Ballot, RoundOptions, RoundResult } from './round-types.ts';
+import { isOwnNode, yields } from './yielding-updates.ts';
 
 export class Round {
   readonly #options: RoundOptions;
@@ -197,7 +198,7 @@ export class Round {
 
   /** Runs the prepare phase. Resolves to the records for which a quorum promised. */
   async #prepare(keys: readonly NamedKey[], dot: Dot): Promise<readonly RoundRecord[]> {
-    const { checksum, clock, observer } = this.#nodeContext;
+    const { checksum, observer } = this.#nodeContext;
     const { replicaSetOf, leases } = this.#options;
     observer.count('agreement.rounds');
     const span = this.#span;
@@ -208,18 +209,23 @@ export class Round {
         this.#onPrepareFailed(key);
         return [];
       }
-      const { newest } = prepareResult;
       // Aborting a transaction is expensive. So if another node wrote the key recently, mark the key as contended. Later rounds will then
       // take a lease on it.
-      const isForeignWrite = keys.length > 1 && newest !== undefined && newest.actor !== dot.actor;
-      if (isForeignWrite && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs)
-        leases.markContended(key);
+      if (keys.length > 1 && this.#isRecentRivalWrite(prepareResult.newest)) leases.markContended(key);
       return [toRoundRecord(this.#nodeContext, key, prepareResult)];
     });
     const roundRecords = (await Promise.all(prepares)).flat();
     if (roundRecords.length < keys.length) observer.count('agreement.claims-refused');
     this.#batch.addQueued();
     return roundRecords;
+  }
+
+  #isRecentRivalWrite(version: Dot | undefined): boolean {
+    const { clock, config } = this.#nodeContext;
+    if (version === undefined || clock.wallNow() - version.wallMs >= replicaLimits.contentionMs) return false;
+    return this.#batch.pending.some(yields)
+      ? !isOwnNode(version.actor, config)
+      : version.actor !== this.#options.actor;
   }
 
   /**

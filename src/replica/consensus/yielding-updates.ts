@@ -63,11 +63,18 @@ export function refuseIfUpdatedElsewhere(
 
 function isUpdatedElsewhere({ token }: NamedKey, { replica, clock, config }: NodeContext): boolean {
   const dot = replica.promises.consensusDot(token);
-  if (dot === undefined || actorNodeId(dot.actor) === config.id) return false;
-  return clock.wallNow() - dot.wallMs < replicaLimits.contentionMs;
+  if (dot === undefined || clock.wallNow() - dot.wallMs >= replicaLimits.contentionMs) return false;
+  return !isOwnNode(dot.actor, config);
+}
+
+/** Whether an actor is this process, or another worker of its node. A pipeline's own updates run on all of them. */
+export function isOwnNode(actor: string, { id, members }: NodeContext['config']): boolean {
+  const nodeOf = (memberId: string): string =>
+    members.find((member) => member.id === memberId)?.node ?? memberId;
+  return nodeOf(actorNodeId(actor)) === nodeOf(id);
 }
 
 /** An update with an earlier attempt must go on, to learn the outcome of that attempt. */
-function yields({ request, isMultiRecord, wasAttempted }: PendingUpdate): boolean {
+export function yields({ request, isMultiRecord, wasAttempted }: PendingUpdate): boolean {
   return request.yieldsToContention === true && isMultiRecord && !wasAttempted;
 }

@@ -150,3 +150,25 @@ test('a long request without memory is refused at the deadline, and the connecti
   assert.match(String(await next(client)), /^-BUSY this node has no memory for the arguments/);
   assert.equal(await next(client), 0);
 });
+
+test('reads that wait for memory between the members of a merge are answered, and so are members that need memory', async (context) => {
+  const { client, replyBudget } = await filled(context);
+  for (const [index, read] of ['GET text', 'GETRANGE text 0 -1'].entries()) {
+    const free = exhaust(replyBudget);
+    const pipeline = ['INCR n', 'RPUSH a x', 'RPUSH b x', read, 'RPUSH c x', 'GETEX text', 'RPUSH d x'];
+    client.send(Buffer.concat(pipeline.map((request) => multibulk(...request.split(' ')))));
+    await until(() => replyBudget.waiterCount === 1);
+    free();
+    const count = index + 1;
+    assert.deepEqual((await client.replies(7)).map(parseReply), [
+      count,
+      count,
+      count,
+      large,
+      count,
+      large,
+      count,
+    ]);
+  }
+  await until(() => replyBudget.reservedBytes === 0);
+});

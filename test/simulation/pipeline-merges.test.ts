@@ -1,0 +1,145 @@
+/** Pipelined writes that wait for each other commit as one transaction, unless that would hurt other clients. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import type { SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
+import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
+import { bytes, second } from '../support/replica/sim-harness.ts';
+
+interface Harness extends Workers {
+  readonly client: SimulatedRedisClient;
+  /** Pipelines the requests behind a write of another key. Resolves to their replies, and to the merges that committed or were refused. */
+  readonly send: (...requests: string[]) => Promise<{ replies: unknown[]; merged: number; refused: number }>;
+}
+
+function withClient(workers: number, run: (harness: Harness) => Promise<void>): Promise<void> {
+  return withWorkers(workers, {}, async (harness) => {
+    const client = harness.connect(harness.nodes[0]);
+    const counted: string[] = [];
+    const { server } = client.session;
+    Object.assign(server, { observer: { ...server.observer, count: (name: string) => counted.push(name) } });
+    const count = (name: string): number => counted.filter((other) => other === name).length;
+    const send: Harness['send'] = async (...requests) => {
+      counted.length = 0;
+      const [, ...replies] = await Promise.all(
+        ['INCR first', ...requests].map((request) => client.call(request)),
+      );
+      return { replies, merged: count('redis.merges'), refused: count('redis.merges_refused') };
+    };
+    await run({ ...harness, client, send });
+  });
+}
+
+const increment = (key: string): string => `EVAL "return redis.call('INCR', KEYS[1])" 1 ${key}`;
+const pushes = (...keys: string[]): string[] => keys.map((key) => `RPUSH ${key} x`);
+
+test('each member of a merge gets its own reply, in any database', () =>
+  withClient(1, async ({ client, send }) => {
+    const members = [
+      increment('a'),
+      'MULTI',
+      'INCR a',
+      'SET {g}b 1',
+      'GET {g}b',
+      'EXEC',
+      'RPUSH a x',
+      'DEL a',
+    ];
+    const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value';
+    const replies = [1, 'OK', 'QUEUED', 'QUEUED', 'QUEUED', [2, 'OK', '1'], wrongType, 1];
+    assert.deepEqual(await send(...members), { replies, merged: 1, refused: 0 });
+    await client.call('SELECT 2');
+    assert.deepEqual((await send(...members, 'DBSIZE')).replies, [...replies, 2]);
+  }));
+
+test('a member that is aborted changes nothing, and the others take effect once', () =>
+  withClient(1, async ({ send }) => {
+    const aborted = `EVAL "redis.call('INCR', KEYS[1]) redis.call('SET', '@db0/steps/x', 1)" 1 a`;
+    const { replies, refused } = await send(increment('a'), aborted, increment('b'), 'MGET a b');
+    assert.match(String(replies[1]), /^-/);
+    assert.deepEqual([replies.at(-1), refused], [['1', '1'], 1]);
+  }));
+
+test('plain writes, multi-key deletes, messages and some transactions are never merged', () =>
+  withClient(1, async ({ send, node }) => {
+    for (const requests of [
+      ['MSET x 1 y 2'],
+      ['MULTI', 'SET x 1', 'EXEC'],
+      ['MULTI', 'GET x', 'GET y', 'EXEC'],
+      ['DEL {g}c {g}d'],
+      ['PUBLISH channel text'],
+      ['WATCH c', 'MULTI', 'INCR c', 'INCR d', 'EXEC'],
+      ['MULTI', 'INCR c', 'INCR d', 'DBSIZE', 'EXEC'],
+      ['MULTI', 'INCR c', 'INCR d', 'NO-SUCH-COMMAND', 'EXEC'],
+    ]) {
+      const { merged, refused } = await send('RPUSH a x', ...requests, 'RPUSH b x');
+      assert.equal(merged + refused, 0, requests.join());
+    }
+    assert.equal(node(1).isUnderConsensus(bytes('x')), false);
+  }));
+
+test('a pipelined script lists the keys of its own group', () =>
+  withClient(1, async ({ send }) => {
+    const list = (key: string): string => `EVAL "return redis.call('SCAN', 0)[2]" 1 ${key}`;
+    const { replies } = await send(...pushes('{a}1', '{b}1'), list('{a}1'), list('{b}1'));
+    assert.deepEqual(replies, [1, 1, ['{a}1'], ['{b}1']]);
+  }));
+
+test('a merge ends before a key that another node has just updated', () =>
+  withClient(1, async ({ send, connect, nodes, world }) => {
+    await connect(nodes[1]).call('RPUSH hot x');
+    await world.sleep(second / 10);
+    const pipeline = pushes('a', 'b', 'hot', 'c', 'd');
+    assert.deepEqual(await send(...pipeline), { replies: [1, 1, 2, 1, 1], merged: 2, refused: 0 });
+    await world.sleep(2 * second);
+    assert.equal((await send(...pipeline)).merged, 1);
+  }));
+
+test('a merge ends before a key on which a client of the same node has met an earlier merge', () =>
+  withClient(1, async ({ send, connect, nodes }) => {
+    const consumer = connect(nodes[0]);
+    const state = { isRunning: true };
+    const consuming = (async () => {
+      while (state.isRunning) await consumer.call('LPOP hot');
+    })();
+    const counts: number[] = [];
+    while (counts.length < 4) counts.push((await send(...pushes('a', 'b', 'hot', 'c', 'd'))).merged);
+    state.isRunning = false;
+    await consuming;
+    assert.deepEqual([counts[0], counts.at(-1)], [1, 2]);
+  }));
+
+test('a merge is refused if a script finds a contended key, and its members run once', () =>
+  withClient(1, async ({ send, connect, nodes, world }) => {
+    await connect(nodes[1]).call('INCR hot');
+    await world.sleep(second / 10);
+    const result = await send(increment('a'), `EVAL "return redis.call('INCR', 'hot')" 1 b`, increment('a'));
+    assert.deepEqual(result, { replies: [1, 2, 2], merged: 0, refused: 1 });
+  }));
+
+test('a merge within one record runs on the worker that is its replica, also if it is refused there', () =>
+  withClient(2, async ({ send, node, count }) => {
+    const isOnOtherWorker = (key: string): boolean => node(1).workers?.workerFor(bytes(key)) !== undefined;
+    const key = Array.from({ length: 50 }, (_, index) => `k${index}`).find(isOnOtherWorker) ?? assert.fail();
+    assert.deepEqual(await send(increment(key), increment(key)), { replies: [1, 2], merged: 1, refused: 0 });
+    assert.equal(count('workers.forwarded'), 1 + Number(isOnOtherWorker('first')));
+    const result = await send(
+      increment(key),
+      `EVAL "return redis.call('SCAN', 0, 'MATCH', 'k*')[2]" 1 ${key}`,
+      increment(key),
+    );
+    assert.deepEqual(result, { replies: [3, [key], 4], merged: 0, refused: 1 });
+  }));
+
+test("the workers of one node do not mistake each other's writes for contention", () =>
+  withClient(2, async ({ send, client }) => {
+    const keys = Array.from({ length: 20 }, (_, index) => `list${index}`);
+    for (const push of pushes(...keys)) await client.call(push);
+    for (let length = 2; length < 5; length++)
+      assert.deepEqual(await send(...pushes(...keys)), {
+        replies: keys.map(() => length),
+        merged: 1,
+        refused: 0,
+      });
+  }));
