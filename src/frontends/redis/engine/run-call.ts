@@ -112,7 +112,7 @@ function executePlan(
     case 'by key':
       return plan.mode
         ? runByQuorum(session, call, plan.mode, meter)
-        : runKeyByKey(call, (keyCall) => runNestedCall(session, keyCall, request));
+        : runKeyByKey(call, (keyCall) => runNestedCall(session, keyCall, request), session);
     default: {
       const { keys } = plan;
       // The keys of `MGET` are read on demand, page by page.
