@@ -63,6 +63,7 @@ interface Incarnation {
   readonly clock: SimClock;
   readonly scope: ProcessScope;
   readonly release: OtherRelease;
+  readonly runsEarlierRelease: boolean;
   servingSinceMicros: number | undefined;
   isStopping: boolean;
   store?: Store;
@@ -222,6 +223,7 @@ export class SimNode {
       scope,
       clock,
       release,
+      runsEarlierRelease,
       servingSinceMicros: undefined,
       isStopping: false,
     };
@@ -429,7 +431,7 @@ export class SimNode {
   }
 }
 
-function createObserver(node: NodeId, { scope, release }: Incarnation, world: World): Observer {
+function createObserver(node: NodeId, { scope, runsEarlierRelease }: Incarnation, world: World): Observer {
   const { coverage, narrator, traceLog } = world;
   return {
     log: (level, event, message) => {
@@ -441,7 +443,7 @@ function createObserver(node: NodeId, { scope, release }: Incarnation, world: Wo
     count: (counter, amount) => {
       if (!scope.isAlive) return;
       coverage.count(counter, amount);
-      if (release.level < latestLevel) coverage.count(`earlier-release ${counter}`, amount);
+      if (runsEarlierRelease) coverage.count(`earlier-release ${counter}`, amount);
     },
   };
 }

@@ -74,6 +74,7 @@ export function createStoreOpener(plan: SwarmPlan): OpenStore {
   return ({ config, disk, clock, random, observer, onFailed, otherRelease, caches }) =>
     (otherRelease?.openLogStore ?? openLogStore)({
       onFailed,
+      onInvalidRow: () => observer.count('agreement.bugs'),
       disk,
       clock,
       random,
