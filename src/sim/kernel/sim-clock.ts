@@ -25,6 +25,8 @@ export class SimClockHardware {
   readonly #driftPerMillion: number;
   /** The reading of the monotonic clock at the start of the run. */
   readonly uptimeMs: number;
+  /** Whether timers and ticks are late by a random amount. Measurements of latency turn this off. */
+  hasJitter = true;
 
   constructor(options: {
     readonly scheduler: Scheduler;
@@ -109,7 +111,7 @@ export class SimClock implements Clock {
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
-    const latenessMicros = this.#random.below(timerLatenessMicrosMax);
+    const latenessMicros = this.#drawJitterMicros(timerLatenessMicrosMax);
     // The conversion for clock drift rounds its result, so add one microsecond to keep the timer from firing early.
     const delayMicros = this.#hardware.toTrueMicros(Math.max(0, delayMs) * 1000 + 1) + latenessMicros;
     const cancel = this.#scheduler.after(delayMicros, () => {
@@ -125,8 +127,12 @@ export class SimClock implements Clock {
   }
 
   setImmediate(callback: () => void): void {
-    const dueMicros = this.#scheduler.nowMicros + 1 + this.#random.below(immediateMicrosMax);
+    const dueMicros = this.#scheduler.nowMicros + 1 + this.#drawJitterMicros(immediateMicrosMax);
     this.#lastImmediateMicros = Math.max(dueMicros, this.#lastImmediateMicros + 1);
     this.#scheduler.at(this.#lastImmediateMicros, () => this.#scope.enter(callback));
+  }
+
+  #drawJitterMicros(bound: number): number {
+    return this.#hardware.hasJitter ? this.#random.below(bound) : 0;
   }
 }
