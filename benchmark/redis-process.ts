@@ -20,9 +20,12 @@ export function redisVersion(): string | undefined {
   return status === 0 ? /v=(\S+)/.exec(stdout)?.[1] : undefined;
 }
 
-/** Starts a single server with no replicas and no persistence. */
-export async function startRedis(program = redisProgram()): Promise<RunningServer> {
-  return await startServers(1, ['--save', '', '--appendonly', 'no'], program);
+/** Starts a single server with no replicas, and by default no persistence. */
+export async function startRedis(
+  program = redisProgram(),
+  persistence: readonly string[] = ['--appendonly', 'no'],
+): Promise<RunningServer> {
+  return await startServers(1, ['--save', '', ...persistence], program);
 }
 
 /** Starts a primary and two replicas, all of which fsync every write. With `WAIT 1`, this is the closest Redis gets to a quorum of two. */

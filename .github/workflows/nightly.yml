@@ -89,3 +89,18 @@ jobs:
       - uses: ./.github/actions/prepare
       - name: Failover with the pinned or the latest clients
         run: npx node test/clients/failover-table.ts ${{ matrix.flags }}
+
+  applications:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # The pinned rspamd is that of Debian 12. Network namespaces need a privileged container.
+    container:
+      image: debian:12
+      options: --privileged
+    steps:
+      - run: apt-get update && apt-get install --yes bzip2 ca-certificates git make sudo
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare
+      - run: node scripts/test/install-test-tools.mjs --applications
+      - name: Whole applications, compared with Redis
+        run: npx node test/applications/application-table.ts

@@ -12,6 +12,9 @@ export const deferredReason = 'left to make test-system';
 /** The folder with the programs of the Redis version that the store reports, as `install-test-tools.mjs` installs it. */
 export const pinnedRedisFolder = '/opt/mini-dynamo-tests/redis-7.4/bin';
 
+/** The folder into which `install-test-tools.mjs --applications` unpacks rspamd, and the version, which is that of Debian 12. */
+export const pinnedRspamd = { folder: '/opt/mini-dynamo-tests/rspamd-3.4', version: '3.4' };
+
 /**
  * The tests that this run has (`suites.mjs`). `run-checks.mjs` sets the variable; without it, no test is left out.
  * @returns {import('./suites.mjs').Scope}

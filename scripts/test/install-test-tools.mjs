@@ -1,7 +1,7 @@
 /**
  * Installs the external programs that `make test-system` needs: unmodified Redis clients, a real browser, other servers, and tools that
  * inject network, disk and clock faults. `--bench` installs only the servers of `make bench`, and `--nightly` adds the programs of the
- * nightly workflow.
+ * nightly workflow. `--applications` adds those of test/applications, and needs Debian 12.
  *
  * If the user is root, missing programs come from apt-get, or from conda-forge with micromamba, and a failure ends with exit code 1.
  * Otherwise they are only listed: the tests that need them are skipped, or fail in continuous integration.
@@ -10,13 +10,14 @@
  */
 
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { browsers, findProgram, pinnedRedisFolder } from './environment.mjs';
+import { browsers, findProgram, pinnedRedisFolder, pinnedRspamd } from './environment.mjs';
 
 const isForBench = process.argv.includes('--bench');
 const isForNightly = process.argv.includes('--nightly');
+const isForApplications = process.argv.includes('--applications');
 const timeoutMs = 900_000;
 const binFolder = '/usr/local/bin';
 
@@ -40,6 +41,10 @@ const packages = {
     mount: () => hasProgram('mount'),
     bsdutils: () => hasProgram('script'),
     systemd: () => hasProgram('systemd-analyze'),
+  }),
+  ...(isForApplications && {
+    'default-jdk-headless': () => hasProgram('javac'),
+    maven: () => hasProgram('mvn'),
   }),
 };
 /** The programs to copy, each with the packages that may have it. Since Debian 13 and Ubuntu 26.04, promtool is a package of its own. */
@@ -81,6 +86,7 @@ if (process.platform === 'linux') {
       createEnvironment(path.dirname(pinnedRedisFolder), [pinnedRedis]),
     );
   }
+  if (isForApplications && !existsSync(pinnedRspamd.folder)) install('apt-get', ['rspamd'], unpackRspamd);
 }
 
 /**
@@ -127,16 +133,34 @@ function copyProgram(program, [name = '', ...others]) {
         existsSync(path.join(folder, each)),
       );
       if (file === undefined) throw new Error(`the package ${name} has no ${program}`);
-      // The other dependencies bring the service and its web pages.
-      const depends = run('dpkg-deb', ['--field', archive, 'Depends'], folder).trim().split(', ');
-      const libraries = depends.filter((each) => /^(?:lib(?!js-)|zlib)/.test(each));
-      if (libraries.length > 0) aptGet(['satisfy', '-y', '--no-install-recommends', ...libraries]);
+      installLibraries(path.join(folder, archive));
       run('cp', [file, binFolder], folder);
     });
   } catch (error) {
     if (others.length === 0) throw error;
     copyProgram(program, others);
   }
+}
+
+/** Unpacks the whole package, because rspamd needs its own libraries, Lua modules and stock configuration. */
+function unpackRspamd() {
+  withTemporaryFolder((folder) => {
+    aptGet(['download', `rspamd=${pinnedRspamd.version}-*`], folder);
+    const [archive = ''] = readdirSync(folder);
+    installLibraries(path.join(folder, archive));
+    mkdirSync(path.dirname(pinnedRspamd.folder), { recursive: true });
+    run('dpkg-deb', ['--extract', archive, pinnedRspamd.folder], folder);
+  });
+}
+
+/**
+ * Installs the libraries that a package needs. Its other dependencies bring the service and its web pages.
+ * @param {string} archive
+ */
+function installLibraries(archive) {
+  const depends = run('dpkg-deb', ['--field', archive, 'Depends']).trim().split(', ');
+  const libraries = depends.filter((each) => /^(?:lib(?!js-)|zlib)/.test(each));
+  if (libraries.length > 0) aptGet(['satisfy', '-y', '--no-install-recommends', ...libraries]);
 }
 
 /**

@@ -33,7 +33,8 @@ interface Toolchain {
 const cache = join(import.meta.dirname, '..', '..', 'node_modules', '.cache', 'clients');
 const read = (...path: string[]): Promise<string> => readFile(join(...path), 'utf8');
 
-const toolchains: Readonly<Record<Language, Toolchain>> = {
+/** How the packages of each language are installed, and its programs built. */
+export const toolchains: Readonly<Record<Language, Toolchain>> = {
   node: {
     manifests: ['package.json'],
     install: async (folder, versions) => {
@@ -126,7 +127,14 @@ export async function install(
   versions: Versions,
 ): Promise<readonly InstalledApplication[]> {
   const needed = languages.filter((language) => chosen.some((each) => each.language === language));
-  await Promise.all(needed.map((language) => installPackages(language, versions)));
+  await Promise.all(
+    needed.map((language) =>
+      installPackages(language, versions, {
+        source: join(import.meta.dirname, language),
+        folder: join(cache, versions, language),
+      }),
+    ),
+  );
   return await Promise.all(
     chosen.map(async (application) => {
       const { language, files, packages } = application;
@@ -142,11 +150,14 @@ export async function install(
   );
 }
 
-async function installPackages(language: Language, versions: Versions): Promise<void> {
-  const [toolchain, folder] = [toolchains[language], join(cache, versions, language)];
-  const texts = await Promise.all(
-    toolchain.manifests.map((file) => read(import.meta.dirname, language, file)),
-  );
+/** Installs into `folder` the packages that the manifests in `source` list. */
+export async function installPackages(
+  language: Language,
+  versions: Versions,
+  { source, folder }: Readonly<Record<'source' | 'folder', string>>,
+): Promise<void> {
+  const toolchain = toolchains[language];
+  const texts = await Promise.all(toolchain.manifests.map((file) => read(source, file)));
   const stamp = JSON.stringify([folder, texts]);
   if (versions === 'pinned' && (await read(folder, 'installed').catch(() => '')) === stamp) return;
   await rm(folder, { recursive: true, force: true });

@@ -1,0 +1,132 @@
+/**
+ * Runs one scenario against a new, empty server. The server and the application share a network namespace that has only a loopback
+ * interface, so the application reaches nothing else, and all processes exit with the run.
+ */
+
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+
+import { startRedis } from '../../benchmark/redis-process.ts';
+import defaultSettings from '../../nodes.json' with { type: 'json' };
+import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
+import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import type { CommandLine } from '../clients/install.ts';
+import { exitWithParent, runInNetworkNamespace } from '../e2e/faults/network-namespace.ts';
+import { mainPath } from '../e2e/run-command.ts';
+import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
+
+export interface Run {
+  readonly command: CommandLine;
+  /** The application connects to n1 of three nodes. With `node killed`, n3 is killed shortly after the first result. */
+  readonly server: 'redis' | 'cluster' | 'node killed';
+  /** The `mini-dynamo` program; by default that of this checkout. */
+  readonly program?: string | undefined;
+  /** Key groups to add to those of the default `nodes.json`. */
+  readonly groups?: readonly string[];
+}
+
+export interface Outcome {
+  readonly results: readonly string[];
+  /** Whether the scenario exited without an error. */
+  readonly isComplete: boolean;
+  /** The time from the first result to the last. */
+  readonly durationMs: number;
+  /** The end of the scenario's other output. */
+  readonly log: string;
+}
+
+interface Server {
+  readonly port: number;
+  injectFault?(): Promise<void>;
+}
+
+/** Long enough for requests to be in flight. */
+const faultDelayMs = 300;
+const logCharactersMax = 4_000;
+
+export async function runScenario(run: Run): Promise<Outcome> {
+  const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-application-'));
+  try {
+    const code = await runInNetworkNamespace([import.meta.filename, folder, JSON.stringify(run)]);
+    assert.equal(code, 0, 'the scenario could not be started');
+    return JSON.parse(readFileSync(join(folder, 'outcome.json'), 'utf8')) as Outcome;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+async function startServer({ server, program = mainPath, groups = [] }: Run): Promise<Server> {
+  if (server === 'redis') {
+    const { urls } = await startRedis(join(pinnedRedisFolder, 'redis-server'), [
+      '--appendonly',
+      'yes',
+      '--appendfsync',
+      'always',
+    ]);
+    return { port: Number(urls[0]?.port) };
+  }
+  const cluster = await TemporaryCluster.create({
+    nodes: 3,
+    settings: { groups: [...defaultSettings.groups, ...groups] },
+  });
+  const { configPath, dataRoot } = cluster.local;
+  execFileSync(process.execPath, [program, 'up', '--config', configPath, '--data-dir', dataRoot]);
+  // A new cluster gets its id once it has reached its compatibility level.
+  for (const { address } of cluster.nodes) {
+    const hasId = async (): Promise<boolean> =>
+      typeof (await callRouteOrUndefined(address, 'GET /cluster'))?.cluster_id === 'string';
+    assert.ok(await waitUntil(hasId, { timeoutMs: waitTimeoutMs }));
+  }
+  return {
+    port: cluster.node('n1').address.port,
+    ...(server === 'node killed' && { injectFault: () => cluster.kill('n3') }),
+  };
+}
+
+async function observe([program, ...args]: CommandLine, server: Server): Promise<Outcome> {
+  const child = spawn(program, [...args, String(server.port)], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    timeout: 3 * waitTimeoutMs,
+    killSignal: 'SIGKILL',
+  });
+  const results: string[] = [];
+  const timesMs: number[] = [];
+  let log = '';
+  for (const input of [child.stdout, child.stderr]) {
+    createInterface({ input }).on('line', (line) => {
+      const [, result] = /^result (.*)/.exec(line) ?? [];
+      if (result === undefined) {
+        log = `${log}${line.slice(0, logCharactersMax / 10)}\n`.slice(-logCharactersMax);
+        return;
+      }
+      if (results.length === 0) setTimeout(() => void server.injectFault?.(), faultDelayMs);
+      results.push(result);
+      timesMs.push(performance.now());
+    });
+  }
+  await once(child, 'close');
+  return {
+    results,
+    isComplete: child.exitCode === 0,
+    durationMs: (timesMs.at(-1) ?? 0) - (timesMs[0] ?? 0),
+    log,
+  };
+}
+
+if (import.meta.main) {
+  exitWithParent();
+  const [folder = '', json = ''] = process.argv.slice(2);
+  const run = JSON.parse(json) as Run;
+  process.chdir(folder);
+  process.env['TMPDIR'] = folder;
+  execFileSync('ip', ['link', 'set', 'lo', 'up']);
+  writeFileSync('outcome.json', JSON.stringify(await observe(run.command, await startServer(run))));
+  process.exit(0);
+}
