@@ -371,4 +371,12 @@ export const redisMutations: readonly Mutation[] = [
     replace: 'if (sequence < this.#nextSequence) return [...flushed, item];',
     tests: ['src/replica/pubsub/message-exchange.test.ts'],
   },
+  {
+    name: 'redis-shared-string-is-copied',
+    guarantee: 'an edit of a string changes neither an earlier reply nor a copy of the key',
+    file: 'src/frontends/redis/engine/key-handle.ts',
+    find: 'this.#ownedBuffer = undefined;\n    return this.#value;',
+    replace: 'return this.#value;',
+    tests: ['src/frontends/redis/strings/string-edits.test.ts'],
+  },
 ];

@@ -54,3 +54,24 @@ test('a change reports whether it only updates the expiry, even if it sets the s
   handle.putBytes(value);
   assert.deepEqual(handle.mutation, { ...change, isExpiryOnly: false });
 });
+
+test('consecutive edits of a string share one copy, and leave the stored value alone', () => {
+  const value = new Uint8Array(10);
+  const handle = handleOf(createCurrentValue({ value, contentType: '', expiresAtMs: 0, dot: noDot }));
+  const copy = handle.editBytes().fill(1);
+  handle.borrowBytes();
+  handle.readBytes(0, 1);
+  handle.expireAt(5_000);
+  assert.equal(handle.editBytes(), copy);
+  assert.deepEqual(value, new Uint8Array(10));
+});
+
+test('a growing string is copied only when its length doubles', () => {
+  const handle = handleOf(undefined);
+  const buffers = new Set(Array.from({ length: 100 }, (_, index) => handle.editBytes(index + 1).buffer));
+  assert.deepEqual(
+    [...buffers].map(({ byteLength }) => byteLength),
+    [1, 2, 4, 8, 16, 32, 64, 100],
+  );
+  assert.throws(() => handle.editBytes(101), /101 of 100 bytes.*"valueBytesMax"/);
+});

@@ -26,7 +26,7 @@ import type { ScanCursors } from '../keys/scan-cursor.ts';
 import type { DecodedValueCache } from './decoded-value-cache.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
-import { wrongTypeError, type Reply } from '../protocol/reply.ts';
+import { CommandError, wrongTypeError, type Reply } from '../protocol/reply.ts';
 
 /** The context that all handles of one operation (`operation.ts`) share. */
 export interface OperationContext {
@@ -111,6 +111,7 @@ export type OperationBody<Result = Reply> = (handle: KeyHandle) => MaybeSliced<R
 
 type ValueOfKind<Kind extends ValueKind> = Extract<RedisValue, { readonly kind: Kind }>;
 
+const noBytes = new Uint8Array(0);
 const emptyKey: DatabaseKey = { name: Buffer.alloc(0), database: 0 };
 
 export class KeyHandle {
@@ -124,6 +125,11 @@ export class KeyHandle {
   /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
   #isDecoded = false;
   #value: RedisValue | undefined;
+  /**
+   * The buffer of a string that nothing else refers to, so that it can be edited in place. Its bytes past the string's end are zero. It is
+   * cleared when the value is replaced or handed out, since a reply or another key may then share it.
+   */
+  #ownedBuffer: Uint8Array | undefined;
   #expiresAtMs = 0;
   #changeCount = 0;
   /** The number of changes, out of `#changeCount`, that affected only the expiry. */
@@ -235,7 +241,42 @@ export class KeyHandle {
   /** The current value; undefined if the key does not exist. */
   get value(): RedisValue | undefined {
     this.#decode();
+    this.#ownedBuffer = undefined;
     return this.#value;
+  }
+
+  /** The bytes of a string, valid only until the next `editBytes`; empty for a missing key. Throws `WRONGTYPE` for another type. */
+  borrowBytes(): Uint8Array {
+    this.#decode();
+    if (this.#value === undefined) return noBytes;
+    if (this.#value.kind !== 'string') throw wrongTypeError();
+    return this.#value.bytes;
+  }
+
+  /** A part of a string, which later edits leave unchanged. */
+  readBytes(from: number, to: number): Uint8Array {
+    const part = this.borrowBytes().subarray(from, to);
+    return this.#ownedBuffer === undefined ? part : part.slice();
+  }
+
+  /**
+   * Returns the bytes of a string for the caller to modify, padded with zeros to at least `lengthMin`. Consecutive edits share one copy of
+   * the value (copy on write). Throws `CommandError` if the string would be too large.
+   */
+  editBytes(lengthMin = 0): Uint8Array {
+    const current = this.borrowBytes();
+    const length = Math.max(current.length, lengthMin);
+    if (length > this.valueBytesMax) throw stringTooLargeError(length, this.valueBytesMax);
+    let buffer = this.#ownedBuffer;
+    if (buffer === undefined || buffer.length < length) {
+      // Doubling keeps the cost of repeated appends linear.
+      buffer = new Uint8Array(Math.max(length, Math.min(2 * (buffer?.length ?? 0), this.valueBytesMax)));
+      buffer.set(current);
+    }
+    const bytes = buffer.length === length ? buffer : buffer.subarray(0, length);
+    this.putBytes(bytes);
+    this.#ownedBuffer = buffer;
+    return bytes;
   }
 
   /** The expiry time in wall-clock milliseconds; 0 if the key does not expire. */
@@ -261,6 +302,7 @@ export class KeyHandle {
     }
     this.#decode();
     this.#value = value !== this.#value && value.kind === 'hash' ? value.compactForCopy() : value;
+    this.#ownedBuffer = undefined;
     this.#changeCount++;
   }
 
@@ -289,7 +331,8 @@ export class KeyHandle {
 
   /** Sets the expiry of an existing key; 0 means never. A time in the past deletes the key. */
   expireAt(expiresAtMs: number): void {
-    if (this.value === undefined) return;
+    this.#decode();
+    if (this.#value === undefined) return;
     if (expiresAtMs !== 0 && hasPassed(expiresAtMs, this.time)) {
       this.delete();
       return;
@@ -309,6 +352,7 @@ export class KeyHandle {
     this.#isDecoded = true;
     this.#value = undefined;
     this.#expiresAtMs = 0;
+    this.#ownedBuffer = undefined;
   }
 
   /**
@@ -344,6 +388,7 @@ export class KeyHandle {
     if (this.#changeCount === 0) return { kind: 'keep' };
     if (this.#value === undefined) return { kind: 'delete' };
     const value = this.#value;
+    this.#ownedBuffer = undefined;
     if (value.kind === 'hash') value.purgeExpiredBatch();
     const expiresAtMs =
       value.kind === 'hash' ? value.updateRecordExpiry(this.#expiresAtMs) : this.#expiresAtMs;
@@ -355,4 +400,11 @@ export class KeyHandle {
       ? { kind: 'put', value: encoded.value, contentType: encoded.contentType, expiresAtMs, isExpiryOnly }
       : Object.assign(encoded, { expiresAtMs, isExpiryOnly });
   }
+}
+
+function stringTooLargeError(length: number, valueBytesMax: number): CommandError {
+  return new CommandError(
+    `ERR string exceeds maximum allowed size (proto-max-bulk-len): ${length} of ${valueBytesMax} bytes. ` +
+      'Split the value over several keys, or raise "valueBytesMax" in nodes.json',
+  );
 }

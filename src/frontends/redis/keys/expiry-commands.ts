@@ -115,7 +115,7 @@ function setExpiry(
     (!conditions.has('xx') || currentExpiryMs !== Infinity) &&
     (!conditions.has('gt') || expiresAtMs > currentExpiryMs) &&
     (!conditions.has('lt') || expiresAtMs < currentExpiryMs);
-  if (handle.value === undefined || !isConditionMet) return integerReply(0);
+  if (!handle.exists || !isConditionMet) return integerReply(0);
   if (expiresAtMs <= 0) handle.delete();
   else handle.expireAt(expiresAtMs);
   return integerReply(1);

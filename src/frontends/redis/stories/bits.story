@@ -196,7 +196,7 @@ BITFIELD_RO f OVERFLOW SAT GET u8 0
     *1
     :249
 BITFIELD g SET u8 4294967288 1
-    -ERR string exceeds maximum allowed size (proto-max-bulk-len): 536870912 of 1048576 bytes
+    -ERR string exceeds maximum allowed size (proto-max-bulk-len): 536870912 of 1048576 bytes. Split the value over several keys, or raise "valueBytesMax" in nodes.json
 BITFIELD g OVERFLOW FAIL INCRBY u2 0 5
     *1
     $-1

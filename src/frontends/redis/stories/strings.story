@@ -122,7 +122,7 @@ EXISTS void
 SETRANGE text -1 x
     -ERR offset is out of range
 SETRANGE text 4000000000 x
-    -ERR string exceeds maximum allowed size (proto-max-bulk-len): 4000000001 of 1048576 bytes
+    -ERR string exceeds maximum allowed size (proto-max-bulk-len): 4000000001 of 1048576 bytes. Split the value over several keys, or raise "valueBytesMax" in nodes.json
 STRLEN text
     :14
 STRLEN void
@@ -193,7 +193,7 @@ SETBIT bits 4294967296 1
 SETBIT bits 0 2
     -ERR bit is not an integer or out of range
 SETBIT bits 1000000000 1
-    -ERR string exceeds maximum allowed size (proto-max-bulk-len): 125000001 of 1048576 bytes
+    -ERR string exceeds maximum allowed size (proto-max-bulk-len): 125000001 of 1048576 bytes. Split the value over several keys, or raise "valueBytesMax" in nodes.json
 
 # Mistyped calls.
 

@@ -7,7 +7,6 @@ import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { toHalfOpenRange } from './string-edit-commands.ts';
-import { getStringBytes, checkLength } from './string-access.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
 
 /** The number of bits in a 512 MiB string, the maximum size in Redis. */
@@ -26,7 +25,7 @@ export const bitCommands: readonly Command[] = [
     'Returns the bit at an offset, or 0 if the offset is past the end of the value.',
     (handle, args) => {
       const offset = parseBitOffset(args[2]);
-      return integerReply(bitAt(getStringBytes(handle), offset));
+      return integerReply(bitAt(handle.borrowBytes(), offset));
     },
   ),
   defineCommand(
@@ -47,20 +46,21 @@ function setBit(handle: KeyHandle, args: Args): Reply {
   const offset = parseBitOffset(args[2]);
   const bit = tryParseInt64(args[3]);
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR bit is not an integer or out of range');
-  const current = getStringBytes(handle);
-  const length = Math.max(current.length, (offset >>> 3) + 1);
-  checkLength(handle, length);
-  const bytes = new Uint8Array(length);
-  bytes.set(current);
-  bytes[offset >>> 3] = withBit(bytes[offset >>> 3] ?? 0, offset, bit === 1);
-  handle.putBytes(bytes);
-  return integerReply(bitAt(current, offset));
+  const index = offset >>> 3;
+  const current = handle.borrowBytes();
+  const oldBit = bitAt(current, offset);
+  // As in Redis, setting a bit to the value that it has is no write.
+  if (oldBit !== bit || index >= current.length) {
+    const bytes = handle.editBytes(index + 1);
+    bytes[index] = withBit(bytes[index] ?? 0, offset, bit === 1);
+  }
+  return integerReply(oldBit);
 }
 
 function countBits(handle: KeyHandle, args: Args): Reply {
   const unit = toKeyword(args[4]);
   if (args.length === 3 || args.length > 5 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
-  const bytes = getStringBytes(handle);
+  const bytes = handle.borrowBytes();
   if (args.length === 2) return integerReply(countOnes(bytes));
   const range = { start: parseInteger(args[2]), end: parseInteger(args[3]) };
   if (unit !== 'bit') return integerReply(countOnes(bytes.subarray(...toHalfOpenRange(range, bytes.length))));
@@ -78,8 +78,8 @@ function findBit(handle: KeyHandle, args: Args): Reply {
   const unit = toKeyword(args[5]);
   if (args.length > 6 || !/^(?:|byte|bit)$/.test(unit)) throw syntaxError();
   const [start, end] = [args[3], args[4]].map((arg) => (arg === undefined ? undefined : parseInteger(arg)));
-  const bytes = handle.as('string')?.bytes;
-  if (bytes === undefined) return integerReply(bit === 0 ? 0 : -1);
+  const bytes = handle.borrowBytes();
+  if (!handle.exists) return integerReply(bit === 0 ? 0 : -1);
   const unitBits = unit === 'bit' ? 1 : 8;
   const length = (bytes.length * 8) / unitBits;
   // Unlike `BITCOUNT`, `BITPOS` clamps both positions before it checks their order.

@@ -7,7 +7,6 @@ import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInt64 } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
 import { bitAt, parseBitOffset, invalidBitOffsetError, withBit } from './bit-commands.ts';
-import { getStringBytes, checkLength } from './string-access.ts';
 
 interface Field {
   readonly isSigned: boolean;
@@ -85,14 +84,12 @@ function parseField(encodingArg: Buffer | undefined, offset: Buffer | undefined)
 }
 
 function applyOperations(handle: KeyHandle, operations: readonly Operation[]): Reply {
-  const current = getStringBytes(handle);
-  const endOffsets = operations.map(({ name, field }) =>
-    name === 'get' ? 0 : Math.ceil((field.offset + field.bits) / 8),
+  const writtenLength = operations.reduce(
+    (length, { name, field }) =>
+      name === 'get' ? length : Math.max(length, Math.ceil((field.offset + field.bits) / 8)),
+    0,
   );
-  const length = Math.max(current.length, ...endOffsets);
-  checkLength(handle, length);
-  const bytes = new Uint8Array(length);
-  bytes.set(current);
+  const bytes = writtenLength === 0 ? handle.borrowBytes() : handle.editBytes(writtenLength);
   const replies = operations.map(({ name, field, value, overflow }) => {
     const oldValue = readNumber(bytes, field);
     if (name === 'get') return integerReply(oldValue);
@@ -103,7 +100,6 @@ function applyOperations(handle: KeyHandle, operations: readonly Operation[]): R
     writeNumber(bytes, field, newValue);
     return integerReply(name === 'incrby' ? newValue : oldValue);
   });
-  if (operations.some(({ name }) => name !== 'get')) handle.putBytes(bytes);
   return arrayReply(replies);
 }
 

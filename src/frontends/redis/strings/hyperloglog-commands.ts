@@ -7,6 +7,8 @@ import type { KeyHandle } from '../engine/key-handle.ts';
 import { integerReply, okReply } from '../protocol/reply.ts';
 import {
   addElement,
+  checkHeader,
+  emptyHyperLogLog,
   encodeRegisters,
   estimateCardinality,
   decodeRegisters,
@@ -19,11 +21,10 @@ export const hyperLogLogCommands: readonly Command[] = [
     'string write fast 2.8.9 denyoom @hyperloglog',
     'Adds elements to a HyperLogLog. Returns 1 if its estimate may have changed.',
     (handle, args) => {
-      const current = handle.as('string')?.bytes;
-      const registers = decodeRegisters(current);
-      let isChanged = current === undefined;
-      for (const element of args.slice(2)) if (addElement(registers, element)) isChanged = true;
-      if (isChanged) handle.putBytes(encodeRegisters(registers));
+      let isChanged = !handle.exists;
+      if (isChanged) handle.putBytes(emptyHyperLogLog);
+      checkHeader(handle.borrowBytes());
+      for (const element of args.slice(2)) if (addElement(handle, element)) isChanged = true;
       return integerReply(isChanged ? 1 : 0);
     },
   ),

@@ -6,11 +6,13 @@
  * seen in the remaining bits. See https://github.com/redis/redis/blob/7.0/src/hyperloglog.c
  */
 
+import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError } from '../protocol/reply.ts';
 
 const registerCount = 2 ** 14;
 /** The maximum value of a register: the longest possible run of zeros, plus one. */
 const rankMax = 64 - 14 + 1;
+const magic = Buffer.from('HYLL');
 const headerBytes = 16;
 const denseBytes = headerBytes + (registerCount * 6) / 8;
 /**
@@ -18,6 +20,7 @@ const denseBytes = headerBytes + (registerCount * 6) / 8;
  * per register.
  */
 const sparseBytesMax = 3_000;
+const sparseRankMax = 32;
 /** The header flag that marks Redis' cached cardinality as stale. */
 const staleCardinalityFlag = 0x80;
 const murmurMultiplier = 0xc6a4a7935bd1e995n;
@@ -25,36 +28,58 @@ const murmurMultiplier = 0xc6a4a7935bd1e995n;
 /** The value of each register: the longest run of zeros seen, plus one. A register is 0 if no element has hashed to it. */
 export type Registers = Uint8Array;
 
+interface Register {
+  readonly index: number;
+  readonly rank: number;
+}
+
+/** Consecutive registers with the same value. */
+interface Run {
+  readonly rank: number;
+  readonly length: number;
+}
+
+const emptyRun: Run = { rank: 0, length: 0 };
+
+/** A HyperLogLog to which nothing has been added. It must not be modified. */
+export const emptyHyperLogLog: Uint8Array = encodeRegisters(new Uint8Array(registerCount));
+
+/** Throws `CommandError` if the bytes are not a HyperLogLog. */
+export function checkHeader(bytes: Uint8Array): void {
+  const isValidLength = isSparse(bytes)
+    ? bytes.length >= headerBytes
+    : bytes[4] === 0 && bytes.length === denseBytes;
+  if (!isValidLength || !magic.every((byte, index) => bytes[index] === byte))
+    throw new CommandError('WRONGTYPE Key is not a valid HyperLogLog string value.');
+}
+
 /** Decodes the registers. Throws `CommandError` if the bytes are not a HyperLogLog. */
 export function decodeRegisters(bytes: Uint8Array | undefined): Registers {
   if (bytes === undefined) return new Uint8Array(registerCount);
-  const isSparse = bytes[4] === 1;
-  const isValidLength = isSparse
-    ? bytes.length >= headerBytes
-    : bytes[4] === 0 && bytes.length === denseBytes;
-  if (!isValidLength || Buffer.from(bytes.subarray(0, 4)).toString('latin1') !== 'HYLL') {
-    throw new CommandError('WRONGTYPE Key is not a valid HyperLogLog string value.');
-  }
-  return isSparse ? decodeSparse(bytes) : decodeDense(bytes);
+  checkHeader(bytes);
+  return isSparse(bytes) ? decodeSparse(bytes) : decodeDense(bytes);
 }
 
 export function encodeRegisters(registers: Registers): Uint8Array {
-  const body = encodeSparse(registers) ?? encodeDense(registers);
-  const isSparse = body.length !== denseBytes - headerBytes;
-  const header = Buffer.from(`HYLL${isSparse ? '\x01' : '\0'}`.padEnd(headerBytes, '\0'), 'latin1');
-  header[headerBytes - 1] = staleCardinalityFlag;
-  return Buffer.concat([header, body]);
+  return encodeSparse(registers) ?? encodeDense(registers);
 }
 
-/** Adds an element; returns whether a register changed. */
-export function addElement(registers: Registers, element: Uint8Array): boolean {
-  const hash = murmurHash64(element);
-  const index = Number(hash & 0x3fffn);
-  const rest = hash >> 14n;
-  let rank = 1;
-  while (rank < rankMax && ((rest >> BigInt(rank - 1)) & 1n) === 0n) rank++;
-  if (rank <= (registers[index] ?? 0)) return false;
-  registers[index] = rank;
+/** Adds an element to the HyperLogLog at a key, without decoding the other registers. Returns whether a register changed. */
+export function addElement(
+  key: Pick<KeyHandle, 'borrowBytes' | 'editBytes' | 'putBytes'>,
+  element: Uint8Array,
+): boolean {
+  const register = hashElement(element);
+  const current = key.borrowBytes();
+  if (isSparse(current)) {
+    const raised = raiseSparse(current, register);
+    if (raised !== undefined) key.putBytes(raised);
+    return raised !== undefined;
+  }
+  if (register.rank <= readDense(current, register.index)) return false;
+  const bytes = key.editBytes();
+  writeDense(bytes, register);
+  invalidateCardinality(bytes);
   return true;
 }
 
@@ -92,21 +117,50 @@ function tau(fraction: number): number {
   return sum / 3;
 }
 
+function hashElement(element: Uint8Array): Register {
+  const hash = murmurHash64(element);
+  let rank = 1;
+  for (let rest = Number(hash >> 14n); rank < rankMax && rest % 2 === 0; rest /= 2) rank++;
+  return { index: Number(hash & 0x3fffn), rank };
+}
+
+function isSparse(bytes: Uint8Array): boolean {
+  return bytes[4] === 1;
+}
+
+/** Allocates a HyperLogLog of `length` bytes, and fills in its header. */
+function allocate(encoding: 'dense' | 'sparse', length: number): Uint8Array {
+  const bytes = new Uint8Array(length);
+  bytes.set(magic);
+  bytes[4] = encoding === 'sparse' ? 1 : 0;
+  invalidateCardinality(bytes);
+  return bytes;
+}
+
+function invalidateCardinality(bytes: Uint8Array): void {
+  bytes[headerBytes - 1] = staleCardinalityFlag;
+}
+
 function decodeDense(bytes: Uint8Array): Registers {
-  return new Uint8Array(registerCount).map((_, index) => {
-    const offset = headerBytes + ((index * 6) >>> 3);
-    return (((bytes[offset] ?? 0) | ((bytes[offset + 1] ?? 0) << 8)) >>> ((index * 6) & 7)) & 63;
-  });
+  return new Uint8Array(registerCount).map((_, index) => readDense(bytes, index));
 }
 
 function encodeDense(registers: Registers): Uint8Array {
-  const body = new Uint8Array(denseBytes - headerBytes);
-  for (const [index, rank] of registers.entries()) {
-    const [offset, shifted] = [(index * 6) >>> 3, rank << ((index * 6) & 7)];
-    body[offset] = (body[offset] ?? 0) | (shifted & 0xff);
-    if (shifted > 0xff) body[offset + 1] = shifted >>> 8;
-  }
-  return body;
+  const bytes = allocate('dense', denseBytes);
+  for (const [index, rank] of registers.entries()) if (rank > 0) writeDense(bytes, { index, rank });
+  return bytes;
+}
+
+function readDense(bytes: Uint8Array, index: number): number {
+  const offset = headerBytes + ((index * 6) >>> 3);
+  return (((bytes[offset] ?? 0) | ((bytes[offset + 1] ?? 0) << 8)) >>> ((index * 6) & 7)) & 63;
+}
+
+function writeDense(bytes: Uint8Array, { index, rank }: Register): void {
+  const offset = headerBytes + ((index * 6) >>> 3);
+  const flippedBits = (readDense(bytes, index) ^ rank) << ((index * 6) & 7);
+  bytes[offset] = (bytes[offset] ?? 0) ^ flippedBits;
+  if (flippedBits > 0xff) bytes[offset + 1] = (bytes[offset + 1] ?? 0) ^ (flippedBits >>> 8);
 }
 
 /**
@@ -118,38 +172,109 @@ function encodeDense(registers: Registers): Uint8Array {
 function decodeSparse(bytes: Uint8Array): Registers {
   const registers = new Uint8Array(registerCount);
   let index = 0;
-  for (let offset = headerBytes; offset < bytes.length; offset++) {
-    const code = bytes[offset] ?? 0;
-    if (code >= 0x80) {
-      const length = (code & 3) + 1;
-      registers.fill(((code >>> 2) & 31) + 1, index, index + length);
-      index += length;
-    } else if (code >= 0x40) {
-      offset++;
-      index += (((code & 63) << 8) | (bytes[offset] ?? 0)) + 1;
-    } else {
-      index += code + 1;
-    }
+  for (let offset = headerBytes; offset < bytes.length; offset = skipRun(bytes, offset)) {
+    const { rank, length } = readRun(bytes, offset);
+    if (rank > 0) registers.fill(rank, index, index + length);
+    index += length;
   }
-  if (index !== registerCount) throw new CommandError('INVALIDOBJ Corrupted HLL object detected');
+  if (index !== registerCount) throw corruptError();
   return registers;
 }
 
-/** Builds the sparse encoding. Returns undefined if a register's value exceeds 32, or the result would exceed `sparseBytesMax`. */
+/** Builds the sparse encoding. Returns undefined if a register exceeds `sparseRankMax`, or the result would exceed `sparseBytesMax`. */
 function encodeSparse(registers: Registers): Uint8Array | undefined {
-  const body: number[] = [];
+  const codes: number[] = [];
   for (let index = 0; index < registerCount;) {
     const rank = registers[index] ?? 0;
-    if (rank > 32 || body.length > sparseBytesMax) return undefined;
     const lengthMax = rank === 0 ? registerCount : 4;
     let length = 1;
     while (length < lengthMax && registers[index + length] === rank) length++;
     index += length;
-    if (rank > 0) body.push(0x80 | ((rank - 1) << 2) | (length - 1));
-    else if (length > 64) body.push(0x40 | ((length - 1) >>> 8), (length - 1) & 0xff);
-    else body.push(length - 1);
+    pushRun(codes, { rank, length });
+    if (rank > sparseRankMax || headerBytes + codes.length > sparseBytesMax) return undefined;
   }
-  return headerBytes + body.length > sparseBytesMax ? undefined : Uint8Array.from(body);
+  const bytes = allocate('sparse', headerBytes + codes.length);
+  bytes.set(codes, headerBytes);
+  return bytes;
+}
+
+/**
+ * Returns a copy of a sparse HyperLogLog in which one register is raised; undefined if it is already as high. Only the register's run and
+ * its two neighbours are encoded again. The copy is dense if the sparse encoding no longer fits.
+ */
+function raiseSparse(bytes: Uint8Array, { index, rank }: Register): Uint8Array | undefined {
+  const { previous, offset, firstIndex } = findRun(bytes, index);
+  const run = readRun(bytes, offset);
+  if (rank <= run.rank) return undefined;
+  const next = skipRun(bytes, offset);
+  const end = Math.min(bytes.length, skipRun(bytes, next));
+  const codes = encodeRuns([
+    previous < offset ? readRun(bytes, previous) : emptyRun,
+    { rank: run.rank, length: index - firstIndex },
+    { rank, length: 1 },
+    { rank: run.rank, length: firstIndex + run.length - index - 1 },
+    next < end ? readRun(bytes, next) : emptyRun,
+  ]);
+  const length = previous + codes.length + bytes.length - end;
+  if (rank > sparseRankMax || length > sparseBytesMax)
+    return encodeDense(decodeSparse(bytes).fill(rank, index, index + 1));
+  const raised = Buffer.concat([bytes.subarray(0, previous), Buffer.from(codes), bytes.subarray(end)]);
+  invalidateCardinality(raised);
+  return raised;
+}
+
+/** Finds the run that holds a register: its offset, that of the run before it (its own for the first run), and its first register. */
+function findRun(bytes: Uint8Array, index: number): Record<'previous' | 'offset' | 'firstIndex', number> {
+  let previous = headerBytes;
+  let firstIndex = 0;
+  for (let offset = headerBytes; offset < bytes.length; offset = skipRun(bytes, offset)) {
+    const length = readRunLength(bytes, offset);
+    if (index < firstIndex + length) return { previous, offset, firstIndex };
+    firstIndex += length;
+    previous = offset;
+  }
+  throw corruptError();
+}
+
+function readRun(bytes: Uint8Array, offset: number): Run {
+  const code = bytes[offset] ?? 0;
+  return { rank: code >= 0x80 ? ((code >>> 2) & 31) + 1 : 0, length: readRunLength(bytes, offset) };
+}
+
+function readRunLength(bytes: Uint8Array, offset: number): number {
+  const code = bytes[offset] ?? 0;
+  if (code >= 0x80) return (code & 3) + 1;
+  return code >= 0x40 ? (((code & 63) << 8) | (bytes[offset + 1] ?? 0)) + 1 : code + 1;
+}
+
+/** Returns the offset of the next run. */
+function skipRun(bytes: Uint8Array, offset: number): number {
+  return offset + ((bytes[offset] ?? 0) >>> 6 === 1 ? 2 : 1);
+}
+
+/** Encodes consecutive runs, and joins neighbours that fit in one code. */
+function encodeRuns(runs: readonly Run[]): number[] {
+  const codes: number[] = [];
+  let pending = emptyRun;
+  for (const run of runs) {
+    if (run.length === 0) continue;
+    const joined = { rank: run.rank, length: pending.length + run.length };
+    const canJoin = run.rank === pending.rank && joined.length <= 4;
+    if (!canJoin) pushRun(codes, pending);
+    pending = canJoin ? joined : run;
+  }
+  pushRun(codes, pending);
+  return codes;
+}
+
+function pushRun(codes: number[], { rank, length }: Run): void {
+  if (rank > 0) codes.push(0x80 | ((rank - 1) << 2) | (length - 1));
+  else if (length > 64) codes.push(0x40 | ((length - 1) >>> 8), (length - 1) & 0xff);
+  else if (length > 0) codes.push(length - 1);
+}
+
+function corruptError(): CommandError {
+  return new CommandError('INVALIDOBJ Corrupted HLL object detected');
 }
 
 /** MurmurHash64A, with the seed of Redis. */

@@ -1,7 +1,7 @@
 /** Reads and writes the string value of a key. */
 
 import type { KeyHandle } from '../engine/key-handle.ts';
-import { CommandError, nullReply, type Reply } from '../protocol/reply.ts';
+import { nullReply, type Reply } from '../protocol/reply.ts';
 
 const emptyBytes = new Uint8Array(0);
 
@@ -20,13 +20,4 @@ export function stringReply(handle: KeyHandle): Reply {
 export function setString(handle: KeyHandle, bytes: Uint8Array = emptyBytes, expiresAtMs = 0): void {
   handle.put({ kind: 'string', bytes, contentType: '' });
   handle.expireAt(expiresAtMs);
-}
-
-/** Throws `CommandError` if a string of this length would be too large. Call it before allocating the string. */
-export function checkLength(handle: KeyHandle, bytes: number): void {
-  if (bytes > handle.valueBytesMax) {
-    throw new CommandError(
-      `ERR string exceeds maximum allowed size (proto-max-bulk-len): ${bytes} of ${handle.valueBytesMax} bytes`,
-    );
-  }
 }

@@ -9,7 +9,6 @@ import { defineCommand, type RedisVersion } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { addFloats, addIntegers, parseInteger, negate, parseInt64 } from '../command/numbers.ts';
 import { CommandError, integerReply, textReply, type Reply } from '../protocol/reply.ts';
-import { getStringBytes, checkLength } from './string-access.ts';
 import type { Int64 } from '../../values/int64.ts';
 
 const zero = Buffer.from('0');
@@ -38,7 +37,7 @@ export const stringEditCommands: readonly Command[] = [
     'append key value',
     'string write fast 2.0.0 denyoom',
     'Appends bytes to a value. Returns the new length.',
-    (handle, args) => writeAt(handle, getStringBytes(handle).length, args[2] ?? emptyBuffer),
+    (handle, args) => writeAt(handle, handle.borrowBytes().length, args[2] ?? emptyBuffer),
   ),
   defineCommand(
     'setrange key offset value',
@@ -47,9 +46,7 @@ export const stringEditCommands: readonly Command[] = [
     (handle, args) => {
       const [offset, bytes = emptyBuffer] = [parseInteger(args[2]), args[3]];
       if (offset < 0) throw new CommandError('ERR offset is out of range');
-      return bytes.length === 0
-        ? integerReply(getStringBytes(handle).length)
-        : writeAt(handle, offset, bytes);
+      return bytes.length === 0 ? integerReply(handle.borrowBytes().length) : writeAt(handle, offset, bytes);
     },
   ),
   defineGetRange(
@@ -59,7 +56,7 @@ export const stringEditCommands: readonly Command[] = [
   ),
   defineGetRange('substr', 'An alias of GETRANGE.', '1.0.0'),
   defineCommand('strlen key', 'string readonly fast 2.2.0', 'Returns the length of a value.', (handle) =>
-    integerReply(getStringBytes(handle).length),
+    integerReply(handle.borrowBytes().length),
   ),
 ];
 
@@ -76,21 +73,16 @@ function defineIncrement(syntax: string, summary: string, parseIncrement: (args:
 }
 
 function writeAt(handle: KeyHandle, offset: number, bytes: Uint8Array): Reply {
-  const current = getStringBytes(handle);
-  const length = Math.max(current.length, offset + bytes.length);
-  checkLength(handle, length);
-  const result = new Uint8Array(length);
-  result.set(current);
+  const result = handle.editBytes(offset + bytes.length);
   result.set(bytes, offset);
-  handle.putBytes(result);
-  return integerReply(length);
+  return integerReply(result.length);
 }
 
 function defineGetRange(name: string, summary: string, since: RedisVersion): Command {
   return defineCommand(`${name} key start end`, `string readonly ${since}`, summary, (handle, args) => {
     const [start, end] = [parseInteger(args[2]), parseInteger(args[3])];
-    const bytes = getStringBytes(handle);
-    return { kind: 'bulk', value: bytes.subarray(...toHalfOpenRange({ start, end }, bytes.length)) };
+    const { length } = handle.borrowBytes();
+    return { kind: 'bulk', value: handle.readBytes(...toHalfOpenRange({ start, end }, length)) };
   });
 }
 
