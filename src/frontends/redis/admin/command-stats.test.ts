@@ -65,5 +65,5 @@ test('tools that ask about saves, latency events and modules get a reply', async
   for (const request of ['LATENCY LATEST', 'LATENCY HISTORY command', 'MODULE LIST']) {
     assert.deepEqual(await call(client, request), [], request);
   }
-  assert.match(String(await call(client, 'MODULE LOAD x')), /^-ERR unknown subcommand/);
+  assert.match(String(await call(client, 'MODULE LOAD x')), /^-ERR .* FUNCTION LOAD/);
 });

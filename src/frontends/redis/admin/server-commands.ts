@@ -105,7 +105,7 @@ export const serverCommands: readonly Command[] = [
     'module LIST',
     'server admin 4.0.0 needs:monitor',
     'Returns an empty list: modules are not supported.',
-    { list: emptyArrayReply },
+    { list: emptyArrayReply, load: refuseModule, loadex: refuseModule },
   ),
   defineCommand(
     'monitor',
@@ -299,4 +299,8 @@ function getSettings(session: Session): Readonly<Record<string, string | number>
     'slowlog-max-len': session.server.history.recent.slowLogMax,
     timeout: 0,
   };
+}
+
+function refuseModule(): never {
+  throw new CommandError('ERR Redis modules are not supported. To run code on the server, use FUNCTION LOAD');
 }

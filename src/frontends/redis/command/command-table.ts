@@ -2,7 +2,7 @@
 
 import { aclCommands } from '../connection/acl-commands.ts';
 import { clientCommands } from '../connection/client-commands.ts';
-import { type Command, extractKeys } from './command.ts';
+import { type Command, extractKeyArguments } from './command.ts';
 import { listCategories, commandDocsReply, commandInfoReply } from './command-description.ts';
 import { toKeyword, formatForError, syntaxError, arityError } from './command-args.ts';
 import { defineCommand } from './define-command.ts';
@@ -21,7 +21,7 @@ import { matchesGlob } from '../../../core/keys/glob.ts';
 import { functionCommands } from '../functions/function-commands.ts';
 import { keyCommands } from '../keys/key-commands.ts';
 import { geoCommands } from '../geo/geo-commands.ts';
-import { findUnsupportedMessage } from './unsupported-commands.ts';
+import { describeModuleAlternative, findUnsupportedMessage } from './unsupported-commands.ts';
 import {
   arrayReply,
   CommandError,
@@ -75,7 +75,7 @@ const commandSubcommands = createDispatcher<Session, Reply>(commandSyntax, {
     ),
   getkeys: (_session, args) =>
     arrayReply(
-      extractKeys(lookupGetKeysTarget(args), args.slice(2)).map((value) => ({ kind: 'bulk', value })),
+      extractKeyArguments(lookupGetKeysTarget(args), args.slice(2)).map((value) => ({ kind: 'bulk', value })),
     ),
   getkeysandflags: (_session, args) => keysAndFlagsReply(lookupGetKeysTarget(args), args.slice(2)),
 });
@@ -180,7 +180,10 @@ function unknownCommandError(args: readonly Buffer[]): CommandError {
     argsPreview += `'${formatForError(arg, 128 - argsPreview.length)}' `;
   }
   const text = `ERR unknown command '${formatForError(args[0], 128)}', with args beginning with: ${argsPreview}`;
-  return new CommandError(text, 'latin1');
+  return new CommandError(
+    text + describeModuleAlternative(formatForError(args[0], 128).toLowerCase()),
+    'latin1',
+  );
 }
 
 /** Looks up the command names that follow `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if no name is given. */

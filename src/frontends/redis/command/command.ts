@@ -7,6 +7,7 @@
  * A call is one invocation of a command. Its `args` are the command name, at index 0, and the arguments.
  */
 
+import { isValidInEveryDatabase } from '../databases/database.ts';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { Permission } from '../../access/permission.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
@@ -218,8 +219,23 @@ export interface Command extends CommandSpec, Partial<Handlers> {
   readonly bypassesMulti?: boolean;
 }
 
-/** Extracts the keys of a call, in argument order. */
-export function extractKeys({ keys }: Pick<Command, 'keys'>, args: readonly Buffer[]): readonly Buffer[] {
+/**
+ * Extracts the keys of a call, in argument order. Libraries also pass data to scripts in `KEYS`. So an entry that is empty or very long
+ * is only an argument, and an undeclared key if the script does use it.
+ */
+export function extractKeys(
+  command: Pick<Command, 'keys' | 'script'>,
+  args: readonly Buffer[],
+): readonly Buffer[] {
+  const keys = extractKeyArguments(command, args);
+  return command.script === undefined ? keys : keys.filter(isValidInEveryDatabase);
+}
+
+/** Extracts the arguments that a command's syntax calls keys. */
+export function extractKeyArguments(
+  { keys }: Pick<Command, 'keys'>,
+  args: readonly Buffer[],
+): readonly Buffer[] {
   if (keys === undefined) return [];
   if (keys.extract !== undefined) return keys.extract(args);
   let last = keys.last < 0 ? args.length + keys.last : keys.last;

@@ -3,7 +3,7 @@
  * each. Clients and proxies use them to route commands, and to tell reads from writes. The store itself finds keys by `Command.keys`.
  */
 
-import { extractKeys, type Command, type KeySpec } from './command.ts';
+import { extractKeyArguments, type Command, type KeySpec } from './command.ts';
 import { toKeyword, type Args } from './command-args.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 
@@ -69,7 +69,7 @@ export function keysAndFlagsReply(command: Command, args: Args): Reply {
     ?.split(', ')
     .map((text) => text.replace(/:.*/, ''));
   return arrayReply(
-    extractKeys(command, args).map((value, index) => {
+    extractKeyArguments(command, args).map((value, index) => {
       const flags = irregularSpecs?.at(index === 0 ? 0 : -1) ?? keyFlagsForCall(command, args);
       return arrayReply([{ kind: 'bulk', value }, flagsReply(flags)]);
     }),

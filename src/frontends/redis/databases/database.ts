@@ -29,13 +29,24 @@ export function toStoredKey({ prefix }: Database, name: Uint8Array): Buffer {
   return prefix.length === 0 && Buffer.isBuffer(name) ? name : Buffer.concat([prefix, name]);
 }
 
+const prefixBytesMax = Math.max(...databases.map(({ prefix }) => prefix.length));
+
+/** Whether a name is neither empty nor too long for a key, whichever database is selected. */
+export function isValidInEveryDatabase({ length }: Uint8Array): boolean {
+  return length > 0 && prefixBytesMax + length <= limits.keyBytesMax;
+}
+
+/** The length of the stored key for a name in the database with this index. */
+export function measureStoredKey(name: Uint8Array, index: number): number {
+  return (databases[index]?.prefix.length ?? 0) + name.length;
+}
+
 /**
  * Throws `CommandError` if a key is too long to be read in the database with this index. The store checks only the keys that an operation
  * declares, so a command that writes to another key must check it.
  */
 export function checkDestinationLength(name: Uint8Array, index: number): void {
-  const byteCount = (databases[index]?.prefix.length ?? 0) + name.length;
-  if (byteCount > limits.keyBytesMax)
+  if (measureStoredKey(name, index) > limits.keyBytesMax)
     throw new CommandError(`KEY_TOO_LARGE the destination exceeds the limit of ${limits.keyBytesMax} bytes`);
 }
 

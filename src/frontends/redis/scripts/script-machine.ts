@@ -5,6 +5,9 @@
 
 import { createHash } from 'node:crypto';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { StoreError } from '../../../core/errors.ts';
+import { limits } from '../../../core/limits.ts';
+import { isValidInEveryDatabase, measureStoredKey } from '../databases/database.ts';
 import { extractKeys, type Command } from '../command/command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
@@ -215,9 +218,22 @@ export class ScriptMachine {
     // Fast path for single-key commands, since a script may run dozens of them.
     const onlyKey = keyIndex === undefined ? undefined : args[keyIndex];
     const firstHandle =
-      onlyKey === undefined ? handle.forKeys(extractKeys(command, args)) : handle.forKey(onlyKey);
+      onlyKey !== undefined && isValidInEveryDatabase(onlyKey)
+        ? handle.forKey(onlyKey)
+        : openKeys(handle, call, extractKeys(command, args));
     return firstHandle.withEvent(event, onKey, args);
   }
+}
+
+/** Like `KeyHandle.forKeys`. Aborts the script for an invalid key that the store has not checked, because it counted as an argument. */
+function openKeys(handle: KeyHandle, call: ScriptCall, keys: readonly Buffer[]): KeyHandle {
+  for (const key of keys) {
+    const length = measureStoredKey(key, handle.database);
+    if (length === 0) throw new StoreError('MISSING_KEY', 'missing key');
+    if (length > limits.keyBytesMax && call.keys.some((entry) => entry.equals(key)))
+      throw new StoreError('KEY_TOO_LARGE', `the key exceeds the limit of ${limits.keyBytesMax} bytes`);
+  }
+  return handle.forKeys(keys);
 }
 
 /** Runs `action`, and converts Lua errors and stack overflows to a `CommandError` for the client. */
