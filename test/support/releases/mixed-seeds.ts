@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 
-import { featureLevels, latestLevel } from '../../../src/core/ring/cluster-level.ts';
+import { featureLevels } from '../../../src/core/ring/cluster-level.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import { runSeed, derivePlan } from '../../../src/sim/plans/run-seed.ts';
@@ -30,8 +30,6 @@ export function upgradePlan(seed: number, scenario: string): SwarmPlan {
  */
 export function consensusPaths({ level }: OtherRelease): readonly string[] {
   const counters = ['steps.done', ...(level >= featureLevels.fastPath ? ['agreement.quick'] : [])];
-  // The simulator tells releases apart by their level.
-  if (level === latestLevel) return counters;
   return counters.map((counter) => `earlier-release ${counter}`);
 }
 
