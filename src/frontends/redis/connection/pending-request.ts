@@ -69,6 +69,8 @@ export class PendingRequest
   args = noArgs;
   /** For an `EXEC` that can wait in the scheduler, its transaction. The session may have opened the next one by the time it runs. */
   transaction: Transaction | undefined = undefined;
+  /** Whether the request may change a key or publish a message. In a transaction, only `EXEC` does. */
+  isWrite = false;
   isRunning = false;
   /** The tracing span; set only while a traced request runs. */
   span: Span | undefined = undefined;
@@ -177,6 +179,7 @@ export class PendingRequest
     this.token = node.partitioner.tokenOf(this.source, this.keyStart, this.keyStart + this.keyLength);
     if (transaction !== undefined) this.kind = requestKinds.queuing;
     else this.kind = access === 'read' ? requestKinds.read : requestKinds.plainWrite;
+    this.isWrite = this.kind.isWrite;
     // A large value is not stored until a later event-loop tick, so the next write could overtake it.
     if (access === 'write' && this.requestBytes <= limits.batchBytesMax) this.lane = 'timestamps';
   }
@@ -247,6 +250,10 @@ export function createPendingRequest(
       token: pending.token,
       lane: pending.lane,
     } = classifyCall(session, { command, args }));
+    pending.isWrite =
+      session.transaction === undefined
+        ? command.flags.includes('write') || command.publishes === true
+        : command.name === 'exec';
     if (pending.kind === requestKinds.exclusive && session.transaction instanceof Transaction) {
       pending.transaction = session.transaction;
       pending.requestBytes += session.transaction.bytes;

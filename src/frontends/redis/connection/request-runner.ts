@@ -75,13 +75,9 @@ export class RequestRunner {
   }
 
   /** Whether `CLIENT PAUSE` delays a request. */
-  #isPaused({ plainAccess, command }: PendingRequest): boolean {
+  #isPaused({ isWrite }: PendingRequest): boolean {
     const { mode } = this.#session.server.pause;
-    if (mode !== 'write') return mode === 'all';
-    if (plainAccess !== undefined) return plainAccess === 'write';
-    // Inside `MULTI`, commands are only queued, so only `EXEC` has to be paused.
-    if (this.#session.transaction !== undefined) return command?.name === 'exec';
-    return command?.flags.includes('write') === true || command?.publishes === true;
+    return mode === 'all' || (mode === 'write' && isWrite);
   }
 
   /** Accepts a request that `mayAccept` allows. */

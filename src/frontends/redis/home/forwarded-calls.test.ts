@@ -192,7 +192,7 @@ test('CLIENT UNBLOCK unblocks a client that waits in another region', async (t) 
 test('a client knows whether anything may have been changed', async (t) => {
   const { us, mode } = await startRegions(t);
   mode.cannedReply = { kind: 'refused', code: 'HOME_AWAY', message: 'cut off' };
-  assert.deepEqual(await sendAll(us, 'SET a 1', 'INCR a'), ['-TRYAGAIN cut off', '-TRYAGAIN cut off']);
+  assert.deepEqual(await sendAll(us, 'SET a 1', 'INCR a'), ['-BUSY cut off', '-BUSY cut off']);
   mode.cannedReply = { kind: 'unknown', message: 'lost' };
   const unknown = '-UNKNOWN outcome unknown: lost';
   assert.deepEqual(await sendAll(us, 'SET a 1', 'BLPOP a 0', 'MULTI', 'SET a 1', 'EXEC'), [
