@@ -7,8 +7,11 @@
  * The layers outlive a change of the cluster record; `switchEpoch` gives them the components of the new epoch.
  */
 
+import { keyBytes } from '../core/record/key-bytes.ts';
 import { featureLevels } from '../core/ring/cluster-level.ts';
 import { AtomicUpdates } from './consensus/atomic-updates.ts';
+import type { KeyIsolation } from './groups/atomic-collect.ts';
+import type { RecordRequests } from './groups/key-migration.ts';
 import { NodeGroups, type NodeGroupsOptions } from './groups/node-groups.ts';
 import type { NodeContext } from './node-context.ts';
 import type { NodeOptions } from './node-options.ts';
@@ -45,18 +48,27 @@ export class RequestPipeline {
     const updates = new AtomicUpdates({ ...commonOptions, coordinator, homes: store.homes });
     this.coordinator = coordinator;
     this.#atomicUpdates = updates;
+    const records: RecordRequests & KeyIsolation = {
+      requests: coordinator,
+      updateRecords: (request) => updates.update(request),
+      supportsTransactions: () => epochState().placement.level >= featureLevels.transactions,
+      storesWriteTimes: () => epochState().placement.level >= featureLevels.lateWrites,
+      isIsolatedPerKey: (key) => {
+        const { kind } = store.homes.getHome(keyBytes(key));
+        return (
+          kind === 'remote' ||
+          kind === 'active-active' ||
+          epochState().nodeContext.siblingKeys.has(keyBytes(key))
+        );
+      },
+      scan: (request) => coordinator.scan(request, () => epochState().merkle),
+      watch: (...args) => keyWatch.watch(...args),
+      wallNow: () => nodeClock.wallNow,
+      pagesOf: (record) => epochState().nodeContext.pages.pagesOf(record),
+    };
     this.groups = new NodeGroups({
       keys: groupKeys,
-      records: {
-        requests: coordinator,
-        updateRecords: (request) => updates.update(request),
-        supportsTransactions: () => epochState().placement.level >= featureLevels.transactions,
-        storesWriteTimes: () => epochState().placement.level >= featureLevels.lateWrites,
-        scan: (request) => coordinator.scan(request, () => epochState().merkle),
-        watch: (...args) => keyWatch.watch(...args),
-        wallNow: () => nodeClock.wallNow,
-        pagesOf: (record) => epochState().nodeContext.pages.pagesOf(record),
-      },
+      records,
       store,
       fileConfig: options.config,
       config: () => epochState().config,

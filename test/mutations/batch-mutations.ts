@@ -6,6 +6,30 @@ const together = 'src/replica/requests/coordinator/coordinator.test.ts';
 
 export const batchMutations: readonly Mutation[] = [
   {
+    name: 'steps-look-twice',
+    guarantee: 'a multi-key read sees all its keys at one moment',
+    file: 'src/replica/groups/atomic-collect.ts',
+    find: 'if (all.length === 1) return',
+    replace: 'if (all.length > 0) return',
+    tests: ['src/replica/transactions/multi-record.test.ts'],
+  },
+  {
+    name: 'busy-keys-are-read-by-a-round',
+    guarantee: 'writers do not starve a multi-key read',
+    file: 'src/replica/groups/atomic-collect.ts',
+    find: 'if (failureCount < failuresBeforeRound) return [];',
+    replace: 'if (failureCount > 0) return [];',
+    tests: ['src/replica/groups/atomic-collect.test.ts'],
+  },
+  {
+    name: 'blocking-pop-tries-keys-in-order',
+    guarantee: 'a blocking pop takes from its first key that has data, whichever read returns first',
+    file: 'src/frontends/redis/blocking/blocked-clients.ts',
+    find: '(this.queues.get(queue) ?? 0) > this.triedKeyIndex',
+    replace: 'false',
+    tests: ['src/frontends/redis/blocking/blocking-across-nodes.test.ts'],
+  },
+  {
     name: 'refetch-has-its-own-message',
     guarantee: 'a record that is fetched again does not compete with other records for the space of a reply',
     file: 'src/replica/peers/rpc/joined-request.ts',

@@ -114,6 +114,11 @@ export class BTree {
     return new BTree(emptyLeaf, source, limits).#withTopLevel(pages, 'end');
   }
 
+  /** Where the tree looks up the pages that it does not hold in memory. */
+  get source(): PageSource {
+    return this.#source;
+  }
+
   /** Number of entries. */
   get length(): number {
     return countEntries(this.root);

@@ -3,34 +3,31 @@
  * not declare all its keys in advance. If it accesses a key that has not been read, all records are read again, and the request is rerun.
  */
 
-import { hasSameValueAs } from '../../core/record/history.ts';
 import { copyKey, keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import type { SnapshotOutcome } from '../node-api.ts';
-import { DelegatingPageLoader, type TreePages } from '../pages/tree-pages.ts';
+import { DelegatingPageLoader, TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { KeyValues, CurrentValue } from '../requests/api/update-request.ts';
-import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
+import {
+  collectAtomically,
+  type CollectedRecord,
+  type CollectOptions,
+  type UnavailableOutcome,
+} from './atomic-collect.ts';
 import { KeyView, type RequestRecords } from './key-mapping.ts';
 import { extractValue, type RecordRequests } from './key-migration.ts';
-
-type UnavailableOutcome = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
-type SuccessfulRead = Exclude<ReadOutcome, UnavailableOutcome>;
 
 export type KeySnapshot = Extract<SnapshotOutcome, { readonly kind: 'read' }> & {
   /** Returns the B+tree pages of a large collection. The collection must be stored in the first record that was read. */
   readonly pagesOf: (value: CurrentValue) => TreePages | undefined;
 };
 
-export interface SnapshotReadOptions {
-  readonly records: Pick<RecordRequests, 'wallNow' | 'pagesOf'>;
+export interface SnapshotReadOptions extends CollectOptions {
+  readonly records: CollectOptions['records'] & Pick<RecordRequests, 'pagesOf'>;
   /** The keys of the records that the request is known to need. The record that holds the request's first key comes first. */
   readonly knownRecordKeys: readonly Uint8Array[];
-  /** Reads one record. If the request may span several records, this function must read from a majority of the replicas. */
-  readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
   readonly timeoutMs: number | undefined;
-  /** Yields to other requests between the batches of a large read. */
-  readonly yieldToEventLoop: (() => Promise<void>) | undefined;
 }
 
 const defaultTimeoutMs = 5_000;
@@ -45,18 +42,17 @@ const tooManyKeysOutcome: UnavailableOutcome = {
 
 export async function readSnapshot(
   request: RequestRecords,
-  { records, knownRecordKeys, read, yieldToEventLoop, timeoutMs = defaultTimeoutMs }: SnapshotReadOptions,
+  options: SnapshotReadOptions,
 ): Promise<KeySnapshot | UnavailableOutcome> {
+  const { records, knownRecordKeys, timeoutMs = defaultTimeoutMs } = options;
   const deadlineMs = records.wallNow() + timeoutMs;
   const recordKeys = new Map<string, Uint8Array>();
   const addRecord = (recordKey: Uint8Array): undefined =>
     void recordKeys.set(keyToString(keyBytes(recordKey)), copyKey(recordKey));
-  const readAll = (): Promise<readonly SuccessfulRead[] | UnavailableOutcome> =>
-    readUntilStable(
-      [...recordKeys.values()],
-      { read, yieldToEventLoop },
-      () => records.wallNow() < deadlineMs,
-    );
+  const readAll = (): ReturnType<typeof collectAtomically> =>
+    recordKeys.size > replicaLimits.snapshotRecordsMax
+      ? Promise.resolve(tooManyKeysOutcome)
+      : collectAtomically([...recordKeys.values()], options, deadlineMs);
   for (const record of knownRecordKeys) {
     addRecord(record);
     if (recordKeys.size > replicaLimits.snapshotRecordsMax) return tooManyKeysOutcome;
@@ -64,18 +60,17 @@ export async function readSnapshot(
   const firstReads = await readAll();
   if ('kind' in firstReads) return firstReads;
   const nowMs = records.wallNow();
-  const createView = (reads: readonly SuccessfulRead[]) => {
+  const createView = (reads: readonly CollectedRecord[]) => {
     const names = [...recordKeys.keys()];
-    const trees = reads.map(({ record }) => records.pagesOf(record));
-    const valuesByName = new Map(
-      reads.map((item, index) => [names[index], extractValue(item, nowMs, trees[index])]),
-    );
+    const opened = reads.map((item) => openRecord(item, records, nowMs));
+    const trees = opened.map(({ pages }) => pages);
+    const valuesByName = new Map(opened.map(({ value }, index) => [names[index], value]));
     const getRecordValue = (recordKey: Uint8Array): CurrentValue | undefined => {
       const name = keyToString(keyBytes(recordKey));
       return valuesByName.has(name) ? valuesByName.get(name) : addRecord(recordKey);
     };
     const { values } = new KeyView(request, getRecordValue, exactTime(nowMs));
-    return { values, trees, pages: DelegatingPageLoader.all(trees.flatMap((item) => item ?? [])) };
+    return { values, trees, pages: DelegatingPageLoader.all(trees.flat()) };
   };
   let view = createView(firstReads);
   let hasRetried = false;
@@ -97,7 +92,7 @@ export async function readSnapshot(
   };
   const keysAfter: KeyValues['keysAfter'] = (after, limit) => view.values.keysAfter?.(after, limit) ?? [];
   const values = Object.assign((key: Uint8Array) => view.values(key), { keysAfter });
-  const { answered = 0, required = 0 } = firstReads[0] ?? {};
+  const { answered = 0, required = 0 } = firstReads.find((item) => item.kind !== 'chosen') ?? {};
   return {
     kind: 'read',
     stored: values,
@@ -106,54 +101,26 @@ export async function readSnapshot(
       loadPages,
       () => view.pages.bytes,
     ),
-    pagesOf: ({ trees }) => trees && view.trees[0]?.within(trees),
+    pagesOf: ({ trees }) => trees && view.trees[0]?.[0]?.within(trees),
     answered,
     required,
   };
 }
 
-/**
- * Reads the records repeatedly until two consecutive passes return the same versions. Those versions were all current at the same moment,
- * between the two passes.
- */
-async function readUntilStable(
-  keys: readonly Uint8Array[],
-  { read, yieldToEventLoop }: Pick<SnapshotReadOptions, 'read' | 'yieldToEventLoop'>,
-  hasTimeLeft: () => boolean,
-): Promise<readonly SuccessfulRead[] | UnavailableOutcome> {
-  if (keys.length > replicaLimits.snapshotRecordsMax) return tooManyKeysOutcome;
-  const readAll = async (): Promise<readonly ReadOutcome[]> => {
-    const outcomes: ReadOutcome[] = [];
-    while (outcomes.length < keys.length) {
-      if (outcomes.length > 0) await yieldToEventLoop?.();
-      const batchKeys = keys.slice(outcomes.length, outcomes.length + replicaLimits.snapshotBatchRecords);
-      const batch = await Promise.all(batchKeys.map(read));
-      outcomes.push(...batch);
-      if (batch.some(({ kind }) => kind === 'unavailable')) break;
-    }
-    return outcomes;
-  };
-  let previous = await readAll();
-  for (;;) {
-    const current = keys.length === 1 ? previous : await readAll();
-    const unavailable = [...previous, ...current].find((item) => item.kind === 'unavailable');
-    if (unavailable !== undefined) return unavailable;
-    if (current.every((item, index) => isUnchanged(previous[index], item)))
-      return current.filter((item) => item.kind !== 'unavailable');
-    if (!hasTimeLeft()) {
-      const message = 'the keys kept changing during the atomic read. Try again later';
-      return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered: 0, required: 0, message };
-    }
-    previous = current;
+/** Returns a record's value at `nowMs`, and the loaders of its B+tree pages. */
+function openRecord(
+  collected: CollectedRecord,
+  records: Pick<RecordRequests, 'pagesOf'>,
+  nowMs: number,
+): { readonly value: CurrentValue | undefined; readonly pages: readonly TreePages[] } {
+  if (collected.kind !== 'chosen') {
+    const pages = records.pagesOf(collected.record);
+    return { value: extractValue(collected, nowMs, pages), pages: pages === undefined ? [] : [pages] };
   }
-}
-
-/** Whether a key is unchanged between two reads. A Paxos round that rewrites the same value does not count as a change. */
-function isUnchanged(previous: ReadOutcome | undefined, current: ReadOutcome): boolean {
-  if (previous === current) return true;
-  if (previous === undefined || previous.kind === 'unavailable' || current.kind === 'unavailable')
-    return false;
-  if (previous.record === undefined || current.record === undefined)
-    return previous.record === current.record;
-  return hasSameValueAs(current.record, previous.record.version.dot);
+  const { value } = collected;
+  if (value === undefined || (value.expiresAtMs !== 0 && value.expiresAtMs <= nowMs))
+    return { value: undefined, pages: [] };
+  // An earlier update of the round may have created this value, so no stored record need correspond to it.
+  const sources = new Set(value.trees?.map(({ source }) => source));
+  return { value, pages: [...sources].filter((source) => source instanceof TreePages) };
 }

@@ -1,0 +1,162 @@
+/**
+ * Collects the values that several records had at one moment (rule T7 in docs/internals/consensus.md).
+ *
+ * Records whose versions are equal in two passes were all current at every moment between the passes (the double collect of Afek et al.
+ * 1993). Writers can starve such a read. So the records that keep changing, the *busy* records, are read atomically between two passes over
+ * the others: one busy record by a majority read, several by a Paxos round that changes nothing (P3). Quiet records are never written.
+ */
+
+import { hasSameValueAs } from '../../core/record/history.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
+import type { CurrentValue } from '../requests/api/update-request.ts';
+import type { RecordRequests } from './key-migration.ts';
+
+export type UnavailableOutcome = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
+type SuccessfulRead = Exclude<ReadOutcome, UnavailableOutcome>;
+
+/** A record's state in the snapshot, from a quorum read or from a Paxos round. */
+export type CollectedRecord =
+  | SuccessfulRead
+  | { readonly kind: 'chosen'; readonly value: CurrentValue | undefined };
+
+export interface KeyIsolation {
+  /** Whether reads of a record are isolated only per key: it keeps siblings, or its versions arrive one by one from another region. */
+  readonly isIsolatedPerKey?: (recordKey: Uint8Array) => boolean;
+}
+
+export interface CollectOptions {
+  readonly records: Pick<RecordRequests, 'wallNow' | 'updateRecords'> & KeyIsolation;
+  /** Reads one record. If the request may span several records, this function must read from a majority of the replicas. */
+  readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
+  /** Yields to other requests between the batches of a large read. */
+  readonly yieldToEventLoop: (() => Promise<void>) | undefined;
+}
+
+/** A round costs an fsync and delays writers, so it runs only after this many passes have found changes. */
+const failuresBeforeRound = 2;
+/** After this many, the changes are spread over too many records to find them one by one. The round then takes all that are under consensus. */
+const failuresBeforeFullRound = 5;
+/** After this many, changes are ignored in records for which only per-key isolation is guaranteed. No round can read such records. */
+const failuresBeforePerKey = 8;
+/** A round puts its keys under consensus. So it takes keys with plain writes only once this share of the timeout has passed. */
+const plainKeyTimeoutShare = 0.2;
+
+const keptChangingOutcome: UnavailableOutcome = {
+  kind: 'unavailable',
+  code: 'QUORUM_NOT_MET',
+  answered: 0,
+  required: 0,
+  message: 'the keys kept changing during the atomic read. Try again later',
+};
+
+interface TrackedRecord {
+  readonly key: Uint8Array;
+  /** The latest quorum read, and whether it found another value than the read before it. */
+  read: SuccessfulRead | undefined;
+  hasChanged: boolean;
+}
+
+/** Resolves to the state of each record, in order. `deadlineMs` is in wall-clock time. */
+export async function collectAtomically(
+  keys: readonly Uint8Array[],
+  options: CollectOptions,
+  deadlineMs: number,
+): Promise<readonly CollectedRecord[] | UnavailableOutcome> {
+  const { records } = options;
+  const startedAtMs = records.wallNow();
+  const all = keys.map((key): TrackedRecord => ({ key, read: undefined, hasChanged: false }));
+  const firstFailure = await readPass(all, options);
+  if (firstFailure !== undefined) return firstFailure;
+  if (all.length === 1) return all.flatMap(({ read }) => read ?? []);
+  let busy: readonly TrackedRecord[] = [];
+  for (let failureCount = 1; ; failureCount++) {
+    const busyStates = await readAtomically(busy, options);
+    const quiet = all.filter((record) => !busyStates.has(record));
+    const failure = await readPass(quiet, options);
+    if (failure !== undefined) return failure;
+    const isIgnored = (key: Uint8Array): boolean =>
+      failureCount > failuresBeforePerKey && records.isIsolatedPerKey?.(key) === true;
+    const changed = quiet.filter(({ key, hasChanged }) => hasChanged && !isIgnored(key));
+    if (changed.length === 0) return all.flatMap((record) => busyStates.get(record) ?? record.read ?? []);
+    const nowMs = records.wallNow();
+    if (nowMs >= deadlineMs) return keptChangingOutcome;
+    busy = [...busyStates.keys(), ...changed];
+    if (busy.length === 1) continue;
+    const takesPlainKeys = nowMs - startedAtMs >= plainKeyTimeoutShare * (deadlineMs - startedAtMs);
+    const candidates = chooseRoundRecords({ all, busy, failureCount, takesPlainKeys });
+    busy = candidates.filter(({ key }) => records.isIsolatedPerKey?.(key) !== true);
+  }
+}
+
+function chooseRoundRecords(progress: {
+  readonly all: readonly TrackedRecord[];
+  readonly busy: readonly TrackedRecord[];
+  readonly failureCount: number;
+  readonly takesPlainKeys: boolean;
+}): readonly TrackedRecord[] {
+  const { all, busy, failureCount, takesPlainKeys } = progress;
+  if (failureCount < failuresBeforeRound) return [];
+  const chosen = takesPlainKeys ? busy : busy.filter(isUnderConsensus);
+  const isFullRound =
+    failureCount >= failuresBeforeFullRound &&
+    chosen.length > 1 &&
+    all.length <= replicaLimits.recordsPerTransaction;
+  return isFullRound ? [...new Set([...chosen, ...all.filter(isUnderConsensus)])] : chosen;
+}
+
+function isUnderConsensus({ read }: TrackedRecord): boolean {
+  return read?.record?.isConsensus === true;
+}
+
+/** Reads the records at one moment. If that fails, the result is empty, so the next pass reads them like the others. */
+async function readAtomically(
+  busy: readonly TrackedRecord[],
+  { records, read }: CollectOptions,
+): Promise<ReadonlyMap<TrackedRecord, CollectedRecord>> {
+  const [first, ...others] = busy;
+  if (first === undefined || busy.length > replicaLimits.recordsPerTransaction) return new Map();
+  if (others.length === 0) {
+    const outcome = await read(first.key);
+    return new Map(outcome.kind === 'unavailable' ? [] : [[first, outcome]]);
+  }
+  const outcome = await records.updateRecords({
+    key: first.key,
+    keys: others.map(({ key }) => key),
+    decide: (getValue) => ({
+      mutations: [],
+      result: busy.map((record) => [record, { kind: 'chosen', value: getValue(record.key) }] as const),
+    }),
+  });
+  return new Map(outcome.kind === 'done' ? outcome.result : []);
+}
+
+/** Reads each record once, and compares it with its previous read. Resolves to the first failure, if any. */
+async function readPass(
+  tracked: readonly TrackedRecord[],
+  { read, yieldToEventLoop }: CollectOptions,
+): Promise<UnavailableOutcome | undefined> {
+  const readOne = async (record: TrackedRecord): Promise<UnavailableOutcome | undefined> => {
+    const outcome = await read(record.key);
+    if (outcome.kind === 'unavailable') return outcome;
+    record.hasChanged = record.read !== undefined && !hasSameValue(record.read, outcome);
+    record.read = outcome;
+    return undefined;
+  };
+  for (let start = 0; start < tracked.length; start += replicaLimits.snapshotBatchRecords) {
+    if (start > 0) await yieldToEventLoop?.();
+    const failures = await Promise.all(
+      tracked.slice(start, start + replicaLimits.snapshotBatchRecords).map(readOne),
+    );
+    const failure = failures.find((item) => item !== undefined);
+    if (failure !== undefined) return failure;
+  }
+  return undefined;
+}
+
+/** A Paxos round that rewrites the same value does not count as a change. */
+function hasSameValue(previous: SuccessfulRead, current: SuccessfulRead): boolean {
+  if (previous.record === undefined || current.record === undefined)
+    return previous.record === current.record;
+  return hasSameValueAs(current.record, previous.record.version.dot);
+}
