@@ -39,6 +39,12 @@ const markScript = `for _, key in ipairs(KEYS) do
   redis.pcall('EXPIRE', key, ARGV[2])
 end`;
 
+/** Reads like the read-only transaction. If its text names a write command, it runs as an update that changes nothing. */
+const readScript = `local marks = {}
+for index, key in ipairs(KEYS) do marks[index] = redis.call('HKEYS', key) end
+return marks`;
+const readScripts = [undefined, readScript, `${readScript} -- 'HSET'`];
+
 export class MarkerWorkload {
   readonly transactions: MarkerTransaction[] = [];
   readonly reads: MarkerRead[] = [];
@@ -86,7 +92,12 @@ export class MarkerWorkload {
   }
 
   async #read(keys: readonly string[], { isSettled }: Pick<MarkerRead, 'isSettled'>): Promise<boolean> {
-    const reply = await this.#cluster.sendRedis([['MULTI'], ...keys.map((key) => ['HKEYS', key]), ['EXEC']]);
+    const script = isSettled ? undefined : readScripts[this.reads.length % readScripts.length];
+    const reply = await this.#cluster.sendRedis(
+      script === undefined
+        ? [['MULTI'], ...keys.map((key) => ['HKEYS', key]), ['EXEC']]
+        : [['EVAL', script, String(keys.length), ...keys]],
+    );
     const lists: readonly unknown[] = Array.isArray(reply) ? reply : [];
     if (lists.length === 0 || !lists.every((list) => Array.isArray(list))) return false;
     const marks = new Map(keys.map((key, index) => [key, new Set(lists[index]?.map(Number))]));

@@ -38,6 +38,7 @@ import { groupCommands } from '../streams/group-commands.ts';
 import { streamReadCommands } from '../streams/read-commands.ts';
 import { streamCommands } from '../streams/stream-commands.ts';
 import { scriptCommands } from '../scripts/script-commands.ts';
+import { createSourceClassifier } from '../scripts/trial-reads.ts';
 import { ScriptRunner } from '../scripts/script-runner.ts';
 import { sentinelCommands } from '../sentinel/sentinel-commands.ts';
 import { serverCommands } from '../admin/server-commands.ts';
@@ -91,6 +92,7 @@ const introspectionCommand: Command = defineCommand(
 );
 
 const scriptRunner = new ScriptRunner((args) => lookupCommand(args));
+const namesOnlyReads = createSourceClassifier((name) => commandsByName.get(name));
 
 /** Preloads the Lua engine, so that the first script does not wait a few hundred milliseconds for it to load. */
 export function preloadLua(): void {
@@ -134,8 +136,8 @@ export const commands: readonly Command[] = [
   ...serverCommands,
   ...clusterCommands,
   ...sentinelCommands,
-  ...scriptCommands(scriptRunner),
-  ...functionCommands(scriptRunner),
+  ...scriptCommands(scriptRunner, namesOnlyReads),
+  ...functionCommands(scriptRunner, namesOnlyReads),
   introspectionCommand,
 ];
 

@@ -195,6 +195,8 @@ export interface Command extends CommandSpec, Partial<Handlers> {
   readonly isIdempotent?: (args: readonly Buffer[]) => boolean;
   /** Whether this call is read-only, although the command can write. */
   readonly isReadOnly?: (args: readonly Buffer[]) => boolean;
+  /** Whether this call runs a script that will probably only read (scripts/trial-reads.ts). */
+  readonly seemsReadOnly?: (args: readonly Buffer[]) => boolean;
   /** Whether the command changes only the expiry of its key. */
   readonly changesOnlyExpiry?: boolean;
   /**

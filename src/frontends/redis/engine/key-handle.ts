@@ -54,6 +54,8 @@ export interface OperationContext {
   readonly valueCache?: DecodedValueCache | undefined;
   /** The `Session.returnedMessages` of the client whose request is running. A batch runs the requests of several clients. */
   returnedMessages?: ChannelMessage[] | undefined;
+  /** Called before a script runs a write command. It aborts a trial read (scripts/trial-reads.ts). */
+  beforeWrite?: () => void;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
   /** Returns the handle of another key. Absent in a single-key operation; `KeyHandle.forKey` then returns the same handle for every key. */

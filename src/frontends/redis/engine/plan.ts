@@ -8,6 +8,7 @@ import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
 import { toBinaryText } from '../../values/text-codec.ts';
 import { extractKeys, type Handlers, type Call } from '../command/command.ts';
 import { CommandError, crossSlotError } from '../protocol/reply.ts';
+import { deservesTrialRead } from '../scripts/trial-reads.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { crossGroupError } from './operation-handles.ts';
 
@@ -40,6 +41,8 @@ export interface OperationPlan {
   readonly queueName?: string | undefined;
   /** Whether the operation is a merge of pipelined requests (pipeline/run-merge.ts). */
   readonly isMerge?: boolean | undefined;
+  /** Whether an update is first tried as a read (scripts/trial-reads.ts). */
+  readonly hasTrialRead?: boolean;
 }
 
 /**
@@ -72,6 +75,8 @@ export function planCall(
   const group = key && command.batchesByGroup && session.node.groupOf(session.toStoredKey(key));
   const queueName = group && groupQueueName(session, group);
   const isReadOnly = command.flags.includes('readonly') || command.isReadOnly?.(args) === true;
+  if (!isReadOnly && deservesTrialRead(session, [call], keys))
+    return { kind: 'update', keys, hasTrialRead: true };
   return { ...planOperation(session, keys, isReadOnly ? 'read' : 'update'), queueName };
 }
 
@@ -161,6 +166,7 @@ export function planTransaction(
     return {
       ...planOperation(session, keys, isReadOnly ? 'read' : 'update'),
       queueName: group && groupQueueName(session, group),
+      hasTrialRead: !isReadOnly && !isWatching && deservesTrialRead(session, calls, keys),
     };
   }
   if (isWatching) throw crossGroupError(keys);

@@ -21,6 +21,7 @@ import { operationClock } from '../engine/time-sliced-operation.ts';
 import { createScriptCall, splitKeysAndArgs, createScriptHandler } from '../scripts/script-calls.ts';
 import type { ScriptCall } from '../scripts/script-machine.ts';
 import type { RunningScript, ScriptRunner } from '../scripts/script-runner.ts';
+import type { SourceClassifier } from '../scripts/trial-reads.ts';
 import type { DatabaseContext, Session } from '../session.ts';
 import { parseLibraryDump, dumpLibraries } from './library-dump.ts';
 import { loadLibrary } from './load-library.ts';
@@ -39,7 +40,7 @@ const functionSyntax =
   'LOAD [REPLACE] function-code | DELETE library-name | FLUSH [ASYNC | SYNC] | LIST [LIBRARYNAME pattern] [WITHCODE] | STATS | ' +
   'KILL | DUMP | RESTORE serialized-value [FLUSH | APPEND | REPLACE]';
 
-export function functionCommands(runner: ScriptRunner): readonly Command[] {
+export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceClassifier): readonly Command[] {
   /** The library cache of each node. One process may host several nodes, as in a simulation. */
   const storesByNode = new WeakMap<NodeApi, LibraryStore>();
   const getLibraryStore = ({ node }: Session): LibraryStore => {
@@ -77,6 +78,10 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
         isPipelineBarrier: () => true,
         prepare,
         isReadOnly: (args) => resolveFunction(args)?.script.isReadOnly === true,
+        seemsReadOnly: (args) => {
+          const target = resolveFunction(args);
+          return target !== undefined && namesOnlyReads(target.script.source);
+        },
         script: createScriptHandler(runner, parseCall),
       },
     );

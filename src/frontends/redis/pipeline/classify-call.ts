@@ -3,6 +3,7 @@
 import type { Token } from '../../../core/ring/token.ts';
 import { extractKeys, type Call } from '../command/command.ts';
 import { CommandError } from '../protocol/reply.ts';
+import { deservesTrialRead } from '../scripts/trial-reads.ts';
 import type { Session } from '../session.ts';
 import { requestKinds, type OrderedRequest, type RequestKind } from './order-rules.ts';
 
@@ -49,7 +50,9 @@ function classifyByKeys(session: Session, call: Call): CallOrder {
   const [key, secondKey] = keyIndex === undefined ? extractKeys(command, args) : [args[keyIndex]];
   const group = key && batchesByGroup && node.groupOf(session.toStoredKey(key));
   if (group !== undefined) {
-    const lane = batchesByGroup?.(args) === true ? 'group queue' : undefined;
+    const isQueued =
+      batchesByGroup?.(args) === true && !deservesTrialRead(session, [call], extractKeys(command, args));
+    const lane = isQueued ? 'group queue' : undefined;
     return { kind: requestKinds.exclusive, token: node.partitioner.tokenOf(group), lane };
   }
   if (key === undefined || secondKey !== undefined || command.isPipelineBarrier?.(args) === true) {

@@ -8,6 +8,7 @@ import { runPlanned } from '../engine/run-call.ts';
 import { errorToReply, isRefusal, toRefusalReply } from '../engine/store-replies.ts';
 import { OperationMeter, type MeteredRequest } from '../memory/operation-meter.ts';
 import { arrayReply, errorReply, nullReply, type Reply } from '../protocol/reply.ts';
+import { deservesTrialRead } from '../scripts/trial-reads.ts';
 import type { Session } from '../session.ts';
 import { createOperationBody } from '../transactions/transaction.ts';
 import { routeUpdate } from '../workers/update-router.ts';
@@ -47,7 +48,12 @@ export async function runMergedCalls(
   request: MeteredRequest | undefined,
 ): Promise<Reply> {
   const keys = distinct(calls.flatMap(({ command, args }) => extractKeys(command, args)));
-  const plan = { kind: 'update', keys, isMerge: true } as const;
+  const plan = {
+    kind: 'update',
+    keys,
+    isMerge: true,
+    hasTrialRead: deservesTrialRead(session, calls, keys),
+  } as const;
   const runHere = (): Promise<Reply> =>
     runPlanned(
       session,

@@ -23,6 +23,7 @@ import { readScripts, deleteScripts, storeScript } from './stored-scripts.ts';
 import { createScriptCall, splitKeysAndArgs, createScriptHandler } from './script-calls.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
+import type { SourceClassifier } from './trial-reads.ts';
 import { createDispatcher, type SubcommandDispatcher } from '../command/subcommands.ts';
 
 const emptyBuffer = Buffer.alloc(0);
@@ -33,7 +34,7 @@ const evalShaSummary =
   'Runs a script by its SHA-1. The script must be cached on this node, or stored by SCRIPT LOAD.';
 const scriptSyntax = 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL';
 
-export function scriptCommands(runner: ScriptRunner): readonly Command[] {
+export function scriptCommands(runner: ScriptRunner, namesOnlyReads: SourceClassifier): readonly Command[] {
   const cache = new ScriptCache();
   const subcommands = createScriptSubcommands(cache, runner);
   /** The calls for which the stored scripts could not be read. They get `NOSCRIPT`, so that the client resends the script. */
@@ -84,6 +85,10 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       // A read-only script is not batched with scripts that write.
       batchesByGroup: (argv) => !isUncached(argv) && !isReadOnlyCall(argv),
       isReadOnly: isReadOnlyCall,
+      seemsReadOnly: ([, text]) =>
+        namesOnlyReads(
+          (name.startsWith('evalsha') ? cache.find(toKeyword(text))?.source : text) ?? emptyBuffer,
+        ),
       // If the script is not cached, run the call alone: otherwise the next pipelined request would overtake it while the script is
       // fetched.
       isPipelineBarrier: isUncached,

@@ -211,6 +211,7 @@ export class ScriptMachine {
     if (call.isReadOnly && isWrite) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
+    if (isWrite) handle.operation.beforeWrite?.();
     if (handle.operation.isMonitored === true) handle.outbox.addMonitorLine({ command, args });
     const { keyless, onKey, event, keyIndex } = command;
     if (keyless !== undefined) return keyless(handle, args);
