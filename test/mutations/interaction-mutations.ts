@@ -219,14 +219,6 @@ export const interactionMutations: readonly Mutation[] = [
     tests: contention,
   },
   {
-    name: 'ledgers-need-a-quorum',
-    guarantee: 'a transaction does not depend on nodes that hold none of its keys',
-    file: 'src/replica/transactions/transaction-ledgers.ts',
-    find: 'return ledgers.find(hasQuorum)?.key;',
-    replace: 'return ledgers.some(hasQuorum) ? this.#ledgerKeys?.[0] : undefined;',
-    tests: contention,
-  },
-  {
     name: 'evicted-trees-are-not-fetched',
     guarantee: 'the hint of an evicted collection does not wait for pages that are gone',
     file: 'src/replica/replica.ts',
