@@ -2,7 +2,23 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countedCases, countWaits } from '../support/sim/pipeline-latency.ts';
+import { countedCases, countWaits, measureMs, timedCases } from '../support/sim/pipeline-latency.ts';
+
+for (const [name, msMax] of [
+  ['20 × (`LPUSH`, `LTRIM`)', 11],
+  ['20 two-key scripts', 11],
+  ['20 one-key `MULTI`s', 11],
+  ['20 × (one-key script, `GET`, `SET`), all on different keys', 11],
+  ['20 × (`SET`, `EXPIRE`)', 6],
+  ['20 × (`INCR`, `TTL`)', 6],
+  ['20 `MGET`s', 3],
+  ['1,000 two-key scripts a second, p99', 20],
+] as const) {
+  test(`${name}: at most ${msMax} ms`, async () => {
+    const ms = await measureMs(timedCases[name]);
+    assert.ok(ms <= msMax, `${ms} ms`);
+  });
+}
 
 for (const [name, roundTripsMax, syncsMax] of [
   ['`BRPOP` of five lists, with an element in the last', 2, 1],
