@@ -17,11 +17,9 @@
  *   npm run compare                                       the bare server: the least that Node.js does for a request
  */
 
-import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
 import { Redis } from 'ioredis';
@@ -39,7 +37,7 @@ import { LoaderPool } from './suite/loader-pool.ts';
 import { counts, gets, puts } from './suite/mix.ts';
 import type { Run } from './suite/results.ts';
 import { measureJobs } from './suite/sections/queues.ts';
-import { round, computeSpread } from './suite/spread.ts';
+import { installVersion, printComparison, type Runs } from './suite/other-version.ts';
 import { groups, startVersion } from './suite/store-cluster.ts';
 import { startRegions } from './suite/two-regions.ts';
 
@@ -134,22 +132,8 @@ const chosen = new Set(
   ),
 );
 
-/** The runs of one load on this checkout and on the other server, in pairs of the same round. */
-type Runs = Record<'fresh' | 'old', readonly Run[]>;
-
 const bare = 'bare';
 const here = join(import.meta.dirname, '..');
-
-/** Clones this repository at a commit, and installs its packages. */
-function install(commit: string, folder: string): void {
-  const run = (program: string, ...words: string[]): void => {
-    execFileSync(program, words, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
-  };
-  run('git', 'clone', '--quiet', '--no-checkout', here, '.');
-  run('git', 'checkout', '--quiet', commit);
-  run('npm', 'ci', '--ignore-scripts', '--no-audit', '--no-fund');
-  run('node', 'scripts/link-runtime.mjs');
-}
 
 async function compare(
   bench: MeasureContext,
@@ -206,26 +190,6 @@ async function fillSessions({ server }: RunningContestant): Promise<void> {
   client.disconnect();
 }
 
-function report(name: string, { fresh, old }: Runs): void {
-  const ratio = (of: (run: Run) => number | null): string => {
-    const ratios = fresh.map((run, index) => (of(run) ?? Number.NaN) / (of(old[index] ?? run) ?? Number.NaN));
-    const { min = 0, median = 0, max = 0 } = computeSpread(ratios) ?? {};
-    return `${round(median, 3)} (${round(min, 3)} to ${round(max, 3)})`.padEnd(24);
-  };
-  const typical = (runs: readonly Run[]): string => {
-    const perSecond = computeSpread(runs.map((run) => run.operationsPerSecond))?.median ?? 0;
-    const cpuMicros = computeSpread(runs.map((run) => run.serverCpuMsPer1000))?.median ?? 0;
-    const failed = runs
-      .flatMap(({ problems }) => Object.values(problems))
-      .reduce((sum, count) => sum + count, 0);
-    return `${Math.round(perSecond)}/s at ${round(cpuMicros, 1)} µs${failed > 0 ? `, ${failed} failed` : ''}`;
-  };
-  process.stdout.write(
-    `${name.padEnd(38)} this/other ${ratio((run) => run.operationsPerSecond)} ` +
-      `CPU ${ratio((run) => run.serverCpuMsPer1000)} this ${typical(fresh)}, other ${typical(old)}\n`,
-  );
-}
-
 const [version] = positionals;
 if (version === undefined || values.help) {
   process.stdout.write(
@@ -243,24 +207,21 @@ try {
     profile: { repeats: 0 },
     say: () => undefined,
   };
-  const isFolder = existsSync(join(version, 'src/cli/main.ts'));
-  if (!isFolder && version !== bare) install(version, folder);
-  const startStore = (checkout: string) => (): Promise<RunningServer> => {
-    const program = resolve(checkout, 'src/cli/main.ts');
+  const startStore = (program: string) => (): Promise<RunningServer> => {
     if (values.regions) return startRegions(program, sessionPrefix, 'any');
     return startVersion(program, { nodes: 3, settings: values.changes ? { groups } : {} });
   };
-  const startOther = version === bare ? startBareServer : startStore(isFolder ? version : folder);
+  const startOther = version === bare ? startBareServer : startStore(installVersion(version, folder));
   const pooled = new Map<string, Runs>();
   for (let left = Number(values.starts); left > 0; left--) {
     const add = (name: string, runs: Runs): void => {
       const { fresh = [], old = [] } = pooled.get(name) ?? {};
       const all = { fresh: [...fresh, ...runs.fresh], old: [...old, ...runs.old] };
       pooled.set(name, all);
-      if (left === 1) report(name, all);
+      if (left === 1) printComparison(name, all);
     };
     const servers = [
-      { ...storeHttp, id: 'this', server: await started.start(startStore(here)) },
+      { ...storeHttp, id: 'this', server: await started.start(startStore(installVersion(here, folder))) },
       { ...storeHttp, id: 'other', server: await started.start(startOther) },
     ];
     for (const server of servers) {

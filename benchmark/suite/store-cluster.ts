@@ -28,7 +28,11 @@ export interface RunningStore extends RunningServer {
 
 /** Starts a cluster of `nodes` nodes, and waits until it has settled. With three or more nodes, N = 3 and R = W = 2. */
 export async function startStore(nodes: number, settings: object = { groups }): Promise<RunningStore> {
-  const server = await startVersion(mainPath(), { nodes, settings });
+  return await awaitSettled(await startVersion(mainPath(), { nodes, settings }));
+}
+
+/** Waits until all nodes have settled. If they don't, stops them and throws. */
+export async function awaitSettled<Server extends RunningServer>(server: Server): Promise<Server> {
   const areSettled = async (): Promise<boolean> =>
     (await Promise.all(server.urls.map(isSettled))).every(Boolean);
   if (await waitUntil(areSettled, { timeoutMs: settledWithinMs })) return server;

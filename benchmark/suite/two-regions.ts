@@ -23,15 +23,18 @@ export async function startRegions(
   program: string,
   prefix: string,
   home: 'us' | 'any',
+  sharedSettings: object = {},
 ): Promise<RunningRegions> {
   const run = async ({ cluster }: RunningStore, ...words: string[]): Promise<string> =>
     (await promisify(execFile)(process.execPath, [program, ...words, ...cluster.local.cliArgs])).stdout;
   const nodes = (await findFreePorts(3)).map((port, at) => ({ id: `u${at + 1}`, addr: `127.0.0.1:${port}` }));
-  const us = await startVersion(program, { nodes: 3, settings: { nodes } });
-  const eu = await startVersion(program, { nodes: 3 }).catch(async (error: unknown) => {
-    await us.stop();
-    throw error;
-  });
+  const us = await startVersion(program, { nodes: 3, settings: { ...sharedSettings, nodes } });
+  const eu = await startVersion(program, { nodes: 3, settings: sharedSettings }).catch(
+    async (error: unknown) => {
+      await us.stop();
+      throw error;
+    },
+  );
   const stop = async (): Promise<void> => void (await Promise.all([eu.stop(), us.stop()]));
   const moveKeys: RunningRegions['moveKeys'] = async (from, to) => {
     const region = from === 'eu' ? eu : us;
