@@ -11,6 +11,7 @@ import { chargeReply, meterReply } from '../memory/reply-builder.ts';
 import { Outbox } from '../pubsub/outbox.ts';
 import { planCall, planOperation, type Plan, type OperationPlan } from './plan.ts';
 import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
+import { runWithTrialRead } from '../scripts/trial-reads.ts';
 import type { Session } from '../session.ts';
 import { UndeclaredKeyError } from './operation-handles.ts';
 import { enqueueUpdate, isQueueBusy } from './operation-queues.ts';
@@ -159,6 +160,10 @@ export function runPlanned(
   work: OperationBody,
   meter: OperationMeter,
 ): Promise<Reply> {
+  if (plan.hasTrialRead === true)
+    return runWithTrialRead(session, work, (kind, body) =>
+      runPlanned(session, { ...plan, kind, hasTrialRead: false }, body, meter),
+    );
   const meteredWork: OperationBody = (handle) => {
     handle.operation.returnedMessages = session.returnedMessages;
     return meter.begin(handle, work);
