@@ -106,4 +106,20 @@ export const pipelineMutations: readonly Mutation[] = [
     replace: 'if (false)',
     tests: merges,
   },
+  {
+    name: 'simulator-finds-early-scripts',
+    guarantee: 'the simulator sees a script overtake an earlier write of its connection',
+    file: 'src/frontends/redis/pipeline/classify-call.ts',
+    find: 'return requestKinds.orderedWrite;',
+    replace: 'return script === undefined ? requestKinds.orderedWrite : requestKinds.update;',
+    tests: ['src/sim/scenarios/pipelines.test.ts'],
+  },
+  {
+    name: 'simulator-finds-failing-large-reads',
+    guarantee: 'the simulator sees reads fail on a healthy cluster while large values are rewritten',
+    file: 'src/replica/peers/rpc/joined-request.ts',
+    find: "if (kind === 'get') return request.isJoinable === true;",
+    replace: "if (kind === 'get') return true;",
+    tests: ['src/sim/scenarios/pipelines.test.ts'],
+  },
 ];

@@ -41,12 +41,24 @@ const expectations: readonly Expectation[] = [
   ],
 ];
 
+/** The pipeline scenarios choose their own cluster and workload. */
+const pipelineExpectations: readonly Expectation[] = [
+  ...[3, 5].flatMap((count) =>
+    [1, 2].map((workers): Expectation => [
+      `${count} nodes of ${workers} workers`,
+      (plan) => plan.workers === workers && plan.nodes === count * workers,
+    ]),
+  ),
+  ['values of 200 KB', ({ workload }) => workload.valueBytesMax === 200_000],
+];
+
 const plans = Array.from({ length: 12_000 }, (_, seed) => derivePlan(seed));
 const byScenario = groupBy(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
-  test(`seeds draw ${name} with 1 to 20 nodes, workers, sloppy and strict, W=1, caches and mixed writes`, () => {
-    const missing = expectations.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
+  test(`seeds draw ${name} with every kind of cluster and workload that it supports`, () => {
+    const expected = name.endsWith('pipelines') ? pipelineExpectations : expectations;
+    const missing = expected.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
     assert.deepEqual(
       missing.map(([what]) => what),
       [],

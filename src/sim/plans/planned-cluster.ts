@@ -26,11 +26,14 @@ export function createPlannedCluster(
     siblings = [siblingPrefix],
     namePrefix = 'n',
     network,
+    hasTinyPages = true,
   }: Pick<NodeConfig, 'groups' | 'caches' | 'siblings'> & {
     /** The prefix of the node names. */
     readonly namePrefix?: string;
     /** An existing cluster's network to share, so that the two clusters can be linked as regions. */
     readonly network?: SimNetwork;
+    /** Whether B+trees use `tinyPageLimits`, or pages of the real size. */
+    readonly hasTinyPages?: boolean;
   } = {},
 ): SimCluster {
   const members = Array.from({ length: plan.nodes }, (_, index) =>
@@ -65,7 +68,7 @@ export function createPlannedCluster(
       groups,
       ...(caches === undefined ? {} : { caches }),
       ...(startsAtFirstLevel ? { foundingLevel: firstLevel } : {}),
-      pageLimits: tinyPageLimits,
+      ...(hasTinyPages ? { pageLimits: tinyPageLimits } : {}),
     },
     openStore,
     conditions: plan.conditions,

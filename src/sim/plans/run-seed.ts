@@ -41,7 +41,10 @@ export interface SeedOptions {
 export function derivePlan(seed: number, scenario?: string): SwarmPlan {
   const random = new SimRandom(seed);
   const basePlan = drawPlan(random.fork('plan'));
-  return (scenario === undefined ? drawScenario(random) : getScenario(scenario)).adaptPlan(basePlan);
+  return (scenario === undefined ? drawScenario(random) : getScenario(scenario)).adaptPlan(
+    basePlan,
+    random.fork('adapt'),
+  );
 }
 
 /** Runs one seed. Must be called from a macrotask. If the run throws, the error is reported as a violated guarantee. */

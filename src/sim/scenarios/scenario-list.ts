@@ -13,6 +13,7 @@ import { messages } from './messages.ts';
 import { mixedWrites } from './mixed-writes.ts';
 import { rebalancing } from './rebalancing.ts';
 import { partialFailover } from './partial-failover.ts';
+import { healthyPipelines, pipelines } from './pipelines.ts';
 import { regions } from './regions.ts';
 import type { Scenario } from './scenario.ts';
 import { settingsChange } from './settings-change.ts';
@@ -28,6 +29,8 @@ const choices: readonly {
   readonly oneIn: number;
   readonly randomLabel: string;
 }[] = [
+  { scenario: pipelines, oneIn: 10, randomLabel: 'pipelines' },
+  { scenario: healthyPipelines, oneIn: 10, randomLabel: 'healthy pipelines' },
   { scenario: longOutage, oneIn: 12, randomLabel: 'long outage' },
   { scenario: partialFailover, oneIn: 24, randomLabel: 'partial failover' },
   { scenario: homeRequests, oneIn: 24, randomLabel: 'home requests' },

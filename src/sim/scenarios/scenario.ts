@@ -2,6 +2,7 @@
 
 import type { Violation } from '../checkers/violation.ts';
 import type { History } from '../clients/history.ts';
+import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { OpenStore } from '../sim-node.ts';
@@ -13,8 +14,8 @@ export interface Scenario {
    * cover too little to prove anything.
    */
   readonly coveragePoints: readonly string[];
-  /** Adapts the random plan that was generated from the seed to this scenario. */
-  readonly adaptPlan: (basePlan: SwarmPlan) => SwarmPlan;
+  /** Adapts the random plan that was generated from the seed to this scenario. `random` serves any further choices. */
+  readonly adaptPlan: (basePlan: SwarmPlan, random?: SimRandom) => SwarmPlan;
   readonly runScenario: (run: ScenarioRun) => Promise<ScenarioReport>;
 }
 

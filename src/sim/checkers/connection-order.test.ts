@@ -1,0 +1,145 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { buildRequests } from '../../../test/support/sim/pipelined-requests.ts';
+import {
+  absent,
+  type KeyAccess,
+  type PipelinedRequest,
+  type RequestKind,
+} from '../clients/pipelines/pipeline-history.ts';
+import { checkConnectionOrder } from './connection-order.ts';
+
+type Request = Partial<PipelinedRequest>;
+
+const write = (key: string): KeyAccess => ({ key, kind: 'write' });
+const remove = (key: string): KeyAccess => ({ key, kind: 'delete' });
+const read = (key: string, observedId: number): KeyAccess => ({ key, kind: 'read', observedId });
+const send = (kind: RequestKind, ...accesses: KeyAccess[]): Request => ({ kind, accesses });
+const command = (access: KeyAccess): Request => send('command', access);
+/** An atomic request of another client, which takes 5 µs. */
+const other = (startMicros: number, ...accesses: KeyAccess[]): Request => ({
+  connection: 'other',
+  startMicros,
+  endMicros: startMicros + 5,
+  accesses,
+});
+const cycle = /no order explains/;
+
+function check(requests: readonly Request[], logs: Record<string, number[]> = {}): string {
+  const writeOrders = new Map(Object.entries(logs).map(([key, ids]) => [key, { ids, isComplete: true }]));
+  return checkConnectionOrder({ requests: buildRequests(requests), writeOrders })
+    .map(({ message }) => message)
+    .join('\n');
+}
+
+for (const [earlier, later, mayOvertake] of [
+  ['command', 'command', true],
+  ['one-key script', 'command', true],
+  ['waking write', 'command', true],
+  ['publish', 'transaction', true],
+  ['command', 'one-key script', false],
+  ['one-key script', 'one-key script', false],
+  ['command', 'waking write', false],
+  ['command', 'transaction', false],
+  ['command', 'publish', false],
+  ['command', 'multi-key command', false],
+  ['transaction', 'command', false],
+  ['multi-key script', 'command', false],
+  ['multi-key command', 'command', false],
+] as const) {
+  test(`a ${later} ${mayOvertake ? 'may' : 'must not'} overtake a ${earlier} on another key`, () => {
+    const pipeline = [send(earlier, write('a')), send(later, write('b'))];
+    const expected = mayOvertake ? /^$/ : cycle;
+    assert.match(check([...pipeline, other(10, read('b', 2)), other(20, read('a', absent))]), expected);
+    assert.match(check([...pipeline, other(10, read('b', 2), read('a', absent))]), expected);
+    assert.equal(check([...pipeline, other(10, read('a', absent)), other(20, read('b', 2))]), '');
+  });
+}
+
+test('a barrier orders the commands around it', () => {
+  assert.match(
+    check([
+      command(write('a')),
+      send('barrier'),
+      command(write('b')),
+      other(10, read('b', 3), read('a', absent)),
+    ]),
+    cycle,
+  );
+});
+
+test('a request with an unknown outcome may take effect late or never, but not early', () => {
+  const [first, second] = [command(write('a')), send('transaction', write('b'))];
+  const seen = other(10, read('b', 2), read('a', absent));
+  assert.equal(check([{ ...first, outcome: 'unknown' }, second, seen], { a: [] }), '');
+  assert.equal(
+    check([
+      { ...first, outcome: 'unknown' },
+      second,
+      seen,
+      other(200, read('a', absent)),
+      other(300, read('a', 1)),
+    ]),
+    '',
+  );
+  assert.match(check([first, { ...second, outcome: 'unknown' }, seen]), cycle);
+});
+
+test('a connection reads its own earlier writes, and not its later ones', () => {
+  const around = (id: number): string =>
+    check([command(write('a')), command(read('a', id)), command(write('a')), command(remove('a'))]);
+  assert.equal(around(1), '');
+  for (const id of [absent, 3, NaN]) assert.match(around(id), /was not current/);
+});
+
+test('a missing value may come from any delete that was in flight', () => {
+  const pipeline = [write('a'), remove('a'), write('a'), remove('a')].map(command);
+  assert.equal(
+    check([...pipeline, other(10, read('a', 1)), other(20, read('a', absent)), other(30, read('a', 3))]),
+    '',
+  );
+  assert.match(check([...pipeline, other(200, read('a', 3))]), /was not current/);
+});
+
+test('writes to one key keep their order, unless a script has not declared the key', () => {
+  const swapped = (first: KeyAccess): string =>
+    check([send('one-key script', first), command(write('a'))], { a: [2, 1] });
+  assert.match(swapped(write('a')), cycle);
+  assert.equal(swapped({ ...write('a'), isUndeclared: true }), '');
+});
+
+test('a write takes effect once if it is acknowledged, never if it is refused, and where its reply says', () => {
+  const append = command(write('a'));
+  assert.match(check([append], { a: [1, 1] }), /twice/);
+  assert.match(check([append], { a: [] }), /is lost/);
+  assert.match(check([{ ...append, outcome: 'refused' }], { a: [1] }), /although it was refused/);
+  assert.match(check([{ ...append, outcome: 'refused' }, other(10, read('a', 1))]), /was not current/);
+  assert.match(check([command({ ...write('a'), length: 2 })], { a: [1] }), /its reply was 2/);
+});
+
+test('a transaction is atomic, but MSET is not', () => {
+  const half = other(10, read('a', 1), read('b', absent));
+  assert.match(check([send('transaction', write('a'), write('b')), half]), cycle);
+  assert.equal(check([send('multi-key command', write('a'), write('b')), half]), '');
+});
+
+test('MGET must not read before the lock is taken, but GET may', () => {
+  const early = (kind: RequestKind): string =>
+    check(
+      [
+        command(write('lock')),
+        send(kind, read('a', absent)),
+        other(10, write('a')),
+        other(20, remove('lock')),
+      ],
+      { lock: [4, 1] },
+    );
+  assert.match(early('multi-key command'), cycle);
+  assert.equal(early('command'), '');
+});
+
+test('no write comes between a watched read and its transaction', () => {
+  const requests = [send('transaction', read('a', absent), write('a')), other(10, write('a'))];
+  assert.match(check(requests, { a: [2, 1] }), cycle);
+  assert.equal(check(requests, { a: [1, 2] }), '');
+});

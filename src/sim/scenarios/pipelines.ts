@@ -1,0 +1,146 @@
+/**
+ * Scenarios: Redis clients send random pipelines (`pipeline-workload.ts`), with values from 10 bytes to 200 KB, to three or five nodes with
+ * or without workers. Every connection must keep its order. `pipelines` runs under the seed's faults. `healthy-pipelines` has no faults,
+ * so there no request may fail or hang.
+ */
+
+import { defaultTiming } from '../../core/config.ts';
+import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { checkConnectionOrder } from '../checkers/connection-order.ts';
+import { checkHealthyRequestsSucceed } from '../checkers/healthy-requests-succeed.ts';
+import { PipelineWorkload } from '../clients/pipelines/pipeline-workload.ts';
+import { latencyMicrosMax } from '../clients/sim-client.ts';
+import { SimRedis } from '../clients/sim-redis.ts';
+import { StoreErrorInjector } from '../clients/store-error-injector.ts';
+import { SimRandom } from '../kernel/sim-random.ts';
+import { healthyLink } from '../network/link-conditions.ts';
+import { noFaults } from '../plans/fault-kinds.ts';
+import { createPlannedCluster } from '../plans/planned-cluster.ts';
+import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { runWithFaults, startTimeoutMicros, toViolations, type ScenarioContext } from './fault-phase.ts';
+import { awaitQuiescence } from './quiescence.ts';
+import { retryWithoutLoss } from './retry-without-loss.ts';
+import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
+
+/** About how many requests a writer sends in one burst. */
+const requestsPerBurst = 15;
+/** A crash that is armed at the start of a burst happens within this many sends and disk operations, and so among its requests. */
+const crashOperationsMax = 150;
+
+export const pipelines: Scenario = {
+  name: 'pipelines',
+  coveragePoints: ['pipelines.unknown'],
+  adaptPlan,
+  runScenario,
+};
+
+export const healthyPipelines: Scenario = {
+  name: 'healthy-pipelines',
+  coveragePoints: ['pipelines.locks'],
+  adaptPlan: (basePlan, random) => ({
+    ...adaptPlan(basePlan, random),
+    scenario: 'healthy-pipelines',
+    quorumMode: basePlan.quorumMode,
+    timing: { ...basePlan.timing, requestTimeoutMs: defaultTiming.requestTimeoutMs },
+    conditions: healthyLink,
+    faults: noFaults,
+    isMemoryScarce: false,
+  }),
+  runScenario,
+};
+
+/** The checker needs linearizable reads, so quorums are strict majorities, no disk loses data, and no clock jumps by hours. */
+function adaptPlan(basePlan: SwarmPlan, random = new SimRandom(0)): SwarmPlan {
+  const [machines, workers] = random.pick([
+    [3, 1],
+    [3, 1],
+    [3, 1],
+    [5, 1],
+    [5, 1],
+    [3, 2],
+    [3, 2],
+    [3, 3],
+    [5, 2],
+  ] as const);
+  const valueBytesMax = random.pick([400, 400, 20_000, 200_000]);
+  const { upgradedAtMicros: _upgradedAtMicros, ...withoutUpgrade } = basePlan;
+  return withMajorityReads({
+    ...withoutUpgrade,
+    scenario: 'pipelines',
+    nodes: machines * workers,
+    workers,
+    zones: 1,
+    partitions: 16,
+    quorum: { n: 3, r: 2, w: 2 },
+    quorumMode: 'strict',
+    mixedKeys: 0,
+    workload: {
+      ...basePlan.workload,
+      clients: random.between(2, 4),
+      operationsPerClient: 4 * requestsPerBurst,
+      valueBytesMax,
+    },
+    faults: { ...basePlan.faults, readErrors: false, clockSteps: false, clockStepsOfAll: false },
+    segmentBytesMax: Math.max(65_536, 20 * valueBytesMax),
+    checkpointAfterBytes: Math.max(basePlan.checkpointAfterBytes, 20 * valueBytesMax),
+  });
+}
+
+async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<ScenarioReport> {
+  const cluster = createPlannedCluster(world, plan, openStore, {
+    groups: ['{}'],
+    hasTinyPages: plan.workload.valueBytesMax < 1_000,
+  });
+  const context = { world, cluster, plan };
+  const random = world.random.fork('bursts');
+  const storeErrors = new StoreErrorInjector(world);
+  const drawDelayMicros = (): number => random.between(1, latencyMicrosMax);
+  const redis = new SimRedis(world, { storeErrors, isMemoryScarce: plan.isMemoryScarce, drawDelayMicros });
+  const workload = new PipelineWorkload({ world, cluster, redis, workload: plan.workload });
+  const errors = (await startCluster(context)) ? [] : ['the cluster did not become ready'];
+  await workload.subscribe();
+  const sendBursts = async (): Promise<void> => {
+    for (let sent = 0; sent < plan.workload.operationsPerClient; sent += requestsPerBurst) {
+      await world.sleep(random.between(0, plan.workload.pauseMicrosMax));
+      storeErrors.isEnabled = plan.faults.storeErrors && random.below(3) === 0;
+      if (plan.faults.armedCrashes && random.below(2) === 0)
+        random
+          .pick(cluster.nodes)
+          .armCrash(random.between(1, crashOperationsMax), { kind: 'killed', unsynced: 'lose' });
+      await workload.sendBurst();
+    }
+    storeErrors.isEnabled = false;
+    await workload.sendRewrites();
+  };
+  const isHealthy = plan.scenario === healthyPipelines.name;
+  const faults = await runWithFaults(context, sendBursts);
+  if (!isHealthy) errors.push(...(await awaitQuiescence(context)));
+  if (errors.length === 0) errors.push(...(await workload.readFinalState()));
+  const { requests } = workload;
+  for (const { outcome } of requests) world.coverage.count(`pipelines.${outcome}`);
+  return {
+    violations: [
+      ...(errors.length === 0
+        ? checkConnectionOrder(workload)
+        : toViolations('changes-come-to-rest', errors)),
+      ...(isHealthy ? checkHealthyRequestsSucceed(requests) : []),
+    ],
+    operations: requests.length,
+    acknowledged: world.coverage.read('pipelines.acknowledged'),
+    faults,
+  };
+}
+
+/** Resolves to whether all nodes are connected, authoritative for their partitions, and able to use key groups. */
+async function startCluster({ cluster }: ScenarioContext): Promise<boolean> {
+  await cluster.startAll(startTimeoutMicros);
+  const isReady = (): boolean =>
+    cluster.isConnected &&
+    cluster.nodes.every(
+      ({ api, store }) =>
+        api?.members.record.level === latestLevel &&
+        api.members.settings.wholeGroups.includes('{}') &&
+        store?.status().lossReason === false,
+    );
+  return await retryWithoutLoss(cluster, () => cluster.waitUntil(isReady, startTimeoutMicros));
+}
