@@ -56,8 +56,10 @@ export async function runInNetworkNamespace(programArguments: readonly string[])
     env: { ...process.env, [insideVariable]: '1' },
   });
   const end = (): void => void child.kill('SIGKILL');
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, end);
-  process.once('exit', end);
+  for (const event of ['SIGINT', 'SIGTERM', 'SIGHUP', 'exit']) {
+    process.once(event, end);
+    child.once('exit', () => process.off(event, end));
+  }
   return await new Promise((resolve, reject) => {
     child.once('error', reject);
     child.once('exit', (code) => resolve(code ?? 1));
