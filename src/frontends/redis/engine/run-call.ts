@@ -104,7 +104,7 @@ function executePlan(
       return (plan.mayBlock ? forwardCall : forwardWithoutBlocking)(session, plan.region, call);
     case 'run':
       if (command.flags[0] === 'readonly' && command.run !== undefined)
-        return runKeyspaceRead(session, call, meter);
+        return runKeyspaceRead(session, call, { meter, request });
       return command.run?.(session, args, request) ?? runKeyless(session, call);
     case 'wait':
       return takeOrBlock(session, plan.keys, plan.blocking(args, plan.keys), meter);
@@ -144,10 +144,16 @@ function* runAfterYield(work: OperationBody, handle: KeyHandle): Sliced<Reply> {
   return isSliced(reply) ? yield* reply : reply;
 }
 
-/** Runs a read-only command without keys, such as `KEYS`. Its size is known only afterwards, so a reply without memory is discarded. */
-function runKeyspaceRead(session: Session, { command, args }: Call, meter: OperationMeter): Promise<Reply> {
+/** Runs a read-only command without keys, such as `SCAN`. Its size is known only afterwards, so a reply without memory is discarded. */
+function runKeyspaceRead(
+  session: Session,
+  { command, args }: Call,
+  { meter, request }: Pick<CallContext, 'meter' | 'request'>,
+): Promise<Reply> {
   meter.isReadOnly = true;
-  return meter.run(async () => chargeReply((await command.run?.(session, args)) ?? nullReply, meter));
+  return meter.run(async () =>
+    chargeReply((await command.run?.(session, args, request)) ?? nullReply, meter),
+  );
 }
 
 /**
