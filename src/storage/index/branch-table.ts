@@ -21,6 +21,7 @@ import {
   branchLengthOfPrefix,
   isHashTag,
   isHashTagPrefix,
+  segmentEnd,
   type BranchList,
   type KeyFilter,
 } from '../../core/keys/key-branch.ts';
@@ -154,7 +155,9 @@ export class BranchTable implements SlotListener {
     if (prefix.length === 0 || isHashTagPrefix(prefixKey)) selection[tagBranch] = 1;
     const length = branchLengthOfPrefix(prefixKey);
     if (length > 0) selection[hashedOrdinal(hashPrefix(prefixKey, length))] = 1;
-    else selection.fill(1, firstHashedOrdinal).fill(1, noBranch, noBranch + 1);
+    else selection.fill(1, firstHashedOrdinal);
+    // A key that extends a prefix with a separator, such as `@db1/`, always has a branch.
+    if (segmentEnd(prefixKey, 0) === 0) selection[noBranch] = 1;
     for (const { name, ordinal } of this.#byOrdinal.slice(firstNamedOrdinal)) {
       const isPrefixInBranch = startsWith(prefixKey, name) && (length === 0 || name.length === length);
       if (isPrefixInBranch || startsWith(keyBytes(name), prefix)) selection[ordinal] = 1;
