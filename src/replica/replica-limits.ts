@@ -161,8 +161,21 @@ export const replicaLimits = {
   ledgerIdleMs: 1_000,
   /** The number of aborted transactions that a coordinator caches, to avoid reading the ledger. */
   abortCacheSize: 1_024,
-  /** The maximum number of records that one transaction may read or write. A key group counts as one record. */
-  recordsPerTransaction: 1_000,
+  /**
+   * The maximum number of records that one transaction may read or write. A key group counts as one record. A transaction must commit
+   * within one request timeout of its ballot, and this many small records take less than half of that time.
+   */
+  recordsPerTransaction: 5_000,
+  /** Updates share a round only up to this number of records, since they all wait for the slowest record and fail together. */
+  recordsPerBatch: 1_000,
+  /** The time that each record adds to a round, on a busy machine. Advisory time limits grow by this much, so that wide rounds can finish. */
+  roundMsPerRecord: 0.3,
+  /** The maximum number of leases that one batch takes. They are acquired one by one, and the first must not expire meanwhile. */
+  leasesPerBatch: 64,
+  /** The number of a transaction's intents that are resolved concurrently. Other requests are served between two such batches. */
+  intentsPerBatch: 256,
+  /** Transactions share a ledger only while their records total at most this size, because each commit rewrites all of them. */
+  sharedLedgerBytesMax: 16 * kibibyte,
   /** The maximum number of stored Paxos promises that one background sweep checks for abandoned rounds. */
   promisesPerSweep: 256,
   /**

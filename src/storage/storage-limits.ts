@@ -188,6 +188,6 @@ export const storageLimits = {
    * 17 MiB.
    */
   keyCacheSlots: 262_144,
-  /** The size of the separate key cache for Paxos promises. It is small because promises are short-lived. */
-  promiseKeyCacheSlots: 4_096,
+  /** The size of the separate key cache for Paxos promises. Promises are short-lived, but a transaction has one for each key. */
+  promiseKeyCacheSlots: 16_384,
 } as const;

@@ -4,6 +4,7 @@ import type { Mutation } from './mutation.ts';
 
 const steps = 'src/replica/transactions/multi-record.test.ts';
 const shared = 'src/replica/transactions/shared-rounds.test.ts';
+const wide = 'src/replica/transactions/wide-transactions.test.ts';
 const ledgers = 'src/replica/transactions/transaction-ledgers.test.ts';
 const writeIntents = 'src/replica/transactions/write-intents.test.ts';
 const commit = 'src/replica/transactions/commit.ts';
@@ -116,8 +117,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-leave-when-closed',
     guarantee: 'a transaction record stays until a quorum holds later versions of all its keys',
     file: transactionLedgers,
-    find: 'if (!results.every(Boolean)) {',
-    replace: 'if (results.length === 0) {',
+    find: 'if (!areReplaced) {',
+    replace: 'if (keys.length === 0) {',
     tests: [ledgers],
   },
   {
@@ -173,7 +174,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-wait-in-line',
     guarantee: 'a transaction on several busy keys runs before later ones',
     file: keyQueues,
-    find: 'if (!this.#isFirstInOtherQueues(update, queues, queue, nowMs)) break;',
+    find: 'if (progress !== undefined && !this.#isReady(update, progress, nowMs)) break;',
     replace:
       'if (queues.some(({ batch }) => batch?.isStarted)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
     tests: ['src/replica/consensus/key-queues.test.ts'],
@@ -201,5 +202,45 @@ export const transactionMutations: readonly Mutation[] = [
     find: 'if (incomingRun.records.some(isLedgerKey))',
     replace: 'if (false as boolean)',
     tests: ['src/replica/transactions/ledger-freeze.test.ts'],
+  },
+  {
+    name: 'wide-transactions-reserve-their-ledger',
+    guarantee: 'a ledger has space for a transaction before its intents are written',
+    file: 'src/replica/transactions/ledger-pool.ts',
+    find: 'ledger.reservedBytes += bytes;',
+    replace: '',
+    tests: [wide],
+  },
+  {
+    name: 'wide-transactions-are-not-preempted',
+    guarantee: 'an occasional writer waits for the lease of a long round',
+    file: 'src/replica/consensus/batch-rounds.ts',
+    find: ' && this.#detectRival()',
+    replace: ' && (false as boolean)',
+    tests: [wide],
+  },
+  {
+    name: 'wide-transactions-extend-their-leases',
+    guarantee: 'a round on thousands of keys keeps its leases',
+    file: 'src/replica/consensus/batch-rounds.ts',
+    find: 'else void this.#extendLeasesOfWideRound();',
+    replace: '',
+    tests: [wide],
+  },
+  {
+    name: 'wide-transactions-share-lookups',
+    guarantee: 'a read of many intents does not fetch their transaction record once for each',
+    file: 'src/replica/transactions/ledger-reads.ts',
+    find: 'await readLedgerShared(',
+    replace: 'await readLedger(',
+    tests: [wide],
+  },
+  {
+    name: 'chosen-ledger-has-a-quorum',
+    guarantee: 'a transaction does not depend on nodes that hold none of its keys',
+    file: 'src/replica/transactions/ledger-pool.ts',
+    find: 'if (ledger.reservedBytes + bytes <= sharedBytesMax) return reserveIn(ledger, bytes);',
+    replace: 'if (bytes <= sharedBytesMax) return reserveIn(this.#ledgers?.[0] ?? ledger, bytes);',
+    tests: ['src/replica/consensus/contention.test.ts'],
   },
 ];

@@ -60,9 +60,16 @@ export function parseLedgerNode(key: KeyBytes): string | undefined {
   return name.slice(0, Math.max(0, name.lastIndexOf('/')));
 }
 
+/** An upper bound on the size of a ledger with one entry, apart from that entry's keys. */
+export const ledgerOverheadBytes = 128;
+
+/** The size of these keys in an entry. */
+export function listedKeyBytes(keys: readonly Uint8Array[]): number {
+  return keys.reduce((sum, key) => sum + 2 + key.length, 0);
+}
+
 const entryField: Field<LedgerEntry> = {
-  bytes: ({ dot, keys }) =>
-    8 + encodedLength(shortText, dot.actor) + 3 + keys.reduce((sum, key) => sum + 2 + key.length, 0),
+  bytes: ({ dot, keys }) => 8 + encodedLength(shortText, dot.actor) + 3 + listedKeyBytes(keys),
   write: (writer, { dot, isCommitted, keys }) => {
     shortText.write(writer.uint48(dot.wallMs).uint16(dot.counter), dot.actor);
     writer.uint8(Number(isCommitted)).uint16(keys.length);

@@ -67,6 +67,9 @@ const storeFaultCodes: ReadonlySet<string> = new Set(
   ).split(' '),
 );
 
+/** The code of a request that exceeds a limit which Redis lacks. It is recorded like a fault, because applications tend to swallow it. */
+export const overLimitCode = 'LIMIT_EXCEEDED';
+
 /** Whether an error was caused by the store, rather than by the client. */
 export function isStoreFault(code: string): boolean {
   return storeFaultCodes.has(code);
@@ -160,7 +163,7 @@ export class RecentRequests {
     const request = describe();
     const recorded = this.#toRecorded(request, {
       failure,
-      cause: this.#diagnose(request) || failure.message,
+      cause: failure.code === overLimitCode ? failure.message : this.#diagnose(request) || failure.message,
     });
     this.#failedRequests = [recorded, ...this.#failedRequests].slice(0, failuresMax);
   }
@@ -181,7 +184,9 @@ export class RecentRequests {
     // Copy the keys, since each may be a slice that keeps a whole network buffer in memory.
     const keys = request.keys.slice(0, keysPerRequestMax).map((key) => Uint8Array.from(key));
     const startedAtMs = this.#wallNow() - request.tookMs;
-    return { ...request, keys, hasMoreKeys: keys.length < request.keys.length, ...diagnosis, startedAtMs };
+    // The refusal names the prefix of keys that the request need not have declared.
+    const hasMoreKeys = keys.length < request.keys.length || diagnosis.failure?.code === overLimitCode;
+    return { ...request, keys, hasMoreKeys, ...diagnosis, startedAtMs };
   }
 
   /**

@@ -46,6 +46,7 @@ import {
 } from '../requests/api/write-validation.ts';
 import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
+import { LedgerPool } from '../transactions/ledger-pool.ts';
 import { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyQueues } from './key-queues.ts';
 import { toCurrentValue } from './key-state.ts';
@@ -80,7 +81,6 @@ export class AtomicUpdates implements Consensus {
   readonly #replicaSetOf = (token: Token): ReplicaSet => this.#coordinator.replicaSetOf(token);
   readonly #ledgers = new TransactionLedgers({
     nodeContext: () => this.#nodeContext,
-    replicaSetOf: this.#replicaSetOf,
     update: (key, decide, graceMs) => this.#propose(toMultiKeyRequest({ key, decide, graceMs }), 'ledger'),
     replaceIntent: (key) => this.#replaceIntent(key),
   });
@@ -109,6 +109,7 @@ export class AtomicUpdates implements Consensus {
     const roundOptions: RoundOptions = {
       phases: () => this.#phases,
       replicaSetOf: this.#replicaSetOf,
+      ledgerPool: new LedgerPool({ nodeContext: () => this.#nodeContext, replicaSetOf: this.#replicaSetOf }),
       describeReplicas: this.#updateContext.describeReplicas,
       actor,
       ledgers: this.#ledgers,

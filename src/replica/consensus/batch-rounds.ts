@@ -6,6 +6,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { Batch } from './key-queues.ts';
 import type { HeldLeases } from './key-leases.ts';
 import { collectRecordKeys, type NamedKey, type PendingUpdate } from './pending-update.ts';
+import { extraRoundMs } from './quorum-sizes.ts';
 import { Round } from './round.ts';
 import type { RoundResult, RoundOptions } from './round-types.ts';
 import { refuseIfUpdatedElsewhere, refuseYielding } from './yielding-updates.ts';
@@ -47,7 +48,34 @@ export class BatchRounds {
     this.#batch.addQueued();
     // Leases on several records last for one round only, since other nodes may be waiting for any of them.
     if (this.#recordKeys.length === 1) this.#leaseUntilMs = this.#nowMs + replicaLimits.leaseReuseMs;
+    else void this.#extendLeasesOfWideRound();
     this.#startRound();
+  }
+
+  /** A round on thousands of records outlasts a lease. */
+  async #extendLeasesOfWideRound(): Promise<void> {
+    const { clock } = this.#options.phases().nodeContext;
+    const { keyLeaseMsMax } = replicaLimits;
+    const untilMs = this.#nowMs + extraRoundMs(this.#recordKeys.length) - keyLeaseMsMax / 2;
+    while (this.#leases !== undefined && this.#nowMs < untilMs) {
+      for (const lease of this.#leases.values()) lease.extend();
+      await sleep(clock, keyLeaseMsMax);
+    }
+  }
+
+  /**
+   * Marks the records as contended that this replica has promised to another node, and returns whether a lease must now be taken. A prepare
+   * would preempt that node's round even if it holds the lease, so an occasional writer could starve a long round.
+   */
+  #detectRival(): boolean {
+    if (this.#leases !== undefined) return false;
+    const { phases, leases, actor } = this.#options;
+    const { promises } = phases().nodeContext.replica;
+    const rivalKeys = this.#recordKeys.filter(
+      (key) => (promises.promisedBallot(key)?.actor ?? actor) !== actor,
+    );
+    for (const key of rivalKeys) leases.markContended(key);
+    return rivalKeys.length > 0;
   }
 
   #startRound(): void {
@@ -59,11 +87,13 @@ export class BatchRounds {
     const batch = this.#batch;
     if (result === 'done') batch.onRoundDone();
     else for (const update of batch.pending) update.needsPrepare = true;
+    if (result === 'needs prepare' && !batch.isUnlocked && this.#detectRival()) return this.start();
     if (result !== 'failed' && !batch.isUnlocked) {
       if (result === 'unfinished' && !refuseYielding(batch.pending)) return void this.#resumeWithLeases();
       if (result === 'needs prepare' || this.#addQueuedUnderLease()) return this.#startRound();
     }
-    if (this.#leases !== undefined) for (const release of this.#leases.values()) release();
+    if (this.#leases !== undefined) for (const lease of this.#leases.values()) lease.release();
+    this.#leases = undefined;
     if (result === 'failed') void this.#backOffAndFinish();
     else batch.finish();
   }

@@ -12,33 +12,28 @@ import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import { MissingPagesError } from '../../core/btree/btree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
-import { determineOutcome, nextHistory, isPlainValue, type WriteOutcome } from '../../core/record/history.ts';
-import { readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
+import { determineOutcome, isPlainValue, type WriteOutcome } from '../../core/record/history.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
 import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 import { yieldToEventLoop } from '../../ports/clock.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
-import { DelegatingPageLoader, withPages, type PageLoader, type TreePages } from '../pages/tree-pages.ts';
+import { DelegatingPageLoader, withPages, type PageLoader } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { CurrentValue, KeyMutation, UpdateInput } from '../requests/api/update-request.ts';
+import type { KeyMutation } from '../requests/api/update-request.ts';
 import {
   validateMutation,
   toRefusal,
   deadlineRefusal,
   type Refusal,
 } from '../requests/api/write-validation.ts';
-import { KeyState, createUnreadableError } from './key-state.ts';
+import { validateKeyBytes } from '../transactions/transaction-limits.ts';
+import { createUnreadableError } from './key-state.ts';
+import { KeyStates, type RoundRecord } from './key-states.ts';
 import { totalPageBytes, type PrepareResult } from './paxos-phases.ts';
 import { isRewrite, type NamedKey, type Outcome, type PendingUpdate } from './pending-update.ts';
-
-/** One record of a round, with its base version. */
-export interface RoundRecord {
-  readonly key: NamedKey;
-  readonly prepareResult: PrepareResult;
-  /** The pages of the base, if its value is a B+tree. */
-  readonly pages: TreePages | undefined;
-}
+import { extraRoundMs } from './quorum-sizes.ts';
 
 export function toRoundRecord(
   { pages }: Pick<NodeContext, 'pages'>,
@@ -87,7 +82,7 @@ export interface DecideContext {
   readonly required: number;
   readonly isContended: (key: NamedKey) => boolean;
   /** `onSlow` is called repeatedly while a slow update function runs, to extend the timeouts of waiting updates. */
-  readonly batch: { onSlow(): void };
+  readonly batch: { onSlow(cause: 'slow-batch' | 'slow-round'): void };
 }
 
 /** Undefined if a page is unavailable, and `unfinished` if the first update needs more time. */
@@ -133,6 +128,8 @@ class Decider {
   readonly #context: DecideContext;
   readonly #pageLoader: PageLoader | undefined;
   readonly #startedAtMs: number;
+  /** The states of the last run, if it was unfinished. */
+  #pausedStates: KeyStates | undefined;
 
   constructor(context: DecideContext, pageLoader: PageLoader | undefined) {
     this.#context = context;
@@ -147,7 +144,7 @@ class Decider {
   run(updates: readonly PendingUpdate[]): MaybePromise<DecideResult> {
     let evaluation;
     try {
-      evaluation = withPages(this.#pageLoader, () => decideOnce(updates, this.#context));
+      evaluation = withPages(this.#pageLoader, () => this.#runOnce(updates));
     } catch (error) {
       return this.#onError(updates, error);
     }
@@ -158,10 +155,22 @@ class Decider {
     );
   }
 
+  #runOnce(updates: readonly PendingUpdate[]): RoundProposal | 'unfinished' {
+    const { nodeContext, roundRecords } = this.#context;
+    const time = nodeContext.nodeClock.timeBounds();
+    const states =
+      this.#pausedStates ?? new KeyStates(roundRecords, time.earliestMs, expiryHorizonMs(nodeContext, time));
+    this.#pausedStates = undefined;
+    const result = decideOnce(updates, states, time, this.#context);
+    if (result === 'unfinished') this.#pausedStates = states;
+    return result;
+  }
+
   #onResult(updates: readonly PendingUpdate[], proposal: DecideResult): MaybePromise<DecideResult> {
     const { nodeContext, batch } = this.#context;
     const { valueBytesMax } = nodeContext.config;
-    if (proposal === 'unfinished' || this.#elapsedMs >= slowMsMin) batch.onSlow();
+    if (proposal === 'unfinished') batch.onSlow('slow-batch');
+    else if (this.#elapsedMs >= slowMsMin) batch.onSlow('slow-round');
     if (proposal === undefined) return undefined;
     if (proposal === 'unfinished') return this.#resume(updates);
     const limits = updates.every(storesAcknowledgedValue) ? storedValueLimits : nodeContext.config;
@@ -174,8 +183,9 @@ class Decider {
 
   async #resume(updates: readonly PendingUpdate[]): Promise<DecideResult> {
     await yieldToEventLoop(this.#context.nodeContext.clock);
-    if (this.#elapsedMs <= roundMsMax) return await this.run(updates);
-    const slowUpdate = updates.find(({ missingKeys }) => missingKeys.length === 0);
+    if (this.#elapsedMs <= roundMsMax + extraRoundMs(this.#context.roundRecords.length))
+      return await this.run(updates);
+    const slowUpdate = this.#pausedStates?.paused?.update;
     if (slowUpdate !== undefined)
       slowUpdate.keptPages = new Map(this.#context.roundRecords.map(({ key, pages }) => [key.name, pages]));
     return 'unfinished';
@@ -205,34 +215,13 @@ function largestValueBytes(roundRecords: readonly RoundRecord[]): number {
   return length;
 }
 
-/** The state of each record of a round, by name. */
-class KeyStates {
-  readonly #firstName: string | undefined;
-  readonly #firstState: KeyState | undefined;
-  readonly #otherStates: Map<string, KeyState> | undefined;
-
-  constructor(roundRecords: readonly RoundRecord[], time: TimeBounds, horizonMs: number) {
-    for (const { key, prepareResult, pages } of roundRecords) {
-      const state = new KeyState(prepareResult, time.earliestMs, pages, horizonMs);
-      if (this.#firstState === undefined) {
-        this.#firstState = state;
-        this.#firstName = key.name;
-      } else (this.#otherStates ??= new Map()).set(key.name, state);
-    }
-  }
-
-  get({ name }: NamedKey): KeyState {
-    const state = name === this.#firstName ? this.#firstState : this.#otherStates?.get(name);
-    if (state === undefined)
-      throw new Error('expected the round to include every record that its updates use');
-    return state;
-  }
-}
-
-function decideOnce(updates: readonly PendingUpdate[], context: DecideContext): RoundProposal | 'unfinished' {
-  const { nodeContext, dot } = context;
-  const time = nodeContext.nodeClock.timeBounds();
-  const states = new KeyStates(context.roundRecords, time, expiryHorizonMs(nodeContext, time));
+function decideOnce(
+  updates: readonly PendingUpdate[],
+  states: KeyStates,
+  time: TimeBounds,
+  context: DecideContext,
+): RoundProposal | 'unfinished' {
+  const { dot } = context;
   let decidedUpdates: DecidedUpdate[] = [];
   // Clients identify versions by dots, so each update gets its own dot.
   let counter = dot.counter - updates.length;
@@ -341,12 +330,15 @@ function applyUpdate(
     update.missingKeys = [];
     return { kind: 'refused', ...deadlineRefusal };
   }
-  const values = createUpdateInput(update, applyContext);
+  const values = states.inputFor(update);
   const soleState = records.length === 1 && records[0] !== undefined ? states.get(records[0]) : undefined;
   const decisionIfAbsent = soleState?.isUnreadable === true ? request.decide(noValues, time, dot) : undefined;
   if (decisionIfAbsent === 'unfinished') return decisionIfAbsent;
   const decision = request.decide(values, time, dot);
-  if (decision === 'unfinished') return decision;
+  if (decision === 'unfinished') {
+    states.paused = { update, input: values };
+    return decision;
+  }
   const { mutations, result } = decision;
   if (decisionIfAbsent !== undefined) assertBlindWrite(mutations, decisionIfAbsent.mutations);
   for (const { key } of mutations) update.findOrRequestRecord(key);
@@ -362,6 +354,7 @@ function applyUpdate(
     const state = states.get(recordKey);
     if (state.supersedes(mutation)) continue;
     state.apply(mutation, dot);
+    states.paused = undefined;
     applyContext.writtenKeys = append(applyContext.writtenKeys, recordKey);
   }
   return {
@@ -375,38 +368,6 @@ function applyUpdate(
 
 function noValues(): undefined {
   return undefined;
-}
-
-/** The values that an update function sees: the bases, as changed by the earlier updates of the batch. */
-function createUpdateInput(update: PendingUpdate, { states, time }: ApplyContext): UpdateInput {
-  const { records } = update;
-  let areAllUnchanged = true;
-  for (const key of records) {
-    const { isChanged, isUnreadable } = states.get(key);
-    areAllUnchanged &&= !isChanged && !isUnreadable;
-  }
-  const getValue = (key: Uint8Array): CurrentValue | undefined => {
-    const recordKey = update.findOrRequestRecord(key);
-    return recordKey && states.get(recordKey).current;
-  };
-  return Object.assign(getValue, {
-    fingerprint: () => (areAllUnchanged ? computeFingerprint(records, states, time.earliestMs) : undefined),
-    writeTimesOf: (key: Uint8Array) => {
-      const recordKey = update.findOrRequestRecord(key);
-      return recordKey && states.get(recordKey).writeTimes;
-    },
-  });
-}
-
-/**
- * Returns a fingerprint of the stored values of these records. It does not change when a round stores the same values under a new ballot.
- */
-function computeFingerprint(recordKeys: readonly NamedKey[], states: KeyStates, nowMs: number): string {
-  const versionIds = recordKeys.map((key) => {
-    const { newest } = states.get(key).prepareResult;
-    return newest === undefined || readsAsDeleted(newest, nowMs) ? 0 : nextHistory(newest, true).ancestors[0];
-  });
-  return JSON.stringify(versionIds);
 }
 
 /**
@@ -536,7 +497,13 @@ function validateSize(
     bytes += intentBytes + totalPageBytes(newPages);
   }
   const bytesMax = valuesPerRound * valueBytesMax;
-  if (bytes <= bytesMax) return undefined;
+  if (bytes <= bytesMax)
+    return isTransaction
+      ? validateKeyBytes(
+          roundRecords.map(({ roundRecord }) => roundRecord.key),
+          valueBytesMax,
+        )
+      : undefined;
   return {
     code,
     message: `one ${isTransaction ? 'transaction' : 'update of a collection'} can't write more than ${bytesMax} bytes`,

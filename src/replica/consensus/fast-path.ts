@@ -14,7 +14,8 @@ import { hasSiblings, toSingleValueRecord } from '../../core/siblings/sibling-re
 import type { ReplicaRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canUseFastPath } from './accept-batch.ts';
-import { toRoundRecord, type DecideResult, type RoundProposal, type RoundRecord } from './decide.ts';
+import { toRoundRecord, type DecideResult, type RoundProposal } from './decide.ts';
+import type { RoundRecord } from './key-states.ts';
 import { isRewrite, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import type { Ballot, RoundOptions, RoundResult } from './round-types.ts';
 

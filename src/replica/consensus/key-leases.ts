@@ -14,8 +14,8 @@ import type { LeaseResult } from './lease-keeper.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
-/** The leases that this node holds: maps a record name to the function that releases its lease. */
-export type HeldLeases = Map<string, () => void>;
+/** The leases that this node holds, by record name. Neither method waits for the keeper. */
+export type HeldLeases = Map<string, { extend(): void; release(): void }>;
 
 export class KeyLeases {
   readonly #getNodeContext: () => NodeContext;
@@ -35,15 +35,15 @@ export class KeyLeases {
   readonly isContended = (key: NamedKey): boolean => this.#contended.has(key);
 
   /**
-   * Acquires or extends the lease on each contended record. `recordKeys` must be sorted by name, to prevent deadlocks between nodes. `onExtended`
-   * is called whenever this node has to keep waiting because another node has extended its lease.
+   * Acquires or extends the lease on the first contended records. `recordKeys` must be sorted by name, to prevent deadlocks between nodes.
+   * `onExtended` is called whenever this node has to keep waiting because another node has extended its lease.
    */
   async acquire(
     recordKeys: readonly NamedKey[],
     heldLeases: HeldLeases,
     onExtended: () => void,
   ): Promise<void> {
-    for (const key of recordKeys.filter(this.isContended)) {
+    for (const key of recordKeys.filter(this.isContended).slice(0, replicaLimits.leasesPerBatch)) {
       const nodeContext = this.#getNodeContext();
       const { rpc, config, isUp, clock } = nodeContext;
       const nowMs = clock.monotonicNow();
@@ -58,9 +58,12 @@ export class KeyLeases {
       while ((result = await requestLease(nodeContext, { keeperId, key, timeoutMs })) === 'retry')
         onExtended();
       if (result === 'granted-after-wait') this.markContended(key);
-      heldLeases.set(key.name, () => {
-        if (keeperId === config.id) nodeContext.leases.release(key, config.id);
-        else rpc.call([keeperId], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
+      heldLeases.set(key.name, {
+        extend: () => void requestLease(nodeContext, { keeperId, key, timeoutMs }),
+        release: () => {
+          if (keeperId === config.id) nodeContext.leases.release(key, config.id);
+          else rpc.call([keeperId], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
+        },
       });
     }
   }

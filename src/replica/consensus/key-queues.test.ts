@@ -164,3 +164,27 @@ test('an update that times out leaves no queue behind', () => {
   played.finish(0);
   assert.deepEqual([played.look(replicaLimits.keyLeaseMsMax), played.queues.isIdle], [[], true]);
 });
+
+test('an update of many records is queued, blocked and started in linear time', () => {
+  const played = new Played();
+  const letters = Array.from({ length: 2 * replicaLimits.recordsPerBatch }, (_, index) =>
+    String.fromCharCode(0x100 + index),
+  );
+  let lookupCount = 0;
+  const wide = new Change(letters.join(''));
+  for (const record of wide.records) {
+    const { name } = record;
+    const get = (): string => {
+      assert.ok(++lookupCount <= 5 * letters.length, 'each pass looks up each record once');
+      return name;
+    };
+    Object.defineProperty(record, 'name', { get });
+  }
+  const last = letters.slice(-1);
+  played.add(...last);
+  played.queues.add(wide);
+  assert.deepEqual(played.look(), last, 'a batch does not grow beyond its limit');
+  assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax), []);
+  played.finish(0);
+  assert.deepEqual(played.look(), [wide.name]);
+});

@@ -16,6 +16,7 @@ import { ShortLivedMap } from '../../core/async/short-lived-map.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { PendingUpdate } from './pending-update.ts';
+import { extraRoundMs } from './quorum-sizes.ts';
 
 export type QueuedUpdate = Pick<
   PendingUpdate,
@@ -30,6 +31,16 @@ interface KeyQueue<Update extends QueuedUpdate> {
   batch: Batch<Update> | undefined;
 }
 
+/** What one pass over the queues has learnt about a multi-record update. Without it, each of the update's queues would check all others. */
+interface UpdateProgress<Update extends QueuedUpdate> {
+  readonly queues: readonly KeyQueue<Update>[];
+  readonly waitsForSlowBatch: boolean;
+  /** The update is known to be next in this many of `queues`, counted from the start. */
+  readyCount: number;
+  /** Whether the update did not fit into the batch that is forming on its queues. */
+  isLeftOut: boolean;
+}
+
 export class KeyQueues<Update extends QueuedUpdate> {
   readonly #clock: Clock;
   readonly #runBatch: (batch: Batch<Update>) => void;
@@ -40,6 +51,8 @@ export class KeyQueues<Update extends QueuedUpdate> {
   /** Unlocked queues whose first update cannot start because it is waiting in another record's queue. */
   readonly #blockedQueues = new Set<KeyQueue<Update>>();
   readonly #host: BatchHost<Update>;
+  /** Set only during `#startReadyBatches`. */
+  #progress: Map<Update, UpdateProgress<Update>> | undefined;
 
   /** `runBatch` is called to run each batch, and must eventually call the batch's `finish`. */
   constructor(clock: Clock, runBatch: (batch: Batch<Update>) => void) {
@@ -89,31 +102,41 @@ export class KeyQueues<Update extends QueuedUpdate> {
         update !== undefined;
         update = this.#findNextUpdate(queue, nowMs)
       ) {
-        const queues = this.#findQueues(update, queue);
-        if (!this.#isFirstInOtherQueues(update, queues, queue, nowMs)) break;
-        if (!this.#addToBatch(update, queues, batches)) break;
+        const progress = update.records.length > 1 ? this.#progressOf(update, nowMs) : undefined;
+        const queues = progress?.queues ?? [queue];
+        if (progress !== undefined && !this.#isReady(update, progress, nowMs)) break;
+        if (!this.#addToBatch(update, queues, batches)) {
+          if (progress !== undefined) progress.isLeftOut = true;
+          break;
+        }
         for (const other of queues) if (other !== queue) scheduledQueues.push(other);
       }
     }
+    this.#progress = undefined;
     for (const queue of scheduledQueues) if (queue.batch === undefined) this.#deleteOrRecheck(queue);
     for (const batch of batches) if (batch.start(nowMs)) this.#runBatch(batch);
   };
 
-  #isFirstInOtherQueues(
-    update: Update,
-    queues: readonly KeyQueue<Update>[],
-    currentQueue: KeyQueue<Update>,
-    nowMs: number,
-  ): boolean {
-    for (const other of queues)
-      if (other !== currentQueue && this.#findNextUpdate(other, nowMs) !== update) return false;
-    return true;
+  /** Whether a multi-record update is next in all its queues, and may still fit into a batch. */
+  #isReady(update: Update, progress: UpdateProgress<Update>, nowMs: number): boolean {
+    for (; ; progress.readyCount++) {
+      const queue = progress.queues[progress.readyCount];
+      if (queue === undefined) return !progress.isLeftOut;
+      if (this.#findNextUpdate(queue, nowMs) !== update) return false;
+    }
   }
 
-  #findQueues({ records }: Update, currentQueue: KeyQueue<Update>): readonly KeyQueue<Update>[] {
-    return records.length === 1
-      ? [currentQueue]
-      : records.flatMap(({ name }) => this.#queues.get(name) ?? []);
+  #progressOf(update: Update, nowMs: number): UpdateProgress<Update> {
+    let progress = this.#progress?.get(update);
+    if (progress === undefined) {
+      const queues = update.records
+        .map(({ name }) => this.#queues.get(name))
+        .filter((queue) => queue !== undefined);
+      const waitsForSlowBatch = queues.some(({ batch }) => batch?.isSlow(nowMs));
+      progress = { queues, waitsForSlowBatch, readyCount: 0, isLeftOut: false };
+      (this.#progress ??= new Map()).set(update, progress);
+    }
+    return progress;
   }
 
   /**
@@ -124,14 +147,10 @@ export class KeyQueues<Update extends QueuedUpdate> {
     if (queue.batch?.isStarted === true) return undefined;
     while (queue.waiting[0]?.isSettled === true) queue.waiting.shift();
     for (const update of queue.waiting) {
-      const canBeOvertaken = update.records.length > 1 && this.#waitsForSlowBatch(update, queue, nowMs);
+      const canBeOvertaken = update.records.length > 1 && this.#progressOf(update, nowMs).waitsForSlowBatch;
       if (!update.isSettled && !canBeOvertaken) return update;
     }
     return undefined;
-  }
-
-  #waitsForSlowBatch(update: Update, currentQueue: KeyQueue<Update>, nowMs: number): boolean {
-    return this.#findQueues(update, currentQueue).some(({ batch }) => batch?.isSlow(nowMs));
   }
 
   /**
@@ -211,10 +230,11 @@ export class Batch<Update extends QueuedUpdate> {
         otherBatches.push(batch);
         updateCount += batch.#updates.length;
         recordCount += batch.#queues.length;
+        if (updateCount > replicaLimits.updatesPerRound) return false;
       }
     }
     if (updateCount > 1) {
-      if (updateCount > replicaLimits.updatesPerRound || recordCount > replicaLimits.recordsPerTransaction)
+      if (updateCount > replicaLimits.updatesPerRound || recordCount > replicaLimits.recordsPerBatch)
         return false;
       const hasUnbatchable = (batch: Batch<Update>): boolean => batch.#updates.some(runsAlone);
       if (recordCount > 1 && (update.runsAlone || [this, ...otherBatches].some(hasUnbatchable))) return false;
@@ -256,6 +276,7 @@ export class Batch<Update extends QueuedUpdate> {
     for (const update of new Set(this.#queues.flatMap(({ waiting }) => waiting))) {
       hasSkippedAlone ||= update.runsAlone && update.needsPrepare && !update.isSettled;
       if (hasSkippedAlone && update.runsAlone) continue;
+      if (update.records.length > lockedQueues.size) continue;
       const queues = update.records.flatMap(({ name }) => lockedQueues.get(name) ?? []);
       if (queues.length < update.records.length || update.needsPrepare || update.isSettled) continue;
       if (!this.tryAdd(update, queues)) break;
@@ -276,9 +297,9 @@ export class Batch<Update extends QueuedUpdate> {
    * Called while a slow update function is running, on this node or another. Extends the timeouts of the batched and queued updates, and
    * postpones unlocking the queues.
    */
-  onSlow(): void {
+  onSlow(cause: 'slow-batch' | 'slow-round' = 'slow-batch'): void {
     const nowMs = this.#host.clock.monotonicNow();
-    for (const update of this.#updates) update.extendDeadline(nowMs, 'slow-batch');
+    for (const update of this.#updates) update.extendDeadline(nowMs, cause);
     for (const { waiting } of this.#queues)
       for (const update of waiting) update.extendDeadline(nowMs, 'slow-queue');
     this.#scheduleUnlock();
@@ -295,7 +316,7 @@ export class Batch<Update extends QueuedUpdate> {
     if (this.#queues.length < 2) return;
     this.#cancelUnlockTimer?.();
     this.#cancelUnlockTimer = this.#host.clock.startTimer(
-      replicaLimits.keyLeaseMsMax,
+      replicaLimits.keyLeaseMsMax + extraRoundMs(this.#queues.length),
       this.unlock.bind(this),
     );
   }

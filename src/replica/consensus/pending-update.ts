@@ -19,6 +19,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { QuorumFailure } from '../requests/api/request-outcomes.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
+import { extraRoundMs } from './quorum-sizes.ts';
 
 export type Outcome = UpdateOutcome<unknown>;
 
@@ -221,17 +222,19 @@ export class PendingUpdate {
    * - `fast-queue`: fast updates ahead in the queue. The limit is `keyQueueWaitMsMax`.
    * - `slow-queue`: a slow update ahead in the queue. The limit is `queueWaitMsMax`.
    * - `slow-batch`: a slow update function in the same batch. There is no limit.
+   * - `slow-round`: a slow update function that has finished. The limit is `keyQueueWaitMsMax`, because its rounds may keep failing.
    */
-  extendDeadline(nowMs: number, blockedBy: 'fast-queue' | 'slow-queue' | 'slow-batch'): void {
+  extendDeadline(nowMs: number, blockedBy: 'fast-queue' | 'slow-queue' | 'slow-batch' | 'slow-round'): void {
     const timeoutMs = this.#timeoutMs;
     const waitMsMax = {
       'fast-queue': replicaLimits.keyQueueWaitMsMax,
       'slow-queue': limits.queueWaitMsMax - timeoutMs,
       'slow-batch': Infinity,
+      'slow-round': replicaLimits.keyQueueWaitMsMax,
     }[blockedBy];
     const fromMs = Math.min(nowMs, this.#startedAtMs + waitMsMax);
-    this.#isQueueWaitExceeded = fromMs < nowMs;
-    this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + timeoutMs);
+    this.#isQueueWaitExceeded = fromMs < nowMs && blockedBy !== 'slow-round';
+    this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + timeoutMs + extraRoundMs(this.records.length));
   }
 
   /** Runs halfway through the timeout. Probes the replicas, so that a timeout error can name the unresponsive nodes. */

@@ -78,3 +78,8 @@ export function computeRefusalGraceMs(
     refusalGraceMsMax - Math.min(...Array.from(pendingReplicas, silentMs)),
   );
 }
+
+/** How much longer a round on this many records may take than a round on one. It never extends the life of a ballot. */
+export function extraRoundMs(recordCount: number): number {
+  return Math.floor(recordCount * replicaLimits.roundMsPerRecord);
+}

@@ -3,6 +3,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
+import type { LedgerPool } from '../transactions/ledger-pool.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import type { KeyLeases } from './key-leases.ts';
 import type { PaxosPhases } from './paxos-phases.ts';
@@ -14,6 +15,7 @@ export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
   readonly replicaSetOf: (token: Token) => ReplicaSet;
   readonly actor: string;
   readonly ledgers: TransactionLedgers;
+  readonly ledgerPool: LedgerPool;
   readonly leases: KeyLeases;
   /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;

@@ -90,7 +90,7 @@ class ScriptedReplicas {
             return { records: [undefined], nonAuthoritativeIndexes: new Set([0]) };
           },
         },
-        promises: { stagedRecord: () => undefined },
+        promises: { promisedBallot: () => undefined, stagedRecord: () => undefined },
       },
       leases: new LeaseKeeper(clock, defaultTiming),
     } as unknown as NodeContext;
@@ -118,6 +118,7 @@ class ScriptedReplicas {
       describeReplicas: replicasOf,
       actor: 'n1.a',
       ledgers: {} as TransactionLedgers,
+      ledgerPool: {} as RoundOptions['ledgerPool'],
       leases: new KeyLeases(
         () => nodeContext,
         () => holders,

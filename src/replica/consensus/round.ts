@@ -27,7 +27,8 @@ import type { Span } from '../../ports/tracing.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { createClockAheadRefusal, siblingsRefusal, toRefusal } from '../requests/api/write-validation.ts';
-import { commitTransaction, refuseWithoutLedger } from '../transactions/commit.ts';
+import { commitTransaction } from '../transactions/commit.ts';
+import { validateKeyCount } from '../transactions/transaction-limits.ts';
 import {
   assertProposal,
   decide,
@@ -38,8 +39,8 @@ import {
   type RoundProposal,
   type DecidedRecord,
   type DecideResult,
-  type RoundRecord,
 } from './decide.ts';
+import type { RoundRecord } from './key-states.ts';
 import { chooseMode, FastPath } from './fast-path.ts';
 import type { Batch } from './key-queues.ts';
 import { createUnreadableError } from './key-state.ts';
@@ -115,8 +116,6 @@ export class Round {
     assertProposal(proposal, ballot.dot);
 
     // 3. Send accepts (P2).
-    const ledger = proposal.isTransaction ? this.#chooseLedger(proposal) : undefined;
-    if (proposal.isTransaction && ledger === undefined) return 'failed';
     if (!pagesFitInAccepts(proposal, nodeContext.config.valueBytesMax))
       proposal = await this.#presendPages(proposal);
     if (fastPath?.promise(proposal, ballot) === false) return failure;
@@ -128,7 +127,7 @@ export class Round {
       fastPath?.withdraw(proposal, ballot);
       return failure;
     }
-    if (ledger !== undefined) return await this.#commit(proposal, ballot, ledger);
+    if (proposal.isTransaction) return await this.#commit(proposal, ballot, fastPath);
     recordAttempts(proposal, ballot);
     const result = await this.#accept(proposal.roundRecords, ballot);
     if (result === 'chosen') return this.#settleUpdates(proposal, ballot);
@@ -150,10 +149,8 @@ export class Round {
   /** Fails the update if this node is not allowed to run it. */
   #validate(update: PendingUpdate): void {
     const { records, purpose } = update;
-    if (records.length > replicaLimits.recordsPerTransaction) {
-      const message = `a transaction can have at most ${replicaLimits.recordsPerTransaction} keys outside key groups`;
-      update.fail({ code: 'LIMIT_EXCEEDED', message });
-    }
+    const refusal = validateKeyCount(records);
+    if (refusal !== undefined) return update.fail(refusal);
     for (const key of records) {
       if (this.#nodeContext.siblingKeys.has(key)) update.fail(siblingsRefusal);
       const problem = purpose === 'request' ? this.#options.validateKey(key) : undefined;
@@ -321,14 +318,6 @@ export class Round {
     );
   }
 
-  /** Returns the key of the transaction's ledger. If no ledger has a quorum, refuses the transaction and returns undefined. */
-  #chooseLedger(proposal: RoundProposal): Uint8Array | undefined {
-    const first = proposal.roundRecords[0];
-    const ledger = first && this.#options.ledgers.chooseLedger(first.roundRecord.key.token);
-    if (ledger === undefined) refuseWithoutLedger(proposal, this.#nodeContext);
-    return ledger;
-  }
-
   /** Sends the B+tree pages that do not fit in the accept RPCs. Resolves to the proposal with the remaining pages. */
   async #presendPages(proposal: RoundProposal): Promise<RoundProposal> {
     const roundRecords = proposal.roundRecords.map(async (decided): Promise<DecidedRecord> => {
@@ -338,16 +327,21 @@ export class Round {
     return { ...proposal, roundRecords: await Promise.all(roundRecords) };
   }
 
-  async #commit(proposal: RoundProposal, ballot: Ballot, ledger: Uint8Array): Promise<RoundResult> {
-    const isCommitted = await commitTransaction(proposal, {
+  async #commit(
+    proposal: RoundProposal,
+    ballot: Ballot,
+    fastPath: FastPath | undefined,
+  ): Promise<RoundResult> {
+    const result = await commitTransaction(proposal, {
       nodeContext: this.#nodeContext,
       ledgers: this.#options.ledgers,
       dot: ballot.dot,
-      ledger,
+      ledgerPool: this.#options.ledgerPool,
       accept: (intents) => this.#accept(intents, ballot),
       isValid: () => this.#isBallotValid(ballot),
     });
-    return isCommitted ? this.#settleUpdates(proposal, ballot) : 'failed';
+    if (result === 'not started') fastPath?.withdraw(proposal, ballot);
+    return result === 'committed' ? this.#settleUpdates(proposal, ballot) : 'failed';
   }
 
   /** Runs the accept phase. Resolves once each record has a result, and to `chosen` only if all of them are chosen. */

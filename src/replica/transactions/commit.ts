@@ -7,21 +7,22 @@
  */
 
 import type { Checksum } from '../../core/bytes/crc32.ts';
+import { outOfRange } from '../../core/errors.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { hasSettledUpdate, type DecidedRecord, type RoundProposal } from '../consensus/decide.ts';
 import { createCutoffTombstone } from '../consensus/late-writes.ts';
 import type { AcceptResult } from '../consensus/quorum-sizes.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { NodeContext } from '../node-context.ts';
+import type { LedgerPool } from './ledger-pool.ts';
 import type { Transaction, TransactionLedgers } from './transaction-ledgers.ts';
 
 export interface CommitOptions {
   readonly nodeContext: NodeContext;
   readonly ledgers: TransactionLedgers;
+  readonly ledgerPool: LedgerPool;
   /** The ballot of the round, which is the id of the transaction. */
   readonly dot: Dot;
-  /** The key of the ledger. */
-  readonly ledger: Uint8Array;
   /** Runs the round's accept phase. */
   readonly accept: (intents: readonly DecidedRecord[]) => Promise<AcceptResult>;
   /** Whether the promises for the ballot are still valid. */
@@ -33,14 +34,18 @@ const commitUnconfirmedRefusal = {
   message: 'the commit of the transaction was not confirmed',
 } as const;
 
-/** Resolves to true once the transaction has committed. Otherwise, the updates that are still pending can safely run again. */
+/** Unless the result is `committed`, the updates that are still pending can safely run again. `not started`: no intent was sent. */
 export async function commitTransaction(
   proposal: RoundProposal,
-  { nodeContext, ledgers, dot, ledger, accept, isValid }: CommitOptions,
-): Promise<boolean> {
+  { nodeContext, ledgers, ledgerPool, dot, accept, isValid }: CommitOptions,
+): Promise<'committed' | 'failed' | 'not started'> {
   const { clock, config, observer, checksum } = nodeContext;
   const { updates, roundRecords } = proposal;
   const keys = roundRecords.map(({ roundRecord }) => roundRecord.key.source);
+  const reservation = ledgerPool.reserve((roundRecords[0] ?? outOfRange()).roundRecord.key.token, keys);
+  if (reservation === 'no quorum') refuseWithoutLedger(proposal, nodeContext);
+  if (typeof reservation === 'string') return 'not started';
+  const { ledger, release } = reservation;
   const transaction: Transaction = { dot, ledger, keys };
 
   // 1. Write an intent to every record (T1).
@@ -48,7 +53,8 @@ export async function commitTransaction(
   const result = await accept(roundRecords.map((record) => toIntent(record, transaction, checksum)));
   if (result !== 'chosen' || hasSettledUpdate(proposal)) {
     void ledgers.abort(transaction);
-    return false;
+    release();
+    return 'failed';
   }
 
   // 2. Commit (T2).
@@ -70,8 +76,8 @@ export async function commitTransaction(
     const transactionCount = updates.filter(({ update }) => update.isMultiRecord).length;
     observer.count('steps.done', transactionCount);
     if (transactionCount > 1) observer.count('steps.shared', transactionCount);
-    void ledgers.rollForward(transaction);
-    return true;
+    void ledgers.rollForward(transaction).then(release);
+    return 'committed';
   }
   for (const { update } of updates) {
     // If the commit's outcome is unknown, updates that wrote something fail. A client's retry can then learn the outcome from the
@@ -79,11 +85,12 @@ export async function commitTransaction(
     if (isCommitted === undefined && update.uncommittedDots.length > 0) update.fail(commitUnconfirmedRefusal);
     update.uncommittedDots = [];
   }
-  return false;
+  release();
+  return 'failed';
 }
 
 /** Fails the multi-key updates before they write intents that nobody could resolve. The other updates run again. */
-export function refuseWithoutLedger({ updates }: RoundProposal, { config }: NodeContext): void {
+function refuseWithoutLedger({ updates }: RoundProposal, { config }: NodeContext): void {
   const message = `no quorum: too few nodes are up to store the transaction records of ${config.id}`;
   for (const { update } of updates) {
     update.runsAlone = true;

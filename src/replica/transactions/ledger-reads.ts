@@ -12,11 +12,12 @@
  */
 
 import type { StoredRecord } from '../../core/record/record.ts';
-import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { keyBytes, type TokenKey } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import { decodeLedger, type LedgerEntry } from '../../core/transactions/ledger.ts';
+import { yieldToEventLoop } from '../../ports/clock.ts';
 import { majorityRead } from '../consensus/quorum-sizes.ts';
 import { ReadRepair } from '../repair/read-repair.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -59,6 +60,30 @@ export async function readLedger(
   return { entry: entries.find((entry) => compareDots(entry.dot, dot) === 0) };
 }
 
+/** Each node's lookups that will start at the end of this event-loop tick. */
+const queuedLookups = new WeakMap<NodeContext['rpc'], Map<string, ReturnType<typeof readLedger>>>();
+/** Reads share a lookup only if their deadlines are this close. */
+const deadlineStepMs = 50;
+
+/**
+ * Like `readLedger`, but the reads of one tick share a lookup, because a transaction record lists all keys of its transaction. A read never
+ * joins a lookup that has started, which may have missed a commit that precedes the read.
+ */
+function readLedgerShared(
+  ...[nodeContext, transaction, deadlineMs]: Parameters<typeof readLedger>
+): ReturnType<typeof readLedger> {
+  const lookups = queuedLookups.get(nodeContext.rpc) ?? new Map<string, ReturnType<typeof readLedger>>();
+  const id = `${formatDot(transaction.dot)} ${Math.floor(deadlineMs / deadlineStepMs)}`;
+  const lookup =
+    lookups.get(id) ??
+    yieldToEventLoop(nodeContext.clock).then(() => {
+      lookups.delete(id);
+      return readLedger(nodeContext, transaction, deadlineMs);
+    });
+  queuedLookups.set(nodeContext.rpc, lookups.set(id, lookup));
+  return lookup;
+}
+
 /** Resolves a write intent that a read found, and returns the read's final outcome. */
 export async function readIntent(
   nodeContext: NodeContext,
@@ -74,7 +99,7 @@ export async function readIntent(
     return { kind: 'found', version: record.version, record, answered, required };
   };
   const { ledger, after } = decodeIntent(intent);
-  const ledgerRead = await readLedger(nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
+  const ledgerRead = await readLedgerShared(nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
   if (ledgerRead === undefined) {
     const message =
       'could not reach a quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { defaultTiming } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { decodeLedger, encodeLedger, ledgerKey, type LedgerEntry } from '../../core/transactions/ledger.ts';
@@ -35,7 +34,6 @@ class OneLedger {
     } as unknown as NodeContext;
     return new TransactionLedgers({
       nodeContext: () => nodeContext,
-      replicaSetOf: () => jointReplicaSet([]),
       replaceIntent: () => Promise.resolve(this.canReplace),
       update: (_, decide) => {
         this.changes++;

@@ -18,7 +18,6 @@ import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { copyKey, keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { Token } from '../../core/ring/token.ts';
 import {
   decodeLedger,
   encodeLedger,
@@ -31,8 +30,6 @@ import { KeyState } from '../consensus/key-state.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { UpdateOutcome, Decision, CurrentValue } from '../requests/api/update-request.ts';
-import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
-import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { readLedger } from './ledger-reads.ts';
 
 /**
@@ -49,7 +46,6 @@ type TransactionState = 'pending' | 'aborting' | 'aborted' | 'committed' | 'reso
 export interface TransactionLedgersOptions {
   /** Returns the current node context. The context is replaced when replica placement changes. */
   readonly nodeContext: () => NodeContext;
-  readonly replicaSetOf: (token: Token) => ReplicaSet;
   /** Runs an atomic update of a key, bypassing admission control. */
   readonly update: <Result>(
     key: Uint8Array,
@@ -80,11 +76,6 @@ type LedgerEdit = (entries: readonly LedgerEntry[]) => {
   readonly result: unknown;
 };
 
-interface LedgerPlacement {
-  readonly key: Uint8Array;
-  readonly replicaSet: ReplicaSet;
-}
-
 interface EditBatch {
   readonly edits: LedgerEdit[];
   readonly graceMs: number;
@@ -103,44 +94,11 @@ export class TransactionLedgers {
   readonly #scheduledCleanups = new Set<string>();
   /** Pending ledger updates that still accept more edits, by ledger name. */
   readonly #batches = new Map<string, EditBatch>();
-  #ledgerKeys: readonly Uint8Array[] | undefined;
-  readonly #ledgersByReplicaSet = new WeakMap<ReplicaSet, readonly LedgerPlacement[]>();
+  /** The running lookups of outcomes, by dot. All intents of a transaction share one, since each lookup reads the list of all its keys. */
+  readonly #resolutions = new Map<string, Promise<Resolution | undefined>>();
 
   constructor(options: TransactionLedgersOptions) {
     this.#options = options;
-  }
-
-  /**
-   * Chooses the ledger for a transaction whose first key has this token. Of the ledgers that have a quorum, takes the one that shares
-   * most replicas with that key. Returns undefined if there is none.
-   */
-  chooseLedger(token: Token): Uint8Array | undefined {
-    const { config, isUp } = this.#options.nodeContext();
-    const { prepare, accept } = quorumSizes(config.quorum);
-    const ledgers = this.#rankLedgers(this.#options.replicaSetOf(token));
-    const hasQuorum = ({ replicaSet }: LedgerPlacement): boolean =>
-      countJointly(replicaSet, isUp) >= Math.max(prepare, accept);
-    return ledgers.find(hasQuorum)?.key;
-  }
-
-  /** This node's ledgers, ordered by the number of replicas that they share with `target`. */
-  #rankLedgers(target: ReplicaSet): readonly LedgerPlacement[] {
-    let ledgers = this.#ledgersByReplicaSet.get(target);
-    if (ledgers === undefined) {
-      const { replicaSetOf, nodeContext } = this.#options;
-      const countShared = ({ replicaSet }: LedgerPlacement): number =>
-        replicaSet === target
-          ? Infinity
-          : replicaSet.replicaIds.filter((replicaId) => target.replicaIds.includes(replicaId)).length;
-      this.#ledgerKeys ??= Array.from({ length: replicaLimits.ledgersPerNode }, (_, index) =>
-        ledgerKey(nodeContext().config.id, index),
-      );
-      ledgers = this.#ledgerKeys
-        .map((key) => ({ key, replicaSet: replicaSetOf(nodeContext().partitioner.tokenOf(key)) }))
-        .toSorted((left, right) => countShared(right) - countShared(left) || 0);
-      this.#ledgersByReplicaSet.set(target, ledgers);
-    }
-    return ledgers;
   }
 
   /**
@@ -179,7 +137,7 @@ export class TransactionLedgers {
     await this.#replaceIntents(keys);
     this.markAborted(dot);
     await abortWrite;
-    await this.#scheduleCleanup(ledger);
+    void this.#scheduleCleanup(ledger);
   }
 
   /** Commits a transaction (T2). Resolves to whether it committed, or to undefined if the outcome is unknown. */
@@ -204,6 +162,8 @@ export class TransactionLedgers {
     else {
       this.markAborted(dot);
       void this.#replaceIntents(keys);
+      // The ledger may be full of records from before a restart. A cleanup finds them, and rolls them forward.
+      if (outcome.kind === 'refused') void this.#scheduleCleanup(ledger);
     }
     return isCommitted;
   }
@@ -214,18 +174,25 @@ export class TransactionLedgers {
     const state = this.#states.get(id);
     assert(state !== 'aborting' && state !== 'aborted', 'an aborted transaction must not be rolled forward');
     this.#states.set(id, 'committed');
-    const results = await this.#replaceIntents(keys);
-    if (!results.every(Boolean)) {
+    const areReplaced = await this.#replaceIntents(keys);
+    if (!areReplaced) {
       // The next update of the ledger finds the commit record, and retries the roll-forward.
       this.#states.delete(id);
       return;
     }
     this.#states.set(id, 'resolved');
-    await this.#scheduleCleanup(ledger);
+    void this.#scheduleCleanup(ledger);
   }
 
-  #replaceIntents(keys: readonly Uint8Array[]): Promise<readonly boolean[]> {
-    return Promise.all(keys.map((key) => this.#options.replaceIntent(key)));
+  /** Resolves to whether all intents were replaced. */
+  async #replaceIntents(keys: readonly Uint8Array[]): Promise<boolean> {
+    let areReplaced = true;
+    for (let start = 0; start < keys.length; start += replicaLimits.intentsPerBatch) {
+      const batch = keys.slice(start, start + replicaLimits.intentsPerBatch);
+      const results = await Promise.all(batch.map((key) => this.#options.replaceIntent(key)));
+      areReplaced &&= results.every(Boolean);
+    }
+    return areReplaced;
   }
 
   /**
@@ -251,11 +218,22 @@ export class TransactionLedgers {
    * committed within the grace period. Returns undefined if the ledger is unavailable.
    */
   async resolve(intent: StoredRecord): Promise<Resolution | undefined> {
-    const { ledger } = decodeIntent(intent);
     const { dot } = intent.version;
-    const state = this.#states.get(formatDot(dot));
+    const id = formatDot(dot);
+    const state = this.#states.get(id);
     if (state === 'aborting' || state === 'aborted') return 'before';
     if (state === 'committed' || state === 'resolved') return 'after';
+    let resolution = this.#resolutions.get(id);
+    if (resolution === undefined) {
+      resolution = this.#awaitOrAbort(decodeIntent(intent).ledger, dot).finally(() =>
+        this.#resolutions.delete(id),
+      );
+      this.#resolutions.set(id, resolution);
+    }
+    return await resolution;
+  }
+
+  async #awaitOrAbort(ledger: Uint8Array, dot: Dot): Promise<Resolution | undefined> {
     const { clock, config, observer, silentMs } = this.#options.nodeContext();
     const startedAtMs = clock.monotonicNow();
     const deadlineMs = startedAtMs + config.timing.requestTimeoutMs;

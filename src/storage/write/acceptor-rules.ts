@@ -111,7 +111,7 @@ export class AcceptorRules {
     const isRebuilding = !floors.isAuthoritative(partition);
     return {
       stored,
-      promised: this.#highestPromise(key),
+      promised: this.promisedBallot(key),
       assumePromisedUpToMs: isRebuilding ? 0 : this.inMemoryPromises.assumePromisedUpToMs,
       isRebuilding,
       floorMs: floors.partitionFloor(partition),
@@ -119,7 +119,8 @@ export class AcceptorRules {
     };
   }
 
-  #highestPromise(key: TokenKey): Dot | undefined {
+  /** See `Store.promisedBallot`. */
+  promisedBallot(key: TokenKey): Dot | undefined {
     const inMemoryBallot = this.inMemoryPromises.get(key.token);
     const storedBallot = this.hasStoredPromise(key)
       ? this.#options.newestVersion(this.#options.index.storedPromises, key)?.dot

@@ -3,6 +3,7 @@
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
 import {
+  overLimitCode,
   recentWindowMs,
   redactSecrets,
   getVisibleArgs,
@@ -24,7 +25,7 @@ export function buildRequestsPage(
   const nowMs = node.wallNow();
   const isVisible = ({ keys, hasMoreKeys }: RecordedRequest): boolean => {
     if (user === undefined) return true;
-    if (keys.length === 0) return user.isMonitor;
+    if (keys.length === 0) return user.isMonitor && (!hasMoreKeys || user.mayReadAll);
     return hasMoreKeys ? user.mayReadAll : keys.every((key) => user.mayRead(key));
   };
   const failed = recent.failed.filter(isVisible);
@@ -100,14 +101,20 @@ export function requestWarnings(nodeId: string, page: RequestsPage | undefined):
   if (page === undefined) return [];
   const { failed_last_minute: failedCount, failed, slow } = page;
   const [last] = failed;
+  const overLimit = failed.find(({ code }) => code === overLimitCode);
   const slowest = slow.toSorted((left, right) => right.took_ms - left.took_ms)[0];
   const formatRequestCount = (number: number): string => `${number} ${number === 1 ? 'request' : 'requests'}`;
   return [
+    ...(overLimit === undefined
+      ? []
+      : [
+          `${nodeId}: refused a request from ${overLimit.client} in the last 10 minutes: ${overLimit.cause}.`,
+        ]),
     ...(failedCount === 0 || last === undefined
       ? []
       : [
           `${nodeId}: ${formatRequestCount(failedCount)} failed in the last minute. The latest, from ${last.client}: ${last.request} ` +
-            `(${last.code}, ${last.cause}). ${last.outcome}.`,
+            `(${last.code}, ${last === overLimit ? 'see above' : last.cause}). ${last.outcome}.`,
         ]),
     ...(slowest === undefined
       ? []

@@ -6,6 +6,7 @@ import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
+import type { Observer } from '../../../ports/observer.ts';
 import { createRequestHistory } from '../../recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
 import { requestWarnings } from './recent-requests-json.ts';
@@ -35,6 +36,38 @@ async function startWithUsers(context: TestContext, { hasRedisUsers = false } = 
     await http.request('POST', '/commands', { ...authAs(name), body: JSON.stringify(body) });
   return { node, memory: history, http, redis, read, command };
 }
+
+test('a transaction or script with too many keys is logged, and shown to users who may read all keys', async (context) => {
+  const lines: string[] = [];
+  const log: Observer['log'] = (_, event, text, fields) =>
+    void lines.push(`${event} ${fields?.['client']} ${text}`);
+  const { node, redis, read } = await startWithUsers(context);
+  const accept = context.mock.method(redis.frontend, 'accept');
+  await redis.call('PING');
+  context.mock.method(accept.mock.calls[0]?.result?.server.observer ?? assert.fail(), 'log', log);
+  const message = 'too many keys. The common prefix of these keys is "token:"';
+  node.updateKeys = async () => ({ kind: 'refused', code: 'LIMIT_EXCEEDED', message });
+  const client = await redis.connect();
+  for (const words of [
+    'CLIENT SETNAME filter',
+    'MULTI',
+    'INCR a',
+    'INCR a',
+    'EXEC',
+    `EVAL "redis.call('INCR', KEYS[1])" 1 shared/a`,
+  ]) {
+    client.send(`${words}\r\n`);
+    await client.reply();
+  }
+  const line = `redis.limit-exceeded filter refused a request: ${message}`;
+  assert.deepEqual(lines, [line, line]);
+  const page = await read<RequestsPage>('/debug/requests', 'watcher');
+  assert.equal(
+    requestWarnings('n1', { ...page, failed_last_minute: 0 })[0],
+    `n1: refused a request from filter in the last 10 minutes: ${message}.`,
+  );
+  assert.deepEqual((await read<RequestsPage>('/debug/requests', 'alice')).failed, []);
+});
 
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
   const { node, http, redis, read } = await startWithUsers(context);

@@ -5,6 +5,7 @@ import { extractKeys, type Call } from '../command/command.ts';
 import type { ErrorReply, Reply } from '../protocol/reply.ts';
 import {
   isStoreFault,
+  overLimitCode,
   redactSecrets,
   type FinishedRequest,
   type Failure,
@@ -14,6 +15,8 @@ import type { Session } from '../session.ts';
 
 /** Limits on the number of recorded arguments and on the bytes of each. They match the limits of the Redis slow log. */
 const displayLimits = { argsMax: 32, bytesMax: 128 } as const;
+/** A script can return an error of any length. */
+const refusalLengthMax = 512;
 
 interface FinishedCall {
   readonly reply: Reply;
@@ -39,6 +42,7 @@ export function recordCall(session: Session, { reply, tookMs, token, isWrite, ge
     recent.recordFailure(classifyFailure(error, reply, getCall()), () =>
       toFinishedRequest(session, getCall(), tookMs),
     );
+  if (error !== undefined && code === overLimitCode) recordOverLimit(session, error, getCall(), tookMs);
   // Record the writer even if the outcome is unknown, since the write may have been applied.
   if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN')) {
     if (token !== undefined) activity.recordWriter(token, session.label);
@@ -49,6 +53,21 @@ export function recordCall(session: Session, { reply, tookMs, token, isWrite, ge
     toFinishedRequest(session, getCall(), tookMs),
     error && classifyFailure(error, reply, getCall()),
   );
+}
+
+/** Shows a request that exceeded a limit in the log and in `status`. Only as many are logged as are stored. */
+function recordOverLimit(session: Session, { text }: ErrorReply, call: Call, tookMs: number): void {
+  const { history, observer } = session.server;
+  const message = String(redactSecrets(Buffer.from(text.slice(overLimitCode.length + 1, refusalLengthMax))));
+  history.recent.recordFailure({ code: overLimitCode, message, outcome: 'not-applied' }, () => {
+    const { label: client, address } = session;
+    observer.log('warn', 'redis.limit-exceeded', `refused a request: ${message}`, {
+      command: call.command.name,
+      client,
+      address,
+    });
+    return toFinishedRequest(session, call, tookMs);
+  });
 }
 
 /** Finds a server-side error in the reply of a non-atomic `EXEC`, whose commands ran separately. Prefers an `UNKNOWN` error. */

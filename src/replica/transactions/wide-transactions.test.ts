@@ -1,0 +1,182 @@
+/** Transactions on thousands of keys outside key groups. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import {
+  bytes,
+  kill,
+  readText,
+  second,
+  withSimCluster,
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import { isLedgerKey } from '../../core/transactions/ledger.ts';
+import { withOverrides } from '../../sim/with-overrides.ts';
+import type { Store } from '../../storage/store.ts';
+import type { NodeApi } from '../node-api.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import type { UpdateOutcome } from '../requests/api/update-request.ts';
+
+const valueBytesMax = 500_000;
+const { recordsPerTransaction, recordsPerBatch } = replicaLimits;
+
+function createKeys(count: number, prefix = 'token:'): readonly Uint8Array[] {
+  return Array.from({ length: count }, (_, index) => bytes(`${prefix}${100_000 + index}`));
+}
+
+function increment(node: NodeApi, keys: readonly Uint8Array[]): Promise<UpdateOutcome<undefined>> {
+  return node.updateKeys({
+    key: keys[0] ?? assert.fail(),
+    keys,
+    decide: (values) => ({
+      mutations: keys.map((key) => {
+        const count = Number(new TextDecoder().decode(values(key)?.value));
+        return { key, mutation: { kind: 'put', value: bytes(String(count + 1)) } };
+      }),
+      result: undefined,
+    }),
+  });
+}
+
+async function readDistinct(node: NodeApi, keys: readonly Uint8Array[]): Promise<readonly string[]> {
+  const read = await node.readSnapshot({ key: keys[0] ?? assert.fail(), keys });
+  assert.equal(read.kind, 'read');
+  return [...new Set(keys.map((key) => new TextDecoder().decode(read.stored(key)?.value)))];
+}
+
+async function holdsIntent({ node, machine }: SimHarness, number: number, key: Uint8Array): Promise<boolean> {
+  return (await machine(number).store?.get(key, node(number).partitioner.tokenOf(key)))?.isIntent === true;
+}
+
+test('a transaction on the maximum number of keys commits in its first round, and a small one does not rewrite its record', () => {
+  let largeLedgerWrites = 0;
+  const wrapStore = (store: Store): Store =>
+    withOverrides(store, {
+      mergeRun: (run, path) => {
+        if (run.records.some((record) => isLedgerKey(record) && record.length > 10_000)) largeLedgerWrites++;
+        return store.mergeRun(run, path);
+      },
+    });
+  return withSimCluster({ valueBytesMax, wrapStore }, async ({ node }) => {
+    const keys = createKeys(recordsPerTransaction);
+    assert.equal((await increment(node(1), keys)).kind, 'done');
+    for (let index = 0; index < 5; index++)
+      assert.equal((await increment(node(1), createKeys(2, `other${index}:`))).kind, 'done');
+    assert.equal(largeLedgerWrites, 3, 'one write at each replica');
+    assert.equal(node(1).counters()['steps.repeated'], undefined);
+    assert.deepEqual(
+      await readDistinct(
+        node(2),
+        keys.filter((_, index) => index % 50 === 49),
+      ),
+      ['1'],
+    );
+  });
+});
+
+test('a transaction with too many keys, or too long names, is refused before any round trip, and names their prefix', () =>
+  withSimCluster({}, async (harness) => {
+    harness.slowDown(1, 100);
+    await increment(harness.node(1), [bytes('warm')]);
+    for (const [keys, message] of [
+      [
+        [bytes('index'), ...createKeys(recordsPerTransaction)],
+        /at most 5000 keys.* "token:".*redis-clients.md#key-groups/,
+      ],
+      [createKeys(30, `page:${'0'.repeat(4_000)}`), /must fit in valueBytesMax.* "page:"/],
+    ] as const) {
+      const refusing = increment(harness.node(1), keys);
+      assert.ok((await harness.timeMs(() => refusing)) < 50);
+      const outcome = await refusing;
+      assert.ok(outcome.kind === 'refused' && outcome.code === 'LIMIT_EXCEEDED');
+      assert.match(outcome.message, message);
+    }
+  }));
+
+test('concurrent transactions commit although their records do not fit in one ledger', () =>
+  withSimCluster({}, async ({ node }) => {
+    const outcomes = await Promise.all(
+      ['a', 'b', 'c'].map((letter) => increment(node(1), createKeys(15, letter.repeat(4_000)))),
+    );
+    assert.deepEqual(
+      outcomes.map(({ kind }) => kind),
+      ['done', 'done', 'done'],
+    );
+    assert.equal(node(1).counters()['steps.repeated'], undefined);
+  }));
+
+for (const rivalNumber of [1, 2]) {
+  test(`a wide transaction through n1 outlasts a lease, and commits beside a rival writer through n${rivalNumber}`, () =>
+    withSimCluster({ valueBytesMax }, async ({ node, world }) => {
+      const [hotKey = bytes(''), ...keys] = createKeys(2 * recordsPerBatch);
+      // The simulator charges nothing for CPU time, so each round is made to take as long as on a real node.
+      const untilMicrosByBallot = new Map<number, number>();
+      const slowNode = withOverrides(node(1), {
+        updateKeys: (request) =>
+          node(1).updateKeys({
+            ...request,
+            decide: (values, time, dot) => {
+              const { nowMicros } = world.scheduler;
+              const untilMicros = untilMicrosByBallot.get(dot.wallMs) ?? nowMicros + 0.4 * second;
+              untilMicrosByBallot.set(dot.wallMs, untilMicros);
+              assert.ok(untilMicrosByBallot.size <= 4, 'the transaction starves');
+              return nowMicros < untilMicros ? 'unfinished' : request.decide(values, time, dot);
+            },
+          }),
+      });
+      const outcomes: string[] = [];
+      void increment(slowNode, [hotKey, ...keys]).then(({ kind }) => outcomes.push(kind));
+      let rivalCount = 0;
+      for (; outcomes.length === 0; rivalCount++) {
+        await world.sleep(second / 20);
+        assert.equal((await increment(node(rivalNumber), [hotKey])).kind, 'done');
+      }
+      assert.deepEqual(outcomes, ['done']);
+      assert.equal(readText(await node(3).get({ key: hotKey })), String(rivalCount + 1));
+      assert.deepEqual(await readDistinct(node(3), keys), ['1']);
+    }));
+}
+
+test('two wide transactions on the same keys both commit, on five nodes', () =>
+  withSimCluster({ valueBytesMax, nodes: 5 }, async ({ node }) => {
+    const keys = createKeys(recordsPerBatch + 1);
+    const outcomes = await Promise.all([1, 2].map((number) => increment(node(number), keys)));
+    assert.deepEqual(
+      outcomes.map(({ kind }) => kind),
+      ['done', 'done'],
+    );
+    assert.deepEqual(await readDistinct(node(3), keys), ['2']);
+  }));
+
+for (const [moment, before, after] of [
+  ['before', '', '1'],
+  ['after', '1', '2'],
+] as const) {
+  test(`if its coordinator is killed ${moment} the commit, all keys agree, and their lookups of the ledger are shared`, () => {
+    let ledgerReads = 0;
+    const wrapStore = (store: Store): Store =>
+      withOverrides(store, {
+        get: (key, token) => {
+          if (isLedgerKey(keyBytes(key))) ledgerReads++;
+          return store.get(key, token);
+        },
+      });
+    return withSimCluster({ valueBytesMax, wrapStore }, async (harness) => {
+      const { node, machine, world } = harness;
+      const keys = createKeys(recordsPerBatch + 1);
+      const lastKey = keys.at(-1) ?? assert.fail();
+      harness.slowDown(1, 40);
+      const committing = increment(node(1), keys);
+      if (moment === 'after') await committing;
+      while (!(await holdsIntent(harness, 2, lastKey))) await world.sleep(1_000);
+      kill(machine(1));
+      await world.sleep(3 * second);
+      assert.deepEqual(await readDistinct(node(2), keys), [before]);
+      assert.equal((await increment(node(3), keys)).kind, 'done');
+      assert.deepEqual(await readDistinct(node(2), keys), [after]);
+      assert.ok(ledgerReads < keys.length / 2, `${ledgerReads} reads of ledgers`);
+    });
+  });
+}
