@@ -150,7 +150,7 @@ export const transactionMutations: readonly Mutation[] = [
     guarantee: 'a transaction that wants a key of another group never answers without it',
     file: 'src/replica/consensus/decide.ts',
     find: '    const applyContext: ApplyContext =',
-    replace: '    update.missingKeys = [];\n    const applyContext: ApplyContext =',
+    replace: '    update.missingKeys = undefined;\n    const applyContext: ApplyContext =',
     tests: [steps],
   },
   {
@@ -242,5 +242,13 @@ export const transactionMutations: readonly Mutation[] = [
     find: 'if (ledger.reservedBytes + bytes <= sharedBytesMax) return reserveIn(ledger, bytes);',
     replace: 'if (bytes <= sharedBytesMax) return reserveIn(this.#ledgers?.[0] ?? ledger, bytes);',
     tests: ['src/replica/consensus/contention.test.ts'],
+  },
+  {
+    name: 'previews-are-never-an-answer',
+    guarantee: 'a run that has seen the preview of an undeclared key is discarded',
+    file: 'src/replica/consensus/decide.ts',
+    find: 'if (outcome === undefined || update.missingKeys !== undefined) continue;',
+    replace: 'if (outcome === undefined) continue;',
+    tests: ['src/replica/consensus/key-previews.test.ts'],
   },
 ];

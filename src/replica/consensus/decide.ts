@@ -29,6 +29,7 @@ import {
   type Refusal,
 } from '../requests/api/write-validation.ts';
 import { validateKeyBytes } from '../transactions/transaction-limits.ts';
+import { KeyPreviews, type PreviewSources } from './key-previews.ts';
 import { createUnreadableError } from './key-state.ts';
 import { KeyStates, type RoundRecord } from './key-states.ts';
 import { totalPageBytes, type PrepareResult } from './paxos-phases.ts';
@@ -69,10 +70,10 @@ export interface RoundProposal {
   readonly isTransaction: boolean;
 }
 
-export interface DecideContext {
+export interface DecideContext extends PreviewSources {
   readonly nodeContext: Pick<
     NodeContext,
-    'clock' | 'checksum' | 'partitioner' | 'placement' | 'config' | 'nodeClock'
+    'clock' | 'checksum' | 'partitioner' | 'placement' | 'config' | 'nodeClock' | 'replica' | 'pages'
   >;
   /** All records that the updates use. */
   readonly roundRecords: readonly RoundRecord[];
@@ -103,6 +104,8 @@ const valuesPerRound = 4;
 /** A value that was acknowledged may exceed this node's `valueBytesMax`: the setting was higher then, or is higher in another region. */
 const storedValueLimits = { valueBytesMax: storageLimits.valueBytesCeiling };
 
+const emptyProposal: RoundProposal = { updates: [], roundRecords: [], isTransaction: false };
+
 function storesAcknowledgedValue({ purpose }: PendingUpdate): boolean {
   return purpose === 'settle';
 }
@@ -128,12 +131,14 @@ class Decider {
   readonly #context: DecideContext;
   readonly #pageLoader: PageLoader | undefined;
   readonly #startedAtMs: number;
+  readonly #previews: KeyPreviews;
   /** The states of the last run, if it was unfinished. */
   #pausedStates: KeyStates | undefined;
 
   constructor(context: DecideContext, pageLoader: PageLoader | undefined) {
     this.#context = context;
     this.#pageLoader = pageLoader;
+    this.#previews = new KeyPreviews(context);
     this.#startedAtMs = context.nodeContext.clock.monotonicNow();
   }
 
@@ -159,7 +164,8 @@ class Decider {
     const { nodeContext, roundRecords } = this.#context;
     const time = nodeContext.nodeClock.timeBounds();
     const states =
-      this.#pausedStates ?? new KeyStates(roundRecords, time.earliestMs, expiryHorizonMs(nodeContext, time));
+      this.#pausedStates ??
+      new KeyStates(roundRecords, time.earliestMs, expiryHorizonMs(nodeContext, time), this.#previews);
     this.#pausedStates = undefined;
     const result = decideOnce(updates, states, time, this.#context);
     if (result === 'unfinished') this.#pausedStates = states;
@@ -172,6 +178,8 @@ class Decider {
     if (proposal === 'unfinished') batch.onSlow('slow-batch');
     else if (this.#elapsedMs >= slowMsMin) batch.onSlow('slow-round');
     if (proposal === undefined) return undefined;
+    const discoverer = this.#findDiscoverer(updates, proposal);
+    if (discoverer !== undefined) return this.#continueDiscovery(updates, discoverer);
     if (proposal === 'unfinished') return this.#resume(updates);
     const limits = updates.every(storesAcknowledgedValue) ? storedValueLimits : nodeContext.config;
     const problem = validateSize(proposal, limits.valueBytesMax);
@@ -179,6 +187,39 @@ class Decider {
     const isIndivisible = updates.length === 1 || proposal.isTransaction;
     const fits = problem === undefined && (isIndivisible || pagesFitInAccepts(proposal, valueBytesMax));
     return fits ? proposal : this.#retryFirstHalf(updates, problem);
+  }
+
+  /**
+   * Returns an update that has found missing keys, and may find more in this round. Most updates find all their keys in one run, so a
+   * finished run is repeated with fetched previews only if an earlier round has found keys too, and if no other update is ready.
+   */
+  #findDiscoverer(
+    updates: readonly PendingUpdate[],
+    proposal: RoundProposal | 'unfinished',
+  ): PendingUpdate | undefined {
+    if (proposal === 'unfinished') {
+      const update = this.#pausedStates?.paused?.update;
+      return update?.missingKeys === undefined ? undefined : update;
+    }
+    if (!this.#previews.needsFetch || proposal.updates.length > 0) return undefined;
+    return updates.find(
+      ({ missingKeys, hasDiscoveredKeys }) => missingKeys !== undefined && hasDiscoveredKeys,
+    );
+  }
+
+  /** Lets an update find more keys. When its time is up, the round ends without a proposal, and the next one includes the keys so far. */
+  async #continueDiscovery(
+    updates: readonly PendingUpdate[],
+    { records, missingKeys }: PendingUpdate,
+  ): Promise<DecideResult> {
+    const recordCount = records.length + (missingKeys?.size ?? 0);
+    const remainingMs = roundMsMax + extraRoundMs(recordCount) - this.#elapsedMs;
+    if (remainingMs <= 0 || recordCount > replicaLimits.recordsPerTransaction) return emptyProposal;
+    if (this.#previews.needsFetch) {
+      if (!(await this.#previews.fetch(remainingMs))) return emptyProposal;
+      this.#pausedStates = undefined;
+    } else await yieldToEventLoop(this.#context.nodeContext.clock);
+    return await this.run(updates);
   }
 
   async #resume(updates: readonly PendingUpdate[]): Promise<DecideResult> {
@@ -205,7 +246,7 @@ class Decider {
   ): MaybePromise<DecideResult> {
     if (updates.length > 1 || problem === undefined) return this.run(updates.slice(0, updates.length >>> 1));
     updates[0]?.fail(problem);
-    return { updates: [], roundRecords: [], isTransaction: false };
+    return emptyProposal;
   }
 }
 
@@ -233,20 +274,20 @@ function decideOnce(
       ? findEarlierOutcome(update, states)
       : undefined;
     try {
-      if (outcome !== undefined) update.missingKeys = [];
+      if (outcome !== undefined) update.missingKeys = undefined;
       outcome ??= applyUpdate(update, applyContext, context);
     } catch (error) {
       // Continue, so that the pages of all updates are fetched at once.
-      if (error instanceof MissingPagesError) missingPagesError ??= error;
+      if (error instanceof MissingPagesError && update.missingKeys === undefined) missingPagesError ??= error;
       outcome = { kind: 'refused', ...toRefusal(error) };
     }
-    if (outcome === undefined || update.missingKeys.length > 0) continue;
     if (outcome === 'unfinished') {
       // A slow update function can resume only if its inputs are stored versions, not results of earlier updates in this batch. So end the
       // batch here, and run this update first in the next round.
       if (decidedUpdates.length > 0) break;
       return outcome;
     }
+    if (outcome === undefined || update.missingKeys !== undefined) continue;
     for (const key of update.records) states.get(key).isUsed = true;
     decidedUpdates = append(decidedUpdates, { update, outcome, writtenKeys: applyContext.writtenKeys });
   }
@@ -327,7 +368,7 @@ function applyUpdate(
   const { request, records } = update;
   const { states, time, dot } = applyContext;
   if (nodeContext.nodeClock.nextMs > (request.client?.clientDeadlineMs ?? Infinity)) {
-    update.missingKeys = [];
+    update.missingKeys = undefined;
     return { kind: 'refused', ...deadlineRefusal };
   }
   const values = states.inputFor(update);
@@ -342,7 +383,7 @@ function applyUpdate(
   const { mutations, result } = decision;
   if (decisionIfAbsent !== undefined) assertBlindWrite(mutations, decisionIfAbsent.mutations);
   for (const { key } of mutations) update.findOrRequestRecord(key);
-  if (update.missingKeys.length > 0) return undefined;
+  if (update.missingKeys !== undefined) return undefined;
   const limits = storesAcknowledgedValue(update) ? storedValueLimits : nodeContext.config;
   for (const keyMutation of mutations) {
     const problem = validateMutation(limits, keyMutation.mutation);
@@ -350,7 +391,7 @@ function applyUpdate(
   }
   for (const { key, mutation } of mutations) {
     const recordKey = update.findOrRequestRecord(key);
-    if (recordKey === undefined || mutation.kind === 'keep') continue;
+    if (mutation.kind === 'keep') continue;
     const state = states.get(recordKey);
     if (state.supersedes(mutation)) continue;
     state.apply(mutation, dot);

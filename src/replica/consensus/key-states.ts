@@ -4,6 +4,7 @@ import { nextHistory } from '../../core/record/history.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { CurrentValue, UpdateInput } from '../requests/api/update-request.ts';
+import type { KeyPreviews } from './key-previews.ts';
 import { KeyState } from './key-state.ts';
 import type { PrepareResult } from './paxos-phases.ts';
 import type { NamedKey, PendingUpdate } from './pending-update.ts';
@@ -23,12 +24,14 @@ export class KeyStates {
    */
   paused: { readonly update: PendingUpdate; readonly input: UpdateInput } | undefined;
   readonly #nowMs: number;
+  readonly #previews: KeyPreviews;
   readonly #firstName: string | undefined;
   readonly #firstState: KeyState | undefined;
   readonly #otherStates: Map<string, KeyState> | undefined;
 
   /** Values count as expired by `nowMs`. `horizonMs` is the expiry horizon. */
-  constructor(roundRecords: readonly RoundRecord[], nowMs: number, horizonMs: number) {
+  constructor(roundRecords: readonly RoundRecord[], nowMs: number, horizonMs: number, previews: KeyPreviews) {
+    this.#previews = previews;
     this.#nowMs = nowMs;
     for (const { key, prepareResult, pages } of roundRecords) {
       const state = new KeyState(prepareResult, nowMs, pages, horizonMs);
@@ -39,14 +42,18 @@ export class KeyStates {
     }
   }
 
-  get({ name }: NamedKey): KeyState {
-    const state = name === this.#firstName ? this.#firstState : this.#otherStates?.get(name);
+  #find({ name }: NamedKey): KeyState | undefined {
+    return name === this.#firstName ? this.#firstState : this.#otherStates?.get(name);
+  }
+
+  get(key: NamedKey): KeyState {
+    const state = this.#find(key);
     if (state === undefined)
       throw new Error('expected the round to include every record that its updates use');
     return state;
   }
 
-  /** The values that an update function sees: the bases, as changed by the earlier updates of the batch. */
+  /** The values that an update function sees: the bases, as changed by the earlier updates of the batch, and previews of other keys. */
   inputFor(update: PendingUpdate): UpdateInput {
     if (this.paused?.update === update) return this.paused.input;
     const { records } = update;
@@ -57,15 +64,15 @@ export class KeyStates {
     }
     const getValue = (key: Uint8Array): CurrentValue | undefined => {
       const recordKey = update.findOrRequestRecord(key);
-      return recordKey && this.get(recordKey).current;
+      const state = this.#find(recordKey);
+      return state === undefined ? this.#previews.get(recordKey) : state.current;
     };
+    const { fetchCount } = this.#previews;
     let fingerprint: string | undefined;
     return Object.assign(getValue, {
-      fingerprint: () => (areAllUnchanged ? (fingerprint ??= this.#computeFingerprint(records)) : undefined),
-      writeTimesOf: (key: Uint8Array) => {
-        const recordKey = update.findOrRequestRecord(key);
-        return recordKey && this.get(recordKey).writeTimes;
-      },
+      fingerprint: () =>
+        areAllUnchanged ? (fingerprint ??= `${fetchCount} ${this.#computeFingerprint(records)}`) : undefined,
+      writeTimesOf: (key: Uint8Array) => this.#find(update.findOrRequestRecord(key))?.writeTimes,
     });
   }
 

@@ -10,7 +10,7 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { copyKey, keyBytes, keyToString, type TokenKey } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyToString, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
@@ -90,10 +90,12 @@ export class PendingUpdate {
   /** The distinct records that the update is known to need, sorted by name. */
   records: readonly NamedKey[];
   /**
-   * Keys that `decide` has accessed but that are not in `records` yet. The list is kept across calls to `decide`, because an update
+   * Keys that `decide` has accessed but that are not in `records` yet, by name. They are kept across calls to `decide`, because an update
    * function that is paused and resumed does not access those keys again.
    */
-  missingKeys: Uint8Array[] = [];
+  missingKeys: Map<string, NamedKey> | undefined;
+  /** Whether an earlier round has added missing keys to `records`. */
+  hasDiscoveredKeys = false;
   attempts: Attempt[] = [];
   /** The ids of the versions that the update wrote in a transaction whose commit is still unconfirmed. */
   uncommittedDots: readonly Dot[] = emptyList;
@@ -136,7 +138,8 @@ export class PendingUpdate {
     this.#onOutcome = options.onOutcome;
     this.#context = context;
     this.records = [toNamedKey(request.key, context.partitioner)];
-    if (request.keys !== undefined && request.keys.length > 0) this.addRecords(request.keys);
+    if (request.keys !== undefined && request.keys.length > 0)
+      this.#addRecords(request.keys.map((key) => toNamedKey(key, context.partitioner)));
     const needsOwnPrepare = purpose === 'settle' || request.needsLatestTimestamp === true;
     // A slow batch of several records unlocks its queues, which would let a later plain write of the key overtake this one (W6).
     this.runsAlone = needsOwnPrepare || purpose === 'plain write';
@@ -159,21 +162,31 @@ export class PendingUpdate {
     return this.records.length > 1;
   }
 
-  addRecords(keys: readonly Uint8Array[]): void {
-    this.records = sortDistinct([
-      ...this.records,
-      ...keys.map((key) => toNamedKey(key, this.#context.partitioner)),
-    ]);
-    this.#recordKeysByName = new Map(this.records.map((record) => [record.name, record]));
-    this.missingKeys = [];
+  /** Moves `missingKeys` to `records`, so that the update's next batch locks them too. */
+  addMissingKeys(): void {
+    if (this.missingKeys === undefined) return;
+    this.#addRecords(this.missingKeys.values());
+    this.missingKeys = undefined;
+    this.hasDiscoveredKeys = true;
   }
 
-  /** Returns the entry of `records` for a key. If there is none, adds the key to `missingKeys` and returns undefined. */
-  findOrRequestRecord(key: Uint8Array): NamedKey | undefined {
+  #addRecords(keys: Iterable<NamedKey>): void {
+    const byName = new Map<string, NamedKey>();
+    for (const key of [...keys, ...this.records]) byName.set(key.name, key);
+    this.records = sortByName(byName);
+    this.#recordKeysByName = byName;
+  }
+
+  /** Returns the entry of `records` for a key. If there is none, adds the key to `missingKeys`, and returns that entry. */
+  findOrRequestRecord(key: Uint8Array): NamedKey {
     const first = this.records[0];
     if (first !== undefined && equalBytes(first.source, key)) return first;
-    const recordKey = this.#recordKeysByName?.get(keyToString(keyBytes(key)));
-    if (recordKey === undefined) this.missingKeys.push(copyKey(key));
+    const name = keyToString(keyBytes(key));
+    let recordKey = this.#recordKeysByName?.get(name) ?? this.missingKeys?.get(name);
+    if (recordKey === undefined) {
+      recordKey = toNamedKey(key, this.#context.partitioner);
+      (this.missingKeys ??= new Map()).set(name, recordKey);
+    }
     return recordKey;
   }
 
@@ -299,12 +312,12 @@ export function isRewrite({ request }: PendingUpdate): boolean {
 /** The distinct records of these updates, sorted by name. */
 export function collectRecordKeys(updates: readonly PendingUpdate[]): readonly NamedKey[] {
   const first = updates[0];
-  return first !== undefined && updates.length === 1
-    ? first.records
-    : sortDistinct(updates.flatMap(({ records }) => records));
+  if (first !== undefined && updates.length === 1) return first.records;
+  const byName = new Map<string, NamedKey>();
+  for (const { records } of updates) for (const key of records) byName.set(key.name, key);
+  return sortByName(byName);
 }
 
-function sortDistinct(keys: readonly NamedKey[]): readonly NamedKey[] {
-  const byName = new Map(keys.map((key) => [key.name, key]));
-  return [...byName.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
+function sortByName(byName: ReadonlyMap<string, NamedKey>): readonly NamedKey[] {
+  return [...byName.values()].sort((left, right) => (left.name < right.name ? -1 : 1));
 }

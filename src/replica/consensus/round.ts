@@ -106,8 +106,7 @@ export class Round {
     if (updates.length === 0 || !isAboveBases(ballot, updates.length, bases)) return failure;
     let proposal = this.#decide(updates, copies ?? this.#applyLateWrites(bases, updates), ballot);
     if (proposal instanceof Promise) proposal = await proposal;
-    // If an update requested additional records, its next batch must lock those records too.
-    for (const update of updates) if (update.missingKeys.length > 0) update.addRecords(update.missingKeys);
+    for (const update of updates) update.addMissingKeys();
     if (proposal === 'unfinished') return proposal;
     if (proposal === undefined) nodeContext.observer.count('agreement.pages-missed');
     if (proposal === undefined) return failure;
@@ -294,6 +293,7 @@ export class Round {
       required,
       isContended,
       batch: this.#batch,
+      read: this.#options.read,
     });
   }
 
