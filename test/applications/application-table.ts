@@ -1,7 +1,8 @@
 /**
  * Prints the table of applications in docs/guides/compatible-packages.md.
  *
- *   node test/applications/application-table.ts [--only RQ,Dramatiq] [--checkout <built checkout>] [--groups rq:] [--no-kill] [--verbose]
+ *   node test/applications/application-table.ts [--only RQ,Dramatiq] [--checkout <built checkout>] [--groups rq:]
+ *     [--no-kill] [--long-timeouts] [--verbose]
  *
  * Each scenario runs against Redis 7.4 with `appendfsync always`, against three nodes with default settings, and once more while a node is
  * killed. The program exits with 1 if a result differs from that on Redis. It needs Linux with network namespaces, and the programs of
@@ -24,6 +25,7 @@ const { values } = parseArgs({
     checkout: { type: 'string' },
     groups: { type: 'string' },
     kill: { type: 'boolean', default: true },
+    'long-timeouts': { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
 });
@@ -38,6 +40,7 @@ if (problem !== undefined) {
 const clusterOptions = {
   program: values.checkout && resolve(values.checkout, 'bin/mini-dynamo.mjs'),
   groups: values.groups?.split(',') ?? [],
+  hasLongTimeouts: values['long-timeouts'],
 };
 
 const { cpu, cores } = describeCpus();

@@ -1,9 +1,9 @@
 /**
  * The applications of the table in docs/guides/compatible-packages.md, and their installation.
  *
- * Each has a scenario: a program that takes the server's port as its argument, uses the application unmodified, and prints a line
- * `result <what it observed>` after each step. The first result marks the end of its startup. Results do not depend on time or chance, so
- * they can be compared between servers.
+ * Each has a scenario: a program that uses the application unmodified, and prints a line `result <what it observed>` after each step. The
+ * first result marks the end of its startup. Results do not depend on time or chance, so they can be compared between servers. A scenario's
+ * arguments are the server's port, and the timeout in seconds for rspamd and redis-py.
  */
 
 import { existsSync } from 'node:fs';

@@ -30,6 +30,8 @@ export interface Run {
   readonly program?: string | undefined;
   /** Key groups to add to those of the default `nodes.json`. */
   readonly groups?: readonly string[];
+  /** Whether to lengthen the timeouts of nodes and clients, so that the results do not depend on the machine's load. */
+  readonly hasLongTimeouts?: boolean;
 }
 
 export interface Outcome {
@@ -49,6 +51,9 @@ interface Server {
 
 /** Long enough for requests to be in flight. */
 const faultDelayMs = 300;
+const longTiming = { requestTimeoutMs: 30_000, peerDownAfterMs: 10_000 };
+/** The default of redis-py. That of rspamd, one second, is too short for a transaction of 4,000 keys. */
+const clientTimeoutSeconds = 5;
 const logCharactersMax = 4_000;
 
 export async function runScenario(run: Run): Promise<Outcome> {
@@ -62,7 +67,12 @@ export async function runScenario(run: Run): Promise<Outcome> {
   }
 }
 
-async function startServer({ server, program = mainPath, groups = [] }: Run): Promise<Server> {
+async function startServer({
+  server,
+  program = mainPath,
+  groups = [],
+  hasLongTimeouts,
+}: Run): Promise<Server> {
   if (server === 'redis') {
     const { urls } = await startRedis(join(pinnedRedisFolder, 'redis-server'), [
       '--appendonly',
@@ -74,7 +84,10 @@ async function startServer({ server, program = mainPath, groups = [] }: Run): Pr
   }
   const cluster = await TemporaryCluster.create({
     nodes: 3,
-    settings: { groups: [...defaultSettings.groups, ...groups] },
+    settings: {
+      groups: [...defaultSettings.groups, ...groups],
+      ...(hasLongTimeouts === true && { timing: longTiming }),
+    },
   });
   const { configPath, dataRoot } = cluster.local;
   execFileSync(process.execPath, [program, 'up', '--config', configPath, '--data-dir', dataRoot]);
@@ -90,8 +103,12 @@ async function startServer({ server, program = mainPath, groups = [] }: Run): Pr
   };
 }
 
-async function observe([program, ...args]: CommandLine, server: Server): Promise<Outcome> {
-  const child = spawn(program, [...args, String(server.port)], {
+async function observe(
+  { command: [program, ...args], hasLongTimeouts }: Run,
+  server: Server,
+): Promise<Outcome> {
+  const timeoutSeconds = hasLongTimeouts === true ? waitTimeoutMs / 1_000 : clientTimeoutSeconds;
+  const child = spawn(program, [...args, String(server.port), String(timeoutSeconds)], {
     stdio: ['ignore', 'pipe', 'pipe'],
     timeout: 3 * waitTimeoutMs,
     killSignal: 'SIGKILL',
@@ -127,6 +144,6 @@ if (import.meta.main) {
   process.chdir(folder);
   process.env['TMPDIR'] = folder;
   execFileSync('ip', ['link', 'set', 'lo', 'up']);
-  writeFileSync('outcome.json', JSON.stringify(await observe(run.command, await startServer(run))));
+  writeFileSync('outcome.json', JSON.stringify(await observe(run, await startServer(run))));
   process.exit(0);
 }

@@ -16,7 +16,7 @@ import { pinnedRspamd } from '../../../scripts/test/environment.mjs';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import { waitTimeoutMs } from '../../e2e/wait-timeout.ts';
 
-const port = Number(process.argv[2]);
+const [port = 0, timeoutSeconds] = process.argv.slice(2).map(Number);
 const controller = new URL('http://127.0.0.1:11334');
 const kinds = ['spam', 'ham'] as const;
 
@@ -31,9 +31,10 @@ for (const kind of kinds) {
   const { symbols } = JSON.parse(await post('/checkv2', composeMail(kind, 400))) as { symbols: object };
   console.log(`result classified ${kind}: ${JSON.stringify(symbols)}`);
 }
+// rspamd skips random words of a long mail, so it stores between 20,500 and 21,500 tokens. One mail accounts for over 2,500.
 const tokens = new Set((await redis.scanStream({ match: 'RS_*', count: 1_000 }).toArray()).flat());
 console.log(
-  `result stored ${tokens.size} tokens, and mails: ${(await redis.hmget('RS', 'learns_spam', 'learns_ham')).join()}`,
+  `result stored ${tokens.size > 19_500 ? 'all' : tokens.size} tokens, and mails: ${(await redis.hmget('RS', 'learns_spam', 'learns_ham')).join()}`,
 );
 process.exit(0);
 
@@ -64,7 +65,10 @@ async function startRspamd(): Promise<void> {
   // Compiling the stock list of top-level domains would take longer than the scenario.
   writeFileSync('domains', 'org\n');
   mkdirSync('local.d');
-  writeFileSync('local.d/classifier-bayes.conf', `servers = "127.0.0.1:${port}"; min_learns = 1;`);
+  writeFileSync(
+    'local.d/classifier-bayes.conf',
+    `servers = "127.0.0.1:${port}"; timeout = ${timeoutSeconds}; min_learns = 1;`,
+  );
   writeFileSync(
     'rspamd.conf',
     `options { filters = ""; url_tld = "$DBDIR/domains"; hs_cache_dir = "$DBDIR"; dns { nameserver = "127.0.0.1"; } }

@@ -12,7 +12,7 @@ QUERIES = 2000
 settings.configure(
     INSTALLED_APPS=["cacheops", "__main__"],
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
-    CACHEOPS_REDIS=f"redis://127.0.0.1:{sys.argv[1]}",
+    CACHEOPS_REDIS=f"redis://127.0.0.1:{sys.argv[1]}?socket_timeout={sys.argv[2]}",
     CACHEOPS={"__main__.*": {"ops": "all", "timeout": 3600}},
 )
 django.setup()

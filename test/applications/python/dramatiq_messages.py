@@ -10,7 +10,7 @@ from dramatiq.brokers.redis import RedisBroker
 MESSAGES = 2000
 
 logging.disable(logging.ERROR)
-broker = RedisBroker(host="127.0.0.1", port=int(sys.argv[1]))
+broker = RedisBroker(host="127.0.0.1", port=int(sys.argv[1]), socket_timeout=int(sys.argv[2]))
 dramatiq.set_broker(broker)
 attempts = [0] * MESSAGES
 

@@ -9,7 +9,7 @@ from rq.job import Job
 JOBS = 2000
 JOBS_RUN = 200
 
-redis = Redis(host="127.0.0.1", port=int(sys.argv[1]))
+redis = Redis(host="127.0.0.1", port=int(sys.argv[1]), socket_timeout=int(sys.argv[2]))
 queue = Queue("reports", connection=redis)
 ids = [f"report-{number}" for number in range(JOBS)]
 print(f"result started with {queue.count} jobs")
