@@ -27,14 +27,6 @@ export const interactionMutations: readonly Mutation[] = [
     tests: ['src/core/ring/placement-machines.test.ts'],
   },
   {
-    name: 'a-full-hint-store-takes-other-hints',
-    guarantee: 'a write succeeds if a fallback can store a hint for any replica that missed it',
-    file: 'src/replica/requests/coordinator/coordinate-write.ts',
-    find: 'else if (target.weight !== 0)',
-    replace: 'else if (target.weight < 0)',
-    tests: copies,
-  },
-  {
     name: 'expire-follows-its-value',
     guarantee: 'EXPIRE on an active-active key never undoes a later write',
     file: 'src/core/record/imported-dot.ts',
@@ -73,14 +65,6 @@ export const interactionMutations: readonly Mutation[] = [
     find: 'mayRevivePurgedValue(record, floors.tokenFloor(record.token))',
     replace: 'false',
     tests: expiryUpdates,
-  },
-  {
-    name: 'hinted-expiry-update-stays-in-its-region',
-    guarantee: 'a hinted expiry update does not revive a purged key in the other region',
-    file: 'src/replica/requests/coordinator/coordinate-write.ts',
-    find: ' && !(isExpiryUpdate(record) && this.#copies.dependsOnHints(index))',
-    replace: '',
-    tests: activeActive,
   },
   {
     name: 'old-expiry-hint-is-not-read',

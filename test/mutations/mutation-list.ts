@@ -21,6 +21,7 @@ import { overloadMutations } from './overload-mutations.ts';
 import { pageMutations } from './page-mutations.ts';
 import { peerTlsMutations } from './peer-tls-mutations.ts';
 import { pipelineMutations } from './pipeline-mutations.ts';
+import { quorumWriteMutations } from './quorum-write-mutations.ts';
 import { redisMutations } from './redis-mutations.ts';
 import { regionMutations } from './region-mutations.ts';
 import { replicaMutations } from './replica-mutations.ts';
@@ -34,6 +35,7 @@ import { workerMutations } from './worker-mutations.ts';
 
 export const mutations: readonly Mutation[] = [
   ...replicaMutations,
+  ...quorumWriteMutations,
   ...consensusMutations,
   ...lateWriteMutations,
   ...pageMutations,

@@ -47,8 +47,18 @@ function oldSetCount(votes: JointCount): number {
 }
 
 /** The smaller of the two counts. If it reaches the quorum, both sets have a quorum. */
-function minCount(votes: JointCount): number {
+export function minCount(votes: JointCount): number {
   return Math.min(votes & 0xffff, votes >>> 16);
+}
+
+/** Whether both counts of `total` are at least those of `votes`. */
+export function includesVotes(total: JointCount, votes: JointCount): boolean {
+  return total >= votes && oldSetCount(total) >= oldSetCount(votes);
+}
+
+/** The sum of the weights of all owners. */
+export function totalVotes({ before, after }: ReplicaSet): JointCount {
+  return before.length * oldSetVote + after.length * newSetVote;
 }
 
 /** A node's contribution to the counts: 1 for each set that contains it. If `isStrictQuorum` is false, a fallback counts in both sets. */
@@ -77,12 +87,10 @@ export class AckTallies {
   readonly #pending: JointCount[];
 
   /** Assumes that each request is sent to all owners. A quorum is `required` acknowledgements from each set. */
-  constructor({ before, after }: ReplicaSet, required: number, requestCount = 1) {
+  constructor(replicaSet: ReplicaSet, required: number, requestCount = 1) {
     this.#required = required;
     this.#acks = new Array<number>(requestCount).fill(0);
-    this.#pending = new Array<number>(requestCount).fill(
-      before.length * oldSetVote + after.length * newSetVote,
-    );
+    this.#pending = new Array<number>(requestCount).fill(totalVotes(replicaSet));
   }
 
   /** The number of acknowledgements from `before` or from `after`, whichever is smaller. */
@@ -98,10 +106,7 @@ export class AckTallies {
   /** Records a node's reply, or that the node will never reply. `votes` is the node's result from `voteWeight`. */
   add(votes: JointCount, isAck: boolean, index = 0): void {
     const [pending = -1, acks = 0] = [this.#pending[index], this.#acks[index]];
-    assert(
-      pending >= votes && oldSetCount(pending) >= oldSetCount(votes),
-      'a reply must belong to an outstanding request',
-    );
+    assert(includesVotes(pending, votes), 'a reply must belong to an outstanding request');
     this.#pending[index] = pending - votes;
     if (isAck) this.#acks[index] = acks + votes;
   }
