@@ -2,15 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../config.ts';
-import {
-  voteWeight,
-  newSetVote,
-  oldSetVote,
-  jointVote,
-  jointReplicaSet,
-  AckTallies,
-  ReadTally,
-} from './quorum.ts';
+import { voteWeight, jointVote, jointReplicaSet, AckTallies, ReadTally } from './quorum.ts';
 import type { VersionFingerprint } from '../record/record.ts';
 
 const nodes = ['a', 'b', 'c', 'x', 'y'].map((name) => name as NodeId);
@@ -35,18 +27,6 @@ test('each request has its own quorum', () => {
   tallies.add(jointVote, true);
   assert.deepEqual([tallies.isMet(0), tallies.isMet(1)], [true, false]);
   assert.deepEqual([tallies.acks(0), tallies.acks(1)], [2, 0]);
-});
-
-test('a request is over once every replica asked has replied, and continues when another is asked', () => {
-  const tallies = new AckTallies(stable, 2);
-  for (const isYes of [true, false]) tallies.add(jointVote, isYes);
-  assert.deepEqual([tallies.isDecided(), tallies.hasAllReplies()], [false, false]);
-  tallies.add(jointVote, false);
-  assert.deepEqual([tallies.isDecided(), tallies.hasAllReplies()], [true, true]);
-  tallies.addPending(jointVote);
-  assert.deepEqual([tallies.isDecided(), tallies.hasAllReplies()], [false, false]);
-  tallies.add(jointVote, true);
-  assert.equal(tallies.isMet(), true);
 });
 
 test('the quorum is met, or unreachable, exactly when the replies of both replica sets imply it', () => {
@@ -79,23 +59,10 @@ test('the quorum is met, or unreachable, exactly when the replies of both replic
             sets.every((set) => yes(set) + unheard(set) >= required),
           );
         }
-        assert.equal(tallies.hasAllReplies(), true);
+        assert.equal(tallies.isDecided(), true);
       },
     ),
   );
-});
-
-test('a hint counts in the same sets as the replica that it is for', () => {
-  const tallies = new AckTallies(moving, 2);
-  for (const counts of [jointVote, oldSetVote]) tallies.add(counts, true);
-  assert.deepEqual([tallies.isMet(), tallies.acks()], [false, 1]);
-  tallies.add(jointVote, false);
-  assert.equal(tallies.canBeMet(), true);
-  tallies.addPending(voteWeight(moving, b));
-  tallies.add(newSetVote, false);
-  assert.equal(tallies.isDecided(), false);
-  tallies.add(voteWeight(moving, b), true);
-  assert.equal(tallies.isMet(), true);
 });
 
 test('a replica that has no version and does not vouch does not count toward R', () => {

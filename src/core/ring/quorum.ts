@@ -98,11 +98,6 @@ export class AckTallies {
     return minCount(this.#acks[index] ?? 0);
   }
 
-  /** Records that the request was sent to an additional node. `votes` is the node's result from `voteWeight`. */
-  addPending(votes: JointCount, index = 0): void {
-    this.#pending[index] = (this.#pending[index] ?? 0) + votes;
-  }
-
   /** Records a node's reply, or that the node will never reply. `votes` is the node's result from `voteWeight`. */
   add(votes: JointCount, isAck: boolean, index = 0): void {
     const [pending = -1, acks = 0] = [this.#pending[index], this.#acks[index]];
@@ -123,11 +118,6 @@ export class AckTallies {
   /** Whether the outcome is decided: the quorum has been met, or can no longer be met. */
   isDecided(index = 0): boolean {
     return this.isMet(index) || !this.canBeMet(index);
-  }
-
-  /** Whether no replies are outstanding, so that `acks` can no longer change. */
-  hasAllReplies(index = 0): boolean {
-    return this.#pending[index] === 0;
   }
 }
 

@@ -83,6 +83,7 @@ const decisions: readonly (readonly [
   ['W former owners are not enough', 'a+ c+', 'wait', moving],
   ['nor are W new owners', 'a+ x+', 'wait', moving],
   ['W of each are enough', 'a+ c+ x+', 'acknowledge', moving],
+  ['a hint counts in the sets of its replica', 'a+ c+ yb? b- yb+', 'hint soon', moving],
   ['an owner that stays counts in both sets', 'a+ b+', 'acknowledge', moving],
 ];
 
