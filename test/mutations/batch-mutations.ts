@@ -6,6 +6,14 @@ const together = 'src/replica/requests/coordinator/coordinator.test.ts';
 
 export const batchMutations: readonly Mutation[] = [
   {
+    name: 'scanned-group-needs-a-majority',
+    guarantee: 'a scan takes a key group without a read only if a majority holds that version',
+    file: 'src/replica/requests/coordinator/confirm-versions.ts',
+    find: ' && held.equalsAt(index, fetched)',
+    replace: '',
+    tests: ['src/replica/groups/group-scan.test.ts'],
+  },
+  {
     name: 'steps-look-twice',
     guarantee: 'a multi-key read sees all its keys at one moment',
     file: 'src/replica/groups/atomic-collect.ts',

@@ -4,16 +4,21 @@
  *
  * A page of results may end inside a group. The next page then resumes after the last key returned. So a key that exists throughout the
  * scan is listed exactly once, even if other keys are added or deleted.
+ *
+ * Any hash-tag group may hold keys with a given prefix: `cart/{7}` is in `{7}`. So a scan by prefix looks into every such group. It uses the
+ * record that the scan has fetched if the replicas have confirmed that version, and otherwise reads the group from a majority.
  */
 
+import { pageLimits } from '../../core/btree/btree.ts';
 import { compareBytes, equalBytes } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import { limits } from '../../core/limits.ts';
 import { startsWith, keyBytes } from '../../core/record/key-bytes.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, type Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import type { KeyValueApi } from '../node-api.ts';
+import { toCurrentValue } from '../consensus/key-state.ts';
 import type {
   KeyEntry,
   ReadOutcome,
@@ -24,7 +29,8 @@ import type {
 } from '../requests/api/request-outcomes.ts';
 import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { GroupTree, ListedKey } from './group-tree.ts';
+import { GroupTree, type ListedKey } from './group-tree.ts';
+import type { RecordRequests } from './key-migration.ts';
 
 /** The result of reading a group: its keys, or the reason why the read failed. */
 export type GroupRead =
@@ -38,7 +44,7 @@ export type GroupRead =
   | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 
 export interface GroupScanOptions {
-  readonly records: Pick<KeyValueApi, 'scan'>;
+  readonly records: Pick<RecordRequests, 'scan' | 'pagesOf' | 'wallNow'>;
   readonly keys: GroupKeys;
   readonly partitioner: Partitioner;
   readonly readGroup: (group: Uint8Array, options: RequestOptions) => Promise<GroupRead>;
@@ -48,6 +54,8 @@ export interface GroupScanOptions {
 interface EntryWithGroup {
   readonly entry: KeyEntry;
   readonly group: GroupRead | undefined;
+  /** The number of the group's keys that the scan asks for, including expired keys; undefined if part of the group is unavailable. */
+  readonly keyCount?: number | undefined;
 }
 
 export class GroupScan {
@@ -59,22 +67,18 @@ export class GroupScan {
 
   async scanPage(request: ScanRequest): Promise<ScanOutcome> {
     const { from, limit, splitsGroups = false, summarizesGroupsAbove = Infinity, startInGroup } = request;
-    const { expiringFromMs } = request;
     const { records, keys, partitioner } = this.#options;
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
-    const currentFilter = (): KeyFilter | undefined =>
-      expiringFromMs === undefined
-        ? prefix && keys.prefixFilter(prefix, partitioner)
-        : keys.expiryFilter(expiringFromMs, partitioner);
-    const filter = currentFilter();
+    const filter = this.#buildFilter({ ...request, prefix });
     const page = await records.scan({ ...request, filter });
     // Groups may have been enabled during the scan above. If that changed the filter, scan again.
     if (page.kind !== 'page' || !keys.hasGroups) return page;
-    if (!hasSameGroups(filter, currentFilter())) return await this.scanPage(request);
+    if (!hasSameGroups(filter, this.#buildFilter({ ...request, prefix })))
+      return await this.scanPage(request);
     const entries: KeyEntry[] = [];
     for (let index = 0; index < page.entries.length; index += replicaLimits.groupsPerBatch) {
       const batch = page.entries.slice(index, index + replicaLimits.groupsPerBatch);
-      for (const { entry, group } of await this.#readGroups(batch, request)) {
+      for (const { entry, group, keyCount = 0 } of await this.#readGroups(batch, { ...request, prefix })) {
         const token = partitioner.tokenOf(entry.key);
         if (splitsGroups && entries.length >= limit) return { kind: 'page', entries, next: token };
         if (group === undefined) {
@@ -83,12 +87,10 @@ export class GroupScan {
         }
         if (group.kind !== 'read')
           return entries.length === 0 ? group : { kind: 'page', entries, next: token };
-        if (group.tree.length > summarizesGroupsAbove) {
-          entries.push({ ...entry, groupKeyCount: group.tree.length });
+        if (keyCount > summarizesGroupsAbove) {
+          entries.push({ key: entry.key, fingerprint: entry.fingerprint, groupKeyCount: keyCount });
           continue;
         }
-        // The group has become empty since the scan listed it.
-        if (group.tree.length === 0) continue;
         const afterKey = compareTokens(from, token) === 0 ? from.afterKey : undefined;
         const start = afterKey ?? startInGroup?.(group.tree.length);
         const remaining = splitsGroups ? limit - entries.length : Infinity;
@@ -110,22 +112,52 @@ export class GroupScan {
     return { kind: 'page', entries, next: page.next };
   }
 
-  /** Reads the contents of each entry that is a key group. */
-  async #readGroups(
-    entries: readonly KeyEntry[],
-    { client, timeoutMs }: ScanRequest,
-  ): Promise<readonly EntryWithGroup[]> {
-    const options = { client, timeoutMs };
+  #buildFilter({ prefix, recordPrefixes, expiringFromMs }: ScanRequest): KeyFilter | undefined {
+    const { keys, partitioner } = this.#options;
+    if (expiringFromMs !== undefined) return keys.expiryFilter(expiringFromMs, partitioner);
+    if (recordPrefixes === undefined) return prefix && keys.prefixFilter(prefix, partitioner);
+    const tokens = keys.prefixGroupKeys.map((key) => partitioner.tokenOf(key));
+    return { prefixes: recordPrefixes, hasTags: keys.hasTags, tokens };
+  }
+
+  /** Opens each entry that is a key group, and drops the groups in which no key matches. */
+  async #readGroups(entries: readonly KeyEntry[], request: ScanRequest): Promise<readonly EntryWithGroup[]> {
+    const { keys, readGroup } = this.#options;
+    const { client, timeoutMs } = request;
     const reads = entries.map(async (entry): Promise<EntryWithGroup[]> => {
-      const groupKey = this.#options.keys.groupOf(keyBytes(entry.key));
+      const { key, confirmedGroup } = entry;
+      const groupKey = keys.groupOf(keyBytes(key));
       if (groupKey === undefined) return [{ entry, group: undefined }];
-      if (equalBytes(groupKey, entry.key))
-        return [{ entry, group: await this.#options.readGroup(groupKey, options) }];
       // This key belongs to a group but still has its own record. List it only while the migration into groups is in progress.
-      return this.#options.keys.isMigrated ? [] : [{ entry, group: undefined }];
+      if (!equalBytes(groupKey, key)) return keys.isMigrated ? [] : [{ entry, group: undefined }];
+      const group =
+        confirmedGroup === undefined
+          ? await readGroup(groupKey, { client, timeoutMs })
+          : this.#open(confirmedGroup);
+      if (group.kind !== 'read') return [{ entry, group }];
+      const keyCount = (await withPages(group.pages, () => countKeys(group.tree, request)))?.result;
+      return keyCount === 0 ? [] : [{ entry, group, keyCount }];
     });
     return (await Promise.all(reads)).flat();
   }
+
+  #open(record: StoredRecord): GroupRead {
+    const { records } = this.#options;
+    const pages = records.pagesOf(record);
+    const tree = GroupTree.open(toCurrentValue(record, records.wallNow(), pages), record.key, pageLimits);
+    return { kind: 'read', tree, pages, answered: 0, required: 0 };
+  }
+}
+
+function countKeys(tree: GroupTree, { prefix, uncountedPrefixes = [] }: ScanRequest): number {
+  const total = prefix === undefined ? tree.length : countWithPrefix(tree, prefix);
+  return uncountedPrefixes.reduce((count, uncounted) => count - countWithPrefix(tree, uncounted), total);
+}
+
+function countWithPrefix(tree: GroupTree, prefix: Uint8Array): number {
+  const last = prefix.findLastIndex((byte) => byte !== 0xff);
+  const upperBound = prefix.subarray(0, last + 1).map((byte, index) => (index === last ? byte + 1 : byte));
+  return (last < 0 ? tree.length : tree.rankOf(upperBound)) - tree.rankOf(prefix);
 }
 
 /** Whether two filters cover the same groups. Groups are never removed, so it is enough to compare the counts. */

@@ -141,6 +141,8 @@ export interface KeyEntry {
   readonly groupToken?: Token;
   /** The number of keys in the key group, including expired keys. Present only if the entry stands for a whole group. */
   readonly groupKeyCount?: number;
+  /** The record of a key group, if a majority of its replicas has reported this version. Only the key group layer sees this field. */
+  readonly confirmedGroup?: StoredRecord;
 }
 
 /** The position at which a page of a scan begins. */
@@ -164,10 +166,14 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly expiringFromMs?: number | undefined;
   /** Restricts the scan to matching stored records, as `prefix` does for keys. The key group layer derives this filter from `prefix`. */
   readonly filter?: KeyFilter | undefined;
+  /** If set, the records outside key groups are selected by these prefixes instead of `prefix`. An empty list selects only key groups. */
+  readonly recordPrefixes?: readonly Uint8Array[] | undefined;
   /** True if a page may end inside a key group; `next.afterKey` then says where to resume. Otherwise each group is listed in full. */
   readonly splitsGroups?: boolean;
-  /** A key group with more keys than this is returned as one entry with its key count. */
+  /** A key group with more keys than this is returned as one entry with its key count. Only keys with `prefix` count. */
   readonly summarizesGroupsAbove?: number;
+  /** Keys with these prefixes do not count either. The prefixes must extend `prefix`, and not each other. */
+  readonly uncountedPrefixes?: readonly Uint8Array[];
   /** Given the number of keys in a key group, returns the index of the key at which to start listing. The default is the first key. */
   readonly startInGroup?: (keyCount: number) => number;
 }

@@ -7,6 +7,7 @@
  *    that token, every key whose write was acknowledged before the scan is in some list. The exception is a write that still has to reach
  *    the responding replicas through hinted handoff.
  * 3. A key's record is read from one replica if all replicas list the same version, and otherwise from every replica that lists the key.
+ * 4. Replicas confirm the versions of the page's key groups, so that a group needs no quorum read of its own (confirm-versions.ts).
  *
  * With a filter, the replicas list only the matching tokens, so the other keys are neither read nor sent.
  *
@@ -38,6 +39,7 @@ import { readIntent } from '../../transactions/ledger-reads.ts';
 import type { KeyEntry, ScanOutcome } from '../api/request-outcomes.ts';
 import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import type { MerkleRequest, MerkleResponder } from '../../repair/merkle-responder.ts';
+import { confirmVersions } from './confirm-versions.ts';
 
 export interface ScanPageRequest {
   readonly from: Token;
@@ -141,7 +143,7 @@ class PageScan {
     readonly limit: number;
   }): Promise<ScanOutcome> {
     const { from } = request;
-    const { placement } = this.#nodeContext;
+    const { placement, groupKeys } = this.#nodeContext;
     const firstPartition = partitionOf(from, placement.partitions);
     const endPartition = Math.min(firstPartition + request.partitionCount, placement.partitions);
     const limit = Math.min(request.limit, limits.merkleTokensPerRequest);
@@ -174,8 +176,16 @@ class PageScan {
     const fetched = await this.#fetchRecords(listedTokens);
     if (this.#failedReplicas.size > previousFailedCount) return await this.read(request);
     next = minToken(next, fetched.next);
-    const resolved = await this.#resolveIntents(newestPerKey(fetched.records, next));
-    return { kind: 'page', entries: resolved.map(toKeyEntry), next };
+    const newest = newestPerKey(fetched.records, next);
+    const groups = newest.filter((record) => groupKeys.isGroupRecordKey(record));
+    const confirmed = await confirmVersions(this.#nodeContext, groups, {
+      nodeIds: [...states.keys()],
+      timeoutMs: this.#timeoutMs,
+    });
+    const entries = (await this.#resolveIntents(newest)).map((record) =>
+      confirmed.has(record) ? { ...toKeyEntry(record), confirmedGroup: record } : toKeyEntry(record),
+    );
+    return { kind: 'page', entries, next };
   }
 
   /**
