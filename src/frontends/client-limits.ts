@@ -154,12 +154,7 @@ export const clientLimits = {
    * small. This is enough for batching, and uses little memory even with the largest values.
    */
   redisKeyConcurrencyMax: 16,
-  /** `KEYS` fails if it would return more keys than this, since its whole reply is held in memory. */
-  redisKeysListedMax: 10_000,
-  /**
-   * If this node holds at most this many keys, `DBSIZE` counts keys by querying their replicas. Otherwise it derives the reply from this
-   * node's own key count.
-   */
+  /** `DBSIZE` counts a database of up to this many keys exactly. Counts per slot or of all databases need a node with at most this many. */
   redisKeysCountedMax: 20_000,
   /**
    * Maximum distinct wrong passwords from one address within `loginWindowMs`. Beyond this, only cached credentials are accepted from that

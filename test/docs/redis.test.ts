@@ -40,7 +40,6 @@ test('the pages about Redis name the limits that hold', () => {
     `may take ${clientLimits.operationCpuMsMax / 1_000} s of CPU time`,
     `after ${clientLimits.blockingRunMsMax / 1_000} s without yielding`,
     `for ${clientLimits.clientReadStallMs / 1_000} seconds`,
-    `over ${grouped(clientLimits.redisKeysListedMax)} keys match`,
     `A script has ${clientLimits.scriptMemoryBytesMax / 1024 ** 2} MiB`,
     `last ${grouped(clientLimits.scriptsCachedMax)} scripts, up to ${clientLimits.scriptCacheBytesMax / 1024 ** 2} MiB`,
     `${grouped(clientLimits.scriptsCachedMax)} scripts of at most ${clientLimits.storedScriptBytesMax / 1024} KiB`,

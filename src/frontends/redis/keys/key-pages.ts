@@ -1,6 +1,7 @@
 /** Lists the keys of the cluster page by page, as a client sees them. Like a read, each page needs a quorum of R replicas. */
 
 import { literalPrefix, matchesGlob } from '../../../core/keys/glob.ts';
+import { formatExactSize } from '../../../core/text/format-size.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { slotOf } from '../../../core/ring/partitioner.ts';
@@ -23,6 +24,8 @@ export type KeyPage = Pick<Extract<ScanOutcome, { readonly kind: 'page' }>, 'ent
 const firstToken: Token = { high: 0, low: 0 };
 /** Only this many leading bytes of a pattern are used to derive the key prefix of a listing. */
 const patternBytesMax = 1_024;
+/** A script's listing stays on the heap, where each key takes about this much in addition to its name. */
+const listedKeyHeapBytes = 128;
 
 /** Lists one page of keys for a Lua script. The listing covers the client's whole database. Throws `CommandError`. */
 export async function listKeys(session: Session, { cursor, pattern, count }: KeyQuery): Promise<KeyListing> {
@@ -31,18 +34,29 @@ export async function listKeys(session: Session, { cursor, pattern, count }: Key
   const keys: Uint8Array[] = [];
   const prefix = getPatternPrefix(session, pattern);
   let { splitsGroups } = start;
+  let bytes = 0;
   let from: ScanPosition | undefined = start.from;
   for (let pageSize = count; from !== undefined && keys.length < count; pageSize *= 2) {
     const limit = Math.min(pageSize, clientLimits.keysPageMax);
     const page: KeyPage = unwrapPage(
       await session.node.scan({ from, limit, prefix, client: session, splitsGroups }),
     );
-    for (const key of filterLiveKeys(session, filterByDatabase(session, page.entries), pattern))
-      if (session.mayRead(key)) keys.push(key);
+    for (const key of filterLiveKeys(session, filterByDatabase(session, page.entries), pattern)) {
+      if (!session.mayRead(key)) continue;
+      keys.push(key);
+      bytes += key.length + listedKeyHeapBytes;
+    }
+    if (bytes > clientLimits.clientOutputBytesMax) throw tooManyKeysError();
     [from, splitsGroups] = [page.next, true];
     if (from !== undefined) await nextSlice();
   }
   return { keys, cursor: scanCursors.encode(from) };
+}
+
+export function tooManyKeysError(): CommandError {
+  return new CommandError(
+    `ERR KEYS found more than ${formatExactSize(clientLimits.clientOutputBytesMax)} of keys; page through them with SCAN 0 MATCH pattern COUNT 1000`,
+  );
 }
 
 /** The prefix shared by all stored keys that match a pattern; undefined if the pattern has no literal prefix. */

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
 import { startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { clientLimits } from '../../client-limits.ts';
 import { encodeCursor, isCursorAfter, decodeCursor } from './scan-cursor.ts';
 
 const arg = fc.integer({ min: 0, max: 0xffff_ffff });
@@ -170,4 +171,30 @@ test('RANDOMKEY can return any key of a key group, however large the group is', 
   }
   assert.ok(new Set(places).size > 6 && Math.min(...places) >= 0, String(places));
   assert.ok(Math.max(...places) >= 1_000, 'also keys behind the first page');
+});
+
+test('KEYS returns as many keys as fit in a reply, and a script that lists more changes nothing', async (context) => {
+  const { call, node } = await startRedisHarness(context);
+  const fingerprint = {
+    dot: { wallMs: 1, counter: 0, actor: 'n1.test' },
+    tombstone: false,
+    expiresAtMs: 0,
+    checksum: 0,
+  };
+  const list = (count: number, keyBytes: number): void => {
+    const entries = Array.from({ length: count }, (_, index) => ({
+      key: Buffer.from(String(index).padEnd(keyBytes)),
+      fingerprint,
+    }));
+    node.scanOverride = () => Promise.resolve({ kind: 'page', entries, next: undefined });
+  };
+  list(12_000, 8);
+  assert.match(await call('KEYS', '*'), /^\*12000\r\n/);
+  assert.equal(await call('EVAL', "return #redis.call('KEYS', '*')", '0'), ':12000\r\n');
+  list(clientLimits.clientOutputBytesMax / 4_096, 4_096);
+  const refusal = /^-ERR KEYS found more than 32 MiB of keys/;
+  assert.match(await call('KEYS', '*'), refusal);
+  const script = "redis.call('RPUSH', KEYS[1], 'job') return redis.pcall('KEYS', '*')";
+  assert.match(await call('EVAL', script, '1', 'ready'), refusal);
+  assert.equal(await call('EXISTS', 'ready'), ':0\r\n');
 });

@@ -28,7 +28,6 @@ import {
   CommandError,
   integerReply,
   nullReply,
-  OperationAbortedError,
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
@@ -38,9 +37,13 @@ import {
   scanKeyPages,
   getPatternPrefix,
   filterByDbAndSlots,
+  tooManyKeysError,
   type KeyPage,
 } from './key-pages.ts';
-import { getDatabaseCounts, KeyCounts } from './key-counts.ts';
+import { OperationMeter, type MeteredRequest } from '../memory/operation-meter.ts';
+import { ReplyBuilder } from '../memory/reply-builder.ts';
+import { countLiveKeys } from './database-size.ts';
+import { getDatabaseCounts, type KeyCounts } from './key-counts.ts';
 import { encodeCursor, isCursorAfter, decodeCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
@@ -64,15 +67,8 @@ const scriptKeysCommand = defineCommand(
   'Returns all matching keys.',
   {
     keys: keylessSpec,
-    onKey: (handle, [, pattern]) => {
-      const { keys: matchingKeys } = listOperationKeys(handle, {
-        cursor: '0',
-        pattern,
-        count: clientLimits.redisKeysListedMax + 1,
-      });
-      if (matchingKeys.length > clientLimits.redisKeysListedMax) throw tooManyKeysError();
-      return keysReply(matchingKeys);
-    },
+    onKey: (handle, [, pattern]) =>
+      keysReply(listOperationKeys(handle, { cursor: '0', pattern, count: Infinity }).keys),
   },
 );
 
@@ -86,7 +82,7 @@ export const scanCommands: readonly Command[] = [
   defineCommand(
     'keys pattern',
     'generic readonly 1.0.0 @dangerous request_policy:all_shards nondeterministic_output_order needs:user',
-    'Returns all matching keys. Fails if too many keys match.',
+    'Returns all matching keys.',
     {
       slowHint: 'The command reads all keys. Use SCAN to list them incrementally',
       run: keys,
@@ -104,7 +100,7 @@ export const scanCommands: readonly Command[] = [
   defineCommand(
     'dbsize',
     'server readonly fast 1.0.0 @keyspace request_policy:all_shards response_policy:agg_sum needs:user',
-    'Returns the number of keys. In a large store, returns the number that this node holds, including tombstones.',
+    'Returns the number of keys. For a large database, returns an estimate.',
     { run: async (session) => integerReply((await countLiveKeys(session)).keys) },
   ),
 ];
@@ -252,23 +248,29 @@ function parseScanOptions(args: Args): ScanOptions {
   return { pattern, count: Math.min(count, clientLimits.keysPageMax), type };
 }
 
-async function keys(session: Session, args: Args): Promise<Reply> {
-  const matchingKeys: Uint8Array[] = [];
-  await session.server.nextSlice?.();
-  for await (const entries of scanKeyPages(session, { prefix: getPatternPrefix(session, args[1]) })) {
-    matchingKeys.push(...filterLiveKeys(session, entries, args[1]));
-    if (matchingKeys.length > clientLimits.redisKeysListedMax) throw tooManyKeysError();
-  }
-  return keysReply(matchingKeys);
+/** The reply is charged page by page. If there is no memory for a page, the command waits and starts again. */
+function keys(session: Session, [, pattern]: Args, request?: MeteredRequest): Promise<Reply> {
+  const meter = new OperationMeter(session, request);
+  meter.isReadOnly = true;
+  return meter.run(() => buildKeysReply(session, pattern, meter));
 }
 
-function tooManyKeysError(): OperationAbortedError {
-  return new OperationAbortedError(
-    new CommandError(
-      `ERR KEYS found more than ${clientLimits.redisKeysListedMax} keys; ` +
-        'page through them with SCAN 0 MATCH pattern COUNT 1000',
-    ),
-  );
+async function buildKeysReply(
+  session: Session,
+  pattern: Buffer | undefined,
+  meter: OperationMeter,
+): Promise<Reply> {
+  const reply = new ReplyBuilder('array', meter);
+  let bytes = 0;
+  await session.server.nextSlice?.();
+  for await (const entries of scanKeyPages(session, { prefix: getPatternPrefix(session, pattern) })) {
+    for (const value of filterLiveKeys(session, entries, pattern)) {
+      bytes += value.length + `$${value.length}\r\n\r\n`.length;
+      if (bytes > clientLimits.clientOutputBytesMax) throw tooManyKeysError();
+      reply.add({ kind: 'bulk', value });
+    }
+  }
+  return reply.finish();
 }
 
 /**
@@ -286,35 +288,6 @@ async function randomKey(session: Session): Promise<Reply> {
     }
   }
   return nullReply;
-}
-
-/**
- * Counts the keys of the cluster that the client may read. If there are too many to count, falls back to this node's own key count, without
- * expiry statistics. That fallback needs a client that is in database 0 and may read all keys; any other client gets a `CommandError`.
- */
-async function countLiveKeys(session: Session): Promise<KeyCounts> {
-  const localCount = session.node.storage().keys;
-  if (localCount > clientLimits.redisKeysCountedMax) {
-    if (session.mayReadAll && session.server.database.index === 0) {
-      const isClusterMode = session.server.clusterClients.getSlotFilter(session) !== undefined;
-      // A cluster-mode client adds up the counts of all nodes, and each key is stored on N nodes, so divide by N.
-      const replicationFactor = isClusterMode ? session.node.ring().quorum.n : 1;
-      return new KeyCounts(Math.round(localCount / replicationFactor));
-    }
-    throw new CommandError(
-      'ERR there are too many keys to count them per user or per database; page through them with SCAN',
-    );
-  }
-  const counts = new KeyCounts();
-  // Listing a large key group takes seconds, and clients often request the key count as they connect. So use the group's stored key count
-  // where possible.
-  const canReadWholeGroups = session.mayReadAll && session.server.database.index === 0;
-  const summarizesGroupsAbove = canReadWholeGroups ? clientLimits.keysPageMax : Infinity;
-  for await (const entries of scanKeyPages(session, { summarizesGroupsAbove })) {
-    const nowMs = session.server.wallNow();
-    for (const entry of entries) counts.add(entry, nowMs);
-  }
-  return counts;
 }
 
 /** Counts the live keys of each non-empty database, keyed by database index. Returns undefined if there are too many keys to count. */

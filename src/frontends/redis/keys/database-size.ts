@@ -1,0 +1,110 @@
+/**
+ * Counts the live keys of a database by scanning the cluster. Tokens are key hashes, so the start of a scan is a random sample. If it shows
+ * that the database is large, the scan stops, and the count is extrapolated.
+ */
+
+import { readsAsDeleted } from '../../../core/record/record.ts';
+import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
+import { allTokens, compareTokens, type Token } from '../../../core/ring/token.ts';
+import type { ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { databases, defaultDatabase, internalPrefix, toKeyName } from '../databases/database.ts';
+import { distinct } from '../engine/key-batches.ts';
+import type { Session } from '../session.ts';
+import { KeyCounts } from './key-counts.ts';
+import { unwrapPage } from './key-pages.ts';
+
+const { redisKeysCountedMax, keysPageMax } = clientLimits;
+/** A sample of this many records has a standard error of about 2%. */
+const sampleRecords = 2_000;
+/** A sample ends the scan if it predicts more records than this. The margin is far beyond its error, so a small database is always counted. */
+const predictedRecordsMax = 1.25 * redisKeysCountedMax;
+/** The maximum number of prefixes in an index filter. */
+const filterPrefixesMax = 255;
+
+interface Sample {
+  /** The keys that the client may read; for a cluster-mode client, only those in this node's hash slots. */
+  readonly counts: KeyCounts;
+  /** The keys that the client may read in all hash slots, inside and outside key groups. */
+  grouped: number;
+  ungrouped: number;
+  /** The fraction of all tokens that was scanned. */
+  share: number;
+}
+
+/** Counts or estimates the keys of its database that the client may read. An estimate has no expiry statistics. Throws `CommandError`. */
+export async function countLiveKeys(session: Session): Promise<KeyCounts> {
+  const sample = await takeSample(session, await chooseRecordPrefixes(session));
+  if (sample.share === 1) return sample.counts;
+  // A few groups may hold most of the keys, so groups are sampled apart from the other records.
+  const groups = await takeSample(session, []);
+  const total = sample.ungrouped / sample.share + groups.grouped / groups.share;
+  // A cluster-mode client adds up the counts of all nodes.
+  const slotFilter = session.server.clusterClients.getSlotFilter(session);
+  const ownSlots = slotFilter && Array.from({ length: slotCount }, (_, slot) => slot).filter(slotFilter);
+  return new KeyCounts(Math.round((total * (ownSlots?.length ?? slotCount)) / slotCount));
+}
+
+async function takeSample(session: Session, recordPrefixes: ScanRequest['recordPrefixes']): Promise<Sample> {
+  const { node, server, mayReadAll } = session;
+  const { database } = server;
+  const slotFilter = server.clusterClients.getSlotFilter(session);
+  const request = {
+    limit: keysPageMax,
+    prefix: database.prefix,
+    recordPrefixes,
+    splitsGroups: true,
+    // Listing a large key group takes seconds, and clients often request the key count as they connect.
+    summarizesGroupsAbove: mayReadAll ? keysPageMax : Infinity,
+    uncountedPrefixes:
+      database.index === 0 ? [internalPrefix, ...databases.slice(1).map(({ prefix }) => prefix)] : [],
+  };
+  const sample: Sample = { counts: new KeyCounts(), grouped: 0, ungrouped: 0, share: 1 };
+  let recordCount = 0;
+  let lastGroup: Token | undefined;
+  for (let from: ScanPosition = allTokens.first; ;) {
+    const { entries, next } = unwrapPage(await node.scan({ ...request, from }));
+    const nowMs = server.wallNow();
+    for (const entry of entries) {
+      const { key, fingerprint, groupToken, groupKeyCount } = entry;
+      const name = groupKeyCount === undefined ? toKeyName(database, key) : key;
+      if (name === undefined || readsAsDeleted(fingerprint, nowMs)) continue;
+      const isGrouped = (groupToken ?? groupKeyCount) !== undefined;
+      // A filter may select more than it was asked for.
+      if (!isGrouped && recordPrefixes?.length === 0) continue;
+      if (groupToken === undefined || lastGroup === undefined || compareTokens(groupToken, lastGroup) !== 0)
+        recordCount++;
+      lastGroup = groupToken;
+      if (!mayReadAll && !session.mayRead(name)) continue;
+      sample[isGrouped ? 'grouped' : 'ungrouped'] += groupKeyCount ?? 1;
+      if (slotFilter?.(slotOf(name)) !== false) sample.counts.add(entry, nowMs);
+    }
+    if (next === undefined) return sample;
+    const share = next.high / 2 ** 32;
+    const isLarge = recordCount >= sampleRecords && recordCount / share > predictedRecordsMax;
+    if (isLarge && !isSmallStore(session)) return { ...sample, share };
+    from = next;
+    await server.nextSlice?.();
+  }
+}
+
+function isSmallStore({ node }: Session): boolean {
+  return node.storage().keys <= redisKeysCountedMax;
+}
+
+/**
+ * Database 0 has no prefix by which replicas could skip the other databases. This returns the first bytes of its branches instead
+ * (core/keys/key-branch.ts). An index selects the keys without a known branch for any prefix that has no separator.
+ */
+async function chooseRecordPrefixes(session: Session): Promise<ScanRequest['recordPrefixes']> {
+  if (session.server.database.index !== 0 || isSmallStore(session)) return undefined;
+  const { branches } = await session.node.branches();
+  const own = branches.filter(({ name }) => toKeyName(defaultDatabase, name) !== undefined);
+  if (own.length === branches.length) return undefined;
+  const starts = own.map(({ name }) =>
+    Buffer.from(name[0] === internalPrefix[0] ? name : name.subarray(0, 1)),
+  );
+  // `{` also selects the keys that are bare hash tags.
+  const prefixes = distinct([Buffer.from('{'), ...starts]);
+  return prefixes.length <= filterPrefixesMax ? prefixes : undefined;
+}
