@@ -9,6 +9,7 @@ import { errorMessage, send } from './api-client.ts';
 import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts';
 import { fetchQueueCounts, QueueSearch, type QueueCounts } from './queues.ts';
 import { usePolling } from './use-polling.ts';
+import { isIdle } from './user-activity.ts';
 import { Table, type Column } from './table.tsx';
 import { formatCount, formatDuration, formatTime } from './format.ts';
 
@@ -173,7 +174,7 @@ function Request({ onOpen, ...request }: RequestRow): JSX.Element {
 export function useQueues(tab: Tab): QueueScan {
   const [search] = useState(() => new QueueSearch());
   const read = async (): Promise<QueueScan> => ({
-    queues: await fetchQueueCounts(await search.scanNext()),
+    queues: await fetchQueueCounts(isIdle() ? search.names : await search.scanNext()),
     progress: search.progress,
   });
   const { value } = usePolling(

@@ -2,6 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
+import { isIdle } from './user-activity.ts';
 import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
 import { KeyTree, type Row } from './key-tree.ts';
 import { toKeyFields, toDisplayName } from './key-names.ts';
@@ -43,7 +44,7 @@ export function useKeyTree(): KeyTree {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   const tree = useMemo(() => new KeyTree(() => redraw(undefined)), []);
   useEffect(() => {
-    const timer = setInterval(() => document.hidden || tree.refresh(), refreshMs);
+    const timer = setInterval(() => isIdle() || tree.refresh(), refreshMs);
     return () => clearInterval(timer);
   }, []);
   return tree;

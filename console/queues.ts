@@ -81,6 +81,10 @@ export class QueueSearch {
       this.#known = this.#seen;
       this.#seen = new Set();
     }
+    return this.names;
+  }
+
+  get names(): readonly string[] {
     return [...new Set([...this.#known, ...this.#seen])].sort();
   }
 }

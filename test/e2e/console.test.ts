@@ -297,6 +297,28 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.locator('.place', { hasText: '99,999' }).waitFor();
   });
 
+  test('an idle page goes on polling, but lists no keys until the next input', async () => {
+    const idle = await openPage(browser, {});
+    await idle.clock.install();
+    await idle.goto(`${cluster.url('n1')}/ui`);
+    await says('.keys [role=status]', /keys/i, idle);
+    const listings: string[] = [];
+    const poll = async (): Promise<void> => {
+      const polled = idle.waitForResponse(() => true);
+      await idle.clock.fastForward(31_000);
+      await polled;
+    };
+    await poll();
+    idle.on('request', (request) => request.url().includes('keys/tree') && listings.push(request.url()));
+    for (let count = 0; count < 3; count++) await poll();
+    assert.deepEqual(listings, []);
+    const listed = idle.waitForRequest(/keys\/tree/);
+    await idle.keyboard.press('Shift');
+    await idle.clock.fastForward(5_000);
+    await listed;
+    await idle.close();
+  });
+
   test("a stream shows its consumers' pending entries, and a queue its failed jobs", async () => {
     await run(
       ['XADD', 'orders', '*', 'buyer', 'ada'],
