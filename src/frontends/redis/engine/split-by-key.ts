@@ -38,7 +38,7 @@ const tooLargeOutcome = {
 export async function runKeyByKey(
   { command, args }: Call,
   run: (call: Call) => Promise<Reply>,
-  session?: Session,
+  session: Session,
 ): Promise<Reply> {
   const keys = distinct(args.slice(1));
   let hasFailed = false;
@@ -131,8 +131,8 @@ async function runBatches(
   return mergeMode === 'list' ? replyBuilder.finish() : mergeMode === 'all' ? okReply : integerReply(sum);
 }
 
-function countNextKeys(session: Session | undefined, keys: readonly Buffer[], start: number): number {
-  return countBatchKeys(keys, start, (key) => session?.node.localRecordBytes(session.toStoredKey(key)));
+function countNextKeys(session: Session, keys: readonly Buffer[], start: number): number {
+  return countBatchKeys(keys, start, (key) => session.node.localRecordBytes(session.toStoredKey(key)));
 }
 
 function sumReplies(replies: readonly Reply[]): number {
