@@ -123,6 +123,8 @@ async function readAtomically(
   const outcome = await records.updateRecords({
     key: first.key,
     keys: others.map(({ key }) => key),
+    // Reads cannot confirm busy records, so the round must not try that first.
+    isRewrite: true,
     decide: (getValue) => ({
       mutations: [],
       result: busy.map((record) => [record, { kind: 'chosen', value: getValue(record.key) }] as const),
