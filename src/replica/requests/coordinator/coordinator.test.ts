@@ -421,3 +421,17 @@ test('a write gets no timestamp after the deadline of its client, with or withou
       assert.equal((await node.update({ key, decide, client: waiting(1_000) })).kind, 'done');
     }
   }));
+
+test('a replica that refuses one write of a batch acknowledges only the others', () =>
+  withSimCluster({}, async ({ node, machine, world }) => {
+    const refusedKey = keyOf(1);
+    // A promise makes the peers refuse plain writes of this key. The coordinator does not know of it.
+    const dot = { wallMs: Math.floor(node(1).wallNow()), counter: 0, actor: 'n2.test' };
+    const ballot = encodeRecord({ key: refusedKey, dot }, crc32, murmur3);
+    for (const number of [2, 3]) await machine(number).store?.prepare([ballot]);
+    for (const { kind } of await put(node(1), putsOf(3))) assert.equal(kind, 'stored');
+    assert.deepEqual(
+      ['puts.acknowledged', 'puts.agreed'].map((name) => world.coverage.read(name)),
+      [2, 1],
+    );
+  }));
