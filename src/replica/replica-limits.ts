@@ -172,7 +172,7 @@ export const replicaLimits = {
   roundMsPerRecord: 0.3,
   /** The maximum number of leases that one batch takes. They are acquired one by one, and the first must not expire meanwhile. */
   leasesPerBatch: 64,
-  /** The number of a transaction's intents that are resolved concurrently. Other requests are served between two such batches. */
+  /** The number of a transaction's intents that are sent, or resolved, at once. Other requests are served between two such batches. */
   intentsPerBatch: 256,
   /** Transactions share a ledger only while their records total at most this size, because each commit rewrites all of them. */
   sharedLedgerBytesMax: 16 * kibibyte,

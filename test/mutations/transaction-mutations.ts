@@ -52,15 +52,15 @@ export const transactionMutations: readonly Mutation[] = [
     guarantee:
       "two transactions that each read a key that the other writes cannot both miss the other's write",
     file: commit,
-    find: 'await accept(roundRecords.map(',
-    replace: 'await accept(roundRecords.filter(({ isChanged }) => isChanged).map(',
+    find: 'await writeIntents(roundRecords,',
+    replace: 'await writeIntents(roundRecords.filter(({ isChanged }) => isChanged),',
     tests: [steps],
   },
   {
     name: 'steps-enter-when-all-is-held',
     guarantee: 'a transaction commits only once a quorum holds each of its intents',
     file: commit,
-    find: "result !== 'chosen' || ",
+    find: '!areChosen || ',
     replace: '',
     tests: [steps],
   },
@@ -250,5 +250,13 @@ export const transactionMutations: readonly Mutation[] = [
     find: 'if (outcome === undefined || update.missingKeys !== undefined) continue;',
     replace: 'if (outcome === undefined) continue;',
     tests: ['src/replica/consensus/key-previews.test.ts'],
+  },
+  {
+    name: 'wide-transactions-stop-with-their-ballot',
+    guarantee: 'no intent is sent once the promises for its ballot have lapsed',
+    file: commit,
+    find: 'if (!isValid()) {',
+    replace: 'if (false as boolean) {',
+    tests: ['src/replica/transactions/commit.test.ts'],
   },
 ];

@@ -13,6 +13,7 @@
  * written through consensus. It is never a tombstone and never expires, so no replica garbage-collects it.
  */
 
+import { allocateBytes } from '../bytes/byte-pool.ts';
 import type { Checksum } from '../bytes/crc32.ts';
 import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
 import { StoreError } from '../errors.ts';
@@ -44,7 +45,7 @@ export function encodeIntent(
   const hasAfterImage = after !== undefined && after !== before;
   const beforeBytes = before?.length ?? 0;
   const length = headerBytes + ledger.length + beforeBytes + (hasAfterImage ? after.length : 0);
-  const writer = new FieldWriter(new Uint8Array(length)).uint8(format).uint8(ledger.length).bytes(ledger);
+  const writer = new FieldWriter(allocateBytes(length)).uint8(format).uint8(ledger.length).bytes(ledger);
   writer.uint32(beforeBytes);
   if (before !== undefined) writer.bytes(before.bytes);
   if (hasAfterImage) writer.bytes(after.bytes);
@@ -77,5 +78,5 @@ export function decodeIntent({ token, version: { value } }: StoredRecord): Write
 export function possibleRecords(record: StoredRecord): readonly StoredRecord[] {
   if (!record.isIntent) return [record];
   const { before, after } = decodeIntent(record);
-  return [...new Set([before, after])].flatMap((image) => image ?? []);
+  return (before === after ? [before] : [before, after]).filter((image) => image !== undefined);
 }

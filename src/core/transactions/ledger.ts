@@ -14,6 +14,7 @@
  * A ledger's key is `@db0/steps/<node>/<number>`. It belongs to no key group, and keeps no siblings.
  */
 
+import { allocateBytes } from '../bytes/byte-pool.ts';
 import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
 import { encodedLength, listOf, shortText, type Field } from '../bytes/field-codecs.ts';
 import { StoreError } from '../errors.ts';
@@ -85,7 +86,7 @@ const entryField: Field<LedgerEntry> = {
 const entriesField = listOf(entryField, entriesMax);
 
 export function encodeLedger(entries: readonly LedgerEntry[]): Uint8Array {
-  const writer = new FieldWriter(new Uint8Array(1 + encodedLength(entriesField, entries))).uint8(format);
+  const writer = new FieldWriter(allocateBytes(1 + encodedLength(entriesField, entries))).uint8(format);
   entriesField.write(writer, entries);
   return writer.output;
 }

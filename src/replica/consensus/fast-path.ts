@@ -157,8 +157,8 @@ export class FastPath {
     return this.awaitLocalWrite(persisted.then((results) => !results.some((result) => 'code' in result)));
   }
 
-  /** Releases the promises of a proposal that will not be sent. */
-  withdraw({ roundRecords }: RoundProposal, ballot: Ballot): void {
+  /** Releases the promises for records whose accepts will not be sent. */
+  withdraw(roundRecords: RoundProposal['roundRecords'], ballot: Ballot): void {
     for (const { roundRecord } of roundRecords)
       this.#nodeContext.replica.promises.releasePromise(roundRecord.key, ballot.dot, false);
   }

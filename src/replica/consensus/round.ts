@@ -123,7 +123,7 @@ export class Round {
     // An update may have timed out meanwhile, and its client may have been told that nothing was changed. That update must not be applied
     // now, so the rest of the batch is retried without it.
     if (!isPromised || !this.#isBallotValid(ballot) || hasSettledUpdate(proposal)) {
-      fastPath?.withdraw(proposal, ballot);
+      fastPath?.withdraw(proposal.roundRecords, ballot);
       return failure;
     }
     if (proposal.isTransaction) return await this.#commit(proposal, ballot, fastPath);
@@ -338,9 +338,9 @@ export class Round {
       dot: ballot.dot,
       ledgerPool: this.#options.ledgerPool,
       accept: (intents) => this.#accept(intents, ballot),
+      withdraw: (records) => fastPath?.withdraw(records, ballot),
       isValid: () => this.#isBallotValid(ballot),
     });
-    if (result === 'not started') fastPath?.withdraw(proposal, ballot);
     return result === 'committed' ? this.#settleUpdates(proposal, ballot) : 'failed';
   }
 

@@ -9,11 +9,13 @@
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { outOfRange } from '../../core/errors.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
+import { yieldToEventLoop } from '../../ports/clock.ts';
 import { hasSettledUpdate, type DecidedRecord, type RoundProposal } from '../consensus/decide.ts';
 import { createCutoffTombstone } from '../consensus/late-writes.ts';
 import type { AcceptResult } from '../consensus/quorum-sizes.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { NodeContext } from '../node-context.ts';
+import { replicaLimits } from '../replica-limits.ts';
 import type { LedgerPool } from './ledger-pool.ts';
 import type { Transaction, TransactionLedgers } from './transaction-ledgers.ts';
 
@@ -25,6 +27,8 @@ export interface CommitOptions {
   readonly dot: Dot;
   /** Runs the round's accept phase. */
   readonly accept: (intents: readonly DecidedRecord[]) => Promise<AcceptResult>;
+  /** Releases the local promises for records whose intents will not be sent. */
+  readonly withdraw: (records: readonly DecidedRecord[]) => void;
   /** Whether the promises for the ballot are still valid. */
   readonly isValid: () => boolean;
 }
@@ -34,24 +38,28 @@ const commitUnconfirmedRefusal = {
   message: 'the commit of the transaction was not confirmed',
 } as const;
 
-/** Unless the result is `committed`, the updates that are still pending can safely run again. `not started`: no intent was sent. */
+/** Unless the result is `committed`, the updates that are still pending can safely run again. */
 export async function commitTransaction(
   proposal: RoundProposal,
-  { nodeContext, ledgers, ledgerPool, dot, accept, isValid }: CommitOptions,
-): Promise<'committed' | 'failed' | 'not started'> {
-  const { clock, config, observer, checksum } = nodeContext;
+  options: CommitOptions,
+): Promise<'committed' | 'failed'> {
+  const { nodeContext, ledgers, ledgerPool, dot, isValid } = options;
+  const { clock, config, observer } = nodeContext;
   const { updates, roundRecords } = proposal;
   const keys = roundRecords.map(({ roundRecord }) => roundRecord.key.source);
   const reservation = ledgerPool.reserve((roundRecords[0] ?? outOfRange()).roundRecord.key.token, keys);
   if (reservation === 'no quorum') refuseWithoutLedger(proposal, nodeContext);
-  if (typeof reservation === 'string') return 'not started';
+  if (typeof reservation === 'string') {
+    options.withdraw(roundRecords);
+    return 'failed';
+  }
   const { ledger, release } = reservation;
   const transaction: Transaction = { dot, ledger, keys };
 
   // 1. Write an intent to every record (T1).
   ledgers.begin(dot);
-  const result = await accept(roundRecords.map((record) => toIntent(record, transaction, checksum)));
-  if (result !== 'chosen' || hasSettledUpdate(proposal)) {
+  const areChosen = await writeIntents(roundRecords, transaction, options);
+  if (!areChosen || hasSettledUpdate(proposal)) {
     void ledgers.abort(transaction);
     release();
     return 'failed';
@@ -62,14 +70,16 @@ export async function commitTransaction(
     roundRecords.map(({ roundRecord, record }) => [roundRecord.key.name, record.version.dot]),
   );
   for (const { update, writtenKeys } of updates)
-    update.uncommittedDots = [...new Set(writtenKeys.flatMap(({ name }) => dots.get(name) ?? []))];
+    update.uncommittedDots = [...new Set(writtenKeys.map(({ name }) => dots.get(name) ?? dot))];
   // The client's request may have a longer timeout than the ledger update, so give the commit the extra time.
   const commitDeadlineMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
   const isCommitted = await ledgers.commit({
     ...transaction,
     isValid,
     graceMs: Math.max(
-      ...updates.flatMap(({ update }) => [update.request.graceMs ?? 0, update.remainingMs(commitDeadlineMs)]),
+      ...updates.map(({ update }) =>
+        Math.max(update.request.graceMs ?? 0, update.remainingMs(commitDeadlineMs)),
+      ),
     ),
   });
   if (isCommitted === true) {
@@ -87,6 +97,26 @@ export async function commitTransaction(
   }
   release();
   return 'failed';
+}
+
+/** Resolves to whether all intents are chosen. Sends one batch per event-loop tick, so that other requests are served in between. */
+async function writeIntents(
+  records: readonly DecidedRecord[],
+  transaction: Transaction,
+  { nodeContext: { clock, checksum }, accept, withdraw, isValid }: CommitOptions,
+): Promise<boolean> {
+  const results: Promise<AcceptResult>[] = [];
+  for (let start = 0; start < records.length; start += replicaLimits.intentsPerBatch) {
+    if (start > 0) await yieldToEventLoop(clock);
+    if (!isValid()) {
+      withdraw(records.slice(start));
+      await Promise.all(results);
+      return false;
+    }
+    const batch = records.slice(start, start + replicaLimits.intentsPerBatch);
+    results.push(accept(batch.map((record) => toIntent(record, transaction, checksum))));
+  }
+  return (await Promise.all(results)).every((result) => result === 'chosen');
 }
 
 /** Fails the multi-key updates before they write intents that nobody could resolve. The other updates run again. */

@@ -9,6 +9,7 @@ import { equalHashes } from '../../../src/core/merkle/range-hash.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { SimCluster, type SharedConfig } from '../../../src/sim/sim-cluster.ts';
 import { healthyLink } from '../../../src/sim/network/link-conditions.ts';
+import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
@@ -41,6 +42,8 @@ export interface SimHarnessOptions extends Partial<Omit<SharedConfig, 'timing'>>
   readonly started?: number;
   /** The number of consecutive members that are workers of one machine; 1 by default. */
   readonly workers?: number;
+  /** Nodes may start this earlier release instead of the current one, at random. */
+  readonly earlierRelease?: OtherRelease;
   readonly seed?: number;
   readonly timing?: Partial<Timing>;
   readonly clockOffsetMs?: (id: NodeId) => number;
@@ -59,6 +62,7 @@ export function withSimCluster(
     started = nodes,
     workers = 1,
     seed = 5,
+    earlierRelease,
     timing,
     clockOffsetMs,
     hintBytesPerTargetMax,
@@ -77,6 +81,7 @@ export function withSimCluster(
     let invalidRowCount = 0;
     const cluster = new SimCluster(world, {
       members,
+      upgrade: earlierRelease && { from: earlierRelease, atMicros: 3_600 * second },
       config: {
         clusterName: 'stage',
         partitions: choosePartitionCount(nodes, 4),
@@ -90,7 +95,7 @@ export function withSimCluster(
       },
       ...(clockOffsetMs === undefined ? {} : { clockOffsetMs }),
       openStore: async ({ config, ...ports }) => {
-        const store = await openLogStore({
+        const store = await (ports.otherRelease?.openLogStore ?? openLogStore)({
           ...ports,
           checksum: crc32,
           onInvalidRow: () => invalidRowCount++,
