@@ -320,9 +320,9 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-confirmed',
     guarantee: "a condition that fails on one node's copy is confirmed by other replicas",
-    file: 'src/replica/consensus/fast-path.ts',
-    find: 'const newProposal = isSame',
-    replace: 'const newProposal = isSame || chosen !== undefined',
+    file: 'src/replica/consensus/confirm-no-op.ts',
+    find: 'return isSame ? base',
+    replace: 'return isSame || chosen !== undefined ? base',
     tests: [scenario],
   },
   {

@@ -8,16 +8,15 @@
 
 import { append } from '../../core/append.ts';
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
-import { compareDots } from '../../core/record/dot.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
-import { hasSiblings, toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
+import { hasSiblings } from '../../core/siblings/sibling-record.ts';
 import type { ReplicaRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canUseFastPath } from './accept-batch.ts';
-import { toRoundRecord, type DecideResult, type RoundProposal } from './decide.ts';
+import { toRoundRecord, type RoundProposal } from './decide.ts';
 import type { RoundRecord } from './key-states.ts';
 import { isRewrite, type NamedKey, type PendingUpdate } from './pending-update.ts';
-import type { Ballot, RoundOptions, RoundResult } from './round-types.ts';
+import type { Ballot, RoundOptions } from './round-types.ts';
 
 /** How long the fast path waits for the local disk before it falls back to a round with a prepare phase. */
 const localDiskTimeoutMs = 50;
@@ -163,42 +162,12 @@ export class FastPath {
       this.#nodeContext.replica.promises.releasePromise(roundRecord.key, ballot.dot, false);
   }
 
-  /** Whether a read can confirm a proposal that leaves its only record unchanged, so that nothing needs to be written. */
+  /** Whether the proposal changes nothing, and reads can confirm it (confirm-no-op.ts). */
   canConfirmByRead(proposal: RoundProposal, updates: readonly PendingUpdate[]): boolean {
-    // The confirmation unlocks the key's queue, so later updates would overtake any that did not fit into this round.
-    const isWholeBatch = proposal.updates.length === updates.length;
-    return isWholeBatch && !this.#hasIntentCopy && !updates.some(isRewrite);
-  }
-
-  /**
-   * Confirms that updates which left the local copy unchanged really are no-ops. Reads the chosen version from a majority, and completes
-   * the updates if they leave that version unchanged too.
-   */
-  async confirmNoOp(
-    proposal: RoundProposal,
-    { key, prepareResult: { newest } }: RoundRecord,
-    decideAgain: (updates: readonly PendingUpdate[], base: RoundRecord) => MaybePromise<DecideResult>,
-  ): Promise<RoundResult> {
-    const { clock, checksum } = this.#nodeContext;
-    const readOutcome = await this.#options.read(key);
-    if (readOutcome.kind === 'unavailable') return 'needs prepare';
-    const chosen = readOutcome.record && toSingleValueRecord(readOutcome.record, clock.wallNow(), checksum);
-    const isSame =
-      chosen === undefined || newest === undefined ? chosen === newest : compareDots(chosen, newest) === 0;
-    const updates = proposal.updates.map(({ update }) => update);
-    const newProposal = isSame
-      ? proposal
-      : await decideAgain(updates, toRoundRecord(this.#nodeContext, key, { newest: chosen, floorMs: 0 }));
-    if (
-      newProposal === undefined ||
-      newProposal === 'unfinished' ||
-      newProposal.roundRecords.some(({ isChanged }) => isChanged)
-    )
-      return 'needs prepare';
-    // Nothing was written, so report the dot of the version that was read, not the ballot.
-    const dot = chosen?.version.dot;
-    for (const { update, outcome } of newProposal.updates)
-      update.settle(outcome.kind === 'done' ? { ...outcome, dot } : outcome);
-    return 'done';
+    if (proposal.isTransaction || proposal.roundRecords[0]?.isChanged === true) return false;
+    // The confirmation unlocks the queues, so later updates would overtake any that did not fit into this round. Only a batch of one record
+    // has to prevent that (W6).
+    const keepsOrder = proposal.roundRecords.length > 1 || proposal.updates.length === updates.length;
+    return keepsOrder && !this.#hasIntentCopy && !updates.some(isRewrite);
   }
 }

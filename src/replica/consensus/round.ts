@@ -12,7 +12,7 @@
  * transaction record (transactions/commit.ts).
  *
  * A batch that changes nothing rewrites the current values under its ballot (P3). If every rewrite is chosen, the values form a consistent
- * snapshot.
+ * snapshot. On the fast path, majority reads confirm such a batch instead (confirm-no-op.ts).
  *
  * A version whose accept missed its quorum may still be chosen. So the next round looks for that version in the base's history (P4,
  * core/record/history.ts). If it finds the version, it reports the original outcomes instead of applying the updates again.
@@ -29,6 +29,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import { createClockAheadRefusal, siblingsRefusal, toRefusal } from '../requests/api/write-validation.ts';
 import { commitTransaction } from '../transactions/commit.ts';
 import { validateKeyCount } from '../transactions/transaction-limits.ts';
+import { confirmNoOp } from './confirm-no-op.ts';
 import {
   assertProposal,
   decide,
@@ -306,16 +307,20 @@ export class Round {
   ): MaybePromise<RoundResult> | undefined {
     const first = proposal.roundRecords[0];
     if (first === undefined) return 'done';
+    if (fastPath?.canConfirmByRead(proposal, updates) === true) {
+      // Unlock the queues first, because a read may need its own Paxos round to clear an outstanding promise (P5).
+      this.#batch.unlock();
+      return confirmNoOp(proposal, {
+        nodeContext: this.#nodeContext,
+        read: this.#options.read,
+        decide: (noOps, bases) => this.#decide(noOps, bases, ballot),
+      });
+    }
     if (fastPath !== undefined && needsEvictionCutoff(proposal, updates)) return 'needs prepare';
     if (proposal.roundRecords.length > 1 || first.isChanged) return undefined;
     // All updates were refused, and there is no readable value to rewrite.
     if (first.roundRecord.prepareResult.isUnreadable === true) return this.#settleUpdates(proposal, ballot);
-    if (fastPath?.canConfirmByRead(proposal, updates) !== true) return undefined;
-    // Unlock the key's queue first, because the read may need its own Paxos round to clear an outstanding promise (P5).
-    this.#batch.unlock();
-    return fastPath.confirmNoOp(proposal, first.roundRecord, (noOps, base) =>
-      this.#decide(noOps, [base], ballot),
-    );
+    return undefined;
   }
 
   /** Sends the B+tree pages that do not fit in the accept RPCs. Resolves to the proposal with the remaining pages. */
