@@ -16,6 +16,7 @@ import { canUseFastPath } from './accept-batch.ts';
 import { toRoundRecord, type RoundProposal } from './decide.ts';
 import type { RoundRecord } from './key-states.ts';
 import { isRewrite, type NamedKey, type PendingUpdate } from './pending-update.ts';
+import { extraRoundMs } from './quorum-sizes.ts';
 import type { Ballot, RoundOptions } from './round-types.ts';
 
 /** How long the fast path waits for the local disk before it falls back to a round with a prepare phase. */
@@ -116,9 +117,11 @@ export class FastPath {
    * Waits for a local disk write, and resolves to false if the write is slow or fails. The round then falls back to a prepare phase, in
    * which the other replicas can form a quorum without this node.
    */
-  awaitLocalWrite(write: Promise<boolean | void>): Promise<boolean> {
+  awaitLocalWrite(write: Promise<boolean | void>, recordCount = 0): Promise<boolean> {
     return new Promise((resolve) => {
-      const cancel = this.#nodeContext.clock.startTimer(localDiskTimeoutMs, () => resolve(false));
+      const cancel = this.#nodeContext.clock.startTimer(localDiskTimeoutMs + extraRoundMs(recordCount), () =>
+        resolve(false),
+      );
       void write
         .then(
           (isStored) => resolve(isStored !== false),
@@ -153,7 +156,10 @@ export class FastPath {
     const persisted = replica.promises.prepare(
       keys.map(({ source: key, token }) => encodeRecord({ key, dot }, checksum, token)),
     );
-    return this.awaitLocalWrite(persisted.then((results) => !results.some((result) => 'code' in result)));
+    return this.awaitLocalWrite(
+      persisted.then((results) => !results.some((result) => 'code' in result)),
+      keys.length,
+    );
   }
 
   /** Releases the promises for records whose accepts will not be sent. */

@@ -11,7 +11,7 @@ test('if its ballot lapses between two batches of intents, a transaction withdra
   const { intentsPerBatch } = replicaLimits;
   const key = { source: Uint8Array.of(1), token: { high: 0, low: 0 } };
   const record = { roundRecord: { key, prepareResult: {} }, isChanged: false } as unknown as DecidedRecord;
-  const roundRecords = new Array<DecidedRecord>(intentsPerBatch + 3).fill(record);
+  const roundRecords = Array.from({ length: intentsPerBatch + 3 }, () => record);
   const events: string[] = [];
   const options = {
     nodeContext: { clock: { setImmediate }, checksum: crc32 },
