@@ -12,11 +12,16 @@ test('a request whose client gave up during a stall is dropped, even in a batch 
       `EVAL "return redis.call('SET', KEYS[1], '${value}')" 1 ${key}`;
     stage.machine(1).scope?.pause();
     await stage.world.sleep(second);
-    const replies = [
-      waiting.call(set('{g}b', 'first')),
-      gone.call(set('{g}a', 'stale')),
-      waiting.call(set('{g}b', 'second')),
-    ];
+    const replies: Promise<unknown>[] = [];
+    for (const [client, request] of [
+      [waiting, set('{g}b', 'first')],
+      [gone, set('{g}a', 'stale')],
+      [waiting, set('{g}b', 'second')],
+    ] as const) {
+      replies.push(client.call(request));
+      // The requests must arrive in this order, so that the last two share a batch.
+      await stage.world.sleep(1_000);
+    }
     gone.close();
     assert.equal(await other.call('SET {g}a new'), 'OK');
     stage.machine(1).scope?.resume();
