@@ -24,7 +24,7 @@ const { values, positionals } = parseArgs({
   options: {
     nodes: { type: 'string', default: '3' },
     keys: { type: 'string' },
-    rounds: { type: 'string', default: '5' },
+    rounds: { type: 'string', default: '3' },
   },
 });
 const [mode, otherFolder] = positionals;
@@ -46,7 +46,7 @@ try {
 async function measureWide(server: RunningServer): Promise<void> {
   const [client, reader] = [connect(server), connect(server)];
   printHeader('new keys', 'EXEC, ms', 'CPU, ms', 'slowest GET, ms');
-  for (const count of (values.keys ?? '1000,2500,5000').split(',')) {
+  for (const count of (values.keys ?? '1000,5000,12500').split(',')) {
     await printMedians(count, async (round) => {
       await client.call('MULTI');
       await Promise.all(createKeys(`${count}:${round}`, count).map((key) => client.hincrby(key, 'count', 1)));

@@ -163,9 +163,9 @@ export const replicaLimits = {
   abortCacheSize: 1_024,
   /**
    * The maximum number of records that one transaction may read or write. A key group counts as one record. A transaction must commit
-   * within one request timeout of its ballot, and this many small records take less than half of that time.
+   * within one request timeout of its ballot, and this many small records cost its coordinator nearly half of that time in CPU.
    */
-  recordsPerTransaction: 5_000,
+  recordsPerTransaction: 12_500,
   /** Updates share a round only up to this number of records, since they all wait for the slowest record and fail together. */
   recordsPerBatch: 1_000,
   /** The time that each record adds to a round, on a busy machine. Advisory time limits grow by this much, so that wide rounds can finish. */

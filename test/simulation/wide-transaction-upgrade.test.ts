@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { test } from 'node:test';
 
-import { replicaLimits } from '../../src/replica/replica-limits.ts';
 import { loadPreviousRelease, withoutRelease } from '../support/releases/previous-release.ts';
 import { supportedReleases } from '../support/releases/release-list.ts';
 import { bytes, keyOf, kill, readText, second, withSimCluster } from '../support/replica/sim-harness.ts';
@@ -27,7 +26,7 @@ test(
           }
         }
         await world.sleep(10 * second);
-        const keys = Array.from({ length: replicaLimits.recordsPerTransaction }, (_, index) => keyOf(index));
+        const keys = Array.from({ length: 5_000 }, (_, index) => keyOf(index));
         const mutations = keys.map((key) => ({
           key,
           mutation: { kind: 'put', value: bytes('new') } as const,
