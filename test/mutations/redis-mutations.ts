@@ -379,4 +379,28 @@ export const redisMutations: readonly Mutation[] = [
     replace: 'return this.#value;',
     tests: ['src/frontends/redis/strings/string-edits.test.ts'],
   },
+  {
+    name: 'trial-read-never-writes',
+    guarantee: 'a script that writes after all runs again as an update',
+    file: 'src/frontends/redis/scripts/trial-reads.ts',
+    find: 'handle.operation.beforeWrite = abandon;',
+    replace: '',
+    tests: ['src/frontends/redis/scripts/reading-scripts.test.ts'],
+  },
+  {
+    name: 'trial-read-checks-clock',
+    guarantee: 'a fast clock does not expire a key early for a script',
+    file: 'src/frontends/redis/scripts/trial-reads.ts',
+    find: 'nowMs - earliestMs > clockLeadMsMax',
+    replace: 'false',
+    tests: ['src/frontends/redis/scripts/reading-scripts.test.ts'],
+  },
+  {
+    name: 'no-op-needs-two-passes',
+    guarantee: 'updates that change none of several records see them as of one moment',
+    file: 'src/replica/consensus/confirm-no-op.ts',
+    find: 'bases.length === 1 || pass > 1',
+    replace: 'true',
+    tests: ['src/replica/consensus/confirm-no-op.test.ts'],
+  },
 ];

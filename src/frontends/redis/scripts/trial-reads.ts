@@ -16,7 +16,7 @@ export type SourceClassifier = (source: Buffer) => boolean;
 
 /** A read fetches all its keys again for each undeclared key that depends on another. An update follows a longer chain faster. */
 const runsMax = 8;
-/** A read expires keys by this node's clock, and an update by a majority of the clocks. The first may be ahead by at most this much. */
+/** A read expires keys by the cluster time, and an update by its lower bound. Trial reads stop if the two differ by more than this. */
 const clockLeadMsMax = 100;
 
 export function createSourceClassifier(findCommand: (name: string) => Command | undefined): SourceClassifier {
