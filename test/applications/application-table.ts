@@ -37,9 +37,10 @@ if (problem !== undefined) {
   console.error(problem);
   process.exit(2);
 }
-const clusterOptions = {
+const options = {
   program: values.checkout && resolve(values.checkout, 'bin/mini-dynamo.mjs'),
   groups: values.groups?.split(',') ?? [],
+  isVerbose: values.verbose,
   hasLongTimeouts: values['long-timeouts'],
 };
 
@@ -54,14 +55,14 @@ for (const application of applications.filter(({ name }) => chosenNames.includes
 async function measureRow(application: Application): Promise<readonly string[]> {
   const { name, scenario } = application;
   const { command, version } = await application.install();
-  const expected = await runScenario({ command, server: 'redis' });
+  const expected = await runScenario({ command, server: 'redis', ...options });
   if (!expected.isComplete) throw new Error(`${name} fails on Redis:\n${formatOutcome(expected)}`);
 
   /** Resolves to the duration, or to undefined if the results differ. */
   const compare = async (server: Run['server']): Promise<number | undefined> => {
-    const outcome = await runScenario({ command, server, ...clusterOptions });
+    const outcome = await runScenario({ command, server, ...options });
     const isSame = outcome.isComplete && isDeepStrictEqual(outcome.results, expected.results);
-    if (values.verbose || !isSame) console.error(`${name}, ${server}:\n${formatOutcome(outcome)}`);
+    if (!isSame) console.error(`${name}, ${server}:\n${formatOutcome(outcome)}`);
     if (isSame) return outcome.durationMs;
     console.error(`${name}, redis:\n${formatOutcome(expected)}`);
     process.exitCode = 1;

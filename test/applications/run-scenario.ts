@@ -32,6 +32,8 @@ export interface Run {
   readonly groups?: readonly string[];
   /** Whether to lengthen the timeouts of nodes and clients, so that the results do not depend on the machine's load. */
   readonly hasLongTimeouts?: boolean;
+  /** Whether to print each result as it arrives, with the duration of its step. */
+  readonly isVerbose?: boolean;
 }
 
 export interface Outcome {
@@ -60,7 +62,7 @@ export async function runScenario(run: Run): Promise<Outcome> {
   const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-application-'));
   try {
     const code = await runInNetworkNamespace([import.meta.filename, folder, JSON.stringify(run)]);
-    assert.equal(code, 0, 'the scenario could not be started');
+    assert.equal(code, 0, 'the scenario was interrupted, or its server did not start');
     return JSON.parse(readFileSync(join(folder, 'outcome.json'), 'utf8')) as Outcome;
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -104,7 +106,7 @@ async function startServer({
 }
 
 async function observe(
-  { command: [program, ...args], hasLongTimeouts }: Run,
+  { command: [program, ...args], hasLongTimeouts, isVerbose }: Run,
   server: Server,
 ): Promise<Outcome> {
   const timeoutSeconds = hasLongTimeouts === true ? waitTimeoutMs / 1_000 : clientTimeoutSeconds;
@@ -125,7 +127,10 @@ async function observe(
       }
       if (results.length === 0) setTimeout(() => void server.injectFault?.(), faultDelayMs);
       results.push(result);
-      timesMs.push(performance.now());
+      const nowMs = performance.now();
+      if (isVerbose === true)
+        console.error(`${(nowMs - (timesMs.at(-1) ?? nowMs)).toFixed(0).padStart(7)} ms  ${result}`);
+      timesMs.push(nowMs);
     });
   }
   await once(child, 'close');
