@@ -151,7 +151,7 @@ export const transactionMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/decide.ts',
     find: '    const applyContext: ApplyContext =',
     replace: '    update.missingKeys = undefined;\n    const applyContext: ApplyContext =',
-    tests: [steps],
+    tests: ['src/replica/consensus/key-previews.test.ts'],
   },
   {
     name: 'steps-take-turns',

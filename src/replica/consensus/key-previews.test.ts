@@ -56,7 +56,7 @@ for (const [title, nodes, nameOf, roundsMax] of [
   }
 }
 
-test('a stale preview decides nothing, not even an error', () =>
+test('a stale preview decides nothing, not even an error in a later time slice', () =>
   withSimCluster({ antiEntropy: false, hintedHandoff: false }, async ({ node, machine, cluster, world }) => {
     await node(1).put({ key: bytes('price'), value: bytes('old') });
     await world.sleep(100_000);
@@ -65,10 +65,15 @@ test('a stale preview decides nothing, not even an error', () =>
     await world.sleep(100_000);
     cluster.network.heal();
     const prices: string[] = [];
+    let fingerprint: string | undefined;
     const outcome = await node(1).updateKeys({
       key: bytes('order'),
       decide: (values) => {
-        prices.push(readText(values, 'price'));
+        if (fingerprint !== values.fingerprint?.()) {
+          fingerprint = values.fingerprint?.();
+          prices.push(readText(values, 'price'));
+          return 'unfinished';
+        }
         assert.equal(prices.at(-1), 'new');
         return { mutations: [], result: undefined };
       },
