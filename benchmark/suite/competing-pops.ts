@@ -56,14 +56,15 @@ async function measure(
   }: { readonly prefix: string; readonly pushesAtOnce: number; readonly durationMs: number },
 ): Promise<Rates> {
   const rates: Rates = { pushes: 0, pops: 0, errors: 0 };
-  const endMs = performance.now() + durationMs;
+  const startMs = performance.now();
   const repeat = async (client: Redis, name: keyof Rates, drawCommands: () => string[][]): Promise<void> => {
-    while (performance.now() < endMs) {
-      for (const [error] of (await client.pipeline(drawCommands()).exec()) ?? []) {
-        if (error !== null) rates.errors += 1_000 / durationMs;
-        else if (performance.now() < endMs) rates[name] += 1_000 / durationMs;
-      }
+    const outcomes: (keyof Rates)[] = [];
+    while (performance.now() < startMs + durationMs) {
+      for (const [error] of (await client.pipeline(drawCommands()).exec()) ?? [])
+        outcomes.push(error === null ? name : 'errors');
     }
+    const seconds = (performance.now() - startMs) / 1_000;
+    for (const outcome of outcomes) rates[outcome] += 1 / seconds;
     client.disconnect();
   };
   const drawPushes = (): string[][] =>
