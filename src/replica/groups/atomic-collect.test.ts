@@ -119,3 +119,10 @@ test('a read of busy counters finishes outside their home region', () =>
       assert.ok((await readNumbers(first(us), keys)).every((number) => number > 0));
     });
   }));
+
+test('a wide read is not refused for waiting behind its own keys', () =>
+  withSimCluster({}, async ({ node, slowDown }) => {
+    slowDown(1, 400);
+    const wideKeys = Array.from({ length: 999 }, (_, index) => keyOf(index));
+    assert.equal((await node(1).readSnapshot({ key: quietKey, keys: wideKeys })).kind, 'read');
+  }));

@@ -147,11 +147,15 @@ async function readPass(
   };
   for (let start = 0; start < tracked.length; start += replicaLimits.snapshotBatchRecords) {
     if (start > 0) await yieldToEventLoop?.();
-    const failures = await Promise.all(
-      tracked.slice(start, start + replicaLimits.snapshotBatchRecords).map(readOne),
-    );
-    const failure = failures.find((item) => item !== undefined);
-    if (failure !== undefined) return failure;
+    let batch = tracked.slice(start, start + replicaLimits.snapshotBatchRecords);
+    while (batch.length > 0) {
+      const failures = await Promise.all(batch.map(readOne));
+      // A read may time out in the admission queue behind the others of its batch. It is repeated for as long as some of them succeed.
+      const hasProgress = failures.includes(undefined);
+      const failure = failures.find((item) => item && !(hasProgress && item.code === 'OVERLOADED'));
+      if (failure !== undefined) return failure;
+      batch = batch.filter((_, index) => failures[index] !== undefined);
+    }
   }
   return undefined;
 }
