@@ -27,7 +27,10 @@ const systemFiles = {
     'test/e2e/redis-{collections,streams,transactions}.test.ts',
   ],
   'network namespaces': ['test/e2e/{client-failover,high-availability,real-faults,runbooks}.test.ts'],
-  'earlier releases': ['test/e2e/upgrade.test.ts', 'test/simulation/{former-release,node-versions}.test.ts'],
+  'earlier releases': [
+    'test/e2e/upgrade.test.ts',
+    'test/simulation/{previous-release,node-versions}.test.ts',
+  ],
   packaging: ['test/{deploy,docker}/*.test.ts', 'test/package/!(scripts).test.ts'],
   'the exhaustive model': ['test/model/model.test.ts'],
 };

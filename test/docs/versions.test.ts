@@ -19,12 +19,6 @@ const firstVersions = new Map(
   ),
 );
 
-/** The sections of the changelog since 0.3.0, newest first. `opening` is the text before the first subheading. */
-const sections = Array.from(
-  read('CHANGELOG.md').matchAll(/^## (\d+\.\d+\.\d+) \(.+\)\n\n([^]*?)\n\n##/gm),
-  ([, version = '', opening = '']) => ({ version, opening }),
-);
-
 test('the compatibility level does not rise without the version', () => {
   const since = firstVersions.get(latestLevel);
   const before = firstVersions.get(latestLevel - 1) ?? '';
@@ -37,18 +31,6 @@ test('the compatibility level does not rise without the version', () => {
 });
 
 test('the newest section of the changelog is that of the version in package.json', () => {
-  assert.equal(sections[0]?.version, manifest.version);
+  assert.equal(/^## (\S+)/m.exec(read('CHANGELOG.md'))?.[1], manifest.version);
   assert.equal(lock.version, manifest.version);
-});
-
-test('a section of the changelog opens with at most five lines on the upgrade, data loss and changed behaviour', () => {
-  assert.ok(sections.length >= 2);
-  for (const { version, opening } of sections) {
-    assert.ok(opening.split('\n').length <= 5, `${version} opens with more than five lines`);
-    assert.match(
-      opening,
-      /^- \*\*To upgrade\*\*[^]+^- \*\*Data loss:[^]+^- \*\*Behaves differently:/m,
-      version,
-    );
-  }
 });

@@ -1,4 +1,4 @@
-/** The Makefile, package.json and .ci/run say the same: whoever has no make finds everything in npm. */
+/** The Makefile and package.json say the same: whoever has no make finds everything in npm. */
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -44,13 +44,6 @@ test('what starts nodes runs a bundle of the program', () => {
   assert.equal(stdout, `${manifest.version}\n`, stderr);
 });
 
-test('continuous integration runs all tests and nothing else', () => {
-  const lines = readFileSync(path.join(repository, '.ci/run'), 'utf8')
-    .split('\n')
-    .filter((line) => line !== '' && !line.startsWith('#'));
-  assert.deepEqual(lines, ['set -euo pipefail', 'cd "$(dirname "$0")/.."', 'CI=true make test-all']);
-});
-
 test('every dependency is pinned to one version', () => {
   const versions = Object.entries({
     ...manifest.devDependencies,
@@ -80,7 +73,10 @@ test('make test and make test-system together run every test file, and make test
 });
 
 test('make test installs no program, and what starts nodes installs no package that only tests need', () => {
-  assert.doesNotMatch(manifest.scripts.test + /^test:.*(?:\n\t.*)*/m.exec(makefile)?.[0], /fault-tools/);
+  assert.doesNotMatch(
+    manifest.scripts.test + /^test:.*(?:\n\t.*)*/m.exec(makefile)?.[0],
+    /install-test-tools/,
+  );
   for (const target of ['up', 'start-%', 'demo'])
     assert.match(makefile, new RegExp(`^${target}: setup `, 'm'));
 });

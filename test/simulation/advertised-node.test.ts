@@ -6,6 +6,7 @@ import type { Member, NodeId } from '../../src/core/config.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
+import type { NodeStatus, Ping } from '../../src/protocol/messages.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
 import { createDefaultCluster } from '../../src/sim/default-cluster.ts';
@@ -307,8 +308,9 @@ test('below level 5 nothing new is sent, and all name the first node that is up'
     assert.equal(named, 'n1');
     assert.equal(stage.node('n2').api?.master.failOver(), 'level-too-low');
     const events = await stage.follow(stage.node('n1'));
+    const newFields: readonly (keyof NodeStatus | keyof Ping)[] = ['masterView', 'suspects'];
     cluster.network.beforeSend = (_, frame) =>
-      assert.doesNotMatch(JSON.stringify(decodeMessage(frame, murmur3)), /naming|rumours/);
+      assert.doesNotMatch(JSON.stringify(decodeMessage(frame, murmur3)), new RegExp(newFields.join('|')));
     await stage.node('n1').stop();
     assert.deepEqual(events(), ['mymaster n1 1 n2 1']);
     assert.equal(await stage.agree(stage.others('n1'), 200, 'n1'), 'n2');

@@ -121,7 +121,7 @@ function formatTime(wallMs: number): string {
   return `${digits < '2050' ? digits.slice(2) : digits}Z`;
 }
 
-/** Writes `files` to a private temporary folder and runs the `runOpenssl` commands there. Resolves to the last command's output. */
+/** Writes `files` to a private temporary folder and runs the `openssl` commands there. Resolves to the last command's output. */
 async function runOpenssl(
   files: Readonly<Record<string, string>>,
   commands: readonly string[],
