@@ -83,7 +83,9 @@ function runCluster(session: Session, args: Args): Reply | Promise<Reply> {
 
 const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`cluster ${syntax}`, {
   slots: async (session) => arrayReply((await announceTopology(session)).slots.map(slotRangeReply)),
-  shards: async (session) => arrayReply((await announceTopology(session)).nodes.map(shardReply)),
+  // Clients send commands such as `PING` to every shard, so a node that is down must not be one.
+  shards: async (session) =>
+    arrayReply((await announceTopology(session)).nodes.filter(({ isUp }) => isUp).map(shardReply)),
   nodes: async (session) => textReply((await announceTopology(session)).nodes.map(formatNodeLine).join('')),
   info: (session) => textReply(formatClusterInfo(session)),
   myid: ({ node }) => textReply(toRedisNodeId(node.id)),
@@ -148,7 +150,7 @@ function slotRangeReply({ from, to, node }: SlotRange<ClusterMember>): Reply {
   return arrayReply([integerReply(from), integerReply(to), arrayReply(address)]);
 }
 
-function shardReply({ id, host, port, isUp, slots }: NodeView): Reply {
+function shardReply({ id, host, port, slots }: NodeView): Reply {
   const node = mapReply({
     id: textReply(id),
     port: integerReply(port),
@@ -156,7 +158,7 @@ function shardReply({ id, host, port, isUp, slots }: NodeView): Reply {
     endpoint: textReply(host),
     role: textReply('master'),
     'replication-offset': integerReply(0),
-    health: textReply(isUp ? 'online' : 'fail'),
+    health: textReply('online'),
   });
   const slotBounds = slots.flatMap(({ from, to }) => [integerReply(from), integerReply(to)]);
   return mapReply({ slots: arrayReply(slotBounds), nodes: arrayReply([node]) });

@@ -42,7 +42,7 @@ CLUSTER NODES
     $315
     40b3eab63f3f1d4fa48e09559401c5ed4efceaa6 127.0.0.1:9001@9001 myself,master - 0 0 0 connected 0-5460 10922-13652\n40243476fcaaf8dca4d9eda7fde4232c5c18f75d 127.0.0.1:9002@9002 master - 0 0 0 connected 5461-10921 13653-16383\n26c2ce28d0df94c010c5255203b885cba81b9018 127.0.0.1:9003@9003 master,fail - 0 0 0 disconnected\n
 CLUSTER SHARDS
-    *3
+    *2
     *4
     $5
     slots
@@ -119,40 +119,6 @@ CLUSTER SHARDS
     health
     $6
     online
-    *4
-    $5
-    slots
-    *0
-    $5
-    nodes
-    *1
-    *14
-    $2
-    id
-    $40
-    26c2ce28d0df94c010c5255203b885cba81b9018
-    $4
-    port
-    :9003
-    $2
-    ip
-    $9
-    127.0.0.1
-    $8
-    endpoint
-    $9
-    127.0.0.1
-    $4
-    role
-    $6
-    master
-    $18
-    replication-offset
-    :0
-    $6
-    health
-    $4
-    fail
 CLUSTER INFO
     $201
     cluster_state:ok
