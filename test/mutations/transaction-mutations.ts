@@ -259,4 +259,12 @@ export const transactionMutations: readonly Mutation[] = [
     replace: 'if (false as boolean) {',
     tests: ['src/replica/transactions/commit.test.ts'],
   },
+  {
+    name: 'wide-transactions-prepare-contended-keys-first',
+    guarantee: 'a rival writer does not outrun every ballot of a wide transaction',
+    file: 'src/replica/consensus/round.ts',
+    find: 'if (isWide) for',
+    replace: 'if (false as boolean) for',
+    tests: [wide],
+  },
 ];

@@ -199,7 +199,7 @@ export class Round {
     const { replicaSetOf, leases } = this.#options;
     observer.count('agreement.rounds');
     const span = this.#span;
-    const prepares = keys.map(async (key): Promise<readonly RoundRecord[]> => {
+    const prepareOne = async (key: NamedKey): Promise<readonly RoundRecord[]> => {
       const ballotRecord = encodeRecord({ key: key.source, dot }, checksum, key.token);
       const prepareResult = await this.#phases.prepare(ballotRecord, replicaSetOf(key.token), span);
       if (prepareResult === undefined) {
@@ -210,7 +210,14 @@ export class Round {
       // take a lease on it.
       if (keys.length > 1 && this.#isRecentRivalWrite(prepareResult.newest)) leases.markContended(key);
       return [toRoundRecord(this.#nodeContext, key, prepareResult)];
-    });
+    };
+    // Sending thousands of prepares takes so long that a rival's writes would pass the ballot. So the contended records go first, and the
+    // others follow only if the update can still succeed.
+    const isWide = keys.length > replicaLimits.intentsPerBatch && this.#batch.pending.length === 1;
+    const early = new Map<NamedKey, Promise<readonly RoundRecord[]>>();
+    if (isWide) for (const key of keys.filter(leases.isContended)) early.set(key, prepareOne(key));
+    const hasFailed = early.size > 0 && (await Promise.all(early.values())).flat().length < early.size;
+    const prepares = hasFailed ? [] : keys.map((key) => early.get(key) ?? prepareOne(key));
     const roundRecords = (await Promise.all(prepares)).flat();
     if (roundRecords.length < keys.length) observer.count('agreement.claims-refused');
     this.#batch.addQueued();

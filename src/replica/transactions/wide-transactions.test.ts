@@ -13,6 +13,7 @@ import {
 } from '../../../test/support/replica/sim-harness.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { isLedgerKey } from '../../core/transactions/ledger.ts';
+import { sleep, type Clock } from '../../ports/clock.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -107,9 +108,19 @@ test('concurrent transactions commit although their records do not fit in one le
     assert.equal(node(1).counters()['steps.repeated'], undefined);
   }));
 
+/** Many prepares take a while to encode and send. */
+function delayWidePrepares(store: Store, clock: Clock): Store {
+  return withOverrides(store, {
+    prepare: async (prepares) => {
+      if (prepares.length > 1) await sleep(clock, 100);
+      return await store.prepare(prepares);
+    },
+  });
+}
+
 for (const rivalNumber of [1, 2]) {
   test(`a wide transaction through n1 outlasts a lease, and commits beside a rival writer through n${rivalNumber}`, () =>
-    withSimCluster({ valueBytesMax }, async ({ node, world }) => {
+    withSimCluster({ valueBytesMax, wrapStore: delayWidePrepares }, async ({ node, world }) => {
       const [hotKey = bytes(''), ...keys] = createKeys(2 * recordsPerBatch);
       // The simulator charges nothing for CPU time, so each round is made to take as long as on a real node.
       const untilMicrosByBallot = new Map<number, number>();
