@@ -87,7 +87,7 @@ function comparable(value: Collection | undefined): unknown {
   }
 }
 
-async function exported({ port }: Harness): Promise<readonly string[]> {
+async function exported({ port }: Harness, expectedCount = collections.length): Promise<readonly string[]> {
   using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const lines: string[] = [];
   const { failure, keyCount } = await exportKeys({
@@ -99,7 +99,7 @@ async function exported({ port }: Harness): Promise<readonly string[]> {
     write: async (part) => void lines.push(await Promise.resolve(formatLine(part))),
   });
   assert.equal(failure, undefined);
-  assert.equal(keyCount, collections.length);
+  assert.equal(keyCount, expectedCount);
   return lines;
 }
 
@@ -229,4 +229,27 @@ test('large collections are restored unchanged, even if no node had all of their
   const { counts, refused } = await mergeBackup(options);
   assert.deepEqual([counts, refused.lines], [{ ...zeroCounts, written: backedUp.length }, []]);
   for (const value of backedUp) assert.deepEqual(await stored(target, value), comparable(value), value.kind);
+});
+
+test('a stream moves even if its pending entries exceed one request, with or without entries', async (t) => {
+  for (const length of [0, 3]) {
+    const source = await start(t);
+    const target = await startHarness(t, { valueBytesMax: 300_000 });
+    target.node.treeThresholdBytes = 0;
+    const stream = largeStream();
+    const group = stream.addGroup('slow', { lastId: BigInt(size), entriesRead: size });
+    const consumerNumber = group.touchConsumer('bob', 1).number;
+    group.touchConsumer('idle', 1);
+    for (const number of numbers)
+      group.deliver(BigInt(number + 1), { consumerNumber, deliveredMs: 2, deliveries: 1 });
+    stream.trim(stream.size - length);
+    await write(source, stream);
+    const lines = await exported(source, 1);
+    target.node.wallMs += 3_600_000;
+    for (const written of [1, 0]) {
+      const { counts } = await imported(target, lines);
+      assert.deepEqual([errors, counts.written], [[], written]);
+      assert.equal(await stored(target, stream), comparable(stream));
+    }
+  }
 });

@@ -4,8 +4,9 @@
  */
 
 import { decodeSiblings, siblingsContentType } from '../core/siblings/sibling-codec.ts';
-import { decodeCollection } from '../frontends/values/collection-codec.ts';
+import { decodeCollection, encodeCollection } from '../frontends/values/collection-codec.ts';
 import { splitIntoChunks, type CollectionChunk } from '../frontends/values/collection-chunks.ts';
+import { splitGroups } from '../frontends/values/streams/stream-content.ts';
 import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { formatErrorReply } from '../program/api-client/reply-fields.ts';
@@ -14,6 +15,8 @@ import { KeyRefusedError, type HttpReply, type RetryingClient } from './retrying
 
 /** Maximum size of a collection that is written in one request. Larger collections are written in parts. */
 const singleRequestBytesMax = 512 * 1024;
+/** The number of a stream's pending entries in one request, which then has about 250 KiB. */
+const pendingPerRequest = 4_000;
 
 export interface KeyVersion {
   readonly key: Uint8Array;
@@ -67,9 +70,8 @@ export async function writeVersion(client: RetryingClient, write: KeyVersion): P
   const isLarge = value !== undefined && value.length > singleRequestBytesMax;
   const collection = isLarge ? decodeCollection({ value, contentType }, Infinity) : undefined;
   if (collection !== undefined) return await writeParts(client, write, splitIntoChunks(collection));
-  if (firstIndex === 0) return await writeInOneRequest(client, write);
-  const appendOutcome = await appendPart(client, write, firstIndex);
-  return appendOutcome === 'duplicate' ? 'written' : appendOutcome;
+  const outcome = await writePart(client, write, firstIndex);
+  return outcome === 'duplicate' ? 'written' : outcome;
 }
 
 /** The value exceeds the size limit of the cluster. */
@@ -98,8 +100,7 @@ export async function writeParts(
     const part = { ...write, value, contentType };
     let partOutcome: ImportOutcome | 'duplicate';
     try {
-      partOutcome =
-        firstIndex === 0 ? await writeInOneRequest(client, part) : await appendPart(client, part, firstIndex);
+      partOutcome = await writePart(client, part, firstIndex);
     } catch (error) {
       if (!(error instanceof ValueTooLargeError)) throw error;
       [skippedCount, reason] = [skippedCount + end - start, error.message];
@@ -121,6 +122,37 @@ export async function writeParts(
 export const concurrentModificationMessage =
   'a client modified this collection during the import, so its remaining elements were skipped: import it again with --overwrite';
 
+/** Writes a value, or one part of a collection. The consumer groups of a stream are sent in several requests if one is too large. */
+async function writePart(
+  client: RetryingClient,
+  write: KeyVersion,
+  firstIndex: number,
+): Promise<ImportOutcome | 'duplicate'> {
+  const send = (part: KeyVersion): Promise<ImportOutcome | 'duplicate'> =>
+    firstIndex === 0 ? writeInOneRequest(client, part) : appendPart(client, part, firstIndex);
+  try {
+    return await send(write);
+  } catch (error) {
+    const { value, contentType = '' } = write;
+    if (!(error instanceof ValueTooLargeError) || value === undefined) throw error;
+    const stream = decodeCollection({ value, contentType }, Infinity);
+    if (stream?.kind !== 'stream') throw error;
+    const [first = write, ...groupParts] = Array.from(splitGroups(stream, pendingPerRequest), (part) => ({
+      ...write,
+      ...encodeCollection(part, Infinity),
+    }));
+    const outcome = await send(first);
+    if (outcome === 'expired' || outcome === 'deleted') return outcome;
+    // `newer` is also the outcome if an interrupted import has written the first part.
+    for (const part of groupParts) {
+      if ((await appendPart(client, part, firstIndex + stream.size)) !== 'newer') continue;
+      if (outcome === 'written') throw new KeyRefusedError(concurrentModificationMessage);
+      return 'newer';
+    }
+    return outcome;
+  }
+}
+
 /** Appends a part to a collection. Returns `duplicate` if the collection already contains the part. */
 async function appendPart(
   client: RetryingClient,
@@ -135,7 +167,8 @@ async function appendPart(
     path: keyPath(key),
     headers: {
       'content-type': contentType,
-      'content-range': `items ${firstIndex}-${firstIndex + part.size - 1}/*`,
+      'content-range':
+        part.size === 0 ? `items */${firstIndex}` : `items ${firstIndex}-${firstIndex + part.size - 1}/*`,
       ...(version === undefined ? {} : { 'x-unless-newer-than': `"${version}"` }),
     },
     body: value,

@@ -24,7 +24,7 @@ import { CommandSender } from './command-sender.ts';
 
 const id = (ms: number): bigint => createStreamId(BigInt(ms), 1n);
 const stream = buildStream({
-  entries: [1, 2, 3].map((ms) => ({ id: id(ms), fields: ['f', `\xff${ms}`] })),
+  entries: [1, 2, 4].map((ms) => ({ id: id(ms), fields: ['f', `\xff${ms}`] })),
   lastId: id(7),
   maxDeletedId: id(6),
   entriesAdded: 9,
@@ -34,7 +34,13 @@ const stream = buildStream({
       lastId: id(2),
       entriesRead: 2,
       consumers: [{ name: 'ada', seenMs: 5 }],
-      pending: [{ id: id(2), consumer: 'ada', deliveredMs: 1_700_000_000_000, deliveries: 3 }],
+      // Only one of these entries still exists.
+      pending: [0, 2, 3, 6].map((ms) => ({
+        id: id(ms),
+        consumer: 'ada',
+        deliveredMs: 1_700_000_000_000,
+        deliveries: 3,
+      })),
     },
   ],
 });

@@ -14,7 +14,7 @@ import {
   type GroupContent,
   type StreamContent,
 } from '../../frontends/values/streams/stream-content.ts';
-import { minStreamId, formatStreamId } from '../../frontends/values/streams/stream-id.ts';
+import { minStreamId, formatStreamId, type StreamId } from '../../frontends/values/streams/stream-id.ts';
 import type { BinaryText } from '../../frontends/values/text-codec.ts';
 import type { ExportedPart } from '../expired-field-filter.ts';
 import { fieldArgs, groupByExpiry } from './field-args.ts';
@@ -23,6 +23,13 @@ import { encodeCommand, type Arg } from './resp.ts';
 /** Maximum collection elements per command. */
 const entriesPerCommand = 500;
 
+interface OpenStream extends Omit<StreamContent, 'entries'> {
+  /** The pending ids beyond the entries that have been written, in descending order. */
+  readonly pendingIds: StreamId[];
+  /** The ids of the placeholders after the first entry. Earlier ones are trimmed, since `XDEL` would raise the highest deleted id. */
+  readonly deletedIds: StreamId[];
+}
+
 export class CommandWriter {
   /** The database of the last key that was written. */
   #database: number | undefined;
@@ -30,7 +37,7 @@ export class CommandWriter {
    * The consumer groups and counters of each large stream that is being exported in parts. This metadata is kept until the stream's last
    * part arrives.
    */
-  readonly #streamMetadata = new Map<string, StreamContent>();
+  readonly #openStreams = new Map<string, OpenStream>();
 
   /**
    * Returns the commands that create a key, or a part of it. Keys that belong to no Redis database produce no commands, except for the key
@@ -54,23 +61,52 @@ export class CommandWriter {
     if (collection === undefined) commands.push(['SET', key, value]);
     else {
       if (firstIndex === 0) commands.push(['DEL', key]);
-      if (collection.kind === 'stream') {
-        const content = toStreamContent(collection);
-        const name = Buffer.from(key).toString('latin1');
-        const metadata = firstIndex === 0 ? content : (this.#streamMetadata.get(name) ?? content);
-        if (isLast) this.#streamMetadata.delete(name);
-        else this.#streamMetadata.set(name, { ...metadata, entries: [] });
-        for (const { id, fields } of content.entries)
-          commands.push(['XADD', key, formatStreamId(id), ...fields.map(toArg)]);
-        if (isLast)
-          commands.push(...streamMetadataCommands(key, metadata, firstIndex + content.entries.length === 0));
-      } else commands.push(...elementCommands(key, collection));
+      const valueCommands =
+        collection.kind === 'stream'
+          ? this.#streamCommands(key, toStreamContent(collection), part)
+          : elementCommands(key, collection);
+      for (const command of valueCommands) commands.push(command);
     }
     const keyExpiryMs = collection?.kind === 'hash' ? collection.keyExpiryMs(expiresAtMs) : expiresAtMs;
     if (keyExpiryMs !== 0 && isLast) commands.push(['PEXPIREAT', key, String(keyExpiryMs)]);
     this.#database = database.index;
     return Buffer.concat(commands.map(encodeCommand));
   }
+
+  /** `XCLAIM` ignores deleted entries. So a pending id whose entry was deleted gets a placeholder entry, which is removed at the end. */
+  *#streamCommands(
+    key: Uint8Array,
+    content: StreamContent,
+    { key: storedKey, firstIndex = 0, isLast }: ExportedPart,
+  ): Generator<readonly Arg[]> {
+    const name = Buffer.from(storedKey).toString('latin1');
+    const stream = (firstIndex === 0 ? undefined : this.#openStreams.get(name)) ?? openStream(content);
+    if (isLast) this.#openStreams.delete(name);
+    else this.#openStreams.set(name, stream);
+    const { pendingIds, deletedIds } = stream;
+    let length = firstIndex;
+    function* addPlaceholders(nextId?: StreamId): Generator<readonly Arg[]> {
+      for (let id; (id = pendingIds.at(-1)) !== undefined && id <= (nextId ?? id); pendingIds.pop()) {
+        if (id === nextId) continue;
+        if (length > 0) deletedIds.push(id);
+        yield ['XADD', key, formatStreamId(id), '', ''];
+      }
+    }
+    for (const { id, fields } of content.entries) {
+      yield* addPlaceholders(id);
+      yield ['XADD', key, formatStreamId(id), ...fields.map(toArg)];
+      length++;
+    }
+    if (!isLast) return;
+    yield* addPlaceholders();
+    yield* streamMetadataCommands(key, stream, length);
+  }
+}
+
+function openStream(content: StreamContent): OpenStream {
+  const { entries: _, ...metadata } = content;
+  const ids = new Set(metadata.groups.flatMap(({ pending }) => pending.map(({ id }) => id)));
+  return { ...metadata, pendingIds: [...ids].sort((a, b) => (a < b ? 1 : -1)), deletedIds: [] };
 }
 
 function encodeLibraries({ value, contentType = '' }: ExportedPart): Buffer {
@@ -125,10 +161,10 @@ function collectionEntries(collection: Exclude<Collection, { readonly kind: 'str
  */
 function streamMetadataCommands(
   key: Uint8Array,
-  content: StreamContent,
-  isEmpty: boolean,
+  stream: OpenStream,
+  length: number,
 ): readonly (readonly Arg[])[] {
-  const { lastId, maxDeletedId, entriesAdded, groups } = content;
+  const { lastId, maxDeletedId, entriesAdded, groups, deletedIds } = stream;
   // An empty stream is created by adding a consumer group and destroying it again.
   const emptyStreamCommands: Arg[][] = [
     ['XGROUP', 'CREATE', key, 'none', '0', 'MKSTREAM'],
@@ -136,9 +172,11 @@ function streamMetadataCommands(
   ];
   const counterArgs = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', formatStreamId(maxDeletedId)];
   return [
-    ...(isEmpty ? emptyStreamCommands : []),
+    ...(length === 0 ? emptyStreamCommands : []),
     ...(lastId === minStreamId ? [] : [['XSETID', key, formatStreamId(lastId), ...counterArgs]]),
     ...groups.flatMap((group) => consumerGroupCommands(key, group)),
+    ...deletedIds.map((id) => ['XDEL', key, formatStreamId(id)]),
+    ...(groups.some(({ pending }) => pending.length > 0) ? [['XTRIM', key, 'MAXLEN', String(length)]] : []),
   ];
 }
 

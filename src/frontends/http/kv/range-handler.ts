@@ -7,6 +7,9 @@
  * To read all parts from the same version, a client sends the first part's `ETag` in `If-Match`. This works even if the key changes,
  * because the node caches the B+tree roots of that version. If the node can no longer read the version, the reply is 412.
  *
+ * A part without items has an asterisk for its range, followed by the number of items that precede it. It adds consumers and pending
+ * entries to the groups of a stream.
+ *
  * Appending is idempotent: a part that is sent again is not added twice.
  */
 
@@ -53,6 +56,7 @@ interface AppendRequest {
 /** Maximum number of versions cached for range reads in progress. Each takes a few kilobytes. */
 const cachedVersionsMax = 256;
 const rangePattern = /^items=(\d{1,12})-$/;
+const emptyRangePattern = /^items \*\/(\d{1,12})$/;
 const contentRangePattern = /^items (\d{1,12})-(\d{1,12})\/(?:\*|\d{1,12})$/;
 
 /** The index of the first item requested by the `Range` header; undefined if the client wants the whole value. */
@@ -65,6 +69,8 @@ export function parseRangeStart({ range: header }: IncomingHttpHeaders): number 
 function parseContentRange({ 'content-range': header }: IncomingHttpHeaders): AppendRequest['itemRange'] {
   const [, first, last] = contentRangePattern.exec(String(header)) ?? [];
   if (first !== undefined && last !== undefined) return { start: Number(first), end: Number(last) + 1 };
+  const [, size] = emptyRangePattern.exec(String(header)) ?? [];
+  if (size !== undefined) return { start: Number(size), end: Number(size) };
   throw badRequest('Content-Range must have the form "items 5000-9999/*"');
 }
 
@@ -99,7 +105,11 @@ export class RangeHandler {
     const read = await withPages(pages && meter.meterPages(pages), () => {
       const value = openLargeValue({ trees: pages?.trees ?? [], contentType });
       const size = value.kind === 'string' ? 0 : value.size;
-      return { part: value.kind === 'string' || first >= size ? undefined : readChunk(value, first), size };
+      // A stream without entries still has a first part, with its consumer groups.
+      return {
+        part: value.kind === 'string' || first >= Math.max(size, 1) ? undefined : readChunk(value, first),
+        size,
+      };
     });
     const tag = formatEntityTag(dot);
     const cacheKey = toCacheKey(key, dot);
@@ -171,8 +181,9 @@ export class RangeHandler {
       (current.isImportedFrom?.(originalVersion) ?? compareWriteTimes(dot, originalVersion) === 0);
     const { size } = value;
     if (!isSameSource || size < itemRange.start) return mismatch;
-    if (size >= itemRange.end) return { ...mismatch, result: 'duplicate' };
-    if (size > itemRange.start) return mismatch;
+    const extendsGroups = chunk.kind === 'stream' && chunk.size === 0;
+    if (!extendsGroups && size >= itemRange.end) return { ...mismatch, result: 'duplicate' };
+    if (!extendsGroups && size > itemRange.start) return mismatch;
     const stored = toStored(appendChunk(value, chunk), this.#store.node.treeThresholdBytes);
     const writeTime = originalVersion && originalWriteTime(originalVersion);
     const mutation: Mutation =
@@ -190,7 +201,7 @@ export class RangeHandler {
 }
 
 function formatContentRange({ start, end }: CollectionChunk, size: number): string {
-  return `items ${start}-${end - 1}/${size}`;
+  return start === end ? `items */${size}` : `items ${start}-${end - 1}/${size}`;
 }
 
 function toCacheKey(key: Uint8Array, dot: Dot): string {

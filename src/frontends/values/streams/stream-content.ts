@@ -1,5 +1,6 @@
 /** The content of a stream as plain data, for JSON and for Redis dumps. */
 
+import { badRequest } from '../../../core/errors.ts';
 import type { BinaryText } from '../text-codec.ts';
 import type { GroupPosition } from './consumer-group.ts';
 import { minStreamId, type StreamId } from './stream-id.ts';
@@ -67,23 +68,58 @@ export function buildStream({ entries, groups, ...metadata }: StreamContent): St
 
 /**
  * Appends the entries of `chunk`, one chunk of a stream. If the chunk has newer metadata than `stream`, also copies that metadata and the
- * consumer groups, because some sources send them only in the last chunk.
+ * consumer groups, because some sources send them only in the last chunk. A chunk without entries extends the groups.
  */
 export function appendStreamChunk(stream: Stream, chunk: Stream): void {
+  if (chunk.size === 0) return mergeGroups(stream, chunk);
   stream.appendChunk(chunk);
   const [current, incoming] = [stream.metadata, chunk.metadata];
   if (incoming.entriesAdded <= current.entriesAdded) return;
   const maxDeletedId =
     incoming.maxDeletedId > current.maxDeletedId ? incoming.maxDeletedId : current.maxDeletedId;
   stream.updateMetadata({ lastId: incoming.lastId, maxDeletedId, entriesAdded: incoming.entriesAdded });
-  addGroups(stream, toStreamContent(chunk).groups);
+  mergeGroups(stream, chunk);
 }
 
-/** Adds consumer groups to a stream. Returns false if any group is invalid. */
+/**
+ * Splits a stream whose consumer groups are too large for one request. The first result is the stream without consumers and pending
+ * entries. Each further result holds up to `countMax` of those, for `appendStreamChunk`.
+ */
+export function* splitGroups(stream: Stream, countMax: number): Generator<Stream> {
+  const content = toStreamContent(stream);
+  const build = (entries: readonly StreamEntry[], groups: readonly GroupContent[]): Stream => {
+    const part = buildStream({ ...content, entries, groups });
+    if (part === undefined) throw badRequest('the stream is inconsistent');
+    return part;
+  };
+  yield build(
+    content.entries,
+    content.groups.map((group) => ({ ...group, consumers: [], pending: [] })),
+  );
+  for (const group of content.groups) {
+    for (let start = 0; start < group.consumers.length; start += countMax)
+      yield build([], [{ ...group, consumers: group.consumers.slice(start, start + countMax), pending: [] }]);
+    for (let start = 0; start < group.pending.length; start += countMax) {
+      const pending = group.pending.slice(start, start + countMax);
+      const owners = new Set(pending.map(({ consumer }) => consumer));
+      yield build(
+        [],
+        [{ ...group, consumers: group.consumers.filter(({ name }) => owners.has(name)), pending }],
+      );
+    }
+  }
+}
+
+/** Adds the consumers and pending entries of `part` to the groups of `stream`. This is idempotent. */
+function mergeGroups(stream: Stream, part: Stream): void {
+  addGroups(stream, toStreamContent(part).groups);
+}
+
+/** Adds consumer groups to a stream, or extends those that it has. Returns false if any group is invalid. */
 function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
+  if (new Set(groups.map(({ name }) => name)).size < groups.length) return false;
   for (const { name, consumers, pending, ...position } of groups) {
-    if (stream.group(name) !== undefined) return false;
-    const group = stream.addGroup(name, position);
+    const group = stream.group(name) ?? stream.addGroup(name, position);
     const consumerNumbers = new Map(
       consumers.map(({ name: consumerName, seenMs }) => [
         consumerName,
@@ -94,6 +130,7 @@ function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
       consumerNumbers.size === consumers.length &&
       new Set(pending.map(({ id }) => id)).size === pending.length;
     if (!isValid) return false;
+    group.prefetchPending(pending.map(({ id }) => id));
     for (const { id, consumer, ...delivery } of pending) {
       const consumerNumber = consumerNumbers.get(consumer);
       if (consumerNumber === undefined) return false;
