@@ -77,6 +77,7 @@ export class UnknownValueTypeError extends CommandFailure {
 }
 
 const displayBytesMax = 200;
+const moduleDataWarning = 'The auxiliary data of modules, such as search index definitions, was skipped.';
 
 const magicPattern = /^(?:REDIS(?!0000)\d{4}|VALKEY\d{3})$/;
 const magicBytes = 9;
@@ -87,6 +88,7 @@ const knownVersions = { redis: 14, valkey: 80 } as const;
 /** Opcodes, which appear where the type of a value would. */
 const opcodes = {
   functions: 0xf5,
+  auxiliary: 0xfa,
   expiryMs: 0xfc,
   expirySeconds: 0xfd,
   database: 0xfe,
@@ -103,8 +105,9 @@ const skippedOpcodes = {
   // A key's LRU idle time and LFU frequency.
   0xf8: 'n',
   0xf9: '1',
-  // Auxiliary fields (server metadata), and the hash table sizes of a database.
-  0xfa: 'ss',
+  // A key's LRU position in Redis Enterprise.
+  0x6b: 'n',
+  // The hash table sizes of a database.
   0xfb: 'nn',
 } as const;
 /** Opcode 0xf3 differs by server: per-key module data in Redis, and slots that are being imported in Valkey. */
@@ -125,6 +128,7 @@ const limits = { bytesMax: storageLimits.valueBytesCeiling };
 export async function* readSnapshot(
   input: IncrementalReader,
   mapFieldExpiry: FieldExpiryMapper = (_, atMs) => atMs,
+  onWarning?: (message: string) => void,
 ): AsyncGenerator<SnapshotEntry | SnapshotLibrary> {
   input.beginChecksum();
   const header = await input.read((reader) => reader.text(magicBytes));
@@ -133,25 +137,30 @@ export async function* readSnapshot(
   const flavor = header.startsWith('VALKEY') ? 'valkey' : 'redis';
   const version = Number(header.replace(/\D/g, ''));
   let [database, expiresAtMs] = [0, 0];
+  const auxiliary = new AuxiliaryFields();
   for (;;) {
     const entryOffset = input.position;
     try {
       const code = await input.read((reader) => reader.byte());
       if (code === opcodes.end) break;
       const layout = skippedOpcodesByFlavor[flavor].get(String(code));
+      if (code === 0xf7 || (code === 0xf3 && flavor === 'redis')) onWarning?.(moduleDataWarning);
       if (layout !== undefined) await skipLayout(input, layout);
+      else if (code === opcodes.auxiliary) yield* auxiliary.read(input);
       else if (code === opcodes.database) database = await input.read(readLength);
       else if (code === opcodes.expiryMs)
         expiresAtMs = Math.max(1, Number(await input.read(integerReader(8))));
       else if (code === opcodes.expirySeconds)
         expiresAtMs = Math.max(1, 1000 * Number(await input.read(integerReader(4))));
       else if (code === opcodes.functions) yield { code: await input.read(readBuffer) };
-      else if (code > typeCodeMax) throw new RangeError(`unknown opcode ${code}`);
+      else if (code > typeCodeMax) throw auxiliary.unknownCodeError(`opcode ${code}`);
+      else if (!isKnownType(code) && version <= knownVersions[flavor])
+        throw auxiliary.unknownCodeError(`value type ${code}`);
       else {
         const snapshotKey = { database, key: await input.read(readBuffer), expiresAtMs };
-        if (!isKnownType(code) && version > knownVersions[flavor])
-          throw new UnknownValueTypeError(snapshotKey, code);
+        if (!isKnownType(code)) throw new UnknownValueTypeError(snapshotKey, code);
         yield* readValueEntries(input, code, snapshotKey, mapFieldExpiry);
+        auxiliary.previousKey = snapshotKey;
         expiresAtMs = 0;
       }
     } catch (error) {
@@ -168,6 +177,33 @@ export async function* readSnapshot(
   // A server with `rdbchecksum no` writes zeros instead.
   if (storedChecksum.equals(checksum) || storedChecksum.every((byte) => byte === 0)) return;
   throw new CommandFailure('The input is corrupt: its checksum is wrong.');
+}
+
+/** Reads auxiliary fields. Most are server metadata, but some identify another server's dialect, or belong to the preceding key. */
+class AuxiliaryFields {
+  previousKey: SnapshotKey | undefined;
+  #dialect: string | undefined;
+
+  async *read(input: IncrementalReader): AsyncGenerator<UnsupportedEntry> {
+    const name = String(await input.read(readBuffer));
+    await skipLayout(input, 's');
+    if (name === 'df-ver') this.#dialect = 'Dragonfly';
+    if (name === 'mvcc-tstamp' || name.startsWith('keydb-')) this.#dialect = 'KeyDB';
+    if (name !== 'keydb-subexpire-key' || this.previousKey === undefined) return;
+    yield {
+      ...this.previousKey,
+      reason: "the expiries that KeyDB's EXPIREMEMBER set on its members are not imported",
+    };
+    this.previousKey = undefined;
+  }
+
+  unknownCodeError(code: string): Error {
+    if (this.#dialect === undefined)
+      return new RangeError(`unknown ${code}, which may be an extension of another server`);
+    return new CommandFailure(
+      `The snapshot was written by ${this.#dialect}, and its ${code} is not part of the RDB format of Redis or Valkey.`,
+    );
+  }
 }
 
 function integerReader(length: number): (reader: DumpReader) => bigint {

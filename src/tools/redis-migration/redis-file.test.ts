@@ -259,3 +259,19 @@ test('supported values are imported, however many values are unsupported', async
   assert.match(errors.at(-1) ?? '', /"l" has value type 99, which comes from a newer server/);
   assert.deepEqual([...harness.node.records.keys()], ['b']);
 });
+
+test('the extensions of other servers are read, or reported with their cause', async (t) => {
+  const harness = await start(t);
+  const load = (body: string): Promise<ImportResult> =>
+    imported(harness, Buffer.from(`REDIS0009${body}\xff${'\0'.repeat(8)}`, 'latin1'));
+  await load('\x6b\x32\0\x01a\x01x');
+  assert.deepEqual([errors, await harness.call('GET', 'a')], [[], '$1\r\nx\r\n']);
+  const { counts } = await load(`\0\x01b\x01x${'\xfa\x13keydb-subexpire-key\x01f'.repeat(2)}`);
+  assert.equal(counts.refused, 1);
+  assert.match(errors.join(), /^"b": the expiries that KeyDB/);
+  assert.match(
+    (await load('\xfa\x06df-ver\x011\xc9')).failure?.message ?? '',
+    /Dragonfly, and its opcode 201/,
+  );
+  assert.match((await load('\x6c\x32')).failure?.message ?? '', /value type 108, .* another server/);
+});

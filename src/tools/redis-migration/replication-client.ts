@@ -148,7 +148,10 @@ async function readReplyLine(client: RedisClient): Promise<string> {
     const line = await client.input.read(readLine);
     if (transientErrorPattern.test(line))
       throw new ServerBusyError(`The server is not ready for replication: ${line.slice(1)}.`);
-    if (line.startsWith('-')) throw new CommandFailure(`The server refuses replication: ${line.slice(1)}`);
+    if (line.startsWith('-'))
+      throw new CommandFailure(
+        `The server refuses replication: ${line.slice(1)}\nTo copy its keys without replication, pass an RDB snapshot to "mini-dynamo import".`,
+      );
     if (line !== '') return line;
   }
 }
