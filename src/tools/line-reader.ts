@@ -125,12 +125,15 @@ async function* toUtf8(source: Chunks): AsyncGenerator<Buffer> {
   }
 }
 
-/** Peeks at the input: `head` is its first three bytes (fewer if it is shorter), and `all` still yields every byte. */
-export async function peek(source: Chunks): Promise<{ readonly head: Buffer; readonly all: Chunks }> {
+/** Peeks at the input: `head` is its first `headBytes` bytes (fewer if it is shorter), and `all` still yields every byte. */
+export async function peek(
+  source: Chunks,
+  headBytes = 3,
+): Promise<{ readonly head: Buffer; readonly all: Chunks }> {
   const chunks = source[Symbol.asyncIterator]();
   const peekedChunks: Buffer[] = [];
   let length = 0;
-  while (length < 3) {
+  while (length < headBytes) {
     const next = await chunks.next();
     if (next.done === true) break;
     peekedChunks.push(next.value);
@@ -140,5 +143,5 @@ export async function peek(source: Chunks): Promise<{ readonly head: Buffer; rea
     yield* peekedChunks;
     for (let next = await chunks.next(); next.done !== true; next = await chunks.next()) yield next.value;
   };
-  return { head: Buffer.concat(peekedChunks).subarray(0, 3), all: allChunks() };
+  return { head: Buffer.concat(peekedChunks).subarray(0, headBytes), all: allChunks() };
 }

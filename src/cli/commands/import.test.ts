@@ -75,3 +75,14 @@ test('the export of an empty store is imported with a remark, and a compressed i
     assert.equal(code, expected);
   }
 });
+
+test('an append-only file with a flush keeps other keys, and is not replayed a second time', async (t) => {
+  const { redis, folder, run } = await setUpImport(t);
+  await redis.call('SET', 'other', '1');
+  const commands = ['SELECT 0', 'SET flushed 1', 'INCR visits', 'FLUSHDB', 'INCR visits'];
+  const path = join(folder, 'copy');
+  await writeFile(path, Buffer.concat(commands.map((line) => multibulk(...line.split(' ')))));
+  assert.equal((await run(path)).code, 0);
+  assert.match((await run(path)).stderr, /"visits", which already exists/);
+  assert.equal(await redis.call('MGET', 'other', 'flushed', 'visits'), '*3\r\n$1\r\n1\r\n$-1\r\n$1\r\n1\r\n');
+});

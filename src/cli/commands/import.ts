@@ -5,6 +5,7 @@
 
 import { createReadStream, fstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { basename } from 'node:path';
 
 import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
@@ -17,7 +18,8 @@ import { RetryingClient } from '../../tools/retrying-client.ts';
 import { listAofFiles } from '../../tools/redis-migration/append-only-folder.ts';
 import { DeferredExpiries } from '../../tools/redis-migration/deferred-expiries.ts';
 import { readRedisFile, isRedisFile } from '../../tools/redis-migration/redis-file.ts';
-import { CommandSender } from '../../tools/redis-migration/command-sender.ts';
+import { ReplayPlan, replayHeadBytes } from '../../tools/redis-migration/replay-plan.ts';
+import { CommandSender, type RedisEntry } from '../../tools/redis-migration/command-sender.ts';
 import { formatCounts, totalCount } from '../../tools/version-writer.ts';
 import { peek, gunzipIfNeeded, readLines, type Chunks } from '../../tools/line-reader.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
@@ -61,7 +63,7 @@ export const importCommand = withExamples(
 );
 
 async function importFile(task: LongTask, file: string | undefined, options: ImportOptions): Promise<void> {
-  const { sizeBytes, readChunks } = await openInput(file);
+  const { sizeBytes, isFolder, readChunks } = await openInput(file);
   const address = await chooseTarget(options);
   using client = new RetryingClient(address);
   using sender = new CommandSender({ address, login: getCredentials() });
@@ -74,25 +76,34 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
         yield chunk;
       }
     };
-    return await peek(await gunzipIfNeeded(source()));
+    return await peek(await gunzipIfNeeded(source()), replayHeadBytes);
   };
   const progress = (): number => (sizeBytes === 0 ? 0 : bytesRead / sizeBytes);
   const firstPass = await startPass();
   const isRedisFormat = isRedisFile(firstPass.head);
+  const warnings = new Set<string>();
   let entries: AsyncIterable<ImportEntry>;
   if (isRedisFormat) {
     const expiries = new DeferredExpiries();
-    if (file !== undefined) {
-      // Validate the whole file first, so that corruption is detected before anything is written.
-      let keyCount = 0;
-      for await (const _ of readRedisFile(firstPass.all, { sender, expiries })) {
-        keyCount++;
-        task.progress(progress(), () => `${keyCount} keys checked`);
+    const plan = new ReplayPlan(firstPass.head, { name: basename(file ?? ''), isFolder });
+    const readForCheck = async function* (chunks?: Chunks): AsyncGenerator<RedisEntry> {
+      for await (const entry of readRedisFile(chunks ?? (await startPass()).all, { sender, expiries })) {
+        task.progress(progress(), () => `${entry.number} keys checked`);
         if (task.isInterrupted) throw new CommandFailure('Interrupted. Nothing was written.');
+        yield entry;
       }
+    };
+    if (file !== undefined) {
+      await plan.scan(readForCheck(firstPass.all));
+      // A resumed import would find its own keys in the cluster.
+      if (options.from === 1) await plan.verify(readForCheck, sender);
+      if (plan.hasFlushes)
+        warnings.add('The flushes in the file were not sent. The entries that they delete were skipped.');
     }
     const { all: allChunks } = file === undefined ? firstPass : await startPass();
-    entries = readRedisFile(allChunks, { sender, expiries });
+    entries = plan.select(
+      readRedisFile(allChunks, { sender, expiries, onWarning: (message) => void warnings.add(message) }),
+    );
   } else {
     const bytesMax = programLimits.importLineBytesMax;
     entries = toImportEntries(splitJsonEntries(readLines(firstPass.all, bytesMax), bytesMax));
@@ -111,7 +122,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   });
   const { counts } = result;
   printLine(formatCounts(counts));
-  for (const error of errors) printDiagnostic(error);
+  for (const message of [...warnings, ...errors]) printDiagnostic(message);
   if (counts.refused > errors.length) printDiagnostic(`… and ${counts.refused - errors.length} others`);
   throwIfUnfinished(result);
   // An incremental AOF is empty if the server has had no writes since its last AOF rewrite.
@@ -128,6 +139,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
 interface Input {
   /** The input size in bytes; 0 if unknown. */
   readonly sizeBytes: number;
+  readonly isFolder: boolean;
   /** Reads the input. Each call restarts from the beginning, except that standard input can be read only once. */
   readonly readChunks: () => Chunks;
 }
@@ -137,12 +149,14 @@ async function openInput(file: string | undefined): Promise<Input> {
     if (process.stdin.isTTY)
       throw new UsageFailure('Specify a file to import, or pipe data to the standard input.');
     if (fstatSync(process.stdin.fd).isDirectory()) throw new UsageFailure('The standard input is a folder.');
-    return { sizeBytes: 0, readChunks: () => process.stdin };
+    return { sizeBytes: 0, isFolder: false, readChunks: () => process.stdin };
   }
-  const paths = (await stat(file)).isDirectory() ? await listAofFiles(file) : [file];
+  const isFolder = (await stat(file)).isDirectory();
+  const paths = isFolder ? await listAofFiles(file) : [file];
   const stats = await Promise.all(paths.map((path) => stat(path)));
   return {
     sizeBytes: stats.reduce((sum, { size }) => sum + size, 0),
+    isFolder,
     async *readChunks() {
       for (const path of paths) yield* createReadStream(path, { highWaterMark: 1024 * 1024 });
     },

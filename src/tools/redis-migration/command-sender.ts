@@ -31,15 +31,25 @@ const transientErrorPattern = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
  */
 const skippedCommands = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xidmprecord', 'xcfgset']);
 
-/** The key to show in error messages about a command. */
-function findDisplayKey(args: readonly Buffer[]): Buffer {
+export interface FileCommand {
+  readonly database: number;
+  readonly args: readonly Buffer[];
+}
+
+export interface RedisEntry extends ImportEntry {
+  /** The entry's command. An entry of a snapshot has a command that replaces the same key or library, without the value. */
+  readonly command?: FileCommand;
+  readonly isFromSnapshot?: boolean;
+}
+
+/** The keys of a command; none if mini-dynamo does not know the command. */
+export function findKeys(args: readonly Buffer[]): readonly Buffer[] {
   try {
-    const [key] = extractKeys(lookupCommand(args), args);
-    if (key !== undefined) return key;
-  } catch {
-    // mini-dynamo does not know the command, so fall back to its first argument.
+    return extractKeys(lookupCommand(args), args);
+  } catch (error) {
+    if (error instanceof CommandError) return [];
+    throw error;
   }
-  return args[1] ?? Buffer.alloc(0);
 }
 
 /** Reads the next command; undefined if it is truncated. */
@@ -102,10 +112,10 @@ export class CommandSender implements Disposable {
     input: IncrementalReader,
     from: number,
     expiries: DeferredExpiries,
-  ): AsyncGenerator<ImportEntry> {
+  ): AsyncGenerator<RedisEntry> {
     let [database, number] = [0, from];
     /** The entries of the current transaction, buffered until its `EXEC`. */
-    let transactionEntries: ImportEntry[] | undefined;
+    let transactionEntries: RedisEntry[] | undefined;
     while (!(await input.isAtEnd())) {
       const args = await nextCommand(input);
       if (args === undefined) {
@@ -140,11 +150,13 @@ export class CommandSender implements Disposable {
   #toEntry(
     args: readonly Buffer[],
     { name, database, number }: { readonly name: string; readonly database: number; readonly number: number },
-  ): ImportEntry {
+  ): RedisEntry {
     return {
       number,
+      command: { database, args },
       bytes: args.reduce((sum, arg) => sum + arg.length, 0),
-      name: () => `${name.toUpperCase()} ${formatKey({ database, key: findDisplayKey(args) })}`,
+      name: () =>
+        `${name.toUpperCase()} ${formatKey({ database, key: findKeys(args)[0] ?? args[1] ?? Buffer.alloc(0) })}`,
       parse: () => this.#toExecutable(args, database),
     };
   }

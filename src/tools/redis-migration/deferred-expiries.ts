@@ -159,7 +159,7 @@ function findFieldExpiryArg(args: readonly Buffer[], step: number): ReturnType<t
 }
 
 /** The destination of `RENAME`, `MOVE` or `COPY`, which inherits the expiry of the source key. */
-function findDestination(args: readonly Buffer[], source: RedisKey): RedisKey | undefined {
+export function findDestination(args: readonly Buffer[], source: RedisKey): RedisKey | undefined {
   const [name, , destination] = args;
   if (destination === undefined) return undefined;
   switch (toKeyword(name)) {

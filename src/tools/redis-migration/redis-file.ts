@@ -4,12 +4,11 @@
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
-import type { ImportEntry } from '../import-keys.ts';
 import type { Chunks } from '../line-reader.ts';
 import type { DeferredExpiries } from './deferred-expiries.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { eofMarkerBytes } from './replication-client.ts';
-import { unreadableEntry, type CommandSender } from './command-sender.ts';
+import { unreadableEntry, type CommandSender, type RedisEntry } from './command-sender.ts';
 import {
   readSnapshot,
   UnknownValueTypeError,
@@ -21,6 +20,9 @@ import { formatKey, toKeyVersion } from './store-keys.ts';
 /** Error messages identify a function library by the first line of its code, truncated to this length. */
 const nameBytesMax = 200;
 
+const [setName, noValue] = [Buffer.from('SET'), Buffer.alloc(0)];
+const loadLibraryArgs = ['FUNCTION', 'LOAD', 'REPLACE'].map((word) => Buffer.from(word));
+
 /** Whether a file that begins with these bytes is an RDB snapshot or a file of commands. */
 export function isRedisFile(head: Uint8Array): boolean {
   return /^(?:RED|VAL|\*\d|#TS)/.test(Buffer.from(head).toString('latin1'));
@@ -30,13 +32,15 @@ interface RedisFileOptions {
   readonly sender: CommandSender;
   /** The expiries that are deferred until the end of the import. All passes over a file share this object. */
   readonly expiries: DeferredExpiries;
+  /** Reports skipped data that is not the value of a key. */
+  readonly onWarning?: (message: string) => void;
 }
 
 /**
  * Yields the import entries of a file. If the end of the file is unreadable, an entry reports that as an error. The last entry applies the
  * expiries that were deferred during the import.
  */
-export async function* readRedisFile(chunks: Chunks, options: RedisFileOptions): AsyncGenerator<ImportEntry> {
+export async function* readRedisFile(chunks: Chunks, options: RedisFileOptions): AsyncGenerator<RedisEntry> {
   let number = 0;
   let corruption: CommandFailure | undefined;
   try {
@@ -66,14 +70,18 @@ export async function* readRedisFile(chunks: Chunks, options: RedisFileOptions):
 
 async function* readEntries(
   input: IncrementalReader,
-  { sender, expiries }: RedisFileOptions,
-): AsyncGenerator<ImportEntry> {
+  { sender, expiries, onWarning }: RedisFileOptions,
+): AsyncGenerator<RedisEntry> {
   let number = 1;
   let section = await peekSection(input);
   const isSnapshot = section === 'snapshot';
   try {
     for (; section === 'snapshot'; section = await peekSection(input)) {
-      for await (const entry of readSnapshot(input, (key, atMs) => expiries.deferFieldExpiry(key, atMs)))
+      for await (const entry of readSnapshot(
+        input,
+        (key, atMs) => expiries.deferFieldExpiry(key, atMs),
+        onWarning,
+      ))
         yield 'code' in entry
           ? toLibraryEntry(entry, number++, sender)
           : toImportEntry(
@@ -110,9 +118,11 @@ async function peekSection(input: IncrementalReader): Promise<'snapshot' | 'comm
   return /[RV]/.test(firstChar) ? 'snapshot' : /[*#]/.test(firstChar) ? 'commands' : 'other';
 }
 
-function toLibraryEntry({ code }: SnapshotLibrary, number: number, sender: CommandSender): ImportEntry {
+function toLibraryEntry({ code }: SnapshotLibrary, number: number, sender: CommandSender): RedisEntry {
   return {
     number,
+    command: { database: 0, args: loadLibraryArgs },
+    isFromSnapshot: true,
     bytes: code.length,
     name: () => `Function library ${code.toString('latin1', 0, nameBytesMax).replace(/[\r\n][^]*/, '')}`,
     parse: () => ({
@@ -122,9 +132,11 @@ function toLibraryEntry({ code }: SnapshotLibrary, number: number, sender: Comma
   };
 }
 
-export function toImportEntry(entry: SnapshotEntry, number: number, sender: CommandSender): ImportEntry {
+export function toImportEntry(entry: SnapshotEntry, number: number, sender: CommandSender): RedisEntry {
   return {
     number,
+    command: { database: entry.database, args: [setName, entry.key, noValue] },
+    isFromSnapshot: true,
     bytes: 'stored' in entry ? entry.stored.value.length : 0,
     name: () => formatKey(entry),
     parse: () => {
