@@ -3,9 +3,10 @@
  * Extra arguments are passed to the compiler.
  */
 
-import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { compile } from './compile-package.mjs';
+import { renameOutput } from './rename-output.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
 const tempRoot = path.join(root, '.tmp');
@@ -14,7 +15,7 @@ const folder = mkdtempSync(path.join(tempRoot, 'build-'));
 try {
   await compile(path.join(folder, 'dist'), process.argv.slice(2));
   rmSync(path.join(root, 'dist'), { recursive: true, force: true });
-  renameSync(path.join(folder, 'dist'), path.join(root, 'dist'));
+  await renameOutput(path.join(folder, 'dist'), path.join(root, 'dist'));
 } finally {
   rmSync(folder, { recursive: true, force: true });
 }

@@ -3,12 +3,13 @@
  * separate modules takes more than half of its startup time.
  */
 
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, stop } from 'esbuild';
 import { entries } from './load-cli-bundle.mjs';
+import { renameOutput } from './rename-output.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
 
@@ -32,18 +33,18 @@ export async function bundleCli() {
   // Other processes may be starting from the previous bundle. So each file is replaced atomically, and the entry points, which have no hash
   // in their names, are written last.
   const hasHash = (/** @type {import('esbuild').OutputFile} */ file) => /-[0-9A-Z]{8}\.mjs$/.test(file.path);
-  for (const file of files.filter(hasHash)) publish(file);
-  for (const file of files.filter((each) => !hasHash(each))) publish(file);
+  for (const file of files.filter(hasHash)) await publish(file);
+  for (const file of files.filter((each) => !hasHash(each))) await publish(file);
   return `${nodeOptions} ${importOption}`;
 }
 
 /** @param {import('esbuild').OutputFile} file */
-function publish({ path: file, contents }) {
+async function publish({ path: file, contents }) {
   if (existsSync(file) && readFileSync(file).equals(contents)) return;
   mkdirSync(path.dirname(file), { recursive: true });
   const tempFile = `${file}.${process.pid}`;
   writeFileSync(tempFile, contents);
-  renameSync(tempFile, file);
+  await renameOutput(tempFile, file);
 }
 
 /**

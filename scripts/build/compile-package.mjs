@@ -75,9 +75,11 @@ export async function compile(folder, compilerOptions) {
   // Some files are legitimately empty: esbuild emits an empty file for a module that is entirely unused.
   const expectedEmpty = Object.keys(metafile.outputs).filter((file) => metafile.outputs[file]?.bytes === 0);
   const mayBeEmpty = new Set(expectedEmpty.map((file) => path.resolve(file)));
-  const empty = names.filter(
-    (name) => statSync(path.join(folder, name)).size === 0 && !mayBeEmpty.has(path.resolve(folder, name)),
-  );
+  const empty = names.filter((name) => {
+    const stats = statSync(path.join(folder, name));
+    // On Windows, every folder has the size 0.
+    return stats.isFile() && stats.size === 0 && !mayBeEmpty.has(path.resolve(folder, name));
+  });
   if (empty.length > 0) throw new Error(`these files came out empty: ${empty.join(', ')}`);
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
 
 import { withoutPosix } from '../../test/support/skips.ts';
@@ -24,9 +24,12 @@ test('the shell reads a quoted word unchanged', { skip: withoutPosix }, () => {
 });
 
 test('the program has a name that works in the same terminal', () => {
-  const PATH = '/usr/bin:/usr/local/bin';
+  const PATH = ['/usr/bin', '/usr/local/bin'].join(delimiter);
   assert.equal(programName('/usr/local/bin/mini-dynamo', { PATH }), 'mini-dynamo');
   assert.equal(programName('/shop/node_modules/.bin/mini-dynamo', { PATH }), 'npx mini-dynamo');
   assert.equal(programName('/anywhere', { PATH, npm_command: 'run-script' }), 'npx mini-dynamo');
-  assert.equal(programName(join(process.cwd(), 'bin', 'a b.mjs'), { PATH }), "node 'bin/a b.mjs'");
+  assert.equal(
+    programName(join(process.cwd(), 'bin', 'a b.mjs'), { PATH }),
+    process.platform === 'win32' ? 'node "bin\\a b.mjs"' : "node 'bin/a b.mjs'",
+  );
 });

@@ -137,6 +137,9 @@ async function logPreviousCrash(dataDirectory: string, observer: Observer): Prom
   if (crashedProcess === undefined) return;
   const message =
     `process ${crashedProcess.pid}, started at ${new Date(crashedProcess.startedAtMs).toISOString()}, exited without a clean stop: ` +
-    'it was killed, it crashed, or its machine went down. Check the preceding log lines and the system log';
+    'it was killed, it crashed, or its machine went down. ' +
+    (process.platform === 'win32'
+      ? 'On Windows, this is expected after `down` and `restart`'
+      : 'Check the preceding log lines and the system log');
   observer.log('warn', 'node.crashed', message);
 }

@@ -11,7 +11,7 @@
  */
 
 import { execFile } from 'node:child_process';
-import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
@@ -28,6 +28,7 @@ import {
 import { withReserve } from '../storage/node-files/reserve.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import { encodeTls } from './node-address.ts';
+import { renameWithRetries } from '../platform/disk/rename-with-retries.ts';
 
 export const pidFileName = 'node.pid';
 /** The pid file of the main process that starts a node's workers. Each worker also has its own `node.pid`. */
@@ -72,7 +73,7 @@ export async function writePidFile(
   await withReserve(new FileDisk({ root: dataDirectory }), async () => {
     try {
       await writeFile(temporaryPath, `${JSON.stringify(content)}\n`);
-      await rename(temporaryPath, path);
+      await renameWithRetries(temporaryPath, path);
     } catch (cause) {
       await rm(temporaryPath, { force: true });
       throw diskError('write', `write ${path}`, cause);

@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve as resolvePath } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import type { NodeId } from '../core/config.ts';
@@ -233,10 +233,19 @@ test('TLS files come from the nodes file, with the id filled in, or from the com
   await writeFile(path, JSON.stringify({ ...three, nodes, peerTls }));
   const { peerTls: ofN2 } = await settingsFor({ id: 'n2', config: path });
   const cert = join(folder, 'certs', 'n2.crt');
-  assert.deepEqual(ofN2, { ca: join(folder, 'ca.crt'), cert, key: '/etc/n2/n2.key', mode: 'optional' });
+  assert.deepEqual(ofN2, {
+    ca: join(folder, 'ca.crt'),
+    cert,
+    key: resolvePath(folder, '/etc/n2/n2.key'),
+    mode: 'optional',
+  });
   const ofWorker = await settingsFor({ id: 'n1', config: path, worker: 2 });
   assert.equal(ofWorker.config.id, 'n1-2');
-  assert.equal(ofWorker.peerTls?.key, '/etc/n1/n1.key', 'workers share the certificate of their node');
+  assert.equal(
+    ofWorker.peerTls?.key,
+    resolvePath(folder, '/etc/n1/n1.key'),
+    'workers share the certificate of their node',
+  );
   const given = await settingsFor({ id: 'n2', config: path, peerKey: 'keys/{id}.key' });
   assert.deepEqual(given.peerTls, { ...ofN2, key: 'keys/n2.key' });
   const files = { peerCa: 'a', peerCert: 'b', peerKey: 'c' };

@@ -12,7 +12,9 @@ import { createProgram } from '../../src/cli/commands/program.ts';
 const repository = path.join(import.meta.dirname, '../..');
 const pages = globSync(['*.md', 'docs/{guides,reference,operations,internals}/*.md', 'examples/*.md'], {
   cwd: repository,
-}).filter((page) => page !== 'CHANGELOG.md');
+})
+  .map((page) => page.replaceAll(path.sep, '/'))
+  .filter((page) => page !== 'CHANGELOG.md');
 
 interface Written {
   readonly page: string;

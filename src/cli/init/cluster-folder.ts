@@ -10,7 +10,7 @@
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { dirname, join } from 'node:path';
 
@@ -32,6 +32,7 @@ import {
   type CertAndKey,
 } from './certificate-authority.ts';
 import type { Machine } from './machines.ts';
+import { renameWithRetries } from '../../platform/disk/rename-with-retries.ts';
 
 /** File contents, keyed by their paths relative to the folder. */
 type Files = Readonly<Record<string, string>>;
@@ -184,7 +185,8 @@ async function replaceFiles(folder: string, files: Files): Promise<void> {
   const retiredFolder = join(folder, `retired.${new Date().toISOString().replaceAll(':', '')}`);
   for (const path of Object.keys(files)) {
     await mkdir(dirname(join(retiredFolder, path)), { recursive: true, mode: 0o700 });
-    if (existsSync(join(folder, path))) await rename(join(folder, path), join(retiredFolder, path));
+    if (existsSync(join(folder, path)))
+      await renameWithRetries(join(folder, path), join(retiredFolder, path));
     await writeFile(join(folder, path), files[path] ?? '', { flag: 'wx', mode: 0o600 });
   }
 }

@@ -9,12 +9,13 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 
 import { StoreError } from '../../core/errors.ts';
 import { networkLimits } from '../network-limits.ts';
 import { diskError } from './disk-error.ts';
+import { renameWithRetries } from './rename-with-retries.ts';
 
 export const snapshotsFolder = 'copies-for-backup';
 const lastBackupFileName = 'last-backup';
@@ -49,7 +50,7 @@ export class BackupSnapshots {
     const path = join(this.#dataDirectory, lastBackupFileName);
     try {
       await writeFile(`${path}.tmp`, `${new Date(wallMs).toISOString()}\n`);
-      await rename(`${path}.tmp`, path);
+      await renameWithRetries(`${path}.tmp`, path);
     } catch (error) {
       throw diskError('write', `write ${path}`, error);
     }

@@ -114,7 +114,12 @@ test('a failure to open a folder is not reported as a failed fsync', async () =>
   await withRoot(async (root) => {
     const disk = new FileDisk({ root });
     await (await disk.open('file', 'create')).close();
-    await assert.rejects(disk.syncDirectory('file/child'), isStoreError('DISK_WRITE_FAILED', /ENOTDIR/));
+    // Windows reports a path below a file as missing.
+    const belowFile =
+      process.platform === 'win32'
+        ? isStoreError('DISK_NOT_FOUND', /child/)
+        : isStoreError('DISK_WRITE_FAILED', /ENOTDIR/);
+    await assert.rejects(disk.syncDirectory('file/child'), belowFile);
     await assert.rejects(disk.syncDirectory('gone'), isStoreError('DISK_NOT_FOUND', /gone/));
   });
 });

@@ -5,7 +5,7 @@
  */
 
 import { open } from 'node:fs';
-import { link, mkdir, readdir, rename, statfs } from 'node:fs/promises';
+import { link, mkdir, readdir, statfs } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { Disk, DiskEntry, DiskFile, ReleaseLock } from '../../ports/disk.ts';
 import { checkDiskPath } from '../../ports/disk-path.ts';
@@ -15,6 +15,7 @@ import { removeGradually } from './gradual-removal.ts';
 import { OpenFile } from './open-file.ts';
 import { fromCallback } from './from-callback.ts';
 import { syncFolder } from './sync-folder.ts';
+import { renameWithRetries } from './rename-with-retries.ts';
 
 const flagsByMode = { create: 'w+', readwrite: 'r+', read: 'r' } as const;
 
@@ -74,7 +75,7 @@ export class FileDisk implements Disk {
     const sourcePath = this.#resolve(from);
     const targetPath = this.#resolve(to);
     await withDiskError('write', `rename ${sourcePath} to ${targetPath}`, () =>
-      rename(sourcePath, targetPath),
+      renameWithRetries(sourcePath, targetPath),
     );
   }
 

@@ -5,11 +5,12 @@
  * never more than two log files.
  */
 
-import { mkdir, open, rename, stat } from 'node:fs/promises';
+import { mkdir, open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { programLimits } from '../../program/program-limits.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
+import { renameWithRetries } from '../../platform/disk/rename-with-retries.ts';
 
 /** Maximum number of bytes to read from a log per call. It is enough for thousands of lines. */
 const tailBytesMax = 256 * 1024;
@@ -28,7 +29,7 @@ export async function prepareLog(dataDirectory: string): Promise<number> {
   await (await open(path, 'a')).close();
   const size = await fileSize(path);
   if (size <= programLimits.nodeLogBytesMax) return size;
-  await rename(path, `${path}.1`);
+  await renameWithRetries(path, `${path}.1`);
   return 0;
 }
 

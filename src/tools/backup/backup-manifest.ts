@@ -8,7 +8,7 @@
 
 import { createHash } from 'node:crypto';
 import { constants, createReadStream } from 'node:fs';
-import { appendFile, open, readFile, rename, rm, stat } from 'node:fs/promises';
+import { appendFile, open, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import * as z from 'zod';
@@ -23,6 +23,7 @@ import { checkDiskPath } from '../../ports/disk-path.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { packageVersion } from '../../program/version.ts';
 import type { LongTask } from '../long-task.ts';
+import { renameWithRetries } from '../../platform/disk/rename-with-retries.ts';
 
 export const manifestName = 'backup.json';
 /** This file exists while a backup is in progress, and locks other backups out of the folder. It lists the node folders. */
@@ -125,7 +126,7 @@ export async function writeManifest(folder: string, manifest: BackupManifest): P
     await file.writeFile(`${text}\n`);
     await file.sync();
   }
-  await rename(temporaryPath, join(folder, manifestName));
+  await renameWithRetries(temporaryPath, join(folder, manifestName));
   await syncFolder(folder);
 }
 

@@ -9,13 +9,14 @@
  */
 
 import { existsSync } from 'node:fs';
-import { lstat, readdir, rename, rm, rmdir, symlink } from 'node:fs/promises';
+import { lstat, readdir, rm, rmdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { manifestName, readManifest } from './backup-manifest.ts';
 import { removeInterruptedBackup } from './interrupted-backup.ts';
+import { renameWithRetries } from '../../platform/disk/rename-with-retries.ts';
 
 const timePattern = /^\d{4}-\d\d-\d\dT\d{6}Z/;
 
@@ -123,7 +124,7 @@ export class BackupSeries {
     }
     // On Windows, a rename cannot replace a link to a folder.
     if (process.platform === 'win32') await rm(latestPath, { force: true });
-    await rename(temporaryLink, latestPath);
+    await renameWithRetries(temporaryLink, latestPath);
   }
 }
 

@@ -6,7 +6,7 @@
  * continues with a new actor id.
  */
 
-import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { chmod, chown, copyFile, constants, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 import { initialVersion, toPlacement, type ClusterRecord } from '../../core/ring/cluster-record.ts';
@@ -20,6 +20,7 @@ import { ClusterFile, toStoredFields } from '../../storage/node-files/cluster-fi
 import { CommandFailure } from '../../program/command-failure.ts';
 import { verifyFiles, type BackupManifest, type NodeBackup } from './backup-manifest.ts';
 import type { LongTask } from '../long-task.ts';
+import { renameWithRetries } from '../../platform/disk/rename-with-retries.ts';
 
 export interface RestoreTarget {
   readonly node: NodeBackup;
@@ -170,11 +171,12 @@ async function installStagedFiles(dataDirectory: string): Promise<readonly strin
     await mkdir(replacedFolder);
     await chownToDirectoryOwner(dataDirectory, replacedFolder);
   }
-  for (const name of existingNames) await rename(join(dataDirectory, name), join(replacedFolder, name));
+  for (const name of existingNames)
+    await renameWithRetries(join(dataDirectory, name), join(replacedFolder, name));
   const stagingFolder = join(dataDirectory, stagingName);
   const priority = (name: string): number => ['log', partitionerMarkerPath].indexOf(name);
   const names = (await readdir(stagingFolder)).toSorted((left, right) => priority(right) - priority(left));
-  for (const name of names) await rename(join(stagingFolder, name), join(dataDirectory, name));
+  for (const name of names) await renameWithRetries(join(stagingFolder, name), join(dataDirectory, name));
   await syncFolder(dataDirectory);
   return existingNames.length > 0 ? [replacedFolder] : [];
 }
