@@ -12,7 +12,7 @@ FROM node:26-bookworm-slim
 ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=131072 MALLOC_ARENA_MAX=1 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 WORKDIR /app
 COPY --from=build /app/dist dist
-COPY package.json LICENSE nodes.docker.json ./
+COPY package.json LICENSE nodes.json nodes.docker.json ./
 COPY bin bin
 # A named volume takes over the owner of the folder it is mounted on.
 RUN mkdir /data && chown node:node /data

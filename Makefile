@@ -7,6 +7,10 @@ NPM_RUN := npm run --silent
 INSTALLED := node_modules/.installed
 TOOLING := node_modules/.installed-tooling
 
+# After `make docker-up`, the targets that control nodes act on the containers. Stopped containers count only if there are no local nodes.
+COMPOSE := docker compose --profile more
+CONTAINERS = $(shell $(COMPOSE) ps --quiet $(if $(wildcard data/*/node.pid),,--all) 2>/dev/null)
+
 .DEFAULT_GOAL := help
 .PHONY: help install setup test test-system test-all test-quick fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench \
 	compare build docker-up docker-down clean
@@ -54,13 +58,13 @@ up: setup ## start the three nodes of nodes.json and wait until they are ready
 	@$(NPM_RUN) up
 
 down: setup ## stop them
-	@$(NPM_RUN) down
+	@$(if $(CONTAINERS),$(COMPOSE) down,$(NPM_RUN) down)
 
 ps: setup ## which nodes run
-	@$(NPM_RUN) ps
+	@$(if $(CONTAINERS),$(COMPOSE) ps --all,$(NPM_RUN) ps)
 
 logs: setup ## what they logged last
-	@$(NPM_RUN) logs
+	@$(if $(CONTAINERS),$(COMPOSE) logs --tail 20,$(NPM_RUN) logs)
 
 smoke: setup ## a put, a get and a delete against the running nodes
 	@$(NPM_RUN) smoke
@@ -69,10 +73,10 @@ demo: setup ## five failure stories on real processes
 	@$(NPM_RUN) demo
 
 kill-%: setup ## SIGKILL one node
-	@$(NPM_RUN) kill $*
+	@$(if $(CONTAINERS),$(COMPOSE) kill $*,$(NPM_RUN) kill $*)
 
 start-%: setup ## start one node
-	@$(NPM_RUN) start $*
+	@$(if $(CONTAINERS),$(COMPOSE) start $*,$(NPM_RUN) start $*)
 
 sim: setup ## two thousand seeds of simulated faults
 	@$(NPM_RUN) sim

@@ -177,9 +177,10 @@ spec:
             - --data-dir=/data/node
             - --log-format=json
           ports: [{ name: node, containerPort: 9001 }]
-          # `/health` is 503 for a full disk, which no restart fixes.
+          # `/health` is 503 for a full disk, which no restart fixes, and the kernel accepts connections for a frozen process.
+          # This document needs no disk, peer or password.
           livenessProbe:
-            tcpSocket: { port: node }
+            httpGet: { path: /openapi.json, port: node }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6

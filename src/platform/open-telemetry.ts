@@ -37,9 +37,11 @@ export function isTracingEnabled(environment: NodeJS.ProcessEnv): boolean {
   const isDisabled =
     environment['OTEL_SDK_DISABLED']?.toLowerCase() === 'true' ||
     environment['OTEL_TRACES_EXPORTER']?.toLowerCase() === 'none';
-  const endpoint =
-    environment['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'] ?? environment['OTEL_EXPORTER_OTLP_ENDPOINT'] ?? '';
-  return !isDisabled && endpoint !== '';
+  const endpoints = [
+    environment['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'],
+    environment['OTEL_EXPORTER_OTLP_ENDPOINT'],
+  ];
+  return !isDisabled && endpoints.some((endpoint = '') => endpoint !== '');
 }
 
 /** Starts exporting spans. If the packages are not installed, logs a warning and returns undefined. */

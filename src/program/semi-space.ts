@@ -7,6 +7,7 @@
 
 import { totalmem } from 'node:os';
 
+import { readCgroupLimitBytes } from '../frontends/memory/cgroup-limit.ts';
 import { allocatorEnvironment } from './process-flags.ts';
 
 const mebibyte = 2 ** 20;
@@ -86,7 +87,6 @@ function setsSemiSpaceSize(text: string): boolean {
 }
 
 function readHeapContext(): HeapContext {
-  // Without a limit, Node reports 0, undefined or 2^64, depending on its version.
-  const memoryBytes = Math.min(process.constrainedMemory() || Infinity, totalmem());
+  const memoryBytes = Math.min(readCgroupLimitBytes(), totalmem());
   return { memoryBytes, execArgv: process.execArgv, env: process.env };
 }

@@ -79,7 +79,12 @@ test('the founding pods are the nodes of their file, and find each other before 
         topologySpreadConstraints: [{ topologyKey: 'topology.kubernetes.io/zone', maxSkew: 1 }],
         securityContext: { runAsNonRoot: true },
         // `/health` would restart a node with a full disk again and again.
-        containers: [{ livenessProbe: { tcpSocket: {} }, securityContext: { readOnlyRootFilesystem: true } }],
+        containers: [
+          {
+            livenessProbe: { httpGet: { path: '/openapi.json' } },
+            securityContext: { readOnlyRootFilesystem: true },
+          },
+        ],
       },
     },
   });

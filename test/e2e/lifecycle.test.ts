@@ -65,6 +65,13 @@ test('down says where it looked, and where the nodes run instead', async () => {
   assert.ok(call.endsWith(` --data-dir ${cluster.local.dataRoot}\n`), stderr);
 });
 
+test('kill fails if the node still answers', async () => {
+  const elsewhere = ['--config', cluster.local.configPath, '--data-dir', join(cluster.folder, 'elsewhere')];
+  const { code, stderr } = await runCommand(['kill', 'n1', ...elsewhere]);
+  assert.equal(code, 1);
+  assert.match(stderr, /still responding: n1\. .*docker compose kill n1/);
+});
+
 test('after up the nodes see each other, also where each can meet the quorums alone', async () => {
   const alone = await TemporaryCluster.create({ nodes: 2, settings: { n: 2, r: 1, w: 1 } });
   const location = ['--config', alone.local.configPath, '--data-dir', alone.local.dataRoot];

@@ -4,6 +4,14 @@ import type { Mutation } from './mutation.ts';
 
 export const operatorMutations: readonly Mutation[] = [
   {
+    name: 'import-refuses-existing-keys',
+    guarantee: 'an append-only file is not replayed on keys that the cluster already has',
+    file: 'src/tools/redis-migration/replay-plan.ts',
+    find: 'if (existingIds.size > 0)',
+    replace: 'if (false)',
+    tests: ['src/tools/redis-migration/replay-plan.test.ts'],
+  },
+  {
     name: 'spare-needs-disks-with-room',
     guarantee: 'no node is called spare while the disk of another one is full',
     file: 'src/replica/operator/safe-to-stop.ts',

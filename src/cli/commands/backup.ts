@@ -138,6 +138,8 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
     if (error instanceof CommandFailure && !isSingleNode && options.addr !== undefined) {
       // Suggest a single-node backup, since the other nodes may be unreachable from here, for example inside containers.
       error.message += `\nTo back up only the node at ${seed.name}, add --node ${cluster.id}.`;
+      error.message +=
+        '\nIf the nodes have other addresses from here, as containers do, omit --addr and use a nodes file.';
     }
     throw error;
   });

@@ -67,14 +67,25 @@ async function down(ids: readonly string[], options: DownOptions): Promise<void>
 async function kill(ids: readonly string[], options: ClusterLocation): Promise<void> {
   const cluster = await openLocalCluster(options);
   const nodes = [...new Set(ids)].map((id) => findLocalNode(cluster, id));
-  await stopAll(cluster, nodes, {
+  const notFound = await stopAll(cluster, nodes, {
     command: 'kill',
     stop: async (node) => await killNode(await findProcessesToKill(cluster, node)),
     killedText: 'killed',
   });
+  // Killed nodes are not probed, because a supervisor may have restarted them.
+  const replies = await Promise.all(
+    notFound.map((node) =>
+      requestNode(node.address, { method: 'GET', path: '/health', timeoutMs: probeTimeoutMs }),
+    ),
+  );
+  const survivors = notFound.filter((_, index) => replies[index]?.kind === 'answered').map(({ id }) => id);
+  if (survivors.length > 0)
+    throw new CommandFailure(
+      `Not killed, and still responding: ${survivors.join(', ')}. For containers, run: docker compose kill ${survivors.join(' ')}`,
+    );
 }
 
-/** Stops nodes concurrently, and prints the outcome for each. */
+/** Stops nodes concurrently, and prints the outcome for each. Returns the nodes for which no process was found. */
 async function stopAll(
   cluster: LocalCluster,
   nodes: readonly ClusterNode[],
@@ -83,7 +94,7 @@ async function stopAll(
     readonly stop: (node: ClusterNode) => Promise<StopOutcome>;
     readonly killedText: string;
   },
-): Promise<void> {
+): Promise<readonly ClusterNode[]> {
   const outcomes = await Promise.all(nodes.map((node) => strategy.stop(node)));
   const messages = { 'not-running': 'was not running', stopped: 'stopped', killed: strategy.killedText };
   for (const [index, { id }] of nodes.entries()) {
@@ -98,6 +109,7 @@ async function stopAll(
   const runningIds = nodesWithOutcome('still-running').map(({ id }) => id);
   if (runningIds.length > 0)
     throw new CommandFailure(`${runningIds.join(', ')} did not exit even after SIGKILL`);
+  return nodesWithOutcome('not-running');
 }
 
 /**

@@ -2,6 +2,8 @@
 
 import { getHeapStatistics } from 'node:v8';
 
+import { readCgroupLimitBytes } from './cgroup-limit.ts';
+
 /** The environment variable that tells a worker how many workers share the memory limit of its node. */
 export const workerCountVariable = 'MINI_DYNAMO_WORKER_COUNT';
 
@@ -13,8 +15,7 @@ export interface ProcessMemory {
 }
 
 export function readProcessMemory(): ProcessMemory {
-  // Without a limit, Node reports 0, undefined or 2^64, depending on its version.
-  const cgroupBytes = process.constrainedMemory() || Infinity;
+  const cgroupBytes = readCgroupLimitBytes();
   const workerCount = Math.max(1, Number(process.env[workerCountVariable]) || 1);
   return { heapBytes: heapLimitBytes(), totalBytes: cgroupBytes / workerCount };
 }

@@ -186,7 +186,7 @@ export async function verifyFiles(
   let checkedBytes = 0;
   for (const { id, file } of files) {
     if (task.isInterrupted) throw new CommandFailure('Interrupted; nothing was restored.');
-    task.progress(checkedBytes / totalBytes, () => 'verifying the backup');
+    task.progress(checkedBytes / totalBytes, () => `verifying the backup of ${id}`);
     await verifyFile(join(copyFolder ?? join(folder, id), file.path), file, join(folder, id, file.path));
     checkedBytes += file.bytes;
   }

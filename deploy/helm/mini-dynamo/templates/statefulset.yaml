@@ -62,9 +62,10 @@ spec:
             - --data-dir=/data/node
             - --log-format=json
           ports: [{ name: node, containerPort: 9001 }{{ if $hasSentinel }}, { name: sentinel, containerPort: 26379 }{{ end }}]
-          # `/health` is 503 for a full disk, which no restart fixes.
+          # `/health` is 503 for a full disk, which no restart fixes, and the kernel accepts connections for a frozen process.
+          # This document needs no disk, peer or password.
           livenessProbe:
-            tcpSocket: { port: node }
+            httpGet: { path: /openapi.json, port: node{{ if .Values.tls.secretName }}, scheme: HTTPS{{ end }} }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
