@@ -105,8 +105,9 @@ export class CommandWriter {
 
 function openStream(content: StreamContent): OpenStream {
   const { entries: _, ...metadata } = content;
-  const ids = new Set(metadata.groups.flatMap(({ pending }) => pending.map(({ id }) => id)));
-  return { ...metadata, pendingIds: [...ids].sort((a, b) => (a < b ? 1 : -1)), deletedIds: [] };
+  const ids = metadata.groups.flatMap(({ pending }) => pending.map(({ id }) => id));
+  ids.sort((a, b) => Number(b - a));
+  return { ...metadata, pendingIds: ids.filter((id, index) => id !== ids[index - 1]), deletedIds: [] };
 }
 
 function encodeLibraries({ value, contentType = '' }: ExportedPart): Buffer {

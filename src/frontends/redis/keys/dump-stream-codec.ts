@@ -206,9 +206,10 @@ function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): Gr
   const name = readText();
   const lastId = createStreamId(readLength64(reader), readLength64(reader));
   const rawEntriesRead = type === 15 ? uint64Max : readLength64(reader);
-  const deliveries = new Map<StreamId, { readonly deliveredMs: number; readonly deliveries: number }>();
+  // Keyed by text, because V8 hashes only the low 64 bits of a bigint, which are 0 in most ids.
+  const deliveries = new Map<string, { readonly deliveredMs: number; readonly deliveries: number }>();
   for (let remaining = readLength(reader); remaining > 0; remaining--)
-    deliveries.set(readRawId(), { deliveredMs: readTime(reader), deliveries: readCount(reader) });
+    deliveries.set(String(readRawId()), { deliveredMs: readTime(reader), deliveries: readCount(reader) });
   const consumers: { readonly name: BinaryText; readonly seenMs: number }[] = [];
   const pending: GroupContent['pending'][number][] = [];
   for (let remaining = readLength(reader); remaining > 0; remaining--) {
@@ -218,7 +219,7 @@ function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): Gr
     if (type >= 21) readTime(reader);
     for (let remainingIds = readLength(reader); remainingIds > 0; remainingIds--) {
       const id = readRawId();
-      const delivery = deliveries.get(id);
+      const delivery = deliveries.get(String(id));
       if (delivery === undefined)
         throw new RangeError("a consumer's pending entry is missing from its group's pending list");
       pending.push({ id, consumer: consumer.name, ...delivery });
@@ -229,7 +230,7 @@ function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): Gr
   if (releasedIds.length > 0 && consumers.every(({ name: consumerName }) => consumerName !== noConsumer))
     consumers.push({ name: noConsumer, seenMs: 0 });
   for (const id of releasedIds) {
-    const delivery = deliveries.get(id);
+    const delivery = deliveries.get(String(id));
     if (delivery !== undefined) pending.push({ id, consumer: noConsumer, ...delivery });
   }
   const entriesRead = rawEntriesRead > BigInt(Number.MAX_SAFE_INTEGER) ? undefined : Number(rawEntriesRead);

@@ -126,9 +126,10 @@ function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
         group.touchConsumer(consumerName, seenMs).number,
       ]),
     );
+    // V8 hashes only the low 64 bits of a bigint, which are 0 in most ids, so a set of them would take quadratic time.
     const isValid =
       consumerNumbers.size === consumers.length &&
-      new Set(pending.map(({ id }) => id)).size === pending.length;
+      new Set(pending.map(({ id }) => String(id))).size === pending.length;
     if (!isValid) return false;
     group.prefetchPending(pending.map(({ id }) => id));
     for (const { id, consumer, ...delivery } of pending) {
