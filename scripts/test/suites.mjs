@@ -15,7 +15,7 @@ import path from 'node:path';
 const suites = {
   unit: ['test/!(e2e)/**/*.test.ts', 'src/sim/**/*.test.ts', '{src,benchmark}/**/*.test.ts'],
   e2e: [
-    'test/e2e/{bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,runbooks,upgrade}.test.ts',
+    'test/e2e/{applications,bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,runbooks,upgrade}.test.ts',
     'test/e2e/**/*.test.ts',
   ],
 };
@@ -26,7 +26,9 @@ const systemFiles = {
     'test/e2e/{alerts,bench,console,playground,reload-and-join}.test.ts',
     'test/e2e/redis-{collections,streams,transactions}.test.ts',
   ],
-  'network namespaces': ['test/e2e/{client-failover,high-availability,real-faults,runbooks}.test.ts'],
+  'network namespaces': [
+    'test/e2e/{applications,client-failover,high-availability,real-faults,runbooks}.test.ts',
+  ],
   'earlier releases': [
     'test/e2e/upgrade.test.ts',
     'test/simulation/{previous-release,node-versions}.test.ts',

@@ -36,6 +36,7 @@ def search(step: str, category: int, queries: int) -> None:
 
 def main() -> None:
     from cacheops import invalidate_model
+    from cacheops.redis import redis_client
 
     with connection.schema_editor() as editor:
         editor.create_model(Product)
@@ -47,7 +48,8 @@ def main() -> None:
     search("other category, cold", 2, 100)
     product.price = 11
     product.save()
-    search("after save", 1, QUERIES)
+    print(f"result after save: {len(redis_client.keys('q:*'))} queries are cached")
+    search("after save", 1, 100)
     search("other category, after save", 2, 100)
     invalidate_model(Product)
     search("after invalidating the model", 1, 100)
