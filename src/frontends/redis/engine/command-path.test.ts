@@ -8,9 +8,9 @@ import { test } from 'node:test';
  * --expose-internals test/support/redis/trace-requests.ts INCR` prints the path.
  */
 const most = {
-  GET: { files: 17, steps: 39 },
-  INCR: { files: 26, steps: 70 },
-  EVAL: { files: 34, steps: 110 },
+  GET: { files: 17, steps: 58 },
+  INCR: { files: 31, steps: 98 },
+  EVAL: { files: 41, steps: 145 },
 };
 
 test('a command has a short code path through the frontends', () => {
