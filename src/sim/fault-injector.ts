@@ -120,6 +120,8 @@ export class FaultInjector {
    * release, it cannot connect until it is upgraded.
    */
   async #upgradeLockedOutNodes(): Promise<void> {
+    // A release that supports the latest level is never locked out.
+    if (this.#world.otherRelease?.level === latestLevel) return;
     const cluster = this.#cluster;
     const remainingMicros = (this.#plan.upgradedAtMicros ?? 0) - this.#world.scheduler.nowMicros;
     const isLockedOut = (): boolean =>
