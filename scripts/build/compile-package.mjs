@@ -69,7 +69,7 @@ export async function compile(folder, compilerOptions) {
   cpSync(path.join(root, 'node_modules', luaFile), path.join(folder, 'lua', path.basename(luaFile)));
   writeFileSync(
     path.join(folder, 'licenses.txt'),
-    collectLicenses('commander', 'zod', 'wasmoon-lua5.1', 'preact'),
+    collectLicenses('commander', 'zod', 'wasmoon-lua5.1', 'preact', 'uplot'),
   );
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
   // Some files are legitimately empty: esbuild emits an empty file for a module that is entirely unused.

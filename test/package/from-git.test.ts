@@ -37,7 +37,16 @@ test('a package installed from a git URL is compiled and runs', (t) => {
     );
   }
   // npm installs all that a repository names for development; these have something to do here, and are there already.
-  const wanted = ['typescript', 'esbuild', '@types/node', 'commander', 'zod', 'wasmoon-lua5.1', 'preact'];
+  const wanted = [
+    'typescript',
+    'esbuild',
+    '@types/node',
+    'commander',
+    'zod',
+    'wasmoon-lua5.1',
+    'preact',
+    'uplot',
+  ];
   const devDependencies = Object.fromEntries(
     wanted.map((name) => [name, `file:${path.join(repository, 'node_modules', name)}`]),
   );

@@ -99,7 +99,14 @@ test('the package holds the compiled program and what it reads, and no source or
 
 test('the licences of all bundled code come with it', () => {
   const text = readFileSync(path.join(folder, 'node_modules/mini-dynamo/dist/licenses.txt'), 'utf8');
-  for (const name of [/^commander$/m, /^zod$/m, /^preact$/m, /^wasmoon-lua5.1$/m, /Lua\.org, PUC-Rio/])
+  for (const name of [
+    /^commander$/m,
+    /^zod$/m,
+    /^preact$/m,
+    /^uplot$/m,
+    /^wasmoon-lua5.1$/m,
+    /Lua\.org, PUC-Rio/,
+  ])
     assert.match(text, name);
 });
 
