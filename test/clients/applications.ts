@@ -1,5 +1,5 @@
 /**
- * The applications of the failover table, one for each client of docs/operations/high-availability.md.
+ * The applications of the failover table, one for each client of docs/operations/client-failover.md.
  *
  * An application's source is a template in the folder of its language. `{{example 1}}` stands for the first code block under the client's
  * heading on that page, unchanged. Five times a second, an application adds the current time to a set, and prints `wrote <time>` once that
@@ -85,12 +85,9 @@ export const applications: readonly Application[] = [
   },
 ];
 
-/** The code blocks between a heading of the page and the next heading. */
-export function examplesUnder(heading: string): readonly string[] {
-  const page = readFileSync(
-    join(import.meta.dirname, '..', '..', 'docs', 'operations', 'high-availability.md'),
-    'utf8',
-  );
+/** The code blocks between a heading of a page in docs/operations and the next heading. */
+export function examplesUnder(heading: string, file = 'client-failover.md'): readonly string[] {
+  const page = readFileSync(join(import.meta.dirname, '..', '..', 'docs', 'operations', file), 'utf8');
   const section = page.split(/^##+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? '';
   return [...section.matchAll(/^```\w+\n([^]*?)^```/gm)].map(([, code = '']) => code);
 }

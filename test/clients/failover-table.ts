@@ -1,5 +1,5 @@
 /**
- * Prints the table of clients in docs/operations/high-availability.md: the longest gap that each sees when its master fails.
+ * Prints the table of clients in docs/operations/client-failover.md: the longest gap that each sees when its master fails.
  *
  *   node test/clients/failover-table.ts [--latest] [--only Celery,Spring] [--faults freeze,cable] [--server redis] [--rounds 3] [--verbose]
  *

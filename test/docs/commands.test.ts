@@ -91,7 +91,7 @@ test('commands for a first try begin with npx, which finds the program of a proj
 
 test("pages for production never use npx, which downloads a stranger's package where this one is not installed", () => {
   const names =
-    'backup configuration deployment high-availability membership migrating-from-redis monitoring production regions runbooks security troubleshooting upgrades';
+    'backup client-failover configuration deployment high-availability membership migrating-from-redis monitoring production regions runbooks security troubleshooting upgrades';
   const production = pages.filter((page) => names.split(' ').includes(path.basename(page, '.md')));
   assert.ok(production.length > 10);
   assert.deepEqual(

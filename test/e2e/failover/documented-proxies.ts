@@ -31,7 +31,7 @@ export function startHaproxy({ ports, folder, port }: Place): Program {
 
 export function startNginx({ ports, folder, port }: Place): Program {
   const file = join(folder, 'nginx.conf');
-  const block = withPorts(examplesUnder('nginx').join(''), ports).replace(
+  const block = withPorts(examplesUnder('nginx', 'high-availability.md').join(''), ports).replace(
     'listen 8080',
     `listen 127.0.0.1:${port}`,
   );
