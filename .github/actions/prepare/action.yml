@@ -16,7 +16,7 @@ runs:
     - run: make install
       shell: bash
     # Some programs come from conda-forge.
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     # In CI a test fails if its program is missing.
