@@ -12,6 +12,8 @@ FROM node:26-bookworm-slim
 ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=131072 MALLOC_ARENA_MAX=1 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 WORKDIR /app
 COPY --from=build /app/dist dist
+# Loaded only if tracing is enabled.
+COPY --from=build /app/node_modules/@opentelemetry node_modules/@opentelemetry
 COPY package.json LICENSE nodes.json nodes.docker.json ./
 COPY bin bin
 # A named volume takes over the owner of the folder it is mounted on.

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 
+import manifest from '../../package.json' with { type: 'json' };
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { parseHealthCheck, replayImage, startInImage } from './replayed-image.ts';
 
@@ -22,6 +23,12 @@ test('the commands of the Dockerfile build an image whose node starts, without w
       assert.ok(!existsSync(path.join(application, 'node_modules', name)), `${name} is in the image`);
     }
     assert.ok(!existsSync(path.join(application, 'src')), 'the sources are in the image');
+    const imports = Object.keys(manifest.peerDependencies).map((name) => `--import=${name}`);
+    const tracing = spawnSync(process.execPath, [...imports, '--eval=0'], {
+      cwd: application,
+      encoding: 'utf8',
+    });
+    assert.equal(tracing.status, 0, `the packages for tracing load: ${tracing.stderr}`);
 
     const data = path.join(folder, 'data');
     const [port = 0] = await findFreePorts(1);
