@@ -62,7 +62,8 @@ test('a package installed from a git URL is compiled and runs', (t) => {
   const elsewhere = path.join(folder, 'elsewhere');
   mkdirSync(elsewhere);
   writeFileSync(path.join(elsewhere, 'package.json'), '{}');
-  const flags = ['--prefer-offline', '--no-audit', '--no-fund', '--silent'];
+  // npm 12 refuses a git URL without `--allow-git`.
+  const flags = ['--allow-git=root', '--prefer-offline', '--no-audit', '--no-fund', '--silent'];
   run('npm', ['install', ...flags, `git+${String(pathToFileURL(source))}`], elsewhere);
   assert.ok(!existsSync(path.join(elsewhere, 'node_modules/mini-dynamo/src')));
   assert.equal(run('npx', ['mini-dynamo'], elsewhere), 'compiled\n');
