@@ -180,7 +180,8 @@ function adviseRestart({ members }: ClusterStats): Incident['action'] {
 
 /** Says where to find a node's log: the command that shows it, if known. */
 function describeLogLocation({ id, start }: Partial<Member> = {}): string {
-  if (start?.startsWith('npx') === true) return `“npx mini-dynamo logs ${id}”`;
+  const program = /^(?:npx )?mini-dynamo/.exec(start ?? '')?.[0];
+  if (program !== undefined) return `“${program} logs ${id}”`;
   return start?.includes('systemctl') === true ? '“journalctl -u mini-dynamo”' : 'its log';
 }
 
@@ -203,8 +204,11 @@ function adviseNextStep(remarks: readonly string[]): Incident['action'] {
   return {
     title: next === undefined ? 'Wait, or investigate' : toSentence(next).replace(/\.$/, ''),
     text: next === undefined ? 'This usually clears up within a minute. If it persists, run:' : '',
-    command: next === undefined ? 'npx mini-dynamo status' : undefined,
-    followUp: '',
+    command: next === undefined ? 'mini-dynamo status' : undefined,
+    followUp:
+      next === undefined
+        ? 'In a checkout, or a project that depends on it, prefix the command with npx.'
+        : '',
   };
 }
 

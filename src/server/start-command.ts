@@ -18,5 +18,7 @@ export function suggestStartCommand(
   if (process.env['KUBERNETES_SERVICE_HOST'] !== undefined) return `kubectl describe pod ${nodeName}`;
   // Recognise the official Docker image by its data directory, `/data`. In other containers, nodes may have been started by hand.
   const isOfficialImage = containerGateway() !== undefined && dataDirectory === '/data';
-  return isOfficialImage ? `docker compose start ${nodeName}` : `npx mini-dynamo start ${nodeName}`;
+  if (isOfficialImage) return `docker compose start ${nodeName}`;
+  // Outside a project, `npx` would download whichever package has this name. So suggest it only if npm started this node.
+  return `${process.env['npm_command'] === undefined ? '' : 'npx '}mini-dynamo start ${nodeName}`;
 }
