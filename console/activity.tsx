@@ -7,7 +7,8 @@ import { CommandLine } from './command-line.tsx';
 import { toDisplayName } from './key-names.ts';
 import { errorMessage, send } from './api-client.ts';
 import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts';
-import { fetchQueueCounts, QueueSearch, type QueueCounts } from './queues.ts';
+import { QueueSearch } from './queue-search.ts';
+import { fetchQueueCounts, type QueueCounts } from './queues.ts';
 import { usePolling } from './use-polling.ts';
 import { isIdle } from './user-activity.ts';
 import { Table, type Column } from './table.tsx';
@@ -189,11 +190,11 @@ function Queues({ queues, progress, onOpen }: QueueScan & Pick<ActivityProps, 'o
   if (queues.length === 0 && progress < 1)
     return (
       <p>
-        Scanning for BullMQ queues: {Math.floor(100 * progress)} % of all keys scanned. To open a queue such
-        as “mails” directly, type “bull:mails” in the search box and press Open.
+        Scanning for BullMQ queues: {Math.floor(100 * progress)} % of all keys scanned. To open a queue
+        directly, type its prefix and name, such as “bull:mails”, in the search box and press Open.
       </p>
     );
-  if (queues.length === 0) return <p>No BullMQ queues were found under the prefix “bull:”.</p>;
+  if (queues.length === 0) return <p>No BullMQ queues were found.</p>;
   return (
     <Table
       rows={queues}

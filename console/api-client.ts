@@ -38,9 +38,12 @@ export type Reply =
 /** Sends a request. Throws `ApiError`, `UnreachableError`, or an `AbortError` if the caller aborts. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
   const signal = init.signal ?? AbortSignal.timeout(timeoutMs);
+  const headers = new Headers(init.headers);
+  // The nodes leave requests with this name out of their traffic statistics.
+  headers.set('X-Client-Name', 'console');
   let reply: Response;
   try {
-    reply = await fetch(path, { cache: 'no-store', ...init, signal });
+    reply = await fetch(path, { cache: 'no-store', ...init, headers, signal });
   } catch (error) {
     if (error instanceof DOMException && error.name === 'AbortError') throw error;
     throw new UnreachableError('The node is not responding.');

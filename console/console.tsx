@@ -12,7 +12,6 @@ import { Alarm, Header } from './health.tsx';
 import { toDisplayName } from './key-names.ts';
 import { KeyView } from './key-view.tsx';
 import { Keys, useKeyTree } from './keys.tsx';
-import { isQueueName } from './queues.ts';
 import { detectIncident } from './incident.ts';
 
 /** The panes of the console. On a phone, only one is shown at a time. */
@@ -30,7 +29,10 @@ function Console(): JSX.Element {
   const [pane, setPane] = useState<Pane>(selected === '' ? 'keys' : 'value');
   const [tab, setTab] = useState<Tab>('commands');
   const [isUnsaved, setUnsaved] = useState(false);
-  const activity = useActivity(toQueueMetaKey(selected), isUnsaved);
+  const [openQueue, setOpenQueue] = useState<string>();
+  // A queue's details are those of its `meta` key, which exists for as long as the queue does.
+  const detailsKey = selected === openQueue ? `${selected}:meta` : selected;
+  const activity = useActivity(detailsKey, isUnsaved);
   const tree = useKeyTree();
   const queueScan = useQueues(tab);
   const incident = detectIncident(snapshot);
@@ -83,6 +85,7 @@ function Console(): JSX.Element {
               name={selected}
               canWrite={activity?.may_write ?? snapshot.user?.writes ?? true}
               onFound={() => tree.reveal(selected)}
+              onQueue={() => setOpenQueue(selected)}
               onUnsaved={setUnsaved}
               onDeleted={() => {
                 tree.remove(selected);
@@ -95,8 +98,8 @@ function Console(): JSX.Element {
           <section class="about" aria-label="About this key" />
         ) : (
           <KeyDetails
-            key={selected}
-            name={toQueueMetaKey(selected)}
+            key={detailsKey}
+            name={detailsKey}
             activity={activity}
             failures={snapshot.requests.failed.filter(
               (request) =>
@@ -137,11 +140,6 @@ function useWindowEvents(onKey: (name: string) => void): void {
       removeEventListener('keydown', handleShortcut);
     };
   }, []);
-}
-
-/** Maps a queue name to the queue's `meta` key, which exists for as long as the queue does. Other names are returned unchanged. */
-function toQueueMetaKey(name: string): string {
-  return isQueueName(name) ? `${name}:meta` : name;
 }
 
 /** Reads the selected key from the URL fragment. The key is kept in the URL so that a link or a reload opens the same key. */

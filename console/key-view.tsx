@@ -7,7 +7,7 @@ import type { ValueMetadata } from './editor.ts';
 import { toKeyFields } from './key-names.ts';
 import { types } from './keys.tsx';
 import { errorMessage, post, run, toArg } from './api-client.ts';
-import { isQueueName } from './queues.ts';
+import { filterQueues } from './queue-search.ts';
 import { QueueValue } from './queue-value.tsx';
 import { usePolling } from './use-polling.ts';
 import { UnsavedContext } from './save-bar.tsx';
@@ -24,11 +24,20 @@ interface KeyViewProps {
   readonly canWrite: boolean;
   /** Called once the key is known to exist. */
   readonly onFound: () => void;
+  /** Called once the name is known to be a queue's. */
+  readonly onQueue: () => void;
   readonly onUnsaved: (isChanged: boolean) => void;
   readonly onDeleted: () => void;
 }
 
-export function KeyView({ name, canWrite, onFound, onUnsaved, onDeleted }: KeyViewProps): JSX.Element {
+export function KeyView({
+  name,
+  canWrite,
+  onFound,
+  onQueue,
+  onUnsaved,
+  onDeleted,
+}: KeyViewProps): JSX.Element {
   const [newType, setNewType] = useState('text');
   const [failure, setFailure] = useState('');
   const [reloads, setReloads] = useState(0);
@@ -38,11 +47,12 @@ export function KeyView({ name, canWrite, onFound, onUnsaved, onDeleted }: KeyVi
     refreshMs,
   );
   const errorText = failure || readError;
-  const isQueue = metadata?.type === null && isQueueName(name);
+  const isQueue = metadata?.isQueue === true;
   const exists = metadata !== undefined && metadata.type !== null;
   useEffect(() => {
     if (exists) onFound();
-  }, [exists]);
+    if (isQueue) onQueue();
+  }, [exists, isQueue]);
 
   const reload = (): void => setReloads((count) => count + 1);
   const remove = (): void => {
@@ -101,9 +111,12 @@ export function KeyView({ name, canWrite, onFound, onUnsaved, onDeleted }: KeyVi
   );
 }
 
-async function fetchMetadata(name: string): Promise<ValueMetadata | undefined> {
+async function fetchMetadata(
+  name: string,
+): Promise<(ValueMetadata & { readonly isQueue: boolean }) | undefined> {
   const { keys } = await post<KeyInfoPage>('keys/about', { keys: [toKeyFields(name)] });
-  return keys[0];
+  const [key] = keys;
+  return key && { ...key, isQueue: key.type === null && (await filterQueues([name])).length > 0 };
 }
 
 function Value({

@@ -1,18 +1,8 @@
 /** Reads BullMQ queues directly from their keys (https://docs.bullmq.io). */
 
-import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
-import { percentEncode, toDisplayName } from './key-names.ts';
-import { fetchJson, throwIfError, toList, runAll, toText, type Arg } from './api-client.ts';
+import { throwIfError, toList, runAll, toText, type Arg } from './api-client.ts';
 
 export { pauseQueue, retryJobs } from './queue-actions.ts';
-
-/** The default prefix of BullMQ's queues. */
-const queuePrefix = 'bull:';
-
-/** Whether `name` looks like a queue name, such as `bull:mails`. */
-export function isQueueName(name: string): boolean {
-  return name.startsWith(queuePrefix) && /^[^:]+$/.test(name.slice(queuePrefix.length));
-}
 
 export interface QueueCounts {
   /** The key prefix of the queue, such as `bull:mails`. */
@@ -57,37 +47,6 @@ const jobFields = [
   ...['name', 'data', 'timestamp', 'processedOn', 'finishedOn', 'atm', 'attemptsMade', 'opts'],
   ...['failedReason', 'stacktrace', 'pb', 'parentKey'],
 ];
-
-/** Scans for queues, since the node has no list of them. Each step covers a few thousand keys. */
-export class QueueSearch {
-  /** The fraction of all keys scanned so far. It stays at 1 after the first full scan. */
-  progress = 0;
-  #cursor = '';
-  #known: ReadonlySet<string> = new Set();
-  #seen = new Set<string>();
-
-  /** Scans one more page, and returns all known queue names. */
-  async scanNext(): Promise<readonly string[]> {
-    const {
-      branches,
-      share: progress,
-      cursor,
-    } = await fetchJson<TreePage>(`keys/tree?prefix=${percentEncode(queuePrefix)}${this.#cursor}`);
-    for (const branch of branches) this.#seen.add(toDisplayName(branch).replace(/:$/, ''));
-    this.#cursor = cursor === null ? '' : `&cursor=${cursor}`;
-    this.progress = cursor === null ? 1 : Math.min(1, this.progress + progress);
-    if (cursor === null) {
-      // The scan is complete. Forget any queue that it did not find.
-      this.#known = this.#seen;
-      this.#seen = new Set();
-    }
-    return this.names;
-  }
-
-  get names(): readonly string[] {
-    return [...new Set([...this.#known, ...this.#seen])].sort();
-  }
-}
 
 export async function fetchQueueCounts(names: readonly string[]): Promise<readonly QueueCounts[]> {
   const calls = names.flatMap((name): (readonly Arg[])[] => [

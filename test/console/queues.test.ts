@@ -7,6 +7,7 @@ import * as bullmq5 from 'bullmq5';
 
 import { toFields, toList, run, runAll, toText, type Arg } from '../../console/api-client.ts';
 import { rulesForVersion } from '../../console/queue-actions.ts';
+import { QueueSearch } from '../../console/queue-search.ts';
 import { fetchQueueCounts, fetchJobs, pauseQueue, retryJobs } from '../../console/queues.ts';
 import { startConsoleHarness } from '../support/frontends/command-harness.ts';
 
@@ -168,6 +169,19 @@ test('jobs in both lists of a paused queue are shown, and all wait after it is r
   );
   await pauseQueue('bull:q', 'resumed');
   assert.deepEqual(await run('LRANGE', 'bull:q:wait', 0, -1), ['3', '2', '1']);
+});
+
+test('queues are found under any prefix, and other keys named meta are no queues', async (t) => {
+  const { redisPort: port } = await startConsoleHarness(t);
+  for (const prefix of ['bull', '{mails}', 'shop:jobs']) {
+    const queue = new bullmq6.Queue('out', { connection: { host: '127.0.0.1', port }, prefix });
+    await queue.add('mail', {}).finally(() => queue.close());
+  }
+  await run('HSET', 'user:7:meta', 'version', 3);
+  await run('SET', 'page:7:meta', 'text');
+  const search = new QueueSearch();
+  while (search.progress < 1) await search.scanNext();
+  assert.deepEqual(search.names, ['bull:out', 'shop:jobs:out', '{mails}:out']);
 });
 
 test('any number of queues is counted', async (t) => {

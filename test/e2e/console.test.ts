@@ -324,10 +324,10 @@ describe('the console', { skip: withoutBrowser() }, () => {
       ['XADD', 'orders', '*', 'buyer', 'ada'],
       ['XGROUP', 'CREATE', 'orders', 'mail', 0],
       ['XREADGROUP', 'GROUP', 'mail', 'w1', 'STREAMS', 'orders', '>'],
-      ['HSET', 'bull:mails:meta', 'opts.maxLenEvents', 10, 'version', 'bullmq:6.7.12'],
+      ['HSET', '{jobs}:mails:meta', 'opts.maxLenEvents', 10, 'version', 'bullmq:6.7.12'],
       [
         'HSET',
-        'bull:mails:7',
+        '{jobs}:mails:7',
         'name',
         'invoice',
         'data',
@@ -337,7 +337,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
         'finishedOn',
         Date.now(),
       ],
-      ['ZADD', 'bull:mails:failed', Date.now(), 7],
+      ['ZADD', '{jobs}:mails:failed', Date.now(), 7],
     );
     await choose('orders');
     await page.locator('h3', { hasText: 'Unacknowledged entries in mail' }).waitFor();
@@ -347,17 +347,20 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.deepEqual(await run(['XPENDING', 'orders', 'mail']), [[0, null, null, null]]);
 
     await page.locator('#tab-queues', { hasText: '1 failed' }).click();
-    await page.getByRole('button', { name: 'mails', exact: true }).click();
+    await page.getByRole('button', { name: '{jobs}:mails', exact: true }).click();
     await page.locator('.jobs', { hasText: 'no mailbox' }).waitFor();
     await page.locator('#key').fill('');
-    await item('bull:').click();
+    await item('{jobs}:').click();
     await item('mails 1 failed queue').waitFor();
     assert.deepEqual(await accessibilityFaults(page), []);
     await page.getByRole('button', { name: 'Retry job 7' }).click();
     await outcome('1 job moved back to waiting.');
-    assert.deepEqual(await run(['LRANGE', 'bull:mails:wait', 0, -1]), [['7']]);
+    assert.deepEqual(await run(['LRANGE', '{jobs}:mails:wait', 0, -1]), [['7']]);
 
-    const mails = new Queue('mails', { connection: { port: Number(new URL(cluster.url('n2')).port) } });
+    const mails = new Queue('mails', {
+      prefix: '{jobs}',
+      connection: { port: Number(new URL(cluster.url('n2')).port) },
+    });
     await page.getByRole('button', { name: 'Pause queue' }).click();
     await outcome('Queue paused: workers start no new jobs.');
     assert.equal(await mails.isPaused(), true);
@@ -454,7 +457,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
       /^n3 is down.*Reads and writes continue through n1 and n2\. If one more node stops, requests will fail\./,
       /\d+ requests? failed in the last minute/,
       /billing\d+ writes? to cart\/1, still failing\. These requests require 3 replicas.*With w=2 they would succeed/,
-      /Start n3npx mini-dynamo start n3Copy/,
+      /Start n3(npx )?mini-dynamo start n3Copy/,
     ])
       await says('.alarm', text, phone);
     assert.equal(await phone.evaluate('document.documentElement.scrollWidth'), 390);
@@ -472,7 +475,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await cluster.kill('n2');
     await says(
       '.alarm',
-      /^n2 and n3 are down.*Reads and writes are failing.*start n2 && npx mini-dynamo start n3/,
+      /^n2 and n3 are down.*Reads and writes are failing.*start n2 && (npx )?mini-dynamo start n3/,
     );
     const reader = await open('', { extraHTTPHeaders: { Authorization: 'Bearer reports' } });
     await says('.alarm', /^Reads and writes are failing.*Tell an operator/, reader);
