@@ -38,6 +38,8 @@ import type { ClientRequests, KeyRequest } from './requests/api/client-request.t
 import type {
   KeyEntry,
   PutRequest,
+  RangePage,
+  RangeRequest,
   ReadOutcome,
   RequestOptions,
   ScanOutcome,
@@ -312,6 +314,8 @@ export interface KeyValueApi {
    * keys, and may be empty even though another page follows.
    */
   scan(request: ScanRequest): Promise<ScanOutcome>;
+  /** Reads a range of one key group in key order, as one snapshot. Rejects with a `StoreError` (groups/group-range.ts). */
+  readRange(request: RangeRequest): Promise<RangePage>;
   /**
    * Lists the top-level key prefixes in the cluster, with estimated key counts. The counts come from in-memory indexes, except for keys in
    * key groups, whose records are read from disk.

@@ -79,6 +79,14 @@ export interface KeyEdit {
   readonly entry?: Entry | undefined;
 }
 
+/** Up to `limit` keys from `start` to `end` (exclusive). A reverse range begins with its greatest key. */
+export interface KeyRange {
+  readonly start: Uint8Array | undefined;
+  readonly end: Uint8Array | undefined;
+  readonly isReverse: boolean;
+  readonly limit: number;
+}
+
 /** The trees nested in an entry, and the opaque header stored with them. */
 export interface NestedTrees {
   readonly head: Uint8Array;
@@ -253,6 +261,36 @@ export class BTree {
       if (countEntries(child) !== branch.entries) throw wrongCountError();
       this.#collect(child, childRange, entries, missing);
     }
+  }
+
+  /** The entries of a range that have not expired by `nowMs`. Subtrees in which all entries have expired are not read. */
+  findRange({ start = noBytes, end, isReverse, limit }: KeyRange, nowMs: number): Entry[] {
+    const found: Entry[] = [];
+    const missing = new MissingPageIds();
+    /** The entries below missing pages count toward the limit, so that no more pages are requested than the range can need. */
+    let missingCount = 0;
+    const visit = (page: TreePage): void => {
+      const items: (Entry | Branch)[] =
+        page.kind === 'leaf'
+          ? page.entries.slice(lowerBound(page.entries, start), end && lowerBound(page.entries, end))
+          : page.branches.slice(
+              branchIndexFor(page.branches, start),
+              end && branchIndexFor(page.branches, end) + 1,
+            );
+      for (const item of isReverse ? items.reverse() : items) {
+        if (found.length + missingCount >= limit) return;
+        const expiresAtMs = 'below' in item ? item.lastExpiresAtMs : item.expiresAtMs;
+        if (expiresAtMs !== 0 && expiresAtMs <= nowMs) continue;
+        if ('below' in item) {
+          const child = missing.try(() => this.#loadChild(item));
+          if (child === undefined) missingCount += item.entries;
+          else visit(child);
+        } else found.push(item);
+      }
+    };
+    visit(this.root);
+    missing.throwIfAny();
+    return found;
   }
 
   /** Up to `limit` entries that have expired by `nowMs`, in order. */

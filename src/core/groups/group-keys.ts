@@ -5,15 +5,18 @@
 
 import { equalBytes } from '../bytes/bytes.ts';
 import type { KeyFilter } from '../keys/key-branch.ts';
-import { keyBytes, keyView, type KeyBytes } from '../record/key-bytes.ts';
+import { keyBytes, keyView, startsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';
 import type { Partitioner } from '../ring/partitioner.ts';
 
+type SiblingLookup = Pick<SiblingKeys, 'has'> & Partial<Pick<SiblingKeys, 'prefixes'>>;
+
 /** A node's view of the key groups. It changes only between configuration epochs, while no request is in flight. */
 export class GroupKeys {
-  readonly #siblingKeys: Pick<SiblingKeys, 'has'>;
+  readonly #siblingKeys: SiblingLookup;
   #groups = new NamedGroups([]);
+  #migratedGroups = new NamedGroups([]);
   /**
    * Whether all keys have been migrated into their groups. A key that was written before its group was configured has its own record until
    * it is migrated.
@@ -22,7 +25,7 @@ export class GroupKeys {
   /** True while a new cluster waits for its configured groups to be enabled. Until then, clients cannot access the keys in those groups. */
   isAwaitingGroups = false;
 
-  constructor(siblings: Pick<SiblingKeys, 'has'>, names: readonly string[] = []) {
+  constructor(siblings: SiblingLookup, names: readonly string[] = []) {
     this.#siblingKeys = siblings;
     this.configure(names);
   }
@@ -32,6 +35,7 @@ export class GroupKeys {
     this.isAwaitingGroups = isAwaitingGroups;
     this.isMigrated = names.every((name) => migratedNames.includes(name));
     this.#groups = new NamedGroups(names);
+    this.#migratedGroups = new NamedGroups(migratedNames);
   }
 
   get hasGroups(): boolean {
@@ -65,6 +69,29 @@ export class GroupKeys {
   isGroupRecordKey(key: KeyBytes): boolean {
     const recordKey = this.hasGroups ? this.groupOf(key) : undefined;
     return recordKey !== undefined && equalBytes(recordKey, keyView(key));
+  }
+
+  /** Like `isMigrated`, for the one group that this record stores. */
+  isGroupMigrated(recordKey: Uint8Array): boolean {
+    const migratedKey = this.#migratedGroups.recordKeyOf(keyBytes(recordKey));
+    return this.isMigrated || (migratedKey !== undefined && equalBytes(migratedKey, recordKey));
+  }
+
+  /** The key of the record that stores every key with this prefix; undefined if no single group does. */
+  groupOfPrefix(prefix: Uint8Array): Uint8Array | undefined {
+    const isInOneGroup =
+      this.#groups.recordKeyOfPrefix(prefix) !== undefined && !this.overlapsSiblings(prefix);
+    return isInOneGroup ? this.groupOf(keyBytes(prefix)) : undefined;
+  }
+
+  /** Whether some keys with this prefix keep siblings. */
+  overlapsSiblings(prefix: Uint8Array): boolean {
+    const siblingPrefixes = (this.#siblingKeys.prefixes ?? []).map((entry) =>
+      new TextEncoder().encode(entry.prefix),
+    );
+    return [prefix, ...siblingPrefixes].some(
+      (key) => startsWith(keyBytes(key), prefix) && this.#siblingKeys.has(keyBytes(key)),
+    );
   }
 
   /** The key of the record that stores this key's group; undefined if the key is not in a group. */

@@ -89,6 +89,21 @@ export class NamedGroups {
     return (this.#hasTagGroups ? findHashTag(key) : undefined) ?? this.#findPrefixGroup(key);
   }
 
+  /** Like `recordKeyOf`, for all keys with this prefix; undefined unless they are all in one group. */
+  recordKeyOfPrefix(prefix: Uint8Array): Uint8Array | undefined {
+    // Unless the prefix contains a whole tag, a longer key can have any tag.
+    if (this.#hasTagGroups) return findHashTag(keyBytes(prefix));
+    const recordKey = this.#findPrefixGroup(keyBytes(prefix));
+    const containsOtherGroup = this.#prefixGroups.some(
+      (group) =>
+        group.recordKey !== recordKey &&
+        databasePrefixes.some((database) =>
+          startsWith(keyBytes(Uint8Array.of(...new TextEncoder().encode(database), ...group.prefix)), prefix),
+        ),
+    );
+    return containsOtherGroup ? undefined : recordKey;
+  }
+
   #findPrefixGroup(key: KeyBytes): Uint8Array | undefined {
     if (this.#prefixGroups.length === 0 || isLedgerKey(key)) return undefined;
     const skippedBytes = databasePrefixLength(key);

@@ -155,9 +155,15 @@ function countKeys(tree: GroupTree, { prefix, uncountedPrefixes = [] }: ScanRequ
 }
 
 function countWithPrefix(tree: GroupTree, prefix: Uint8Array): number {
+  const end = prefixEnd(prefix);
+  return (end === undefined ? tree.length : tree.rankOf(end)) - tree.rankOf(prefix);
+}
+
+/** The least key that is greater than all keys with this prefix; undefined if there is none. */
+export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
   const last = prefix.findLastIndex((byte) => byte !== 0xff);
-  const upperBound = prefix.subarray(0, last + 1).map((byte, index) => (index === last ? byte + 1 : byte));
-  return (last < 0 ? tree.length : tree.rankOf(upperBound)) - tree.rankOf(prefix);
+  if (last < 0) return undefined;
+  return prefix.subarray(0, last + 1).map((byte, index) => (index === last ? byte + 1 : byte));
 }
 
 /** Whether two filters cover the same groups. Groups are never removed, so it is enough to compare the counts. */

@@ -30,8 +30,9 @@
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes/bytes.ts';
 import { groupContentType } from '../../core/groups/group-record.ts';
 import type { PageLimits } from '../../core/btree/page-split.ts';
-import { noPages, BTree, type KeyEdit } from '../../core/btree/btree.ts';
-import type { Entry } from '../../core/btree/page.ts';
+import { noPages, BTree, type KeyEdit, type KeyRange } from '../../core/btree/btree.ts';
+import { isOverflow, type Entry } from '../../core/btree/page.ts';
+import { estimateTreeBytes } from '../../core/btree/tree-value.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { chooseImportedDot, originalWriteTime } from '../../core/record/imported-dot.ts';
@@ -95,6 +96,13 @@ export interface CopyBatch {
 export interface ListedKey {
   readonly key: Uint8Array;
   readonly expiresAtMs: number;
+}
+
+export interface RangeEntry {
+  readonly key: Uint8Array;
+  readonly current: CurrentValue;
+  /** The estimated size of the value, which is known before its pages are loaded. */
+  readonly bytes: number;
 }
 
 export class GroupTree {
@@ -228,6 +236,16 @@ export class GroupTree {
     return this.#tree.slice(start, start + limit);
   }
 
+  /** The keys of a range that have a value. */
+  findRange(range: KeyRange, nowMs: number): readonly RangeEntry[] {
+    // Hidden entries have reserved expiry times, so they are skipped as expired.
+    return this.#tree.findRange(range, Math.max(nowMs, tombstone.expiresAtMs)).map((entry) => ({
+      key: entry.key,
+      current: new GroupedValue(this.#tree, entry),
+      bytes: estimateValueBytes(entry),
+    }));
+  }
+
   /** Number of keys that sort before `key`, including expired keys. */
   rankOf(key: Uint8Array): number {
     return this.#tree.rank(key);
@@ -311,6 +329,12 @@ function computeWriteTimes(
   // write.
   const isRenewal = written !== undefined && compareTimes(written, originalWriteTime(previousDot)) === 0;
   return isRenewal ? times : undefined;
+}
+
+function estimateValueBytes({ value }: Entry): number {
+  if (value instanceof Uint8Array) return value.length;
+  if (!isOverflow(value)) return 0;
+  return value.length > 0 ? value.length : estimateTreeBytes(value.pages);
 }
 
 function isHidden(entry: ListedKey): boolean {

@@ -7,7 +7,12 @@ import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { MissingPagesError } from '../../core/btree/btree.ts';
 import { copyKey, keyBytes, keyView, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../node-api.ts';
-import { DelegatingPageLoader, pagesUnavailableRefusal, withPages } from '../pages/tree-pages.ts';
+import {
+  DelegatingPageLoader,
+  pagesUnavailableRefusal,
+  withPages,
+  type TreePages,
+} from '../pages/tree-pages.ts';
 import type {
   ClientRequest,
   ClientRequests,
@@ -15,6 +20,7 @@ import type {
   WriteRequest,
 } from '../requests/api/client-request.ts';
 import type { ReadMemoryBudget, ReadOutcome, RequestOptions } from '../requests/api/request-outcomes.ts';
+import type { CurrentValue } from '../requests/api/update-request.ts';
 import { toRefusal } from '../requests/api/write-validation.ts';
 import type { GroupWrites } from './group-writes.ts';
 import type { KeySnapshot, readSnapshot } from './snapshot-read.ts';
@@ -144,14 +150,21 @@ function readKeyFromSnapshot(
   try {
     const current = getValue(key);
     if (current === undefined) return { kind: 'missing', fingerprint: undefined, answered, required };
-    const { value, contentType, expiresAtMs, dot } = current;
-    const version = { value, contentType, expiresAtMs, dot, tombstone: false, checksum: 0 };
-    const pages = pagesOf(current);
-    if (pages === undefined) return { kind: 'found', version, answered, required };
-    return { kind: 'found', version: { ...version, isTree: true }, pages, answered, required };
+    return toFoundOutcome(current, pagesOf(current), { answered, required });
   } catch (error) {
     if (error instanceof MissingPagesError)
       return { kind: 'unavailable' as const, ...pagesUnavailableRefusal, answered, required };
     return { kind: 'unavailable', ...toRefusal(error), answered, required };
   }
+}
+
+/** The outcome of a read that found a grouped key. `pages` are those of a large collection. */
+export function toFoundOutcome(
+  { value, contentType, expiresAtMs, dot }: CurrentValue,
+  pages: TreePages | undefined,
+  { answered, required }: Pick<ReadOutcome, 'answered' | 'required'>,
+): ReadOutcome {
+  const version = { value, contentType, expiresAtMs, dot, tombstone: false, checksum: 0 };
+  if (pages === undefined) return { kind: 'found', version, answered, required };
+  return { kind: 'found', version: { ...version, isTree: true }, pages, answered, required };
 }

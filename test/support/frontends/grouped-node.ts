@@ -34,6 +34,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     update: (request) => grouped.updateKeys(toMultiKeyRequest(request)),
     updateKeys: (request) => grouped.updateKeys(request),
     readSnapshot: (request) => grouped.readSnapshot(request),
+    readRange: (request) => grouped.readRange(request),
     groupOf: (key) => grouped.groupOf(keyBytes(key)),
     scan: (request) => grouped.scan(request),
     watch: (...watch) => grouped.watch(...watch),

@@ -304,6 +304,8 @@ export class MemoryNode implements NodeApi {
     return this.#grouped.updateKeys(request);
   }
 
+  readonly readRange: NodeApi['readRange'] = (request) => this.#grouped.readRange(request);
+
   readSnapshot(request: KeyRequest): Promise<SnapshotOutcome> {
     return this.#grouped.readSnapshot(request);
   }

@@ -5,6 +5,7 @@
  * replica applied it.
  */
 
+import type { KeyRange } from '../../../core/btree/btree.ts';
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import type { ErrorCode } from '../../../core/errors.ts';
 import type { KeyFilter } from '../../../core/keys/key-branch.ts';
@@ -188,3 +189,15 @@ export type ScanOutcome =
       readonly next: ScanPosition | undefined;
     }
   | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
+
+/** Selects the keys that have the prefix and are within the range. */
+export interface RangeRequest extends KeyRange, Pick<RequestOptions, 'client' | 'memory'> {
+  readonly prefix: Uint8Array;
+  /** The page ends before its values exceed about this size. Its first entry may have any size. */
+  readonly bytesMax: number;
+}
+
+export interface RangePage {
+  readonly entries: readonly { readonly key: Uint8Array; readonly read: ReadOutcome }[];
+  readonly hasMore: boolean;
+}
