@@ -88,6 +88,10 @@ export const clientLimits = {
   ttlMsMax: 100 * 365 * 86_400_000,
   /** Maximum entries in one page of `/internal/keys`. */
   keysPageMax: 1_000,
+  /** A page of an ordered listing ends when its values reach this size, so that many pages fit in the reply budget at once. */
+  orderedPageBytesMax: 4 * mebibyte,
+  /** The interval of the events of `POST /commands/wait`. The client library leaves a node that is silent for twice as long. */
+  commandWaitHeartbeatMs: 3_000,
   /** Time limit for filling one page of keys when the user may read only some keys. If it expires, the page may be empty. */
   keysPageTimeoutMs: 250,
   /** Maximum length of an inline command or a length header in the Redis protocol, as in Redis. */

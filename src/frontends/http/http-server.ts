@@ -12,7 +12,7 @@ import { Access } from '../access/access.ts';
 import { permissionForKey } from '../access/permission.ts';
 import type { User } from '../access/users.ts';
 import type { RedisGateway } from '../operations/redis-gateway.ts';
-import { createNodeAccess, type NodeAccess } from '../operations/execute-operation.ts';
+import { createNodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import { getProcessReplyBudget, type ReplyBudget } from '../memory/reply-budget.ts';
 import { createRequestHistory, type RequestHistory } from '../recent/request-history.ts';
@@ -45,7 +45,7 @@ import { admitRequest } from './access/request-admission.ts';
 import { serveForwardedRequests } from './kv/home-exchange.ts';
 import { checkFraming } from './connection/request-framing.ts';
 import type { Route } from './route.ts';
-import { serveForwardedTransaction } from './keys/transaction-route.ts';
+import { serveForwardedTransaction, type TransactionServices } from './keys/transaction-route.ts';
 import type { ClientTlsStatus, PeerTlsStatus, PersistencePaths } from './monitoring/status-routes.ts';
 import { withPermissionRecheck } from './kv/long-poll-exchange.ts';
 
@@ -124,7 +124,7 @@ export function createHttpFrontend(options: {
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
   const store = createNodeAccess(node, wallNow);
   const keyHandler = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
-  routeForwardedRequests(store, keyHandler, replyBudget);
+  routeForwardedRequests({ store, redis: config.redis }, keyHandler, replyBudget);
   const router = new Router({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
 
   function serve(exchange: ClientReply): void {
@@ -245,10 +245,14 @@ function withDefaults(
   };
 }
 
-function routeForwardedRequests(store: NodeAccess, keyHandler: KeyHandler, budget: ReplyBudget): void {
-  serveForwardedRequests(store.node, budget, (exchange, target) => {
+function routeForwardedRequests(
+  services: TransactionServices,
+  keyHandler: KeyHandler,
+  budget: ReplyBudget,
+): void {
+  serveForwardedRequests(services.store.node, budget, (exchange, target) => {
     if (isKeyPath(target.path)) keyHandler.handleLocally(exchange, target);
-    else void serveForwardedTransaction(store, exchange);
+    else void serveForwardedTransaction(services, exchange);
   });
 }
 

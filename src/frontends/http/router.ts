@@ -20,6 +20,7 @@ import { consoleRoutes } from './console/console-routes.ts';
 import { toErrorReply, httpStatusOf, refuseNotApplied, type ErrorReply } from './connection/error-reply.ts';
 import { keyInfoRoute } from './keys/key-info-route.ts';
 import { keyTreeRoute } from './keys/key-tree-route.ts';
+import { commandWaitRoute } from './commands/command-wait-route.ts';
 import { commandsRoutes } from './commands/commands-route.ts';
 import { recentRoutes } from './monitoring/recent-routes.ts';
 import type { RedisGateway } from '../operations/redis-gateway.ts';
@@ -117,9 +118,10 @@ export class Router {
         ? []
         : [
             ...commandsRoutes(redis, valueBytesMax, () => node.wallNow()),
+            commandWaitRoute({ ...options, redis, streams }),
             ...redisRoutes(redis, pubsubStreams),
           ]),
-      transactionRoute(options.store, valueBytesMax),
+      transactionRoute(options),
       ...pubsubRoutes(pubsubStreams, pubsubOptions),
       ...keyStreamRoutes({ ...options, streams }),
       ...inspectionRoutes({ local: node.local, valueBytesMax }),

@@ -1,5 +1,7 @@
 /** The interface through which the HTTP frontend passes Redis commands to the Redis frontend, which runs them. */
 
+import type { TimeBounds } from '../../core/clock/time-bounds.ts';
+import type { KeyMutation, UpdateInput } from '../../replica/requests/api/update-request.ts';
 import type { User } from '../access/users.ts';
 import type { Reservation } from '../memory/reservation.ts';
 
@@ -25,6 +27,43 @@ export interface CommandHelp {
   readonly summary: string;
 }
 
+/** A write of an HTTP transaction that the node computes from the current values. `amount` is a decimal integer. */
+export type CommitOperation =
+  | { readonly kind: 'add'; readonly key: Uint8Array; readonly amount: string }
+  | { readonly kind: 'command'; readonly args: readonly Buffer[] };
+
+export type OperationsResult =
+  /** The caller must call `onCommitted` if the mutations take effect. */
+  | { readonly kind: 'applied'; readonly mutations: readonly KeyMutation[]; readonly onCommitted: () => void }
+  /** `error` is a Redis error, which starts with its code. */
+  | { readonly kind: 'failed'; readonly key: Uint8Array; readonly error: string };
+
+export interface PreparedOperations {
+  /** All keys that the operations can access. The caller must check that the user may write them. */
+  readonly keys: readonly Uint8Array[];
+  /** Runs the operations, as a part of an `UpdateFunction`. */
+  decide(current: UpdateInput, time: TimeBounds): OperationsResult | 'unfinished';
+}
+
+export interface WaitRequest {
+  readonly args: readonly Buffer[];
+  readonly user: User | undefined;
+  readonly address: string;
+}
+
+export interface WaitListener {
+  /** Called once, when the command would return data or an error. */
+  readonly onReady: () => void;
+  /** Called periodically until then. */
+  readonly onHeartbeat: () => void;
+}
+
+export interface CommandWait {
+  readonly keys: readonly Uint8Array[];
+  /** Starts to wait, and returns a function that cancels the wait. */
+  readonly start: (listener: WaitListener) => () => void;
+}
+
 export interface RedisGateway {
   readonly commands: readonly CommandHelp[];
   /**
@@ -32,4 +71,8 @@ export interface RedisGateway {
    * off the JavaScript heap.
    */
   run(request: GatewayRequest): Promise<Buffer>;
+  /** Throws `BAD_REQUEST` unless each operation is a non-blocking write to named keys. */
+  prepareOperations(operations: readonly CommitOperation[], reservation: Reservation): PreparedOperations;
+  /** Prepares to wait for data for a blocking command, without running it. Throws `BAD_REQUEST` or `PERMISSION_DENIED`. */
+  prepareWait(request: WaitRequest): CommandWait;
 }

@@ -49,6 +49,11 @@ export function toPropertyName(key: Uint8Array): string {
   return text;
 }
 
+/** Quotes a key for an error message. */
+export function quoteKey(key: Uint8Array): string {
+  return JSON.stringify(Buffer.from(key).toString());
+}
+
 /** Decodes padded standard base64. If the text is invalid, throws a `BAD_REQUEST` error that names `field`. */
 export function decodeBase64(text: string, field: string): Uint8Array {
   if (text.length % 4 !== 0 || !base64Pattern.test(text)) {

@@ -1,7 +1,22 @@
 /** Validates the Redis commands in a JSON body, and converts their arguments to bytes. Yields to the event loop on long lists. */
 
+import * as z from 'zod';
+
 import { clientLimits } from '../../client-limits.ts';
 import { TimeSlices } from '../../operations/time-slices.ts';
+import { decodeBase64 } from '../../values/json-key.ts';
+
+/** A command in a body that is validated by its schema. Numbers must be safe integers, since the JSON parser may have rounded others. */
+export const commandSchema = z
+  .array(z.union([z.string(), z.int(), z.strictObject({ base64: z.string() })]))
+  .min(1);
+
+/** Converts a command of `commandSchema` to bytes. Throws a `BAD_REQUEST` that names `field`. */
+export function toCommandArgs(command: z.infer<typeof commandSchema>, field: string): readonly Buffer[] {
+  return command.map((arg) =>
+    typeof arg === 'object' ? Buffer.from(decodeBase64(arg.base64, field)) : Buffer.from(String(arg)),
+  );
+}
 
 /** The arguments of a command, or an error message if the command is invalid. */
 export type ParsedCommand = readonly Buffer[] | string;

@@ -20,6 +20,11 @@ export interface ErrorDetails {
   readonly timed_out?: boolean;
   /** The replicas that did not respond to a write. */
   readonly silent?: readonly string[];
+  /** The key whose condition or operation has aborted a transaction. */
+  readonly key?: string;
+  readonly key_base64?: string;
+  /** The error code of that operation, such as `WRONGTYPE`. */
+  readonly operation_code?: string;
 }
 
 export interface ErrorReply {

@@ -1,5 +1,5 @@
 /**
- * `GET /keys`: lists the keys of the cluster, a page at a time, in hash order.
+ * `GET /keys`: lists the keys of the cluster, a page at a time, in hash order. With `order`, see `ordered-listing.ts`.
  *
  * Like a read, a page needs R replicas of each partition that it covers. Its `cursor` is the token at which the next page
  * begins. The keys of a key group share a token, so if a page ends inside a group, the cursor also holds the last listed key. A cursor
@@ -20,6 +20,7 @@ import type { KeyEntry, ScanPosition } from '../../../replica/requests/api/reque
 import { toKeyFields } from '../../values/json-key.ts';
 import { percentDecode } from '../kv/key-path.ts';
 import { json, route, type Route } from '../route.ts';
+import { isOrderedListing, listInOrder } from './ordered-listing.ts';
 
 interface KeysQuery {
   readonly from: ScanPosition;
@@ -28,7 +29,9 @@ interface KeysQuery {
 }
 
 export function keysRoute(node: NodeApi): Route {
-  return route('GET /keys', 'user', async ({ query, exchange: { user } }) => {
+  return route('GET /keys', 'user', async ({ query, exchange }) => {
+    if (isOrderedListing(query)) return await listInOrder(node, query, exchange);
+    const { user } = exchange;
     const { from, limit, prefix } = parseKeysQuery(query);
     const nowMs = node.wallNow();
     const isVisible = ({ key, fingerprint }: KeyEntry): boolean =>
@@ -87,7 +90,7 @@ function parseKeysQuery(query: string): KeysQuery {
     } else {
       throw badRequest(
         `invalid query parameter "${part.slice(0, 64)}"; ` +
-          `the valid parameters are prefix, limit (1 to ${clientLimits.keysPageMax}) and cursor (from the previous page)`,
+          `the valid parameters are prefix, limit (1 to ${clientLimits.keysPageMax}) and cursor (from the previous page); start and end need order=asc or order=desc`,
       );
     }
   }

@@ -3,6 +3,9 @@
  *
  *   {"changes":[{"key":"{shop}stock","value":"11","if_match":"1797…"},{"key":"{shop}cart","delete":true}]}
  *
+ * `operations` are additions and Redis commands, which commit with the changes (redis/transactions/commit-operations.ts). Older releases
+ * refuse the unknown field, also in a forwarded request, so no node commits the changes without them.
+ *
  * Replies and retries work as for a conditional write (`atomic-writes.ts`). All keys get the same version.
  */
 
@@ -12,19 +15,31 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
-import type { NodeApi } from '../../../replica/node-api.ts';
-import type { Mutation, CurrentValue, KeyMutation } from '../../../replica/requests/api/update-request.ts';
+import type {
+  Mutation,
+  CurrentValue,
+  KeyMutation,
+  MultiKeyDecision,
+  UpdateInput,
+} from '../../../replica/requests/api/update-request.ts';
 import type { User } from '../../access/users.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
+import type { CommitOperation, PreparedOperations, RedisGateway } from '../../operations/redis-gateway.ts';
+import { commandSchema, toCommandArgs } from '../commands/command-arguments.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { runAtomicUpdate, parseRetryOf, type UpdateClient } from '../kv/atomic-writes.ts';
 import { validateInput, integerSchema } from '../validate-input.ts';
 import { parseEntityTags, formatEntityTag } from '../kv/entity-tag.ts';
-import { toErrorReply } from '../connection/error-reply.ts';
+import { toErrorReply, type ErrorReply } from '../connection/error-reply.ts';
 import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
-import { forwardToHome } from '../kv/home-exchange.ts';
-import type { KeyRequestContext } from '../kv/key-request-context.ts';
-import { decodeBase64, parseKeyFields } from '../../values/json-key.ts';
+import { forwardToHome, type ForwardedContext } from '../kv/home-exchange.ts';
+import {
+  decodeBase64,
+  keyFieldsSchema,
+  parseKeyFields,
+  quoteKey,
+  toKeyFields,
+} from '../../values/json-key.ts';
 import { checkWriteHeaders, versionHeaders } from '../kv/key-headers.ts';
 import { validateExpiry } from '../kv/request-options.ts';
 import { findWorkerForKeys, tryForwardToWorker } from '../kv/worker-exchange.ts';
@@ -44,10 +59,23 @@ const changeSchema = z.strictObject({
   if_match: z.string().exactOptional(),
   if_absent: z.literal(true).exactOptional(),
 });
-const bodySchema = z.strictObject({ changes: z.array(changeSchema).min(1).max(keysMax) });
+const operationSchema = z.union([
+  z.strictObject({ ...keyFieldsSchema, add: z.union([z.int(), z.string().regex(/^-?\d+$/)]) }),
+  z.strictObject({ command: commandSchema }),
+]);
+const bodySchema = z.strictObject({
+  changes: z.array(changeSchema).max(keysMax),
+  operations: z.array(operationSchema).max(keysMax).exactOptional(),
+});
 type ChangeFields = z.infer<typeof changeSchema>;
+type Body = z.infer<typeof bodySchema>;
 
-type TransactionExchange = UpdateClient & Pick<KeyRequestContext, 'requestHeaders' | 'send'>;
+type TransactionExchange = UpdateClient & Pick<ForwardedContext, 'requestHeaders' | 'send' | 'reservation'>;
+
+export interface TransactionServices {
+  readonly store: NodeAccess;
+  readonly redis: RedisGateway | undefined;
+}
 
 const target = { path: '/keys', query: '' };
 const noBytes = new Uint8Array(0);
@@ -59,32 +87,45 @@ interface KeyUpdate extends KeyMutation {
   readonly ttlMs: number | undefined;
 }
 
-export function transactionRoute(store: NodeAccess, valueBytesMax: number): Route {
-  const { node } = store;
+interface Transaction {
+  readonly updates: readonly KeyUpdate[];
+  readonly operations: PreparedOperations | undefined;
+  /** The keys of `updates` in their order, followed by the other keys of `operations`. */
+  readonly keys: readonly Uint8Array[];
+}
+
+type TransactionResult =
+  | { readonly kind: 'aborted'; readonly error: ErrorReply }
+  | {
+      readonly kind: 'applied';
+      readonly mutations: readonly KeyMutation[];
+      readonly onCommitted: (() => void) | undefined;
+    };
+
+export function transactionRoute(options: TransactionServices & { readonly valueBytesMax: number }): Route {
+  const { store, valueBytesMax } = options;
   return routeWithBody(
     'POST /keys',
     'user',
     bodySchema,
-    async ({ body: { changes }, exchange }) => {
-      const updates = parseUpdates(node, exchange, changes);
-      checkPermissions(exchange.user, updates);
-      const region = findRemoteHome(
-        node,
-        updates.map(({ key }) => key),
-      );
+    async ({ body, exchange }) => {
+      const transaction = parseTransaction(options, exchange, body);
+      const { updates, keys } = transaction;
+      checkPermissions(exchange.user, transaction);
+      const region = findRemoteHome(store.node, keys);
       if (region === undefined) {
-        if (!(await tryOtherWorker(store, exchange, updates, changes)))
-          await runTransaction(store, exchange, updates);
+        if (!(await tryOtherWorker(store, exchange, keys, body)))
+          await runTransaction(store, exchange, transaction);
       } else {
-        const updatedKeys = updates.map(({ key, mutation: { kind } }) => ({
+        const changes = keys.map((key, index) => ({
           key,
-          isDeleted: kind === 'delete',
+          isDeleted: updates[index]?.mutation.kind === 'delete',
         }));
         await forwardToHome(store, exchange, {
           region,
           target,
-          changes: updatedKeys,
-          body: Buffer.from(JSON.stringify({ changes })),
+          changes,
+          body: Buffer.from(JSON.stringify(body)),
         });
       }
       return undefined;
@@ -97,71 +138,126 @@ export function transactionRoute(store: NodeAccess, valueBytesMax: number): Rout
 async function tryOtherWorker(
   store: NodeAccess,
   exchange: Parameters<typeof tryForwardToWorker>[1],
-  updates: readonly KeyUpdate[],
-  changes: readonly ChangeFields[],
+  keys: readonly Uint8Array[],
+  body: Body,
 ): Promise<boolean> {
   if (store.node.workers === undefined) return false;
-  const json = Buffer.from(JSON.stringify({ changes }));
-  const worker = findWorkerForKeys(
-    store.node,
-    updates.map(({ key }) => key),
-    json.length,
-  );
+  const json = Buffer.from(JSON.stringify(body));
+  const worker = findWorkerForKeys(store.node, keys, json.length);
   return worker !== undefined && (await tryForwardToWorker(store, exchange, { worker, target, body: json }));
 }
 
 /** Serves a `POST /keys` that another region or worker has forwarded. Never rejects. */
 export async function serveForwardedTransaction(
-  store: NodeAccess,
-  exchange: KeyRequestContext,
+  services: TransactionServices,
+  exchange: ForwardedContext,
 ): Promise<void> {
   try {
-    const { changes } = validateInput(
+    const body = validateInput(
       bodySchema,
       JSON.parse(Buffer.from(exchange.bufferedBody ?? noBytes).toString()),
     );
-    await runTransaction(store, exchange, parseUpdates(store.node, exchange, changes));
+    const transaction = parseTransaction(services, exchange, body);
+    await runTransaction(services.store, exchange, transaction, (mutations) => {
+      const effects = new Map(mutations.map(({ key, mutation }) => [toName(key), mutation.kind]));
+      exchange.effects = transaction.keys.map((key) => effects.get(toName(key)) ?? 'keep');
+    });
   } catch (error) {
     exchange.refuse(toErrorReply(error));
   }
 }
 
-/** Validates the request and converts its changes to updates. Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
-function parseUpdates(
-  node: NodeApi,
+/** Validates the request. Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
+function parseTransaction(
+  { store: { node }, redis }: TransactionServices,
   exchange: TransactionExchange,
-  changes: readonly ChangeFields[],
-): readonly KeyUpdate[] {
+  { changes, operations: operationFields = [] }: Body,
+): Transaction {
   checkWriteHeaders(exchange.requestHeaders);
+  if (changes.length + operationFields.length === 0)
+    throw badRequest('changes: must have an item count >= 1');
   const updates = changes.map((fields, index) => parseUpdate(fields, `changes.${index}.`, node.wallNow()));
-  const distinctKeys = new Set(updates.map(({ key }) => keyToString(keyBytes(key))));
-  if (distinctKeys.size < updates.length) throw badRequest('a key appears twice in the transaction');
-  return updates;
+  const updatesByName = new Map(updates.map((update) => [toName(update.key), update]));
+  if (updatesByName.size < updates.length) throw badRequest('a key appears twice in the transaction');
+  const keys = updates.map(({ key }) => key);
+  if (operationFields.length === 0) return { updates, operations: undefined, keys };
+  if (redis === undefined) throw badRequest('operations: this node does not run Redis commands');
+  const operations = redis.prepareOperations(operationFields.map(parseOperation), exchange.reservation);
+  for (const key of operations.keys) {
+    const update = updatesByName.get(toName(key));
+    if (update === undefined) keys.push(key);
+    else if (update.mutation.kind !== 'keep')
+      throw badRequest(
+        `the transaction sets or deletes ${quoteKey(key)}, so it cannot also add to that key or run a command on it`,
+      );
+  }
+  if (keys.length > keysMax) throw badRequest(`a transaction may use at most ${keysMax} keys`);
+  return { updates, operations, keys };
 }
 
+function parseOperation(fields: z.infer<typeof operationSchema>, index: number): CommitOperation {
+  return 'command' in fields
+    ? { kind: 'command', args: toCommandArgs(fields.command, `operations.${index}.command`) }
+    : { kind: 'add', key: parseKeyFields(fields, `operations.${index}.`), amount: String(fields.add) };
+}
+
+function toName(key: Uint8Array): string {
+  return keyToString(keyBytes(key));
+}
+
+/** Runs the transaction and replies. If it commits, `onApplied` is called before the reply. */
 async function runTransaction(
   store: NodeAccess,
   exchange: TransactionExchange,
-  updates: readonly KeyUpdate[],
+  transaction: Transaction,
+  onApplied?: (mutations: readonly KeyMutation[]) => void,
 ): Promise<void> {
+  const { keys } = transaction;
   const outcome = await runAtomicUpdate(store, exchange, {
-    key: updates[0]?.key ?? noBytes,
-    keys: updates.map(({ key }) => key),
+    key: keys[0] ?? noBytes,
+    keys,
     retryOf: parseRetryOf(exchange.requestHeaders),
-    decide: (current, time) => {
-      const unmetUpdate = updates.find(({ key, meetsCondition }) => !meetsCondition(current(key)));
-      return {
-        mutations: unmetUpdate === undefined ? updates.map((update) => withExpiry(update, time)) : [],
-        result: unmetUpdate?.key,
-      };
-    },
+    decide: (current, time) => decideTransaction(transaction, current, time),
   });
   if (outcome === undefined) return;
   if (outcome.kind === 'repeated') return exchange.send(204, ['ETag', formatEntityTag(outcome.attempt)]);
-  if (outcome.result === undefined) return exchange.send(204, versionHeaders(outcome.dot, outcome));
-  const quotedKey = JSON.stringify(Buffer.from(outcome.result).toString());
-  const message = `the condition on key ${quotedKey} does not hold, so nothing was changed`;
-  exchange.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
+  const { result } = outcome;
+  if (result.kind === 'aborted') return exchange.sendError(result.error);
+  result.onCommitted?.();
+  onApplied?.(result.mutations);
+  exchange.send(204, versionHeaders(outcome.dot, outcome));
+}
+
+function decideTransaction(
+  { updates, operations }: Transaction,
+  current: UpdateInput,
+  time: TimeBounds,
+): MultiKeyDecision<TransactionResult> | 'unfinished' {
+  const unmetUpdate = updates.find(({ key, meetsCondition }) => !meetsCondition(current(key)));
+  if (unmetUpdate !== undefined) {
+    const message = `the condition on key ${quoteKey(unmetUpdate.key)} does not hold, so nothing was changed`;
+    return abort(unmetUpdate.key, { code: 'CONDITION_FAILED', message });
+  }
+  const computed = operations?.decide(current, time);
+  if (computed === 'unfinished') return computed;
+  if (computed?.kind === 'failed') {
+    const { key, error } = computed;
+    const message = `the operation on key ${quoteKey(key)} failed, so nothing was changed: ${error}`;
+    return abort(key, {
+      code: 'BAD_REQUEST',
+      message,
+      details: { operation_code: error.split(' ', 1)[0] ?? '' },
+    });
+  }
+  // A key that is only checked may also be the key of an operation, and each key may have only one mutation.
+  const writes = updates.filter(({ mutation }) => mutation.kind !== 'keep');
+  const mutations = [...writes.map((update) => withExpiry(update, time)), ...(computed?.mutations ?? [])];
+  return { mutations, result: { kind: 'applied', mutations, onCommitted: computed?.onCommitted } };
+}
+
+function abort(key: Uint8Array, error: ErrorReply): MultiKeyDecision<TransactionResult> {
+  const details = { outcome: 'not-applied', ...toKeyFields(key), ...error.details } as const;
+  return { mutations: [], result: { kind: 'aborted', error: { ...error, details } } };
 }
 
 function withExpiry({ key, mutation, ttlMs }: KeyUpdate, time: TimeBounds): KeyMutation {
@@ -169,14 +265,17 @@ function withExpiry({ key, mutation, ttlMs }: KeyUpdate, time: TimeBounds): KeyM
   return { key, mutation: { ...mutation, expiresAtMs: ttlStartMs(time) + ttlMs } };
 }
 
-function checkPermissions(user: User | undefined, updates: readonly KeyUpdate[]): void {
+function checkPermissions(user: User | undefined, { updates, operations }: Transaction): void {
   const isPermitted = ({ key, mutation: { kind }, hasCondition }: KeyUpdate): boolean =>
     (kind === 'keep' || user?.mayWrite(key) !== false) &&
     ((kind !== 'keep' && !hasCondition) || user?.mayRead(key) !== false);
-  if (!updates.every(isPermitted))
+  const deniedKey =
+    updates.find((update) => !isPermitted(update))?.key ??
+    operations?.keys.find((key) => user?.mayWrite(key) === false);
+  if (deniedKey !== undefined)
     throw new StoreError(
       'PERMISSION_DENIED',
-      'this user lacks read or write permission for one or more of these keys',
+      `this user lacks read or write permission for the key ${quoteKey(deniedKey)}`,
     );
 }
 

@@ -95,7 +95,8 @@ test('a failed forwarded write reports whether it may have been applied', async 
   assert.equal(outcome, 'unknown', 'nobody understands the answer');
   way.cannedReply = { kind: 'unknown', message: 'lost' };
   assert.deepEqual(await put({}), [503, 'QUORUM_NOT_MET', 'unknown', undefined]);
-  assert.deepEqual(await put({ 'X-Retry-Of': retryOf }), [503, 'QUORUM_NOT_MET', 'unknown', retryOf]);
+  // This attempt may have been applied under an id that nobody knows, so the reply must not invite a retry.
+  assert.deepEqual(await put({ 'X-Retry-Of': retryOf }), [503, 'QUORUM_NOT_MET', 'unknown', undefined]);
 });
 
 test('a request from another region is not forwarded again', async (t) => {

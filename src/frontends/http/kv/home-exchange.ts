@@ -11,6 +11,7 @@ import type {
   ForwardOutcome,
   ForwardHandler,
 } from '../../../replica/peers/forwarded-requests.ts';
+import type { Mutation } from '../../../replica/requests/api/update-request.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import { findRemoteHome, encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
@@ -42,6 +43,13 @@ interface ReplyHead {
   readonly headers: OutgoingHttpHeader[];
   /** An error reply in structured form, with its extra headers. Older releases neither send nor read this field. */
   readonly failure?: Failure | undefined;
+  /** See `ForwardedContext`. Older releases neither send nor read this field. */
+  readonly effects?: ForwardedContext['effects'];
+}
+
+export interface ForwardedContext extends KeyRequestContext {
+  /** What a transaction did to each of its keys. The handler sets it before it replies, so that the sender waits for exactly these writes. */
+  effects?: readonly Mutation['kind'][] | undefined;
 }
 
 interface Failure {
@@ -99,9 +107,15 @@ export async function forwardToHome(
     content: encodeRequest(exchange, target, body),
   });
   if (result.kind === 'answered' && exchange.method !== 'GET' && exchange.method !== 'HEAD') {
-    const { headers } = decodeForwarded<ReplyHead>(result.content).header;
+    const { headers, effects = [] } = decodeForwarded<ReplyHead>(result.content).header;
     const dot = parseLatestEntityTag(String(headers[headers.indexOf('ETag') + 1]));
-    const writtenKeys = dot === undefined ? [] : writes.map((write) => ({ ...write, dot }));
+    const writtenKeys = writes
+      .map((write, index) => ({
+        key: write.key,
+        dot,
+        isDeleted: write.isDeleted || effects[index] === 'delete',
+      }))
+      .filter((_, index) => dot !== undefined && effects[index] !== 'keep');
     await waitUntilVisible({ node, after }, writtenKeys);
   }
   relayReply(exchange, result);
@@ -131,15 +145,13 @@ export function relayReply(exchange: ForwardableRequest, result: ForwardOutcome)
     }
     case 'refused':
       return refuseNotApplied(exchange, result);
-    case 'unknown': {
-      const { 'x-retry-of': retryOf } = exchange.requestHeaders;
-      const error: ErrorReply = {
+    case 'unknown':
+      // The id of this attempt was lost with its reply. With the `X-Retry-Of` of earlier attempts alone, a retry could apply it twice.
+      return exchange.refuse({
         code: 'QUORUM_NOT_MET',
         message: result.message,
         details: { outcome: 'unknown' },
-      };
-      return exchange.refuse(error, retryOf === undefined ? [] : ['X-Retry-Of', String(retryOf)]);
-    }
+      });
   }
 }
 
@@ -147,7 +159,7 @@ export function relayReply(exchange: ForwardableRequest, result: ForwardOutcome)
 export function serveForwardedRequests(
   node: NodeApi,
   budget: ReplyBudget,
-  handler: (exchange: KeyRequestContext, target: RequestTarget) => void,
+  handler: (exchange: ForwardedContext, target: RequestTarget) => void,
 ): void {
   const serve: ForwardHandler = (content, client) => {
     const { header, parts } = decodeForwarded<RequestHead>(content);
@@ -163,7 +175,8 @@ export function serveForwardedRequests(
 }
 
 /** A request forwarded from another region or worker. Neither its body nor its reply is streamed. */
-class ForwardedExchange implements KeyRequestContext {
+class ForwardedExchange implements ForwardedContext {
+  effects: ForwardedContext['effects'];
   readonly method: string;
   readonly requestHeaders: IncomingHttpHeaders;
   readonly bufferedBody: Uint8Array;
@@ -203,7 +216,7 @@ class ForwardedExchange implements KeyRequestContext {
 
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = noBody): void {
     const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-    const header: ReplyHead = { status, headers, failure: this.#failure };
+    const header: ReplyHead = { status, headers, failure: this.#failure, effects: this.effects };
     this.reservation.account.close();
     this.#resolve(encodeForwarded({ header, parts: [bytes] }));
   }

@@ -7,7 +7,12 @@ import { routeDescriptions } from './route-descriptions.ts';
 
 test('every route is in the document, with its summary, body and response', async (t) => {
   const { request, frontend } = await startHarness(t, {
-    redis: { commands: [], run: () => Promise.resolve(Buffer.alloc(0)) },
+    redis: {
+      commands: [],
+      prepareOperations: () => assert.fail(),
+      prepareWait: () => assert.fail(),
+      run: () => Promise.resolve(Buffer.alloc(0)),
+    },
   });
   const { headers, body } = await request('GET', '/openapi.json');
   assert.match(headers['content-type'] ?? '', /^application\/json/);

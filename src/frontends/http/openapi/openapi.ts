@@ -96,6 +96,9 @@ const errorSchema = z.looseObject({
   required: z.int().optional(),
   timed_out: z.boolean().optional(),
   silent: z.array(z.string()).optional().describe('the replicas that did not respond to the write'),
+  key: z.string().optional().describe('the key whose condition or operation aborted a transaction'),
+  key_base64: z.string().optional(),
+  operation_code: z.string().optional().describe('the error code of that operation, such as WRONGTYPE'),
 });
 
 function buildOperation(

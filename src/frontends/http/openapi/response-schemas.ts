@@ -106,8 +106,25 @@ export type PlanPage = z.infer<typeof planSchema>;
 export const versionSchema = z.object({ version: z.number() });
 export const levelSchema = z.object({ level: z.number() });
 
+/** Only an ordered listing has these fields. */
+const listedValueSchema = z
+  .object({
+    value: z.string(),
+    value_base64: z.string(),
+    content_type: z.string(),
+    stored_type: z.string(),
+    etag: z.string(),
+    expires_at: z.int(),
+  })
+  .partial();
+
 export const keysSchema = z.object({
-  keys: z.array(z.union([z.object({ key: z.string() }), z.object({ key_base64: z.string() })])),
+  keys: z.array(
+    z.union([
+      listedValueSchema.extend({ key: z.string() }),
+      listedValueSchema.extend({ key_base64: z.string() }),
+    ]),
+  ),
   cursor: z.string().nullable(),
   /** Set if the user's permissions may hide some keys from the listing. */
   partial: z.literal(true).optional(),

@@ -158,11 +158,18 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'GET /spare': { summary: 'Whether the cluster can tolerate stopping this node now.', isProbe: true },
   'GET /metrics': { summary: 'Metrics for Prometheus.', response: 'text/plain' },
   'GET /keys': {
-    summary: 'Lists keys one page at a time, in no particular order.',
+    summary:
+      'Lists keys one page at a time: in no particular order, or sorted and with their values within one key group.',
     query: z.object({
       prefix: optionalString,
       limit: optionalInt,
       cursor: optionalString.describe('the cursor returned with the previous page'),
+      order: z
+        .enum(['asc', 'desc'])
+        .optional()
+        .describe('list in byte order, with values; the prefix must be within one key group'),
+      start: optionalString.describe('with order: omit the keys that are less than this key'),
+      end: optionalString.describe('with order: omit this key and all greater keys'),
     }),
   },
   'POST /keys': {
@@ -199,6 +206,10 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'POST /commands': {
     summary: 'Runs Redis commands.',
     response: z.object({ replies: z.array(z.unknown()) }),
+  },
+  'POST /commands/wait': {
+    summary: 'Sends an event when a blocking Redis command would find data. Does not run the command.',
+    response: eventStreamType,
   },
   'GET /commands': { summary: 'The supported Redis commands.' },
   'GET /ring': { summary: 'The replica addresses of each partition, for client-side routing.' },

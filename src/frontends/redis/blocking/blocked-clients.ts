@@ -184,6 +184,12 @@ class WaiterQueue {
     return this.check();
   }
 
+  /** Like `recheckAll`, but if the last read has failed, all clients get its error. */
+  recheckOrFail(): void {
+    if (this.failure === undefined) void this.recheckAll();
+    else this.#retryOrFail(this.failure, false);
+  }
+
   /**
    * Reads the key and serves every client for which the key has data. Resolves once a read that started after this call has been fully
    * processed.
@@ -447,6 +453,11 @@ export class BlockedClients {
       if (session.isDisconnected) waiter.onDisconnect();
       else void this.#wait(waiter);
     });
+  }
+
+  /** Checks all keys again, and unblocks the clients whose keys cannot be read. */
+  recheckOrFail(): void {
+    for (const queue of this.#queues.values()) queue.recheckOrFail();
   }
 
   async #wait(waiter: Waiter): Promise<void> {
