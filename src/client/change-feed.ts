@@ -9,7 +9,7 @@ import { readEvents } from './event-stream.ts';
 import type { ClientSession } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { StoreError } from './store-error.ts';
-import { decodeBase64 } from './stored-siblings.ts';
+import { decodeBase64 } from './value-encoding.ts';
 import { buildWatchRequests, type WatchTarget } from './watch-request.ts';
 
 interface Subscriber {

@@ -436,7 +436,7 @@ describe('failover', () => {
           },
         });
         const { code, message: told } = await captureFailure(db.get('k'));
-        assert.deepEqual([code, told], ['QUORUM_NOT_MET', message]);
+        assert.deepEqual([code, told], ['QUORUM_NOT_MET', `${message} (key "k")`]);
       }
     }
     // An unknown outcome stays unknown while the other nodes are down.
@@ -533,7 +533,7 @@ describe('failover', () => {
     const error = await captureFailure(db.put('k', 'v'));
     assert.deepEqual(
       [error.code, error.message, error.outcome],
-      ['VALUE_TOO_LARGE', 'too large', 'not-applied'],
+      ['VALUE_TOO_LARGE', 'too large (key "k")', 'not-applied'],
     );
     assert.equal(seen.length, 1);
   });

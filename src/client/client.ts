@@ -12,11 +12,14 @@
  * later write.
  */
 
+import { runBlockingCommand } from './blocking-command.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { ExactNumbers } from './exact-numbers.ts';
 import { parseReadResponse, isMissing, parseVersion, type Found, type Key, type Sum } from './read-result.ts';
 import { ClientSession, type ClientResponse } from './failover.ts';
-import { withLock, type Held, type LockKeyAccess, type LockOptions } from './lock.ts';
+import { withLock, type Held, type LockOptions } from './lock.ts';
+import { createLockKeyAccess } from './lock-key.ts';
+import { listPage, scanKeys, type ListPage } from './listing.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
 import { mapSettled, type KeyOutcome } from './bulk.ts';
@@ -28,6 +31,7 @@ import {
   type ConnectOptions,
   type DeleteOptions,
   type LimitOptions,
+  type ListOptions,
   type MergeOptions,
   type OnceOptions,
   type ReadOptions,
@@ -49,10 +53,9 @@ import {
 } from './stored-value.ts';
 import { isolatesRequests } from './runtime.ts';
 import type { Siblings, Written } from './results.ts';
-import { createRedirectError, StoreError } from './store-error.ts';
+import { createRedirectError, namingKey, StoreError, withKey } from './store-error.ts';
 import { openSubscription, type Message, type SubscribeOptions, type Subscription } from './subscription.ts';
 import {
-  decodeBase64,
   diagnoseMergeFailure,
   equalsStored,
   parseSiblings,
@@ -87,6 +90,7 @@ export type {
   ConnectOptions,
   DeleteOptions,
   LimitOptions,
+  ListOptions,
   MergeOptions,
   OnceOptions,
   ReadOptions,
@@ -97,6 +101,7 @@ export type {
   WriteOptions,
 } from './options.ts';
 export type { Found, Key, Sum } from './read-result.ts';
+export type { ListEntry, ListPage } from './listing.ts';
 export type { Limited } from './rate-limit.ts';
 export type { CommandArgument, CommandReply } from './redis-command.ts';
 export type { Sibling, Siblings, Written } from './results.ts';
@@ -112,6 +117,9 @@ export type WriteOutcome = KeyOutcome<Key, Written>;
 
 /** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
+
+/** Updates that queue in this process never conflict, so no node would see their hot key. Reads report a queue of at least this length. */
+const reportedQueueLengthMin = 8;
 
 /** Creates a client for the cluster of the given nodes. One address is enough; with several, the client fails over when a node is down. */
 export function connect(nodes: string | readonly string[], options: ConnectOptions = {}): Client {
@@ -139,7 +147,8 @@ export class Client {
   async get(key: Key, options: ReadOptions = {}): Promise<Found<unknown> | undefined> {
     checkOptions('get', options);
     const { r, as } = options;
-    return parseReadResponse(await this.#request({ method: 'GET', key, options, query: { r } }), as);
+    const response = await this.#request({ method: 'GET', key, options, query: { r } });
+    return namingKey(key, () => parseReadResponse(response, as));
   }
 
   /**
@@ -198,11 +207,12 @@ export class Client {
   async siblings<Value = unknown>(key: Key, options: ReadOptions = {}): Promise<Siblings<Value>> {
     checkOptions('siblings', options);
     const { r, as } = options;
-    const stored = parseSiblings(await this.#request({ method: 'GET', key, options, query: { r } }));
+    const response = await this.#request({ method: 'GET', key, options, query: { r } });
+    const stored = namingKey(key, () => parseSiblings(response));
     const siblings = stored.siblings.map((sibling) => {
       const { version } = sibling;
       return {
-        value: decodeValue(sibling, as) as Value,
+        value: namingKey(key, () => decodeValue(sibling, as)) as Value,
         version,
         writtenAtMs: parseVersionTimestampMs(version),
       };
@@ -327,9 +337,11 @@ export class Client {
     return await retryOnConflict(this.#session, [key], options, async (remainingOptions) => {
       const current = await this.#readForUpdate(key, remainingOptions());
       const numbers = new ExactNumbers();
-      const previous = current && decodeForUpdate(current.stored, options.as, numbers);
+      const previous = current && namingKey(key, () => decodeForUpdate(current.stored, options.as, numbers));
       const value: Value = await change(previous as Value | undefined);
-      const encodedValue = encodeReplacement(value, current?.stored, options, { numbers });
+      const encodedValue = namingKey(key, () =>
+        encodeReplacement(value, current?.stored, options, { numbers }),
+      );
       const condition = current === undefined ? { ifAbsent: true } : { ifVersion: current.version };
       return async () => {
         const { version } = await this.#write(key, encodedValue, { ...condition, ...remainingOptions() });
@@ -400,9 +412,9 @@ export class Client {
       const result = await change(transaction);
       return async () => {
         if (transaction.canSkipCommit) return result;
-        const { commitBody: body, isIdempotent } = transaction;
+        const { commitBody: body, routingKey: key, isIdempotent } = transaction;
         const headers = { 'Content-Type': 'application/json' };
-        const request = { method: 'POST', path: '/keys', key: uniqueKeys[0], headers, body, isIdempotent };
+        const request = { method: 'POST', path: '/keys', key, headers, body, isIdempotent };
         const { status } = await this.#session.send({ ...request, ...remainingOptions() });
         if (status !== 204) throw createRedirectError(status);
         return result;
@@ -433,8 +445,10 @@ export class Client {
   }
 
   async #readForUpdate(key: Key, options: RequestOptions): Promise<KeyRead['current']> {
-    const response = await this.#request({ method: 'GET', key, options, query: {} });
-    return isMissing(response)
+    const queueLength = this.#session.updateQueues.lengthOf(encodeKey(key));
+    const headers = queueLength < reportedQueueLengthMin ? {} : { 'X-Queued-Updates': String(queueLength) };
+    const response = await this.#request({ method: 'GET', key, options, headers, query: {} });
+    return namingKey(key, () => isMissing(response))
       ? undefined
       : { stored: parseStoredValue(response), version: parseVersion(response).version };
   }
@@ -449,7 +463,11 @@ export class Client {
     options: LockOptions = {},
   ): Promise<Result> {
     checkOptions('lock', options);
-    return await withLock({ key: this.#lockKeyAccess(key), session: this.#session }, work, options);
+    return await withLock(
+      { access: createLockKeyAccess(this.#session, key), session: this.#session },
+      work,
+      options,
+    );
   }
 
   /** Like `lock`, but does not wait: returns undefined if another client holds the lock. */
@@ -502,7 +520,7 @@ export class Client {
 
   /**
    * Runs a Redis command, such as `command('ZINCRBY', 'board', 1, 'ada')`, and returns its reply. Options go
-   * last. An error reply rejects with a `StoreError` whose `code` is the reply's first word.
+   * last. An error reply rejects with a `StoreError` whose `code` is the reply's first word. A blocking command waits only with `block`.
    */
   command<Reply = CommandReply>(name: string, ...args: readonly CommandArgument[]): Promise<Reply>;
   command<Reply = CommandReply>(
@@ -512,32 +530,7 @@ export class Client {
   async command(name: string, ...args: readonly unknown[]): Promise<CommandReply> {
     const [command, options] = splitOptions([name, ...args]);
     checkOptions('command', options);
-    return await runCommand(this.#session, command, options);
-  }
-
-  #lockKeyAccess(key: Key): LockKeyAccess {
-    return {
-      read: async (requestOptions) => {
-        const current = await this.get(key, { ...requestOptions, as: 'bytes' });
-        return current && { holderId: new TextDecoder().decode(current.value), version: current.version };
-      },
-      write: async (holderId, { ifVersion, ttlMs, ...requestOptions }) => {
-        const condition =
-          ifVersion === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifVersion}"` };
-        const headers = { 'Content-Type': 'text/plain; charset=utf-8', ...condition };
-        const response = await this.#request({
-          method: 'PUT',
-          key,
-          options: requestOptions,
-          headers,
-          body: holderId,
-          query: { ttl: ttlMs },
-          isIdempotent: true,
-        });
-        return parseVersion(response).version;
-      },
-      remove: (version, requestOptions) => this.delete(key, { ...requestOptions, ifVersion: version }),
-    };
+    return await (options.block === true ? runBlockingCommand : runCommand)(this.#session, command, options);
   }
 
   /**
@@ -567,9 +560,11 @@ export class Client {
     const { r, as, ttlMs, contentType } = options;
     const deadline = this.#session.deadlineAfter(options.timeoutMs);
     const response = await this.#request({ method: 'GET', key, options, query: { r } });
-    const { siblings, context } = parseSiblings(response);
+    const { siblings, context } = namingKey(key, () => parseSiblings(response));
     const numbers = new ExactNumbers();
-    const value = await merge(siblings.map((sibling) => decodeForUpdate(sibling, as, numbers) as Value));
+    const value = await merge(
+      namingKey(key, () => siblings.map((sibling) => decodeForUpdate(sibling, as, numbers) as Value)),
+    );
     const writeOptions = {
       ...options,
       context,
@@ -581,10 +576,12 @@ export class Client {
     }
     const [firstSibling, ...otherSiblings] = siblings;
     const hasExplicitOptions = ttlMs !== undefined || contentType !== undefined;
-    const encodedValue = encodeReplacement(value, findLastToExpire(siblings), options, {
-      numbers,
-      isMerged: otherSiblings.length > 0,
-    });
+    const encodedValue = namingKey(key, () =>
+      encodeReplacement(value, findLastToExpire(siblings), options, {
+        numbers,
+        isMerged: otherSiblings.length > 0,
+      }),
+    );
     if (
       firstSibling !== undefined &&
       otherSiblings.length === 0 &&
@@ -618,16 +615,16 @@ export class Client {
    */
   async *keys(options: RequestOptions & { readonly prefix?: Key } = {}): AsyncGenerator<Key, void> {
     checkOptions('keys', options);
-    const { prefix, signal, timeoutMs } = options;
-    const prefixQuery = prefix === undefined ? '' : `prefix=${encodeKey(prefix)}`;
-    let cursor: string | null = '0000000000000000';
-    while (cursor !== null) {
-      const path = `/keys?cursor=${cursor}&${prefixQuery}`;
-      const response = await this.#session.send({ method: 'GET', path, signal, timeoutMs });
-      const page = decodeValue(response, 'json') as KeysPage;
-      for (const { key, key_base64: encoded = '' } of page.keys) yield key ?? decodeBase64(encoded);
-      cursor = page.cursor;
-    }
+    yield* scanKeys(this.#session, options);
+  }
+
+  /**
+   * Lists one page of the keys of a key group in byte order, with their values and versions. A page is a snapshot, and its cost does not
+   * depend on the size of the group. Rejects with `BAD_REQUEST` unless all keys with the prefix are in one group.
+   */
+  async list<Value = unknown>(options: ListOptions): Promise<ListPage<Value>> {
+    checkOptions('list', options);
+    return (await listPage(this.#session, options)) as ListPage<Value>;
   }
 
   /**
@@ -676,15 +673,9 @@ function toReadOutcome<Value>(key: Key, response: ClientResponse, as: ReadOption
   try {
     return { key, result: parseReadResponse(response, as) as Found<Value> | undefined };
   } catch (error) {
-    if (error instanceof StoreError) return { key, error };
+    if (error instanceof StoreError) return { key, error: withKey(error, key) };
     throw error;
   }
-}
-
-/** The response to `GET /keys`. */
-interface KeysPage {
-  readonly keys: readonly { readonly key?: string; readonly key_base64?: string }[];
-  readonly cursor: string | null;
 }
 
 function parseWriteResponse(response: ClientResponse): Written {

@@ -14,8 +14,9 @@
 import { NodeLiveness } from './node-liveness.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
 import { isolatesRequests, reportsConnectionRefused } from './runtime.ts';
-import { StoreError, withUnknownOutcome, withOutcome } from './store-error.ts';
+import { StoreError, withKey, withUnknownOutcome, withOutcome } from './store-error.ts';
 import { UpdateQueues } from './update-queues.ts';
+import { parseKeyFields } from './value-encoding.ts';
 
 export interface ClientEnvironment {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
@@ -32,7 +33,7 @@ export interface ClientEnvironment {
 export interface ClientRequest {
   readonly method: string;
   readonly path: string;
-  /** The key of the request, if any. Its replicas are tried first. */
+  /** The key of the request, if any. Its replicas are tried first, and errors name it. */
   readonly key?: string | Uint8Array | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
@@ -40,6 +41,8 @@ export interface ClientRequest {
   readonly timeoutMs?: number | undefined;
   /** Whether a write is safe to retry because a duplicate cannot overwrite another client's write. */
   readonly isIdempotent?: boolean;
+  /** Whether `signal` only prevents further attempts. An attempt that has been sent then still returns its response. */
+  readonly finishesAttempt?: boolean;
   /** Whether the response is a stream, which stays open until its reader closes it. */
   readonly isStream?: boolean;
   /** Whether the request is read-only. Defaults to true for GET and HEAD. */
@@ -219,7 +222,12 @@ export class ClientSession {
       if (bestError === undefined || !isNodeError(bestError) || isNodeError(response.error))
         bestError = response.error;
       const reportedError = response.isRetryable ? bestError : response.error;
-      const error = mayBeApplied ? withUnknownOutcome(reportedError) : reportedError;
+      const isFirstUnknown =
+        reportedError.outcome === 'unknown' && retryOf === undefined && !hasUntrackedAttempt;
+      const error = withKey(
+        mayBeApplied && !isFirstUnknown ? withUnknownOutcome(reportedError) : reportedError,
+        request.key,
+      );
       if (!response.isRetryable || now() >= deadline) throw error;
       retryOf = response.retryOf ?? retryOf;
       context = response.context ?? context;
@@ -321,7 +329,8 @@ export class ClientSession {
     request: ClientRequest,
     { remainingMs, round, retryOf, context }: Attempt,
   ): Promise<ClientResponse | Failure> {
-    const { method, path, headers, body, signal, isIdempotent = false } = request;
+    const { method, path, headers, body, isIdempotent = false } = request;
+    const signal = request.finishesAttempt === true ? undefined : request.signal;
     const isWrite = isWriteRequest(request);
     const controller = new AbortController();
     const abort = (): void => controller.abort();
@@ -464,7 +473,7 @@ const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>();
  * Calls back when the signal aborts, and returns a function that unregisters the callback. All calls with the same signal share one
  * listener, because Node 20 and 22 warn when a signal has more than ten listeners.
  */
-function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => undefined;
   const listeners = listenersBySignal.get(signal) ?? createAbortListeners(signal);
   const { callbacks, fire } = listeners;
@@ -517,10 +526,11 @@ function parseFailure(
   const context = headers.get('x-causal-context') ?? undefined;
   const retryAfterSeconds = Number(headers.get('retry-after') ?? NaN);
   const error = new StoreError(
-    stringField('code') ?? `HTTP_${status}`,
+    stringField('operation_code') ?? stringField('code') ?? `HTTP_${status}`,
     stringField('message') ?? `${status} ${text}`,
     {
       outcome: isWrite ? (isNotApplied ? notAppliedOutcome : 'unknown') : undefined,
+      key: parseKeyFields({ key: stringField('key'), key_base64: stringField('key_base64') }),
       acknowledged: numberField(isWrite ? 'acknowledged' : 'answered'),
       required: numberField('required'),
       retryAfterMs: Number.isNaN(retryAfterSeconds) ? undefined : retryAfterSeconds * 1000,

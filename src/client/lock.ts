@@ -9,6 +9,7 @@
  */
 
 import type { ClientSession } from './failover.ts';
+import type { Key } from './read-result.ts';
 import { StoreError } from './store-error.ts';
 
 export interface LockOptions {
@@ -38,6 +39,7 @@ interface LockRequestOptions {
 }
 
 export interface LockKeyAccess {
+  readonly key: Key;
   readonly read: (
     requestOptions: LockRequestOptions,
   ) => Promise<{ readonly holderId: string; readonly version: string } | undefined>;
@@ -65,12 +67,12 @@ const timeoutMsMin = 250;
 
 /** Acquires the lock, runs `work`, and releases the lock. Rejects with `LOCKED` if another client still holds the lock after `waitMs`. */
 export async function withLock<Result>(
-  lock: { readonly key: LockKeyAccess; readonly session: ClientSession },
+  lock: { readonly access: LockKeyAccess; readonly session: ClientSession },
   work: (lockContext: Held) => Result | Promise<Result>,
   options: LockOptions,
 ): Promise<Result> {
   const { signal } = options;
-  const holder = new LockHolder(lock.key, lock.session, options.ttlMs ?? defaultTtlMs);
+  const holder = new LockHolder(lock.access, lock.session, options.ttlMs ?? defaultTtlMs);
   const waitMs = options.waitMs ?? defaultWaitMs;
   const acquisition = holder.acquire(waitMs, signal ?? new AbortController().signal);
   const version = await acquisition.catch((error: unknown) => {
@@ -84,7 +86,9 @@ export async function withLock<Result>(
   const workDone = new AbortController();
   const renewal = holder.renewUntil(workDone.signal, () => {
     lockLost.abort(
-      new StoreError('LOCK_LOST', 'the lock was not renewed in time, and another client may hold it now'),
+      new StoreError('LOCK_LOST', 'the lock was not renewed in time, and another client may hold it now', {
+        key: lock.access.key,
+      }),
     );
   });
   try {
@@ -129,6 +133,7 @@ class LockHolder {
           throw new StoreError(
             'LOCK_LOST',
             'acquiring the lock used up most of its TTL because the nodes are slow; increase ttlMs',
+            { key: this.#access.key },
           );
         // The write was so slow that most of the TTL has elapsed, so renew the lock before the work starts.
         wasSlow = true;
@@ -141,7 +146,10 @@ class LockHolder {
         if (ifVersion !== undefined) break;
         if (this.#session.remainingMs(deadline) <= 0) {
           if (failure.outcome === 'unknown') throw failure;
-          throw new StoreError('LOCKED', 'another client holds the lock', { outcome: 'conflict' });
+          throw new StoreError('LOCKED', 'another client holds the lock', {
+            outcome: 'conflict',
+            key: this.#access.key,
+          });
         }
         await this.#session.sleepWithJitter(pollMsMax, signal);
         if (current === undefined) break;

@@ -12,10 +12,9 @@ import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
 import type { OnceOptions } from './options.ts';
 import type { StoredValue } from './stored-value.ts';
-import { StoreError, withUnknownOutcome } from './store-error.ts';
-import { encodeBase64, decodeBase64 } from './stored-siblings.ts';
+import { namingKey, StoreError, withUnknownOutcome } from './store-error.ts';
 import type { BufferedTransaction, Transaction } from './transaction.ts';
-import { decodeValue } from './value-encoding.ts';
+import { decodeBase64, decodeValue, encodeBase64 } from './value-encoding.ts';
 
 /** Type annotations for a value and its members. They cover only types that JSON cannot express. */
 interface TypeAnnotations {
@@ -60,10 +59,11 @@ export async function runOnce<Result>(
   const advice = `pass once() an id that is not one of your data keys, such as once/${formatId(id)}`;
   const stored = transaction.getStoredValue(id);
   if (stored !== undefined) {
-    const record = parseOnceRecord(stored, ttlMs);
+    const record = namingKey(id, () => parseOnceRecord(stored, ttlMs));
     if (record !== undefined) return decodeResult(record) as Result;
     throw new StoreError('VALUE_INVALID', `the id is a key that already holds other data: ${advice}`, {
       outcome: 'not-applied',
+      key: id,
     });
   }
   const result = await change(transaction);

@@ -27,11 +27,14 @@ export async function retryOnConflict<Result>(
     timeoutMs: Math.max(1, remainingMs()),
     ...(signal === undefined ? {} : { signal }),
   });
-  const lock = session.updateQueues.acquire(keys.map(encodeKey));
+  const encodedKeys = keys.map(encodeKey);
+  const lock = session.updateQueues.acquire(encodedKeys);
+  const queueLengths = encodedKeys.map((key) => session.updateQueues.lengthOf(key));
+  const busiestKey = keys[queueLengths.indexOf(Math.max(...queueLengths))];
   let releaseLease: (() => void) | undefined;
   try {
     await session.sleep(remainingMs(), signal, lock.acquired);
-    if (remainingMs() <= 0) throw createContentionError();
+    if (remainingMs() <= 0) throw createContentionError(busiestKey);
     for (let backoffMs = conflictBackoffMsMin; ; backoffMs = Math.min(2 * backoffMs, conflictBackoffMsMax)) {
       const write = await readAndCompute(remainingOptions).catch((error: unknown) => {
         const isReadError = error instanceof StoreError && error.outcome === undefined;
@@ -42,7 +45,7 @@ export async function retryOnConflict<Result>(
       } catch (error) {
         const isConflict = error instanceof StoreError && error.outcome === 'conflict';
         if (!isConflict) throw error;
-        if (remainingMs() <= backoffMs) throw createContentionError(error);
+        if (remainingMs() <= backoffMs) throw createContentionError(error.key, error);
       }
       if (releaseLease === undefined) {
         releaseLease = await acquireLease(session, keys, { waitMs: remainingMs(), signal });
@@ -56,8 +59,8 @@ export async function retryOnConflict<Result>(
   }
 }
 
-function createContentionError(cause?: StoreError): StoreError {
+function createContentionError(key: Key | undefined, cause?: StoreError): StoreError {
   const message =
-    'timed out because other clients kept changing this key: under high contention, use add() or a Lua script';
-  return new StoreError('BUSY', message, { outcome: 'not-applied', cause });
+    'timed out because other clients kept changing this key: under high contention, use add() or command(), which also work in a transaction';
+  return new StoreError('BUSY', message, { outcome: 'not-applied', key, cause });
 }

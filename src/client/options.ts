@@ -1,9 +1,11 @@
-/** The options of the client's methods. A misspelled option is rejected; any other unknown field is ignored. */
+/** The options of the client's methods. A misspelled option is rejected; any other unknown field is ignored, with a warning if it looks important. */
 
 import type { ClientEnvironment } from './failover.ts';
 import type { LockOptions } from './lock.ts';
+import type { Key } from './read-result.ts';
 import type { SubscribeOptions } from './subscription.ts';
 import type { Decoding } from './value-encoding.ts';
+import { warnOfIgnoredOptions, warnOnce } from './warnings.ts';
 
 export interface ConnectOptions {
   /** The default timeout of a call in milliseconds, including all retries. Default: 10 seconds. */
@@ -116,6 +118,28 @@ export interface CommandOptions extends Omit<RequestOptions, 'mode'> {
    * With `bytes`, all strings in the reply are returned as bytes. By default, only strings that are not valid UTF-8 are returned as bytes.
    */
   readonly as?: 'bytes';
+  /**
+   * Lets a blocking command, such as `BLPOP` or `XREADGROUP … BLOCK`, wait for data until its own timeout or until `signal` aborts. The wait
+   * does not count toward `timeoutMs`. If an element was already being taken at the abort, the call still returns it.
+   */
+  readonly block?: boolean;
+}
+
+export interface ListOptions extends Omit<RequestOptions, 'mode'> {
+  /** All keys with this prefix must be in one key group, so it normally contains a tag: `{ada}order/`. */
+  readonly prefix: Key;
+  /** The least key to list. Like `end`, it is a whole key, and means the same with `reverse`. */
+  readonly start?: Key | undefined;
+  /** Only keys that are less than this key are listed. */
+  readonly end?: Key | undefined;
+  /** Lists the greatest key first. */
+  readonly reverse?: boolean | undefined;
+  /** The maximum number of entries, from 1 to 1,000 (the default). A page of large values may have fewer. */
+  readonly limit?: number | undefined;
+  /** The cursor of the previous page. */
+  readonly cursor?: string | null | undefined;
+  /** How to decode the values, as for `get`. */
+  readonly as?: Decoding | undefined;
 }
 
 /** The names of all options of a type. The compiler reports a missing or an extra name. */
@@ -167,6 +191,17 @@ const mergeOptionNames: OptionNames<MergeOptions> = {
   ...requestOptionNames,
 };
 
+const listOptionNames: OptionNames<ListOptions> = {
+  prefix: true,
+  start: true,
+  end: true,
+  reverse: true,
+  limit: true,
+  cursor: true,
+  as: true,
+  ...baseOptionNames,
+};
+
 const optionNamesByMethod = {
   connect: connectOptionNames,
   get: readOptionNames,
@@ -188,7 +223,9 @@ const optionNamesByMethod = {
   merge: mergeOptionNames,
   lock: lockOptionNames,
   keys: { prefix: true, ...requestOptionNames },
+  list: listOptionNames,
   publish: baseOptionNames,
+  // `block` is not listed, because existing programs may pass a field such as `BLOCK`, which must not become an error.
   command: { as: true, ...baseOptionNames },
   subscribe: subscribeOptionNames,
 } as const;
@@ -206,6 +243,9 @@ const typoLengthMin = 6;
  * among methods, or pass their whole configuration.
  */
 export function checkOptions(method: keyof typeof optionNamesByMethod, options: object): void {
+  if (method === 'keys' && (typeof options === 'string' || options instanceof Uint8Array))
+    warnOnce('keys ignores its argument, and lists all keys', "write keys({ prefix: 'session/' })");
+  warnOfIgnoredOptions(method, options);
   const fields = options as Readonly<Record<string, unknown>>;
   for (const [name, value] of Object.entries(fields)) {
     if (value === undefined || allOptionNames.has(name)) continue;

@@ -5,10 +5,11 @@
  * rejected the whole command. For a command that is not atomic, an error reply does not prove that nothing was written.
  */
 
+import { findFirstKey } from './command-keys.ts';
 import type { ClientSession, Failure, ClientResponse } from './failover.ts';
 import type { CommandOptions } from './options.ts';
 import { createRedirectError, StoreError, type StoreErrorOutcome } from './store-error.ts';
-import { encodeBase64, decodeBase64 } from './stored-siblings.ts';
+import { encodeBase64, decodeBase64 } from './value-encoding.ts';
 
 export type CommandArgument = string | number | bigint | Uint8Array;
 
@@ -49,7 +50,7 @@ export function splitOptions(
   if (Object.prototype.toString.call(last) !== '[object Object]') return [parameters, {}];
   const names = Object.keys(last as object);
   // Do not mistake a value for options: the object in `SET key { … }` must not be silently dropped.
-  const isOptions = names.length === 0 || names.some((name) => /^(?:signal|timeoutMs|as)$/.test(name));
+  const isOptions = names.length === 0 || names.some((name) => /^(?:signal|timeoutMs|as|block)$/.test(name));
   return isOptions ? [parameters.slice(0, -1), last as CommandOptions] : [parameters, {}];
 }
 
@@ -57,30 +58,41 @@ export function splitOptions(
 export async function runCommand(
   session: ClientSession,
   args: readonly unknown[],
-  { signal, timeoutMs, as }: CommandOptions,
+  { signal, timeoutMs, as, block }: CommandOptions,
 ): Promise<CommandReply> {
-  const [first] = args;
-  if (typeof first !== 'string')
-    throw new TypeError("the first argument of command() must be a command name, such as 'ZINCRBY'");
-  const name = first.toLowerCase();
+  const name = parseCommandName(args);
+  const key = findFirstKey(name, args);
   const isRead = readCommands.has(name);
   const extractFailure = (response: ClientResponse): Failure | undefined => {
     const reply = parseReply(response);
     if (reply === undefined) return { error: createRedirectError(response.status), isRetryable: false };
     if (!isErrorReply(reply)) return undefined;
-    const error = toStoreError(
-      reply,
-      isRead ? undefined : classifyWriteError(name, args.length - 1, reply.error),
-    );
+    const outcome = isRead ? undefined : classifyWriteError(name, args.length - 1, reply.error);
+    const error = toStoreError(reply, { outcome, key });
+    // The application defines the errors of its scripts, and may compare their text.
+    if (scriptPattern.test(name.replace(/_ro$/, ''))) error.message = reply.error;
     return { error, isRetryable: transientPattern.test(error.code) && error.outcome !== 'unknown' };
   };
   const body = JSON.stringify({ commands: [args.map(encodeArgument)] });
   const headers = { 'Content-Type': 'application/json' };
-  // Guess the key for routing. In most commands, the key is the first argument. A wrong guess costs only one extra round trip.
-  const arg = args[/^(?:eval|evalsha|fcall)(?:_ro)?$/.test(name) ? 3 : 1];
-  const key = typeof arg === 'string' || arg instanceof Uint8Array ? arg : undefined;
-  const request = { method: 'POST', path: '/commands', key, headers, body, isRead, extractFailure };
+  const finishesAttempt = block === true && !isRead;
+  const request = {
+    method: 'POST',
+    path: '/commands',
+    key,
+    headers,
+    body,
+    isRead,
+    extractFailure,
+    finishesAttempt,
+  };
   return decodeReply(parseReply(await session.send({ ...request, signal, timeoutMs })) ?? null, as);
+}
+
+/** The name of a command in lower case. Throws a `TypeError` if it is missing. */
+export function parseCommandName([name]: readonly unknown[]): string {
+  if (typeof name === 'string') return name.toLowerCase();
+  throw new TypeError("the first argument of command() must be a command name, such as 'ZINCRBY'");
 }
 
 /** The outcome of a write that got an error reply. */
@@ -97,7 +109,7 @@ function classifyWriteError(name: string, argumentCount: number, error: string):
 }
 
 /** Encodes a command argument for JSON. Numbers are sent as strings, so that no JSON parser rounds them. */
-function encodeArgument(arg: unknown, index: number): string | { readonly base64: string } {
+export function encodeArgument(arg: unknown, index: number): string | { readonly base64: string } {
   if (arg instanceof Uint8Array) return { base64: encodeBase64(arg) };
   if (typeof arg === 'string' && arg.isWellFormed()) return arg;
   if (typeof arg === 'bigint') return String(arg);
@@ -122,8 +134,11 @@ function parseErrorCode(error: string): string {
   return error.split(' ', 1)[0] ?? '';
 }
 
-function toStoreError({ error }: { readonly error: string }, outcome?: StoreErrorOutcome): StoreError {
-  return new StoreError(parseErrorCode(error), error, { outcome });
+function toStoreError(
+  { error }: { readonly error: string },
+  details?: Pick<StoreError, 'outcome' | 'key'>,
+): StoreError {
+  return new StoreError(parseErrorCode(error), error, details);
 }
 
 function decodeReply(reply: JsonReply, as: CommandOptions['as']): CommandReply {

@@ -14,6 +14,8 @@ export class StoreError extends Error {
   readonly code: string;
   /** Whether the failed write was applied; undefined for reads. */
   readonly outcome: StoreErrorOutcome | undefined;
+  /** The key that the error is about, if any. If a request on several keys failed as a whole, this is one of them. */
+  readonly key: string | Uint8Array | undefined;
   /** The number of replicas that acknowledged the request, if the node reported it. `required` is the quorum size. */
   readonly acknowledged: number | undefined;
   readonly required: number | undefined;
@@ -25,29 +27,61 @@ export class StoreError extends Error {
     message: string,
     details: {
       readonly outcome?: StoreErrorOutcome | undefined;
+      readonly key?: string | Uint8Array | undefined;
       readonly acknowledged?: number | undefined;
       readonly required?: number | undefined;
       readonly retryAfterMs?: number | undefined;
       readonly cause?: unknown;
     } = {},
   ) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause });
+    super(
+      mentionKey(message, details.key),
+      details.cause === undefined ? undefined : { cause: details.cause },
+    );
     this.name = 'StoreError';
     this.code = code;
     this.outcome = details.outcome;
+    this.key = details.key;
     this.acknowledged = details.acknowledged;
     this.required = details.required;
     this.retryAfterMs = details.retryAfterMs;
   }
 }
 
-export function withOutcome(
-  error: StoreError,
-  outcome: StoreErrorOutcome,
-  message: string = error.message,
-): StoreError {
-  const { code, acknowledged, required, retryAfterMs, cause } = error;
-  return new StoreError(code, message, { acknowledged, required, retryAfterMs, cause, outcome });
+/** Messages show at most this many characters of a key. */
+const shownKeyLengthMax = 200;
+
+function mentionKey(message: string, key: StoreError['key']): string {
+  if (key === undefined) return message;
+  const text = typeof key === 'string' ? key : new TextDecoder().decode(key);
+  const quoted = JSON.stringify(
+    text.length > shownKeyLengthMax ? `${text.slice(0, shownKeyLengthMax)}…` : text,
+  );
+  return message.includes(quoted) ? message : `${message} (key ${quoted})`;
+}
+
+function copyError(error: StoreError, changes: Partial<StoreError>): StoreError {
+  const { code, message, outcome, key, acknowledged, required, retryAfterMs, cause } = error;
+  const fields = { code, message, outcome, key, acknowledged, required, retryAfterMs, cause, ...changes };
+  return new StoreError(fields.code, fields.message, fields);
+}
+
+export function withOutcome(error: StoreError, outcome: StoreErrorOutcome): StoreError {
+  return copyError(error, { outcome });
+}
+
+/** Names `key` in the error, unless it names a key already. */
+export function withKey(error: StoreError, key: StoreError['key']): StoreError {
+  return key === undefined || error.key !== undefined ? error : copyError(error, { key });
+}
+
+/** Runs `work`, and names `key` in any `StoreError` that it throws. */
+export function namingKey<Result>(key: StoreError['key'], work: () => Result): Result {
+  try {
+    return work();
+  } catch (error) {
+    throw error instanceof StoreError ? withKey(error, key) : error;
+  }
 }
 
 /** The error for a redirected `POST`. `fetch` follows the redirect with a `GET`, which succeeds but writes nothing. */
@@ -56,8 +90,21 @@ export function createRedirectError(status: number): StoreError {
   return new StoreError(`HTTP_${status}`, message, { outcome: 'not-applied' });
 }
 
-/** Marks the outcome of an error as unknown, because an earlier attempt may have been applied. */
+/** The codes that do not claim that a write had no effect. */
+const inconclusivePattern = /^(?:UNKNOWN|UNREACHABLE|TIMEOUT|HTTP_5\d\d|QUORUM_NOT_MET)$/;
+
+/**
+ * The error to report if another attempt may have been applied. A code such as `CONDITION_FAILED` describes only the refused attempt, and
+ * may even result from the applied one, so it is replaced by `UNKNOWN`.
+ */
 export function withUnknownOutcome(error: StoreError): StoreError {
+  if (!inconclusivePattern.test(error.code)) {
+    const message = `an attempt at this write may have taken effect; another was refused with ${error.code}`;
+    return copyError(error, { code: 'UNKNOWN', message, outcome: 'unknown', cause: error });
+  }
   if (error.outcome === 'unknown') return error;
-  return withOutcome(error, 'unknown', `${error.message}; another attempt may have taken effect`);
+  return copyError(error, {
+    outcome: 'unknown',
+    message: `${error.message}; another attempt may have taken effect`,
+  });
 }

@@ -3,7 +3,7 @@
 import type { ClientResponse } from './failover.ts';
 import { parseStoredValue, type NewValue, type StoredValue } from './stored-value.ts';
 import { StoreError } from './store-error.ts';
-import { decodeValue } from './value-encoding.ts';
+import { decodeBase64, decodeValue } from './value-encoding.ts';
 
 export interface StoredSibling extends StoredValue {
   readonly version: string;
@@ -29,7 +29,7 @@ export function parseSiblings(response: ClientResponse): StoredSiblings {
     };
   }
   const { siblings } = decodeValue({ contentType, body }, 'json') as MultipleChoicesBody;
-  return { siblings: siblings.map(parseSibling), context };
+  return { siblings: siblings.map(parseValueEntry), context };
 }
 
 /**
@@ -55,15 +55,16 @@ function isBadRequest(error: unknown): error is StoreError {
 function createNoSiblingsError(cause?: StoreError): StoreError {
   const message =
     "siblings are not enabled for this key: use update(), or enable them for the key's prefix in the cluster's settings";
-  return new StoreError('NO_SIBLINGS', message, { outcome: cause?.outcome, cause });
+  return new StoreError('NO_SIBLINGS', message, { outcome: cause?.outcome, key: cause?.key, cause });
 }
 
 /** The body of a `300 Multiple Choices`. */
 interface MultipleChoicesBody {
-  readonly siblings: readonly SiblingEntry[];
+  readonly siblings: readonly ValueEntry[];
 }
 
-interface SiblingEntry {
+/** A value in a JSON response: a sibling, or an entry of an ordered listing. */
+export interface ValueEntry {
   readonly value?: string;
   readonly value_base64?: string;
   readonly content_type: string;
@@ -72,7 +73,7 @@ interface SiblingEntry {
   readonly etag: string;
 }
 
-function parseSibling(entry: SiblingEntry): StoredSibling {
+export function parseValueEntry(entry: ValueEntry): StoredSibling {
   const { value, value_base64: encoded = '', content_type: contentType, etag } = entry;
   const body = value === undefined ? decodeBase64(encoded) : new TextEncoder().encode(value);
   const { stored_type: storedType, expires_at: expiresAtMs } = entry;
@@ -93,14 +94,4 @@ export function parseVersionTimestampMs(version: string): number {
 /** Extracts the version from an `ETag`, ignoring the weak prefix (`W/`) that a proxy may add. */
 export function parseEtag(etag: string | null): string {
   return (etag ?? '').replace(/^W\//, '').replaceAll('"', '');
-}
-
-export function decodeBase64(text: string): Uint8Array {
-  return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
-}
-
-export function encodeBase64(bytes: Uint8Array): string {
-  let text = '';
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return btoa(text);
 }

@@ -7,7 +7,7 @@
 import { readEvents } from './event-stream.ts';
 import type { ClientSession, ClientResponse } from './failover.ts';
 import { StoreError } from './store-error.ts';
-import { decodeBase64 } from './stored-siblings.ts';
+import { decodeBase64 } from './value-encoding.ts';
 
 export interface Message {
   readonly channel: string;

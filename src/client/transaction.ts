@@ -1,8 +1,10 @@
 /**
  * Optimistic multi-key transactions. The application's function reads and writes a local buffer. `POST /keys` then commits the
- * writes if all keys still have the versions that were read.
+ * writes if all keys still have the versions that were read. Additions and Redis commands are only sent with the commit: the node
+ * computes them, so they need no read and cause no conflict.
  */
 
+import { findFirstKey } from './command-keys.ts';
 import { ExactNumbers } from './exact-numbers.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
@@ -14,8 +16,10 @@ import {
   type NewValueOptions,
   type StoredValue,
 } from './stored-value.ts';
-import { encodeBase64 } from './stored-siblings.ts';
-import type { Decoding, Storable } from './value-encoding.ts';
+import { encodeArgument, parseCommandName, type CommandArgument } from './redis-command.ts';
+import { namingKey } from './store-error.ts';
+import { encodeBase64, type Decoding, type Storable } from './value-encoding.ts';
+import { warnOfIgnoredOptions } from './warnings.ts';
 
 /**
  * The transaction object that `transact` passes to the application. All its writes commit atomically, and only if none of its keys has
@@ -30,7 +34,17 @@ export interface Transaction {
   /** Sets the value of one of the transaction's keys. By default, the key keeps its expiry. */
   set<Value>(key: Key, value: Storable<Value>, options?: SetOptions): void;
   delete(key: Key): void;
-  /** Whether any key was set or deleted. */
+  /**
+   * Adds to a 64-bit integer when the transaction commits. A missing key counts as 0. Leave the key out of the transaction's keys, so that
+   * other clients' additions cause no retry. The transaction must not also set or delete it.
+   */
+  add(key: Key, by?: number | bigint): void;
+  /**
+   * Runs a Redis command, such as `XADD`, when the transaction commits, and discards its reply. It must be a non-blocking write to named
+   * keys, to which the rules of `add` apply. If it fails, nothing is written.
+   */
+  command(name: string, ...args: readonly CommandArgument[]): void;
+  /** Whether `set`, `delete`, `add` or `command` was called. */
   readonly isChanged: boolean;
 }
 
@@ -63,6 +77,7 @@ export class BufferedTransaction implements Transaction {
   readonly #decoding: Decoding | undefined;
   readonly #reads = new Map<string, KeyRead>();
   readonly #writes = new Map<string, PendingWrite>();
+  readonly #operations: { readonly key: Key | undefined; readonly fields: object }[] = [];
   readonly #exactNumbers = new ExactNumbers();
 
   /** `as` is the default decoding for `get`. */
@@ -79,20 +94,37 @@ export class BufferedTransaction implements Transaction {
     const { encodedKey, current } = this.#lookUp(key);
     const write = this.#writes.get(encodedKey);
     if (write !== undefined) return write.kind === 'set' ? write.value : undefined;
-    return current && decodeForUpdate(current.stored, as, this.#exactNumbers);
+    return current && namingKey(key, () => decodeForUpdate(current.stored, as, this.#exactNumbers));
   }
 
   set<Value>(key: Key, value: Storable<Value>, options: SetOptions = {}): void {
     const { encodedKey, current } = this.#lookUp(key);
-    if (current !== undefined) rejectCollection(current.stored);
     const mergedOptions = { as: this.#decoding, ...options };
-    // Encode the value now only to validate it, so that the error is thrown by `set` rather than at commit.
-    encodeReplacement(value, current?.stored, mergedOptions, { numbers: this.#exactNumbers });
+    warnOfIgnoredOptions('set', mergedOptions);
+    namingKey(key, () => {
+      if (current !== undefined) rejectCollection(current.stored);
+      // Encode the value now only to validate it, so that the error is thrown by `set` rather than at commit.
+      encodeReplacement(value, current?.stored, mergedOptions, { numbers: this.#exactNumbers });
+    });
     this.#writes.set(encodedKey, { kind: 'set', value, options: mergedOptions });
   }
 
   delete(key: Key): void {
     this.#writes.set(this.#lookUp(key).encodedKey, { kind: 'delete' });
+  }
+
+  add(key: Key, by: number | bigint = 1, ...options: readonly unknown[]): void {
+    if (options.length > 0)
+      throw new TypeError('add takes no options in a transaction: check a limit with get and set');
+    const encodedKey = encodeKey(key);
+    if (typeof by !== 'bigint' && !Number.isSafeInteger(by))
+      throw new TypeError(`the amount to add to ${encodedKey} must be a safe integer or a bigint`);
+    this.#operations.push({ key, fields: { ...toKeyFields(key), add: String(by) } });
+  }
+
+  command(...args: readonly CommandArgument[]): void {
+    const key = findFirstKey(parseCommandName(args), args);
+    this.#operations.push({ key, fields: { command: args.map(encodeArgument) } });
   }
 
   /** The value that was read for a key. */
@@ -106,7 +138,12 @@ export class BufferedTransaction implements Transaction {
   }
 
   get isChanged(): boolean {
-    return this.#writes.size > 0;
+    return this.#writes.size > 0 || this.#operations.length > 0;
+  }
+
+  /** The key whose replica should commit. Many transactions share a counter or a queue, and one node can commit them in batches. */
+  get routingKey(): Key | undefined {
+    return this.#operations[0]?.key ?? this.#reads.values().next().value?.key;
   }
 
   /** Whether the commit can be skipped: a read-only transaction on a single key needs no validation. */
@@ -114,19 +151,29 @@ export class BufferedTransaction implements Transaction {
     return !this.isChanged && this.#reads.size <= 1;
   }
 
-  /** Whether the commit is safe to retry. A commit that changes an existing key is safe, because that key's version can match only once. */
+  /**
+   * Whether the commit is safe to retry. A commit that sets or deletes an existing key is safe, because that key's version can match only
+   * once. A command may leave its key unchanged, so it proves nothing.
+   */
   get isIdempotent(): boolean {
     return [...this.#writes.keys()].some((encodedKey) => this.#reads.get(encodedKey)?.current !== undefined);
   }
 
   /** The body of `POST /keys`. */
   get commitBody(): string {
-    const changes = [...this.#reads].map(([encodedKey, { key, current }]) => ({
-      ...toKeyFields(key),
-      ...(current === undefined ? { if_absent: true } : { if_match: `"${current.version}"` }),
-      ...encodeWrite(this.#writes.get(encodedKey), current?.stored, this.#exactNumbers),
-    }));
-    return JSON.stringify({ changes });
+    const operations = this.#operations.map(({ fields }) => fields);
+    const changes = [...this.#reads].map(([encodedKey, { key, current }]) => {
+      const write = this.#writes.get(encodedKey);
+      // Deleting a missing key changes nothing, unless an operation creates the key. The node must see that, to refuse it.
+      const isNoOp = write?.kind === 'delete' && current === undefined && operations.length === 0;
+      return {
+        ...toKeyFields(key),
+        ...(current === undefined ? { if_absent: true } : { if_match: `"${current.version}"` }),
+        ...(isNoOp ? {} : encodeWrite(write, current?.stored, this.#exactNumbers)),
+      };
+    });
+    // Older nodes refuse the field `operations`, even if it is empty.
+    return JSON.stringify(operations.length === 0 ? { changes } : { changes, operations });
   }
 
   #lookUp(key: Key): { readonly encodedKey: string; readonly current: KeyRead['current'] } {
@@ -143,7 +190,7 @@ function encodeWrite(
   numbers: ExactNumbers,
 ): object {
   if (write === undefined) return {};
-  if (write.kind === 'delete') return previous === undefined ? {} : { delete: true };
+  if (write.kind === 'delete') return { delete: true };
   const { body, contentType, ttlMs, expiresAtMs } = encodeReplacement(write.value, previous, write.options, {
     numbers,
   });

@@ -19,6 +19,7 @@ export class UpdateQueues {
   readonly #setTimer: (delayMs: number, callback: () => void) => () => void;
   /** For each key, a promise that resolves when the last caller in its queue is done. */
   readonly #tails = new Map<string, Promise<void>>();
+  readonly #lengths = new Map<string, number>();
 
   constructor(setTimer: (delayMs: number, callback: () => void) => () => void) {
     this.#setTimer = setTimer;
@@ -35,7 +36,13 @@ export class UpdateQueues {
     };
   }
 
+  /** The number of callers that hold the key or wait for it. */
+  lengthOf(key: string): number {
+    return this.#lengths.get(key) ?? 0;
+  }
+
   #acquireOne(key: string): UpdateLock {
+    this.#lengths.set(key, this.lengthOf(key) + 1);
     const previous = this.#tails.get(key) ?? Promise.resolve();
     let wakeNext = (): void => undefined;
     // A caller that gives up while waiting passes the lock on only after its predecessor is done.
@@ -48,6 +55,8 @@ export class UpdateQueues {
     });
     const release = (): void => {
       isReleased = true;
+      if (this.lengthOf(key) > 1) this.#lengths.set(key, this.lengthOf(key) - 1);
+      else this.#lengths.delete(key);
       cancelTimer();
       wakeNext();
       if (this.#tails.get(key) === released) this.#tails.delete(key);

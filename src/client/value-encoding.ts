@@ -1,6 +1,7 @@
 /** Encodes values as HTTP bodies: strings as `text/plain`, bytes unchanged, and everything else as JSON. */
 
 import { StoreError } from './store-error.ts';
+import { warnOfLostContent } from './warnings.ts';
 
 export type Decoding = 'json' | 'text' | 'bytes';
 
@@ -32,7 +33,7 @@ export type Storable<Value> = true extends IsUnserializable<Value> ? never : Val
 
 /**
  * Encodes a value, and chooses its content type. Throws a `TypeError` for a value that JSON cannot represent, such as a function, a `Map`,
- * `NaN` or a `Promise`.
+ * `NaN` or a `Promise`. Warns if such a value is nested.
  */
 export function encodeValue(value: unknown): EncodedValue {
   if (typeof value === 'string') return { body: value, contentType: 'text/plain; charset=utf-8' };
@@ -46,6 +47,7 @@ export function encodeValue(value: unknown): EncodedValue {
   const isUnserializable = (text === 'null' && value !== null) || (text === '{}' && kind !== 'Object');
   if (text === undefined || isUnserializable)
     throw new TypeError(`this value of type ${kind} cannot be stored as JSON`);
+  warnOfLostContent(value, text);
   return { body: text, contentType: 'application/json' };
 }
 
@@ -83,4 +85,27 @@ export function isUtf8(body: Uint8Array): boolean {
   } catch {
     return false;
   }
+}
+
+/** The JSON fields that identify a key in a response. */
+export interface KeyFields {
+  readonly key?: string | undefined;
+  readonly key_base64?: string | undefined;
+}
+
+export function parseKeyFields({ key, key_base64: encoded }: KeyFields): string | Uint8Array | undefined {
+  return encoded === undefined ? key : decodeBase64(encoded);
+}
+
+export function decodeBase64(text: string): Uint8Array {
+  const characters = atob(text);
+  const bytes = new Uint8Array(characters.length);
+  for (let index = 0; index < bytes.length; index++) bytes[index] = characters.charCodeAt(index);
+  return bytes;
+}
+
+export function encodeBase64(bytes: Uint8Array): string {
+  let text = '';
+  for (const byte of bytes) text += String.fromCharCode(byte);
+  return btoa(text);
 }

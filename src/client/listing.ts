@@ -1,0 +1,76 @@
+/** The two listings of `GET /keys`: all keys in no particular order, and the keys of one key group in order, with their values. */
+
+import type { ClientSession } from './failover.ts';
+import { encodeKey } from './key-path.ts';
+import type { ListOptions, RequestOptions } from './options.ts';
+import type { Found, Key } from './read-result.ts';
+import { namingKey } from './store-error.ts';
+import { parseValueEntry, type ValueEntry } from './stored-siblings.ts';
+import { decodeValue, parseKeyFields, type KeyFields } from './value-encoding.ts';
+
+/** A key with its value and version. A key that is not UTF-8 is returned as bytes. */
+export interface ListEntry<Value> extends Omit<Found<Value>, 'context'> {
+  readonly key: Key;
+}
+
+/** One page of `list`. All its entries are from one moment. */
+export interface ListPage<Value> {
+  readonly entries: ListEntry<Value>[];
+  /** Pass it to `list`, with the same other options, for the next page. Undefined on the last page. */
+  readonly cursor: string | undefined;
+}
+
+interface KeysPage<Entry> {
+  readonly keys: readonly Entry[];
+  readonly cursor: string | null;
+}
+
+/** Implements `Client.keys`. */
+export async function* scanKeys(
+  session: ClientSession,
+  { prefix, signal, timeoutMs }: RequestOptions & { readonly prefix?: Key },
+): AsyncGenerator<Key, void> {
+  const prefixQuery = prefix === undefined ? '' : `prefix=${encodeKey(prefix)}`;
+  let cursor: string | null = '0000000000000000';
+  while (cursor !== null) {
+    const path = `/keys?cursor=${cursor}&${prefixQuery}`;
+    const response = await session.send({ method: 'GET', path, signal, timeoutMs });
+    const page = decodeValue(response, 'json') as KeysPage<KeyFields>;
+    for (const fields of page.keys) yield parseKeyFields(fields) ?? '';
+    cursor = page.cursor;
+  }
+}
+
+/** Implements `Client.list`. */
+export async function listPage(session: ClientSession, options: ListOptions): Promise<ListPage<unknown>> {
+  const { prefix, start, end, reverse, limit, cursor, as, signal, timeoutMs } =
+    options as Partial<ListOptions>;
+  if (prefix === undefined) throw new TypeError("list needs a prefix, as in list({ prefix: '{ada}order/' })");
+  const order = reverse === true ? 'desc' : 'asc';
+  const fields = {
+    order,
+    prefix,
+    start,
+    end,
+    limit: limit?.toString(),
+    cursor: cursor === '' ? undefined : cursor,
+  };
+  const query = Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined || value === null ? [] : [`${name}=${encodeKey(value)}`],
+  );
+  const response = await session.send({
+    method: 'GET',
+    path: `/keys?${query.join('&')}`,
+    key: prefix,
+    signal,
+    timeoutMs,
+  });
+  const page = decodeValue(response, 'json') as KeysPage<KeyFields & ValueEntry>;
+  const entries = page.keys.map((entry) => {
+    const key = parseKeyFields(entry) ?? '';
+    const { version, expiresAtMs, ...stored } = parseValueEntry(entry);
+    const value = namingKey(key, () => decodeValue(stored, as));
+    return { key, value, version, ...(expiresAtMs === undefined ? {} : { expiresAtMs }) };
+  });
+  return { entries, cursor: page.cursor ?? undefined };
+}
