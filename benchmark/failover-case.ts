@@ -90,9 +90,7 @@ function startProcess([program, ...words]: readonly [string, ...string[]], cwd: 
   });
 }
 
-/**
- * The writing client. It uses the timeouts from docs/operations/high-availability.md, follows `+switch-master`, and reconnects immediately.
- */
+/** The writing client, with the ioredis settings of docs/operations/client-failover.md. */
 class Writer {
   readonly counts: number[] = [];
   readonly keys: string[] = [];
@@ -106,12 +104,10 @@ class Writer {
     this.#redis = new Redis({
       name: 'mymaster',
       sentinels: hosts.map((host) => ({ host, port: system.sentinelPort })),
-      ...{ failoverDetector: true, sentinelCommandTimeout: 1_000, socketTimeout: 3_000 },
-      ...{ retryStrategy: () => 10, sentinelRetryStrategy: () => 10, disconnectTimeout: 10 },
-      maxRetriesPerRequest: null,
+      connectTimeout: 1_000,
+      sentinelCommandTimeout: 1_000,
+      socketTimeout: 3_000,
     }).on('error', () => {});
-    // ioredis gives up if `+switch-master` arrives while it is reconnecting.
-    this.#redis.on('end', () => void (this.#isOver || this.#redis.connect().catch(() => {})));
     this.#writing = this.#write();
   }
 
