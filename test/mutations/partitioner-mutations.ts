@@ -1,4 +1,4 @@
-/** Lines that keep a store and its partitioner together. */
+/** Lines that keep a store and its partitioner together, and the listings of cluster-mode clients complete. */
 
 import type { Mutation } from './mutation.ts';
 
@@ -18,5 +18,37 @@ export const partitionerMutations: readonly Mutation[] = [
     find: "this.partitioner.name === 'redis-slots' ? options.partitions : 1",
     replace: '1',
     tests: ['src/storage/partitioners.test.ts'],
+  },
+  {
+    name: 'cluster-mode-doubts-an-old-map',
+    guarantee: 'an undeclared client gets all slots after the map has changed',
+    file: 'src/frontends/redis/cluster/cluster-clients.ts',
+    find: ' || client.version !== this.slotMap.version',
+    replace: '',
+    tests: ['src/frontends/redis/cluster/cluster-clients.test.ts'],
+  },
+  {
+    name: 'cluster-mode-doubts-both-modes',
+    guarantee: 'a sign of both modes on one node makes all nodes answer for all slots',
+    file: 'src/frontends/redis/cluster/cluster-clients.ts',
+    find: 'void this.#publish({ client, isInDoubt: true });',
+    replace: 'void client;',
+    tests: ['src/frontends/redis/cluster/cluster-clients.test.ts'],
+  },
+  {
+    name: 'cluster-mode-waits-for-a-refresh',
+    guarantee: 'a declared client lists all slots for a minute after a change',
+    file: 'src/frontends/redis/cluster/cluster-clients.ts',
+    find: "purpose === 'count' || this.slotMap.isSettled",
+    replace: 'true',
+    tests: ['src/frontends/redis/cluster/cluster-clients.test.ts'],
+  },
+  {
+    name: 'cluster-mode-restarts-a-scan',
+    guarantee: 'a scan misses no key if the map changes between its pages',
+    file: 'src/frontends/redis/keys/scan-cursor.ts',
+    find: "return { cursor: '0', share: undefined };",
+    replace: 'return { cursor: String(Number(cursor) + tag * tagUnit), share };',
+    tests: ['src/frontends/redis/cluster/cluster-clients.test.ts'],
   },
 ];

@@ -5,8 +5,7 @@ import { test } from 'node:test';
 import { firstLevel } from '../../src/core/ring/cluster-level.ts';
 import { slotCount, slotOf } from '../../src/core/ring/partitioner.ts';
 import { clusterFilePath } from '../../src/storage/node-files/cluster-file.ts';
-import { SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
-import { apply, withJoinedNode } from '../support/replica/membership-helpers.ts';
+import type { SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { second } from '../support/replica/sim-harness.ts';
 import { withCountedCluster } from '../support/sim/counted-cluster.ts';
 
@@ -83,31 +82,3 @@ test('a release without partitioners refuses the data directories even before th
       return Promise.resolve();
     },
   ));
-
-test('a client that keeps its topology across a rebalance still lists every key once', () =>
-  withJoinedNode(config, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const connect = (node: number): SimulatedRedisClient => {
-      const client = redis.connect(stage.machine(node)) ?? assert.fail('the node serves');
-      client.session.libraryName = 'library';
-      return client;
-    };
-    const listKeys = async (clients: readonly SimulatedRedisClient[]): Promise<string[]> => {
-      const lists = await Promise.all(clients.map((client) => client.call('KEYS *')));
-      return lists.flat().map(String).toSorted();
-    };
-    // A simulated node starts its Redis frontend at the first connection.
-    const standalone = [1, 2, 3, 4].map(connect);
-    const allKeys = await listKeys(standalone.slice(0, 1));
-    await stage.world.sleep(second);
-    const seed = connect(1);
-    const before = await fetchTopology(seed);
-    const clients = [seed, connect(2), connect(3)];
-    assert.deepEqual(await listKeys(clients), allKeys);
-    await apply(stage, 2);
-    assert.deepEqual(await listKeys(clients), allKeys);
-
-    const after = await fetchTopology(seed);
-    assert.ok(allKeys.some((key) => before(key) !== after(key) && after(key) === 'n4'));
-    assert.deepEqual(await listKeys([...clients, connect(4)]), allKeys);
-  }));

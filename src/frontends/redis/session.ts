@@ -24,6 +24,7 @@ import type { CommandError, ProtocolVersion, Reply } from './protocol/reply.ts';
 import { toStoredKey, type Database } from './databases/database.ts';
 import type { ClusterClients } from './cluster/cluster-clients.ts';
 import type { ClusterMember } from './cluster/cluster-slots.ts';
+import type { DeclaredMode } from './cluster/declared-mode.ts';
 import type { PeerClients } from './connection/peer-clients.ts';
 import { currentSpan } from './command/command-span.ts';
 import { SessionSubscriptions } from './pubsub/session-subscriptions.ts';
@@ -167,6 +168,8 @@ export class Session implements WaitingClient {
   /** The authenticated user; see `resolveUser`. */
   user: User | undefined = undefined;
   name = '';
+  /** The mode that any of the connection's names has declared. It survives `RESET`. */
+  declaredMode: DeclaredMode | undefined = undefined;
   libraryName = '';
   libraryVersion = '';
   /** The commands queued since `MULTI`; undefined outside a transaction. */

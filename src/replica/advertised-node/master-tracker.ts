@@ -39,6 +39,8 @@ export interface MasterListener {
    * peers may still advertise this node. After a forced failover, it comes once.
    */
   onStepDown?(): void;
+  /** Called every `heartbeatMs`. */
+  onHeartbeat?(): void;
 }
 
 /** The interface through which frontends look up the named node. */
@@ -185,6 +187,7 @@ export class MasterTracker implements MasterApi {
     const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
     if (shouldStepDown) this.#wasDeposed = false;
     if (shouldShed || shouldStepDown) for (const listener of this.#listeners) listener.onStepDown?.();
+    for (const listener of this.#listeners) listener.onHeartbeat?.();
   }
 
   /** Recomputes the choice, starting from `initialChoice`. Called whenever a peer has replied or gone down. */

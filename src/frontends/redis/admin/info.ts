@@ -46,7 +46,7 @@ export async function formatInfo(session: Session, requestedSections: readonly s
 }
 
 export function isInClusterMode(session: Session): boolean {
-  return session.server.clusterClients.getSlotFilter(session) !== undefined;
+  return session.server.clusterClients.isClusterMode(session);
 }
 
 /**
@@ -63,7 +63,7 @@ async function buildKeyspaceSection(session: Session, method: 'count' | 'estimat
     exactCounts ??
     // `INFO` must reply even if the store can't be read.
     (await session.server.keySampler
-      .estimate(isInClusterMode(session) ? 'share' : 'cluster', isVisible)
+      .estimate(session.server.clusterClients.mergesReplies(session) ? 'share' : 'cluster', isVisible)
       .catch(() => []));
   return [
     ...[...counts]

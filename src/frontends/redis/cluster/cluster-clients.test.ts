@@ -1,159 +1,368 @@
-/** Cluster-mode clients and plain clients with the same library and host, on a simulated cluster. */
+/** Cluster-mode clients and standalone clients with the same library and host, on a simulated cluster. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedRedis, type SimulatedRedisClient } from '../../../../test/support/redis/simulated-redis.ts';
-import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
+import {
+  collectPushes,
+  SimulatedRedis,
+  type SimulatedRedisClient as Client,
+} from '../../../../test/support/redis/simulated-redis.ts';
+import { apply, id, join } from '../../../../test/support/replica/membership-helpers.ts';
+import {
+  kill,
+  withSimCluster,
+  second,
+  type SimHarness,
+  type SimHarnessOptions,
+} from '../../../../test/support/replica/sim-harness.ts';
+import { slotOf } from '../../../core/ring/partitioner.ts';
 
-const keys = Array.from({ length: 30 }, (_, index) => `k${index}`);
-const nodes = [1, 2, 3];
+const keys = Array.from({ length: 60 }, (_, index) => `k${index}`).toSorted();
 
-/** Connects to each node, as one more client of the same library. */
-function connector(stage: SimHarness): (node: number) => SimulatedRedisClient {
-  const redis = new SimulatedRedis(stage.world);
-  return (node) => {
-    const client = redis.connect(stage.machine(node));
-    assert.ok(client !== undefined);
-    client.session.libraryName = 'library';
+/** The applications of one host. */
+class Host {
+  readonly stage: SimHarness;
+  readonly #redis: SimulatedRedis;
+
+  constructor(stage: SimHarness) {
+    this.stage = stage;
+    this.#redis = new SimulatedRedis(stage.world);
+  }
+
+  async connect(node: number, name = '', library = 'library'): Promise<Client> {
+    const client = this.#redis.connect(this.stage.machine(node)) ?? assert.fail('the node serves');
+    client.session.libraryName = library;
+    if (name !== '') await client.call(`CLIENT SETNAME ${name}`);
     return client;
-  };
+  }
+
+  /** Fetches the map on a short-lived connection, and returns the node of each key. */
+  async fetchMap(name = '', node = 1): Promise<(key: string) => number> {
+    const client = await this.connect(node, name);
+    const ranges = (await client.call('CLUSTER SLOTS')) as [number, number, [string]][];
+    client.close();
+    await this.sleep(0.01);
+    return (key) => Number(ranges.find(([, to]) => slotOf(Buffer.from(key)) <= to)?.[2][0].slice(1));
+  }
+
+  /** Connects as a cluster-mode client does: to every node of a new map. */
+  async connectCluster(name = ''): Promise<Client[]> {
+    const nodes = new Set(keys.map(await this.fetchMap(name)));
+    return await this.connectEach(
+      [...nodes].toSorted((left, right) => left - right),
+      name,
+    );
+  }
+
+  connectEach(nodes: readonly number[], name = ''): Promise<Client[]> {
+    return Promise.all(nodes.map((node) => this.connect(node, name)));
+  }
+
+  /** Also starts the Redis frontends, which a simulated node does only at its first connection. */
+  async sleep(seconds: number): Promise<void> {
+    for (const machine of this.stage.cluster.nodes) this.#redis.connect(machine)?.close();
+    await this.stage.world.sleep(seconds * second);
+  }
+
+  /** Writes all keys, and returns those of which each subscriber is notified. */
+  async write(subscribers: readonly Client[] = []): Promise<string[][]> {
+    const pushes = subscribers.map(collectPushes);
+    const writer = await this.connect(1, '', 'writer');
+    await writer.call('CONFIG SET notify-keyspace-events E$');
+    await Promise.all(keys.map((key) => writer.call(`SET ${key} 1`)));
+    await this.sleep(0.5);
+    return pushes.map((messages) => messages.map((message) => String(message.at(-1))));
+  }
 }
 
-async function countAt(clients: readonly SimulatedRedisClient[]): Promise<number[]> {
-  const counts = await Promise.all(clients.map((client) => client.call('DBSIZE')));
-  const listed = await Promise.all(clients.map((client) => client.call('KEYS *')));
+function withHost(options: SimHarnessOptions, body: (host: Host) => Promise<void>): Promise<void> {
+  return withSimCluster({ partitioner: 'redis-slots', ...options }, async (stage) => {
+    const host = new Host(stage);
+    await host.write();
+    await body(host);
+  });
+}
+
+const callAll = (clients: readonly Client[], request: string): Promise<unknown[]> =>
+  Promise.all(clients.map((client) => client.call(request)));
+
+async function subscribe(clients: readonly Client[]): Promise<readonly Client[]> {
+  await callAll(clients, 'PSUBSCRIBE __keyevent@*');
+  return clients;
+}
+
+/** Scans to the end. `getClient` chooses the connection for each page. */
+async function scan(getClient: (page: number) => Promise<Client> | Client): Promise<string[]> {
+  const found: string[] = [];
+  for (let page = 0, cursor = '0'; page === 0 || cursor !== '0'; page++) {
+    const reply = (await (await getClient(page)).call(`SCAN ${cursor} COUNT 4`)) as [string, string[]];
+    [cursor] = reply;
+    assert.ok(Number.isSafeInteger(Number(cursor)), cursor);
+    found.push(...reply[1]);
+  }
+  return found;
+}
+
+/** The keys that each connection lists, by `KEYS` and `SCAN` alike. */
+async function list(clients: readonly Client[]): Promise<string[][]> {
+  const listed = (await callAll(clients, 'KEYS *')) as string[][];
+  assert.deepEqual(await Promise.all(clients.map((client) => scan(() => client))), listed);
+  return listed;
+}
+
+/** The sum of the connections' counts, by `DBSIZE` and `INFO keyspace` alike. */
+async function count(clients: readonly Client[]): Promise<number> {
+  const counts = (await callAll(clients, 'DBSIZE')).map(Number);
+  const infos = await callAll(clients, 'INFO keyspace');
   assert.deepEqual(
-    listed.map((list) => (list as unknown[]).length),
+    infos.map((info) => Number(/db0:keys=(\d+)/.exec(String(info))?.[1] ?? 0)),
     counts,
   );
-  return counts.map(Number);
+  return counts.reduce((sum, each) => sum + each);
 }
 
-/** Asserts that the connections together received each key exactly once. */
-function assertOnce(heard: readonly (readonly unknown[])[]): void {
-  const all = heard.flat();
-  assert.equal(all.length, keys.length);
-  assert.deepEqual(new Set(all), new Set(keys));
+function assertDivided(lists: readonly (readonly string[])[]): void {
+  assert.deepEqual(lists.flat().toSorted(), keys);
+  assert.ok(lists.every(({ length }) => length > 0));
 }
 
-const sumOf = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
+function assertEachHasAll(lists: readonly (readonly string[])[]): void {
+  for (const found of lists) assert.deepEqual(found.toSorted(), keys);
+}
 
-test('each node reports its share of the keys to a cluster-mode client, and all keys to a plain client on the same host', () =>
-  withSimCluster({}, async (stage) => {
-    const connect = connector(stage);
-    const before = connect(1);
-    for (const key of keys) assert.equal(await before.call(`SET ${key} 1`), 'OK');
-    assert.deepEqual(await countAt(nodes.map(connect)), [30, 30, 30]);
+for (const options of [{ nodes: 5 }, { partitioner: 'murmur3' }] as const) {
+  test(`a lone undeclared client sees every key and event once: ${JSON.stringify(options)}`, () =>
+    withHost(options, async (host) => {
+      const clients = await host.connectCluster();
+      await host.sleep(12);
+      await host.fetchMap();
+      const listed: string[][] = [];
+      for (const client of clients) listed.push(...(await list([client])));
+      assertDivided(listed);
+      assert.equal(await count(clients), keys.length);
+      for (const [index, key] of (await callAll(clients, 'RANDOMKEY')).entries())
+        assert.ok(listed[index]?.includes(String(key)));
+      assertEachHasAll(await list([await host.connect(1, '', '')]));
+      assertDivided(await host.write(await subscribe(clients)));
+    }));
+}
 
-    const asking = connect(2);
-    await asking.call('CLUSTER SLOTS');
-    asking.close();
-    await stage.world.sleep(2 * second);
-    const nameless = connect(1);
-    nameless.session.libraryName = '';
-    assert.deepEqual(await countAt([nameless]), [30]);
-    const shares = nodes.map(connect);
-    assert.equal(sumOf(await countAt(shares)), 30);
-    assert.ok((await countAt(shares)).every((count) => count > 0));
-    // Further connections count as plain clients.
-    assert.deepEqual(await countAt([before, connect(1), connect(3)]), [30, 30, 30]);
-
-    // The other nodes take over the share of a node that is down, and keep it until the client learns that the node is back.
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(3 * second);
-    const [first, other] = shares;
-    assert.ok(first !== undefined && other !== undefined);
-    await first.call('CLUSTER SHARDS');
-    assert.equal(sumOf(await countAt([first, other])), 30);
-    await stage.machine(3).start();
-    await stage.world.sleep(3 * second);
-    assert.equal(sumOf(await countAt([first, other])), 30);
-    const back = connect(3);
-    await first.call('CLUSTER NODES');
-    assert.equal(sumOf(await countAt([first, other, back])), 30);
+test('a lone undeclared client may open connections late, and may pool those that have routed keys', () =>
+  withHost({}, async (host) => {
+    const nodeOf = await host.fetchMap();
+    const first = await host.connect(1);
+    await host.sleep(12);
+    assertDivided(await list([first, ...(await host.connectEach([2, 3]))]));
+    const pooled = await host.connectEach([1, 2, 3]);
+    for (const key of keys) await pooled[nodeOf(key) - 1]?.call(`GET ${key}`);
+    assertDivided(await list(pooled));
   }));
 
-test('several cluster-mode clients of one program each see every key once, from their first request on', () =>
-  withSimCluster({}, async (stage) => {
-    const connect = connector(stage);
-    const [plain = connect(1)] = nodes.map(connect);
-    for (const key of keys) assert.equal(await plain.call(`SET ${key} 1`), 'OK');
-    for (const node of nodes) {
-      const asking = connect(node);
-      await asking.call('CLUSTER SLOTS');
-      asking.close();
-      await stage.world.sleep(second / 10);
-      assert.equal(sumOf(await countAt(nodes.map(connect))), 30);
-    }
-    assert.deepEqual(await countAt([plain, connect(2)]), [30, 30]);
-  }));
-
-test('a keyspace notification arrives once, whether a client subscribes at one node or at every node', () =>
-  withSimCluster({}, async (stage) => {
-    const connect = connector(stage);
-    /** Subscribes, and returns the list in which the names of changed keys arrive. */
-    const listen = async (client: SimulatedRedisClient): Promise<unknown[]> => {
-      const heard: unknown[] = [];
-      client.session.push = (reply) => {
-        const content = reply.kind === 'push' ? reply.items.at(-1) : undefined;
-        if (content?.kind === 'bulk') heard.push(Buffer.from(content.value).toString());
-      };
-      await client.call('PSUBSCRIBE __keyevent@*');
-      return heard;
-    };
-    const writer = connect(2);
-    await writer.call('CONFIG SET notify-keyspace-events E$');
-    const write = async (): Promise<void> => {
-      for (const key of keys) await writer.call(`SET ${key} 1`);
-      await stage.world.sleep(second);
-    };
-    const plain = await Promise.all(nodes.map((node) => listen(connect(node))));
+/** Each change leaves nodes 1 and 2 running. */
+const changes: Readonly<Record<string, (host: Host) => Promise<unknown> | void>> = {
+  crash: ({ stage }) => kill(stage.machine(3)),
+  restart: ({ stage }) => {
+    kill(stage.machine(3));
+    return stage.machine(3).start();
+  },
+  'node marked down and up': async ({ stage }) => {
+    stage.machine(3).scope?.pause();
     await stage.world.sleep(5 * second);
-    await connect(1).call('CLUSTER SLOTS');
-    const [first, other, last] = nodes.map(connect);
-    assert.ok(first !== undefined && other !== undefined && last !== undefined);
-    const shares = await Promise.all([first, other, last].map(listen));
-    await stage.world.sleep(5 * second);
-    const alone = await listen(connect(3));
-    await write();
-    for (const heard of [...plain, alone]) assert.deepEqual(heard, keys);
-    assertOnce(shares);
-    assert.ok(shares.every(({ length }) => length > 0));
+    stage.machine(3).scope?.resume();
+  },
+  join: async ({ stage }) => {
+    await join(stage, 5);
+    await apply(stage);
+  },
+  leave: async ({ stage }) => {
+    await stage.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
+    await apply(stage);
+  },
+};
 
-    // The other nodes take over the share of a crashed node, and return it once the client subscribes there again.
-    for (const heard of shares) heard.length = 0;
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(3 * second);
-    await write();
-    assertOnce(shares);
-    await stage.machine(3).start();
-    await stage.world.sleep(3 * second);
-    for (const heard of shares) heard.length = 0;
-    await connect(3).call('CLUSTER SLOTS');
-    const again = await listen(connect(3));
-    await stage.world.sleep(second);
-    await write();
-    assertOnce([...shares.slice(0, 2), again]);
-    assert.ok(again.length > 0);
+for (const [name, change] of Object.entries(changes)) {
+  test(`after a ${name}, an undeclared client gets all slots, and a declared one lists them for a minute`, () =>
+    withHost({ nodes: 4 }, async (host) => {
+      const old = (await host.connectCluster()).slice(0, 2);
+      const subscribers = await subscribe(await host.connectCluster());
+      assert.ok((await count(old)) < keys.length);
+      await change(host);
+      await host.sleep(3);
+      // Another process of the host fetches the new map.
+      assertEachHasAll(await list([...old, ...(await host.connectCluster()).slice(2)]));
+      assert.equal(await count(old), 2 * keys.length);
+      assertEachHasAll(await host.write(subscribers.slice(0, 2)));
+
+      const declared = await host.connectCluster('cluster-mode');
+      assert.equal(await count(declared), keys.length);
+      assertDivided(await host.write(await subscribe(await host.connectCluster('cluster-mode'))));
+      await host.sleep(40);
+      assertEachHasAll(await list(declared.slice(0, 2)));
+      await host.sleep(20);
+      assertDivided(await list(declared));
+      assertEachHasAll(await list(old));
+    }));
+}
+
+test('the minute counts from a change, even if no client is connected then', () =>
+  withHost({}, async (host) => {
+    await join(host.stage, 4);
+    await apply(host.stage);
+    await host.sleep(62);
+    assertDivided(await list(await host.connectCluster('cluster-mode')));
   }));
 
-test('the subscriber counts of all nodes add up for each cluster-mode client, and a plain client gets the total', () =>
-  withSimCluster({}, async (stage) => {
-    const connect = connector(stage);
-    for (const node of [1, 3]) await connect(node).call('SUBSCRIBE news');
-    for (const node of [1, 2]) {
-      const asking = connect(node);
-      await asking.call('CLUSTER SLOTS');
-      asking.close();
-    }
-    const count = async (client: SimulatedRedisClient): Promise<number> =>
-      Number(((await client.call('PUBSUB NUMSUB news')) as unknown[])[1]);
-    const clients = [nodes.map(connect), nodes.map(connect)];
-    const counts = await Promise.all(clients.map((ofClient) => Promise.all(ofClient.map(count))));
-    assert.deepEqual(counts, [
-      [1, 0, 1],
-      [1, 0, 1],
+for (const [name, pauseSeconds] of [
+  ['', 3],
+  ['cluster-mode', 3],
+  ['cluster-mode', 65],
+] as const) {
+  test(`a scan named "${name}" that resumes ${pauseSeconds} s after a change returns the keys that it has skipped`, () =>
+    withHost({}, async (host) => {
+      const [, client = assert.fail()] = await host.connectCluster(name);
+      const found = await scan(async (page) => {
+        if (page !== 2) return client;
+        kill(host.stage.machine(3));
+        await host.sleep(pauseSeconds);
+        return client;
+      });
+      assertEachHasAll([[...new Set(found)]]);
+    }));
+}
+
+test('a pooled scan survives a restart of its node, and keeps all slots beyond the minute', () =>
+  withHost({}, async (host) => {
+    const found = await scan(async (page) => {
+      if (page === 2) await changes['restart']?.(host);
+      if (page === 2 || page === 4) await host.sleep(page === 2 ? 3 : 65);
+      return await host.connect(3, 'cluster-mode');
+    });
+    assertEachHasAll([[...new Set(found)]]);
+  }));
+
+test('doubt ends once the client has closed all its connections', () =>
+  withHost({}, async (host) => {
+    const clients = await host.connectCluster();
+    await changes['restart']?.(host);
+    for (const client of clients) client.close();
+    await host.sleep(11);
+    assertDivided(await list(await host.connectCluster()));
+  }));
+
+for (const [nodes, delaySeconds] of [
+  [[1, 2, 3], 0],
+  [[1, 2, 3], 12],
+  [[2], 12],
+  [[2, 3], 12],
+] as const) {
+  test(`standalone clients at nodes ${nodes.join()} list all keys ${delaySeconds} s after a cluster-mode client has started`, () =>
+    withHost({}, async (host) => {
+      const nodeOf = await host.fetchMap();
+      await (await host.connect(1)).call(`GET ${keys.find((key) => nodeOf(key) === 1)}`);
+      await host.sleep(delaySeconds);
+      const plain = await host.connectEach(nodes);
+      assertEachHasAll(await list(plain));
+      assert.equal(await count(plain), nodes.length * keys.length);
+    }));
+}
+
+test('a key that ignores the map puts the client in doubt on all nodes, even after many that matched', () =>
+  withHost({}, async (host) => {
+    const nodeOf = await host.fetchMap();
+    const clients = await host.connectEach([1, 2, 3]);
+    assertDivided(await list(clients));
+    const plain = await host.connect(1);
+    for (const key of keys.toSorted((left, right) => nodeOf(left) - nodeOf(right)))
+      await plain.call(`GET ${key}`);
+    assertEachHasAll(await list([plain, ...clients]));
+  }));
+
+for (const request of ['GET k1', 'DBSIZE']) {
+  test(`a connection that sent ${request} before any map was fetched is a sign of both modes`, () =>
+    withHost({}, async (host) => {
+      await (await host.connect(3)).call(request);
+      assertEachHasAll(await list((await host.connectCluster()).slice(0, 2)));
+    }));
+}
+
+test('standalone subscribers beside a cluster-mode client receive every event', () =>
+  withHost({}, async (host) => {
+    const clients = await host.connectCluster();
+    const pair = await subscribe(await host.connectEach([1, 2]));
+    await host.sleep(12);
+    const late = await subscribe(await host.connectEach([1, 2, 3]));
+    await host.sleep(3);
+    assertDivided(await host.write(await subscribe(clients)));
+    await host.sleep(3);
+    const [simultaneous = assert.fail()] = await subscribe([
+      await host.connect(1),
+      ...(await host.connectCluster()),
     ]);
-    await stage.world.sleep(second);
-    assert.equal(await count(connect(2)), 2);
+    assertEachHasAll(await host.write([...pair, ...late, simultaneous]));
+    await clients[2]?.call('PUNSUBSCRIBE');
+    assertEachHasAll(await host.write(clients.slice(0, 2)));
+  }));
+
+test('any name that a connection has had declares its mode, whatever the connection does', () =>
+  withHost({ nodes: 5 }, async (host) => {
+    const nodes = [1, 2, 3, 4, 5];
+    for (const mode of ['cluster', 'standalone']) {
+      for (const requests of [
+        [`CLIENT SETNAME ioredis-cluster(subscriber):shop-${mode}-mode-1`, 'GET k1', 'CLUSTER SLOTS'],
+        [`HELLO 2 SETNAME ${mode}-mode`, 'CLIENT SETNAME bull:mails'],
+        ['GET k1', `CLIENT SETNAME ${mode}-mode`, 'RESET', 'CLIENT SETNAME cluster-mode', 'RESET'],
+      ]) {
+        const clients = await host.connectEach(nodes);
+        for (const request of requests) await callAll(clients, request);
+        const check = mode === 'cluster' ? assertDivided : assertEachHasAll;
+        check(await list(clients));
+        assert.equal(await count(clients), (mode === 'cluster' ? 1 : 5) * keys.length);
+        assert.match(String(await clients[0]?.call('INFO')), new RegExp(`redis_mode:${mode}`));
+        check(await host.write(await subscribe(clients)));
+      }
+    }
+    // Declared connections do not affect the guess for the others.
+    assertEachHasAll(await list(await host.connectEach(nodes)));
+    assertDivided(await Promise.all(nodes.map((node) => scan(() => host.connect(node, 'cluster-mode')))));
+  }));
+
+test('every node finds the keys of a slot, since the client may have an old map', () =>
+  withHost({}, async (host) => {
+    const request = `CLUSTER GETKEYSINSLOT ${slotOf(Buffer.from('k1'))} 9`;
+    assert.deepEqual(await callAll(await host.connectCluster('cluster-mode'), request), [
+      ['k1'],
+      ['k1'],
+      ['k1'],
+    ]);
+  }));
+
+test('a declared client may load and delete a function library on all nodes at once', () =>
+  withHost({}, async (host) => {
+    const load = (result: number): string =>
+      `FUNCTION LOAD "#!lua name=shop\\nredis.register_function('one', function() return ${result} end)"`;
+    const [clients, plain] = [await host.connectCluster('cluster-mode'), await host.connect(1)];
+    assert.deepEqual(await callAll(clients, load(1)), ['shop', 'shop', 'shop']);
+    assert.equal(await plain.call(load(1)), "-ERR Library 'shop' already exists");
+    assert.equal(await clients[0]?.call(load(2)), "-ERR Library 'shop' already exists");
+    const dump = Buffer.from(String(await plain.call('FUNCTION DUMP')), 'latin1').toString('hex');
+    assert.deepEqual(await callAll(clients, 'FUNCTION DELETE shop'), ['OK', 'OK', 'OK']);
+    assert.equal(await plain.call('FUNCTION DELETE shop'), '-ERR Library not found');
+    assert.deepEqual(await callAll(clients, `FUNCTION RESTORE "${dump.replaceAll(/../g, '\\x$&')}"`), [
+      'OK',
+      'OK',
+      'OK',
+    ]);
+    assert.equal(await plain.call('FCALL one 0'), 1);
+  }));
+
+test('the subscriber counts of all nodes add up for each cluster-mode client, and a standalone client gets the total', () =>
+  withHost({}, async (host) => {
+    await callAll(await host.connectEach([1, 3]), 'SUBSCRIBE news');
+    const countAt = async (clients: readonly Client[]): Promise<unknown[]> =>
+      (await callAll(clients, 'PUBSUB NUMSUB news')).map((reply) => (reply as unknown[])[1]);
+    const clients = [...(await host.connectCluster()), ...(await host.connectCluster())];
+    assert.deepEqual(await countAt(clients), [1, 0, 1, 1, 0, 1]);
+    assert.deepEqual(await countAt(await host.connectEach([1, 2, 3], 'standalone-mode')), [2, 2, 2]);
+    await host.sleep(1);
+    assert.deepEqual(await countAt([await host.connect(2), await host.connect(1, 'cluster-mode')]), [2, 1]);
   }));

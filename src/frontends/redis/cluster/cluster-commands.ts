@@ -21,13 +21,8 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import {
-  choosePrimaries,
-  slotRangesByPrimary,
-  slotRanges,
-  type ClusterMember,
-  type SlotRange,
-} from './cluster-slots.ts';
+import type { ClusterMember, SlotRange } from './cluster-slots.ts';
+import type { SlotMap } from './slot-map.ts';
 import { toRedisNodeId, redisNodeIdOf, withReachableHost } from './member-address.ts';
 import { createDispatcher } from '../command/subcommands.ts';
 
@@ -72,9 +67,10 @@ function defineReadMode(name: string, summary: string, readsFromHome: boolean): 
 }
 
 function runCluster(session: Session, args: Args): Reply | Promise<Reply> {
+  const { libraries, names } = standaloneOnlyClients;
   if (
-    standaloneOnlyClients.libraries.test(session.libraryName) ||
-    standaloneOnlyClients.names.test(session.name)
+    session.declaredMode !== 'cluster' &&
+    (libraries.test(session.libraryName) || names.test(session.name))
   ) {
     throw new CommandError('ERR This instance has cluster support disabled');
   }
@@ -100,9 +96,7 @@ const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`cluster $
 
 /** Returns the topology for a cluster-mode client. First tells all nodes which topology this client is about to receive. */
 async function announceTopology(session: Session): Promise<ClusterView> {
-  const view = new ClusterView(session);
-  await session.server.clusterClients.announceTopology(session, view.liveNodes, view.primaries);
-  return view;
+  return new ClusterView(session, await session.server.clusterClients.fetchMap(session));
 }
 
 interface NodeView extends ClusterMember {
@@ -112,35 +106,19 @@ interface NodeView extends ClusterMember {
   readonly slots: readonly SlotRange<ClusterMember>[];
 }
 
-/** The cluster as this node sees it now. */
+/** A slot map, with the addresses at which one client reaches the nodes. */
 class ClusterView {
   readonly nodes: readonly NodeView[];
-  readonly liveNodes: readonly ClusterMember[];
-  /** The node of each partition; undefined unless the partitions follow the slots. */
-  readonly primaries: readonly ClusterMember[] | undefined;
   readonly slots: readonly SlotRange<ClusterMember>[];
 
-  constructor(session: Session) {
-    const { node, server } = session;
-    const liveNodeIds = new Set<string>([
-      node.id,
-      ...node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])),
-    ]);
-    const isUp = ({ ids }: ClusterMember): boolean => ids.some((id) => liveNodeIds.has(id));
-    const members = server.members.map((member) => withReachableHost(member, session));
-    this.liveNodes = members.filter(isUp);
-    this.primaries =
-      node.partitioner.name === 'redis-slots' && this.liveNodes.length > 0
-        ? choosePrimaries(node.members.record.owners, this.liveNodes, (id) => liveNodeIds.has(id))
-        : undefined;
-    this.slots =
-      this.primaries === undefined ? slotRanges(members, isUp) : slotRangesByPrimary(this.primaries);
-    this.nodes = members.map((member) => ({
-      ...member,
+  constructor(session: Session, map: SlotMap = session.server.clusterClients.slotMap.current) {
+    this.slots = map.ranges.map((range) => ({ ...range, node: withReachableHost(range.node, session) }));
+    this.nodes = map.members.map((member) => ({
+      ...withReachableHost(member, session),
       id: redisNodeIdOf(member),
-      isMyself: member.ids.includes(node.id),
-      isUp: isUp(member),
-      slots: this.slots.filter((range) => range.node === member),
+      isMyself: member.ids.includes(session.node.id),
+      isUp: map.liveMembers.includes(member),
+      slots: map.ranges.filter((range) => range.node === member),
     }));
   }
 }
@@ -219,7 +197,7 @@ async function scanSlotKeys(session: Session, slot: number): Promise<readonly Ui
     );
   }
   const keys: Uint8Array[] = [];
-  for await (const entries of scanKeyPages(session)) {
+  for await (const entries of scanKeyPages(session, { scope: 'database' })) {
     const nowMs = session.server.wallNow();
     for (const { key, fingerprint } of entries) {
       if (!readsAsDeleted(fingerprint, nowMs) && slotOf(key) === slot) keys.push(key);

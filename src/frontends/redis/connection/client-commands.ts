@@ -1,6 +1,7 @@
 /** `CLIENT` and its subcommands: inspect and manage connections, and set their names and options. */
 
 import { defaultUser } from '../../access/users.ts';
+import { declareMode } from '../cluster/declared-mode.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, formatForError, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
@@ -115,14 +116,15 @@ export function runClientQuery(server: DatabaseContext, args: Args, requester?: 
 }
 
 /**
- * Runs `runClientQuery` on all nodes and collects the results. A cluster-mode client gets only this node's result, since it queries
- * each node and merges the replies itself.
+ * Runs `runClientQuery` on all nodes and collects the results. A cluster-mode client gets only those of this node's workers, since it
+ * queries each node and merges the replies itself.
  */
 async function queryAllNodes(session: Session, args: Args): Promise<readonly ClientQueryResult[]> {
   const { server } = session;
   const localResult = runClientQuery(server, args, session);
-  if (server.clusterClients.getSlotFilter(session) !== undefined) return [localResult];
-  return [localResult, ...(await server.peerClients.queryPeers(args))];
+  const { clusterClients } = server;
+  const recipients = clusterClients.mergesReplies(session) ? new Set(clusterClients.workerIds) : undefined;
+  return [localResult, ...(await server.peerClients.queryPeers(args, recipients))];
 }
 
 async function clientListReply(session: Session, args: Args): Promise<Reply> {
@@ -254,6 +256,7 @@ export function setClientName(session: Session, name: Buffer): void {
     name,
     'Client names cannot contain spaces, newlines or special characters.',
   );
+  session.declaredMode = declareMode(session.declaredMode, session.name);
 }
 
 function setLibrary(session: Session, attribute: string, value: Buffer): Reply {

@@ -38,8 +38,11 @@ export class PeerClients {
     });
   }
 
-  /** Sends a `CLIENT` command to all other live nodes, and collects their replies. */
-  async queryPeers(args: readonly Buffer[]): Promise<readonly ClientQueryResult[]> {
+  /** Sends a `CLIENT` command to all other live nodes, or only to `recipients`, and collects their replies. */
+  async queryPeers(
+    args: readonly Buffer[],
+    recipients?: ReadonlySet<string>,
+  ): Promise<readonly ClientQueryResult[]> {
     const queryId = ++this.#lastQueryId;
     const results: ClientQueryResult[] = [];
     const completion = createDeferred<void>();
@@ -52,11 +55,14 @@ export class PeerClients {
       resolveIfComplete();
     });
     const { node, after } = this.#server;
-    expectedCount = await this.#publish({
-      from: node.id,
-      number: queryId,
-      words: args.map((arg) => arg.toString('latin1')),
-    });
+    expectedCount = await this.#publish(
+      {
+        from: node.id,
+        number: queryId,
+        words: args.map((arg) => arg.toString('latin1')),
+      },
+      recipients,
+    );
     const cancelTimer = after(replyTimeoutMs, () => completion.resolve());
     resolveIfComplete();
     await completion.promise;
@@ -65,14 +71,17 @@ export class PeerClients {
     return results;
   }
 
-  async #publish(message: QueryMessage): Promise<number> {
+  async #publish(message: QueryMessage, recipients?: ReadonlySet<string>): Promise<number> {
     const content = Buffer.from(JSON.stringify(message));
-    return await this.#server.node.messages.publish({
-      channel,
-      content,
-      isSharded: false,
-      isInternal: true,
-    });
+    return await this.#server.node.messages.publish(
+      {
+        channel,
+        content,
+        isSharded: false,
+        isInternal: true,
+      },
+      recipients,
+    );
   }
 
   /** Handles a message from a node; returns whether this node replies to it. */

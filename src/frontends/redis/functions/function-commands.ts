@@ -100,7 +100,12 @@ export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceCla
         run: (session, args) => {
           runner.warmUp();
           return functionSubcommands(
-            { server: session.server, libraryStore: getLibraryStore(session), runner },
+            {
+              server: session.server,
+              libraryStore: getLibraryStore(session),
+              runner,
+              isRepeated: session.declaredMode === 'cluster',
+            },
             args,
           );
         },
@@ -113,16 +118,18 @@ interface FunctionContext {
   readonly server: DatabaseContext;
   readonly libraryStore: LibraryStore;
   readonly runner: ScriptRunner;
+  /** Whether the client sends the command to every node. The nodes share their libraries, so all but the first find the work done. */
+  readonly isRepeated: boolean;
 }
 
 const functionSubcommands = createDispatcher<FunctionContext, Reply | Promise<Reply>>(
   `function ${functionSyntax}`,
   {
     load,
-    delete: ({ server, libraryStore }, args) =>
+    delete: ({ server, libraryStore, isRepeated }, args) =>
       libraryStore.update(server, (current) => {
         const remaining = new Map(current);
-        if (!remaining.delete(argToText(args[2]))) throw scriptError('Library not found');
+        if (!remaining.delete(argToText(args[2])) && !isRepeated) throw scriptError('Library not found');
         return remaining;
       }),
     flush: ({ server, libraryStore }, args) => {
@@ -159,7 +166,10 @@ async function stats({ server, libraryStore, runner }: FunctionContext): Promise
   });
 }
 
-async function load({ server, libraryStore, runner }: FunctionContext, [, , ...rest]: Args): Promise<Reply> {
+async function load(
+  { server, libraryStore, runner, isRepeated }: FunctionContext,
+  [, , ...rest]: Args,
+): Promise<Reply> {
   const options = rest.slice(0, -1);
   const unknownOption = options.find((option) => toKeyword(option) !== 'replace');
   if (unknownOption !== undefined)
@@ -167,10 +177,11 @@ async function load({ server, libraryStore, runner }: FunctionContext, [, , ...r
   const code = Buffer.from(rest.at(-1) ?? []);
   const policy = {
     allowsReplace: options.length > 0,
+    allowsIdentical: isRepeated,
     conflictMessage: (name: string) => `Library '${name}' already exists`,
   };
   const name = parseLibraryName(code);
-  if (!policy.allowsReplace && (await libraryStore.getCurrent(server)).has(name))
+  if (!policy.allowsReplace && !isRepeated && (await libraryStore.getCurrent(server)).has(name))
     throw scriptError(policy.conflictMessage(name));
   const library = loadLibrary(code, runner);
   const reply = await libraryStore.update(server, (current) => mergeLibraries(current, [library], policy));
@@ -178,7 +189,7 @@ async function load({ server, libraryStore, runner }: FunctionContext, [, , ...r
 }
 
 async function restore(
-  { server, libraryStore, runner }: FunctionContext,
+  { server, libraryStore, runner, isRepeated }: FunctionContext,
   [, , dump, arg]: Args,
 ): Promise<Reply> {
   const policy = arg === undefined ? 'append' : toKeyword(arg);
@@ -190,6 +201,7 @@ async function restore(
   return await libraryStore.update(server, (current) =>
     mergeLibraries(policy === 'flush' ? new Map() : current, newLibraries, {
       allowsReplace: policy === 'replace',
+      allowsIdentical: isRepeated,
       conflictMessage: (name) => `Library ${name} already exists`,
     }),
   );

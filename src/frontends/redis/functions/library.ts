@@ -56,20 +56,26 @@ export function findFunction(libraries: Libraries, name: string): LibraryFunctio
 }
 
 /**
- * Merges the `newLibraries` into a copy of `current`. An added library replaces a library of the same name only if `allowsReplace` is set.
- * Throws `CommandError` for a name conflict.
+ * Merges the `newLibraries` into a copy of `current`. An added library replaces a library of the same name only if `allowsReplace` is set,
+ * or if `allowsIdentical` is set and their code is equal. Throws `CommandError` for a name conflict.
  */
 export function mergeLibraries(
   current: Libraries,
   newLibraries: readonly Library[],
   {
     allowsReplace,
+    allowsIdentical = false,
     conflictMessage,
-  }: { readonly allowsReplace: boolean; readonly conflictMessage: (name: string) => string },
+  }: {
+    readonly allowsReplace: boolean;
+    readonly allowsIdentical?: boolean;
+    readonly conflictMessage: (name: string) => string;
+  },
 ): Libraries {
   const merged = new Map(current);
-  for (const { name } of newLibraries) {
-    if (merged.delete(name) && !allowsReplace) throw scriptError(conflictMessage(name));
+  for (const { name, code } of newLibraries) {
+    const isAllowed = allowsReplace || (allowsIdentical && merged.get(name)?.code.equals(code) === true);
+    if (merged.delete(name) && !isAllowed) throw scriptError(conflictMessage(name));
   }
   const existingNames = new Set([...merged.values()].flatMap(listFunctionNames));
   const functions = newLibraries.flatMap((library) => library.functions);

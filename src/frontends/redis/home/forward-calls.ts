@@ -180,6 +180,7 @@ export function encodeOperations(
     client: session.id,
     database: server.database.index,
     protocol: session.protocol,
+    mode: session.declaredMode,
     rights: users && (session.resolveUser(users)?.rights ?? noRights),
     steps: operations.map(({ calls, watched }) => ({
       words: calls.map(({ args }) => args.length),

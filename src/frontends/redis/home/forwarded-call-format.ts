@@ -6,6 +6,7 @@
  */
 
 import type { User } from '../../access/users.ts';
+import type { DeclaredMode } from '../cluster/declared-mode.ts';
 import type { ProtocolVersion } from '../protocol/reply.ts';
 
 export const callsService = 'redis';
@@ -15,6 +16,8 @@ export interface RequestHeader {
   readonly client: number;
   readonly database: number;
   readonly protocol: ProtocolVersion;
+  /** The mode that the client has declared. Earlier releases ignore it. */
+  readonly mode?: DeclaredMode | undefined;
   /**
    * The client's permissions; undefined if the client's region has no users. The home region needs the permissions because a script may
    * access undeclared keys.

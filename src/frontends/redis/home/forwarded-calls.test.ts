@@ -267,6 +267,7 @@ test('scripts and functions that are loaded in any region are known in the home 
   assert.deepEqual(await sendAll(us, `EVALSHA ${String(sha)} 1 n`), [1]);
   const code = `"#!lua name=lib\\nredis.register_function('up', function(keys) return redis.call('INCR', keys[1]) end)"`;
   assert.deepEqual(await sendAll(us, `FUNCTION LOAD ${code}`, 'FCALL up 1 n'), ['lib', 2]);
+  assert.deepEqual(await sendAll(us, 'CLIENT SETNAME cluster-mode', `FUNCTION LOAD ${code}`), ['OK', 'lib']);
 });
 
 /** Waits until the region watches a key, or no longer does. */

@@ -79,6 +79,7 @@ export class ForwardedSessions {
     const options = { address: 'another region:0', localAddress: '', isForwarded: true };
     const session = new Session({ id: header.client, server, ...options });
     session.protocol = header.protocol;
+    session.declaredMode = header.mode;
     session.user = header.rights && server.access.users?.findByName(header.rights.name);
     client.onGone = () => session.onDisconnect();
     if (client.isDisconnected) session.onDisconnect();

@@ -8,6 +8,7 @@ import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 import { allTokens, compareTokens, type Token } from '../../../core/ring/token.ts';
 import type { ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
+import type { SlotShare } from '../cluster/slot-map.ts';
 import { databases, defaultDatabase, internalPrefix, toKeyName } from '../databases/database.ts';
 import { distinct } from '../engine/key-batches.ts';
 import type { Session } from '../session.ts';
@@ -34,21 +35,23 @@ interface Sample {
 
 /** Counts or estimates the keys of its database that the client may read. An estimate has no expiry statistics. Throws `CommandError`. */
 export async function countLiveKeys(session: Session): Promise<KeyCounts> {
-  const sample = await takeSample(session, await chooseRecordPrefixes(session));
+  const slots = await session.server.clusterClients.chooseShare(session, 'count');
+  const sample = await takeSample(session, await chooseRecordPrefixes(session), slots);
   if (sample.share === 1) return sample.counts;
   // A few groups may hold most of the keys, so groups are sampled apart from the other records.
   const groups = await takeSample(session, []);
   const total = sample.ungrouped / sample.share + groups.grouped / groups.share;
   // A cluster-mode client adds up the counts of all nodes.
-  const slotFilter = session.server.clusterClients.getSlotFilter(session);
-  const ownSlots = slotFilter && Array.from({ length: slotCount }, (_, slot) => slot).filter(slotFilter);
-  return new KeyCounts(Math.round((total * (ownSlots?.length ?? slotCount)) / slotCount));
+  return new KeyCounts(Math.round((total * (slots?.size ?? slotCount)) / slotCount));
 }
 
-async function takeSample(session: Session, recordPrefixes: ScanRequest['recordPrefixes']): Promise<Sample> {
+async function takeSample(
+  session: Session,
+  recordPrefixes: ScanRequest['recordPrefixes'],
+  slots?: SlotShare,
+): Promise<Sample> {
   const { node, server, mayReadAll } = session;
   const { database } = server;
-  const slotFilter = server.clusterClients.getSlotFilter(session);
   const request = {
     limit: keysPageMax,
     prefix: database.prefix,
@@ -77,7 +80,7 @@ async function takeSample(session: Session, recordPrefixes: ScanRequest['recordP
       lastGroup = groupToken;
       if (!mayReadAll && !session.mayRead(name)) continue;
       sample[isGrouped ? 'grouped' : 'ungrouped'] += groupKeyCount ?? 1;
-      if (slotFilter?.(slotOf(name)) !== false) sample.counts.add(entry, nowMs);
+      if (slots?.has(slotOf(name)) !== false) sample.counts.add(entry, nowMs);
     }
     if (next === undefined) return sample;
     const share = next.high / 2 ** 32;

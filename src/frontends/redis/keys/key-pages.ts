@@ -13,6 +13,7 @@ import type {
 } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { nextSlice } from '../../operations/time-slices.ts';
+import type { SlotShare } from '../cluster/slot-map.ts';
 import { toKeyName, toStoredKey } from '../databases/database.ts';
 import type { KeyListing, KeyQuery } from '../engine/key-handle.ts';
 import { CommandError } from '../protocol/reply.ts';
@@ -70,13 +71,14 @@ export function getPatternPrefix({ server }: Session, pattern: Buffer | undefine
     : toStoredKey(server.database, fixedPrefix);
 }
 
-/** Filters entries down to the client's database. For a cluster-mode client, also drops entries outside this node's hash slots. */
-export function filterByDbAndSlots(session: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
+/** Filters entries down to the client's database and, if it is given, to a share of the hash slots. */
+export function filterByDbAndSlots(
+  session: Session,
+  entries: readonly KeyEntry[],
+  share: SlotShare | undefined,
+): readonly KeyEntry[] {
   const scopedEntries = filterByDatabase(session, entries);
-  const slotFilter = session.server.clusterClients.getSlotFilter(session);
-  return slotFilter === undefined
-    ? scopedEntries
-    : scopedEntries.filter(({ key }) => slotFilter(slotOf(key)));
+  return share === undefined ? scopedEntries : scopedEntries.filter(({ key }) => share.has(slotOf(key)));
 }
 
 /** Filters entries down to the client's database, and converts their stored keys to the names that the client uses. */
@@ -102,6 +104,8 @@ export async function* scanKeyPages(
   } = {},
 ): AsyncGenerator<readonly KeyEntry[]> {
   const { scope = 'share', summarizesGroupsAbove = Infinity, startInGroup, prefix } = options;
+  const share =
+    scope === 'share' ? await session.server.clusterClients.chooseShare(session, 'listing') : undefined;
   let from: ScanPosition | undefined = options.from ?? firstToken;
   while (from !== undefined) {
     const page = unwrapPage(
@@ -114,10 +118,7 @@ export async function* scanKeyPages(
         ...(startInGroup === undefined ? {} : { startInGroup }),
       }),
     );
-    const scopedEntries =
-      scope === 'all'
-        ? page.entries
-        : (scope === 'share' ? filterByDbAndSlots : filterByDatabase)(session, page.entries);
+    const scopedEntries = scope === 'all' ? page.entries : filterByDbAndSlots(session, page.entries, share);
     const mayRead = (key: Uint8Array): boolean =>
       scope === 'all' ? session.isPermitted((user) => user.mayRead(key)) : session.mayRead(key);
     yield session.mayReadAll ? scopedEntries : scopedEntries.filter(({ key }) => mayRead(key));

@@ -6,16 +6,16 @@
  * during the whole scan is returned exactly once, except that a key group may be listed again if the client switches nodes or the node
  * forgets the position.
  *
- * Cluster-mode clients query every node, and get from each node only the keys in its hash slots.
+ * Cluster-mode clients query every node, and get from each node only the keys in its hash slots (`cluster/cluster-clients.ts`).
  */
 
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { clientLimits } from '../../client-limits.ts';
 import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { compareTokens } from '../../../core/ring/token.ts';
 import { scanPositionOf } from '../../../replica/groups/group-scan.ts';
 import type { KeyEntry, ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
+import type { SlotShare } from '../cluster/slot-map.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { toKeyName } from '../databases/database.ts';
@@ -44,7 +44,7 @@ import { OperationMeter, type MeteredRequest } from '../memory/operation-meter.t
 import { ReplyBuilder } from '../memory/reply-builder.ts';
 import { countLiveKeys } from './database-size.ts';
 import { getDatabaseCounts, type KeyCounts } from './key-counts.ts';
-import { encodeCursor, isCursorAfter, decodeCursor } from './scan-cursor.ts';
+import { encodeCursor, isCursorAfter, decodeCursor, resumeScan, tagCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
 import { runOperation } from '../engine/operation.ts';
@@ -113,18 +113,25 @@ interface ScanOptions {
 }
 
 async function scan(session: Session, args: Args): Promise<Reply> {
-  const { scanCursors } = session.server;
-  const { from, splitsGroups } = scanCursors.decode(args[1]?.toString('latin1') ?? '');
+  const { scanCursors, clusterClients } = session.server;
+  const { cursor, share } = resumeScan(
+    args[1]?.toString('latin1') ?? '',
+    await clusterClients.chooseShare(session, 'listing'),
+  );
+  const { from, splitsGroups } = scanCursors.decode(cursor);
   const { pattern, count, type } = parseScanOptions(args);
   const prefix = getPatternPrefix(session, pattern);
   const { entries, next } = session.mayReadAll
-    ? await scanLivePage(session, { from, count, prefix, splitsGroups })
+    ? await scanLivePage(session, { from, count, prefix, splitsGroups }, share)
     : unwrapPage(
-        await scanReadable(session.node, toReadableScanRequest(session, { from, limit: count, prefix })),
+        await scanReadable(
+          session.node,
+          toReadableScanRequest(session, { from, limit: count, prefix }, share),
+        ),
       );
-  const matchingKeys = filterLiveKeys(session, filterByDbAndSlots(session, entries), pattern);
+  const matchingKeys = filterLiveKeys(session, filterByDbAndSlots(session, entries, share), pattern);
   const resultKeys = type === undefined ? matchingKeys : await filterByType(session, matchingKeys, type);
-  return arrayReply([textReply(scanCursors.encode(next)), keysReply(resultKeys)]);
+  return arrayReply([textReply(tagCursor(scanCursors.encode(next), share)), keysReply(resultKeys)]);
 }
 
 function scanInScript(handle: KeyHandle, args: Args): Reply {
@@ -166,6 +173,7 @@ function listGroupKeys(
 function toReadableScanRequest(
   session: Session,
   page: Pick<ScanRequest, 'from' | 'limit' | 'prefix'>,
+  share: SlotShare | undefined,
 ): Parameters<typeof scanReadable>[1] {
   const nowMs = session.server.wallNow();
   return {
@@ -174,7 +182,7 @@ function toReadableScanRequest(
     isVisible: (entry) => {
       const [visibleEntry] = readsAsDeleted(entry.fingerprint, nowMs)
         ? []
-        : filterByDbAndSlots(session, [entry]);
+        : filterByDbAndSlots(session, [entry], share);
       return visibleEntry !== undefined && session.mayRead(visibleEntry.key);
     },
   };
@@ -187,6 +195,7 @@ function toReadableScanRequest(
 async function scanLivePage(
   session: Session,
   options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly splitsGroups: boolean },
+  share: SlotShare | undefined,
 ): Promise<KeyPage> {
   const { from, count, prefix } = options;
   let { splitsGroups } = options;
@@ -198,14 +207,14 @@ async function scanLivePage(
     next !== undefined;
     pageCount++, limit = Math.min(2 * limit, clientLimits.keysPageMax)
   ) {
-    if (pageCount > 1) await yieldToEventLoop();
+    if (pageCount > 1) await new Promise<void>((resolve) => session.server.setImmediate(resolve));
     const page = unwrapPage(
       await session.node.scan({ from: next, limit, prefix, client: session, splitsGroups }),
     );
     splitsGroups = true;
     entries.push(...page.entries);
     next = page.next;
-    liveCount += filterLiveKeys(session, filterByDbAndSlots(session, page.entries), undefined).length;
+    liveCount += filterLiveKeys(session, filterByDbAndSlots(session, page.entries, share), undefined).length;
     const isPageFull =
       liveCount >= count ||
       // With a prefix, key groups that do not match are still read, but yield no entries. So stop once the page size has grown to its
@@ -296,9 +305,9 @@ export async function countKeysByDatabase(
 ): Promise<ReadonlyMap<number, KeyCounts> | undefined> {
   const { node, server, mayReadAll } = session;
   if (node.storage().keys > clientLimits.redisKeysCountedMax) return undefined;
-  // A cluster-mode client can use only database 0.
-  const isClusterMode = server.clusterClients.getSlotFilter(session) !== undefined;
-  if (isClusterMode) return new Map([[0, await countLiveKeys(session)]]);
+  // A cluster-mode client uses only one database.
+  if ((await server.clusterClients.chooseShare(session, 'count')) !== undefined)
+    return new Map([[server.database.index, await countLiveKeys(session)]]);
   const counts = new Map<number, KeyCounts>();
   const summarizesGroupsAbove = mayReadAll ? clientLimits.keysPageMax : Infinity;
   for await (const entries of scanKeyPages(session, { scope: 'all', summarizesGroupsAbove })) {

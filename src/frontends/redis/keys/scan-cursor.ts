@@ -9,12 +9,16 @@
  * 255. The cursor is then `2^53 - 2^40 × (1 + i)` plus the upper 40 bits of the group's token. Any other node that receives this cursor
  * lists the whole group again. Keys may then be repeated, but none is skipped, and the scan terminates.
  *
+ * A scan that covers only one node's hash slots subtracts `2^48 × t` from its cursors, where the tag `t`, from 1 to 30, is a hash of that
+ * share. Any connection or worker can thus tell whether the scan has skipped keys that it must now return.
+ *
  * Any other number is read as a full 64-bit token, which was the cursor format of the first release. One such token in 65,536 falls in the
- * range of the newer formats, and is misread.
+ * range of the untagged formats, and is misread.
  */
 
 import type { Token } from '../../../core/ring/token.ts';
 import type { ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
+import type { SlotShare } from '../cluster/slot-map.ts';
 import { CommandError } from '../protocol/reply.ts';
 
 const tokenPrefixCount = 2 ** 40;
@@ -22,6 +26,8 @@ const cursorBase = 2 ** 53 - tokenPrefixCount;
 /** The number of scan positions inside key groups that a node remembers. */
 const savedPositionsMax = 255;
 const cursorLimit = 1n << 64n;
+const tagUnit = 2 ** 48;
+const tagsMax = 30;
 
 /**
  * Returns the cursor that resumes a scan at a token. At the end of a scan the cursor is `0`, which is also the cursor that starts a scan.
@@ -66,9 +72,35 @@ export class ScanCursors {
   }
 }
 
+/** Marks a cursor as that of a scan over `share`. A scan over all slots has no tag. */
+export function tagCursor(cursor: string, share: SlotShare | undefined): string {
+  return share === undefined || cursor === '0' ? cursor : String(Number(cursor) - toTag(share) * tagUnit);
+}
+
+/**
+ * Returns the untagged cursor at which a scan continues, and the slots that it covers. `share` is what a new scan would cover. A scan over
+ * all slots remains one. A scan over another share starts again over all slots, since no other node may return the keys that it has skipped.
+ */
+export function resumeScan(
+  cursor: string,
+  share: SlotShare | undefined,
+): { readonly cursor: string; readonly share: SlotShare | undefined } {
+  if (Number(cursor) === 0) return { cursor, share };
+  const tag = /^\d{1,16}$/.test(cursor)
+    ? Math.floor((Number.MAX_SAFE_INTEGER - Number(cursor)) / tagUnit)
+    : 0;
+  if (tag < 1 || tag > tagsMax) return { cursor, share: undefined };
+  if (share === undefined || toTag(share) !== tag) return { cursor: '0', share: undefined };
+  return { cursor: String(Number(cursor) + tag * tagUnit), share };
+}
+
 /** Whether the cursor of `token` comes after the cursor of `other`. */
 export function isCursorAfter(token: Token, other: Token): boolean {
   return toTokenPrefix(token) > toTokenPrefix(other);
+}
+
+function toTag({ id }: SlotShare): number {
+  return 1 + (id % tagsMax);
 }
 
 function toToken(tokenPrefix: number): Token {

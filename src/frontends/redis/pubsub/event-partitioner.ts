@@ -2,11 +2,12 @@
  * Ensures that a cluster-mode client receives each keyspace notification only once.
  *
  * In Redis Cluster, a node sends notifications only for its own keys, so a cluster-mode client subscribes on every node. In this store, any
- * node can deliver notifications for all keys, so such a client would get duplicates. Therefore, if one client subscribes to the same
- * channel or pattern on several nodes, those nodes divide the keys among themselves by hash slot.
+ * node can deliver notifications for all keys, so such a client would get duplicates. A connection that has declared cluster mode
+ * therefore receives only the notifications for this node's slots.
  *
- * Subscriptions are attributed to the same client if they have the same client name and start at about the same time. The keys are not
- * divided if the client subscribes on only one node, or has never requested the cluster topology.
+ * So does an undeclared connection, if its client is not in doubt (`cluster-clients.ts`) and has made the same subscription exactly once on
+ * every live node, at about the same time, and if one of those connections is recognised as cluster-mode. All other subscribers receive
+ * every notification.
  */
 
 import { literalPrefix } from '../../../core/keys/glob.ts';
@@ -14,38 +15,35 @@ import { slotOf } from '../../../core/ring/partitioner.ts';
 import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ClusterClients, Connection } from '../cluster/cluster-clients.ts';
-import { slotRanges, type ClusterMember } from '../cluster/cluster-slots.ts';
 
-/** A subscription that may receive keyspace notifications. */
-interface Subscription {
+/** A subscription of an undeclared connection that may receive keyspace notifications. */
+interface Identity {
+  readonly id: string;
+  readonly node: string;
   readonly client: string;
   readonly name: string;
-  readonly subscribedAtMs: number;
-  /**
-   * The other nodes on which the client has the same subscription. Maps each node id to the node's incarnation number,
-   * or to undefined if the client has since unsubscribed there.
-   */
-  readonly peerIncarnations: Map<string, number | undefined>;
+  readonly isRecognised: boolean;
 }
 
-interface Announcement extends Pick<Subscription, 'client' | 'name'> {
-  readonly node: string;
-  readonly incarnation: number;
-  readonly isOver?: boolean;
-  /**
-   * The id of the node whose announcement this message replies to; absent if it is not a reply. A reply confirms that the client is
-   * subscribed on both nodes.
-   */
-  readonly to?: string;
+interface Subscription {
+  readonly identity: Identity;
+  readonly subscribedAtMs: number;
+  /** The equal subscriptions that the client made at about the same time, by id. They include this one. */
+  readonly cohort: Map<string, Identity>;
+}
+
+interface Announcement {
+  /** A `reply` tells a new subscription about an earlier one of its cohort. */
+  readonly kind: 'subscribed' | 'reply' | 'unsubscribed';
+  readonly identity: Identity;
 }
 
 const keyspacePrefix = '__key';
 const sameClientWindowMs = 2_000;
-const channel = Buffer.from('event-listeners');
+const channel = Buffer.from('event-subscriptions');
 
 interface Server {
   readonly node: NodeApi;
-  readonly members: readonly ClusterMember[];
   readonly clusterClients: ClusterClients;
   readonly wallNow: () => number;
 }
@@ -53,6 +51,7 @@ interface Server {
 export class EventPartitioner {
   readonly #server: Server;
   readonly #subscriptions = new Map<Connection, Map<string, Subscription>>();
+  #subscriptionCount = 0;
 
   constructor(server: Server) {
     this.#server = server;
@@ -63,38 +62,37 @@ export class EventPartitioner {
   }
 
   /**
-   * Records a new subscription and announces it to the other nodes. Does nothing unless the client is in cluster mode and the subscription
-   * could match keyspace notifications.
+   * Records a new subscription and announces it to the other nodes. Does nothing unless the connection may be in cluster mode
+   * without declaring it, and the subscription could match keyspace notifications.
    */
   add(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
-    if (!this.#server.clusterClients.hasTopology(session)) return;
+    if (!this.#server.clusterClients.isTrusted(session)) return;
     const prefix = Buffer.from(kind === 'patterns' ? literalPrefix(name) : name).toString('latin1');
     if (!prefix.startsWith(keyspacePrefix) && !(kind === 'patterns' && keyspacePrefix.startsWith(prefix)))
       return;
     const sessionSubscriptions = this.#subscriptions.get(session) ?? new Map<string, Subscription>();
     const subscriptionName = toSubscriptionName(kind, name);
     if (sessionSubscriptions.has(subscriptionName)) return;
-    const { applicationId: client } = session;
-    this.#subscriptions.set(
-      session,
-      sessionSubscriptions.set(subscriptionName, {
-        client,
-        name: subscriptionName,
-        subscribedAtMs: this.#server.wallNow(),
-        peerIncarnations: new Map(),
-      }),
-    );
-    this.#announce({ client, name: subscriptionName });
+    const { node, clusterClients, wallNow } = this.#server;
+    const identity: Identity = {
+      id: `${node.id} ${++this.#subscriptionCount}`,
+      node: node.id,
+      client: session.applicationId,
+      name: subscriptionName,
+      isRecognised: clusterClients.isRecognised(session),
+    };
+    sessionSubscriptions.set(subscriptionName, { identity, subscribedAtMs: wallNow(), cohort: new Map() });
+    this.#subscriptions.set(session, sessionSubscriptions);
+    this.#announce({ kind: 'subscribed', identity });
   }
 
   remove(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
     const sessionSubscriptions = this.#subscriptions.get(session);
     const subscription = sessionSubscriptions?.get(toSubscriptionName(kind, name));
     if (sessionSubscriptions === undefined || subscription === undefined) return;
-    sessionSubscriptions.delete(subscription.name);
+    sessionSubscriptions.delete(subscription.identity.name);
     if (sessionSubscriptions.size === 0) this.#subscriptions.delete(session);
-    if (this.#findMatching(subscription).length === 0)
-      this.#announce({ client: subscription.client, name: subscription.name, isOver: true });
+    this.#announce({ kind: 'unsubscribed', identity: subscription.identity });
   }
 
   /**
@@ -105,56 +103,48 @@ export class EventPartitioner {
     const subscription = this.#subscriptions
       .get(session)
       ?.get(toSubscriptionName(pattern === undefined ? 'channels' : 'patterns', pattern ?? message.channel));
-    if (subscription === undefined || subscription.peerIncarnations.size === 0) return true;
+    const isDeclared = session.declaredMode === 'cluster';
+    if (!isDeclared && subscription === undefined) return true;
     const key = parseNotifiedKey(message);
     if (key === undefined) return true;
-    const { node, members } = this.#server;
-    const liveNodeIds = node
-      .peers()
-      .filter((peer) => peer.up && peer.incarnation === (subscription.peerIncarnations.get(peer.id) ?? NaN))
-      .map(({ id }): string => id);
-    const slot = slotOf(key);
-    const ranges = slotRanges(members, ({ ids }) =>
-      ids.some((id) => id === node.id || liveNodeIds.includes(id)),
-    );
-    const range = ranges.find(({ from, to }) => from <= slot && slot <= to);
-    return range === undefined || range.node.ids.includes(node.id);
+    const { clusterClients } = this.#server;
+    const { share, liveMembers } = clusterClients.slotMap.current;
+    if (share.has(slotOf(key))) return true;
+    if (isDeclared) return false;
+    const cohort = [...(subscription?.cohort.values() ?? [])];
+    const isDivided =
+      cohort.length === liveMembers.length &&
+      liveMembers.every(({ ids }) => cohort.some(({ node }) => ids.includes(node))) &&
+      cohort.some(({ isRecognised }) => isRecognised);
+    return !isDivided || !clusterClients.isTrusted(session);
   }
 
-  #findMatching({ client, name }: Pick<Subscription, 'client' | 'name'>): readonly Subscription[] {
+  #findMatching({ client, name }: Identity): readonly Subscription[] {
     return [...this.#subscriptions.values()].flatMap((sessionSubscriptions) => {
       const subscription = sessionSubscriptions.get(name);
-      return subscription?.client === client ? [subscription] : [];
+      return subscription?.identity.client === client ? [subscription] : [];
     });
   }
 
-  #announce(announcement: Omit<Announcement, 'node' | 'incarnation'>): void {
-    const { id, incarnation, messages } = this.#server.node;
-    const content = Buffer.from(JSON.stringify({ ...announcement, node: id, incarnation }));
-    void messages.publish({ channel, content, isSharded: false, isInternal: true });
+  #announce(announcement: Announcement): void {
+    const content = Buffer.from(JSON.stringify(announcement));
+    void this.#server.node.messages.publish({ channel, content, isSharded: false, isInternal: true });
   }
 
-  #onAnnouncement({
-    client,
-    name,
-    node,
-    incarnation,
-    isOver: isUnsubscribed = false,
-    to,
-  }: Announcement): void {
-    const { id } = this.#server.node;
-    if (node === id || (to !== undefined && to !== id)) return;
-    let isShared = false;
-    for (const { subscribedAtMs, peerIncarnations } of this.#findMatching({ client, name })) {
-      const isRecent = this.#server.wallNow() - subscribedAtMs < sameClientWindowMs;
-      // Whether the client is resubscribing on the announcing node, after that node restarted or the connection closed.
-      const isResubscribing = peerIncarnations.has(node) && peerIncarnations.get(node) !== incarnation;
-      if (isUnsubscribed ? !peerIncarnations.has(node) : !isRecent && !isResubscribing) continue;
-      isShared = true;
-      peerIncarnations.set(node, isUnsubscribed ? undefined : incarnation);
+  #onAnnouncement({ kind, identity }: Announcement): void {
+    const matching = this.#findMatching(identity);
+    if (kind === 'unsubscribed') {
+      // The rest of the cohort may belong to different clients, so it is dissolved.
+      for (const { cohort } of matching) if (cohort.has(identity.id)) cohort.clear();
+      return;
     }
-    // Reply, because the other node may have ignored this node's announcement. That happens if the client had not yet subscribed there.
-    if (isShared && !isUnsubscribed && to === undefined) this.#announce({ client, name, to: node });
+    const nowMs = this.#server.wallNow();
+    const recent = matching.filter(({ subscribedAtMs }) => nowMs - subscribedAtMs < sameClientWindowMs);
+    for (const { cohort } of recent) cohort.set(identity.id, identity);
+    if (kind === 'reply') return;
+    // Two subscriptions on one node already prevent the division, so more need not reply.
+    for (const earlier of recent.filter((each) => each.identity.id !== identity.id).slice(0, 2))
+      this.#announce({ kind: 'reply', identity: earlier.identity });
   }
 }
 

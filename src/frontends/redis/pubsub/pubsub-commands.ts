@@ -196,7 +196,7 @@ function createCountHandler(kind: 'channels' | 'shards'): CommandHandler {
       session,
       JSON.stringify([kind, names]),
     );
-    const nodeIds = isPerNode ? getLocalWorkerIds(session) : undefined;
+    const nodeIds = isPerNode ? session.server.clusterClients.workerIds : undefined;
     const counts =
       names.length === 0
         ? new Map()
@@ -205,9 +205,4 @@ function createCountHandler(kind: 'channels' | 'shards'): CommandHandler {
       integerReply(Number(counts.get(value.toString('latin1')) ?? 0));
     return arrayReply(channels.flatMap((value) => [{ kind: 'bulk', value }, countReply(value)]));
   };
-}
-
-/** The ids of all workers of the node to which the client has connected. */
-function getLocalWorkerIds({ server, node }: Session): readonly string[] {
-  return server.members.find(({ ids }) => ids.includes(node.id))?.ids ?? [node.id];
 }
