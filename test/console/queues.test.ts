@@ -175,7 +175,8 @@ test('queues are found under any prefix, and other keys named meta are no queues
   const { redisPort: port } = await startConsoleHarness(t);
   for (const prefix of ['bull', '{mails}', 'shop:jobs']) {
     const queue = new bullmq6.Queue('out', { connection: { host: '127.0.0.1', port }, prefix });
-    await queue.add('mail', {}).finally(() => queue.close());
+    await queue.add('mail', {});
+    await queue.close();
   }
   await run('HSET', 'user:7:meta', 'version', 3);
   await run('SET', 'page:7:meta', 'text');

@@ -8,6 +8,8 @@ import { test } from 'node:test';
 
 import manifest from '../../package.json' with { type: 'json' };
 import { parseNodesFile } from '../../src/config/nodes-file.ts';
+import { startCluster } from '../../src/testing/test-cluster.ts';
+import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { withoutPosix, withoutProgram } from '../support/skips.ts';
 import { chartFolder, allFeatureArgs, findManifest, parseManifests, render } from './chart.ts';
@@ -89,6 +91,25 @@ test('the founding pods are the nodes of their file, and find each other before 
     },
   });
 });
+
+test(
+  'the liveness probe passes without peers, and fails for a frozen process',
+  { skip: withoutPosix },
+  async (t) => {
+    const cluster = await startCluster();
+    t.after(() => cluster.close());
+    const url = cluster.url('n1') + /livenessProbe:\s+httpGet: \{ path: (\S+),/.exec(plain)?.[1];
+    const probe = (timeoutMs: number): Promise<Response> =>
+      fetch(url, { signal: AbortSignal.timeout(timeoutMs) });
+    const info = await cluster.client('n1', { routeToReplicas: false }).command('INFO', 'server');
+    const pid = Number(/process_id:(\d+)/.exec(JSON.stringify(info))?.[1]);
+    await cluster.kill('n2', 'n3');
+    assert.equal((await probe(waitTimeoutMs)).status, 200);
+    process.kill(pid, 'SIGSTOP');
+    await assert.rejects(probe(500), { name: 'TimeoutError' }).finally(() => process.kill(pid, 'SIGCONT'));
+    assert.equal((await probe(waitTimeoutMs)).status, 200);
+  },
+);
 
 test(
   'more pods change neither the nodes file nor the running pods, and other settings restart them',

@@ -75,7 +75,10 @@ test(
       await make('down');
       assert.equal(await run('docker', 'compose', 'ps', '--all', '--quiet'), '');
     } finally {
-      await run('docker', 'compose', 'down', '--volumes', '--rmi=all').finally(() => engine.stop());
+      await run('docker', 'compose', 'down', '--volumes', '--rmi=all').catch((error: unknown) =>
+        t.diagnostic(String(error)),
+      );
+      await engine.stop();
     }
   },
 );
