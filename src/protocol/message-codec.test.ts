@@ -300,6 +300,10 @@ const statuses = fc
           { ...condition, masterView },
           { ...condition, masterView: { ...masterView, isForced: true, sentinelPort: 65_535 } },
           { ...condition, masterView: { ...masterView, reachesHome: true } },
+          ...(['idle', 'slow', 'hung'] as const).map((disk) => ({
+            ...condition,
+            masterView: { ...masterView, disk },
+          })),
           { ...condition, masterView, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
         ];
       }),

@@ -22,8 +22,8 @@
  *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions
  *   parts         u8 flags that say which fields follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming
  *   naming        the Sentinel master: u8 flags: 1 `seesMaster`, 2 `isEligible`, 4 `isQueried`, 8 `isForced`, 16 `reachesHome`,
- *                 32 a port follows · u48 term · u8 length · node id, or none · optional u16 Sentinel port
- *                 (nodes that don't know the last three flags ignore them, and the port)
+ *                 32 a port follows, 64 and 128 `disk` · u48 term · u8 length · node id, or none · optional u16 Sentinel port
+ *                 (nodes that don't know the flags from 8 on ignore them, and the port)
  *   refused (134) u8 code length · code · message (UTF-8)
  *
  * `Ping`, `NodeStatus` and `MasterView` in messages.ts explain the fields and flags. The other message kinds
@@ -58,15 +58,16 @@ import {
   readHeader,
   type MessageHeader,
 } from './message-frame.ts';
-import type {
-  MasterView,
-  NodeStatus,
-  Message,
-  Ping,
-  RegionLag,
-  Reply,
-  Request,
-  TraceContext,
+import {
+  diskStates,
+  type MasterView,
+  type NodeStatus,
+  type Message,
+  type Ping,
+  type RegionLag,
+  type Reply,
+  type Request,
+  type TraceContext,
 } from './messages.ts';
 import { pageReplyCodecs, pageRequestCodecs } from './page-messages.ts';
 import { clusterRecordReplyCodec, clusterRecordRequestCodec } from './cluster-record-messages.ts';
@@ -209,9 +210,11 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
       isForced = false,
       reachesHome = false,
       sentinelPort,
+      disk = 'working',
     } = masterView;
     writer.uint8(
-      packFlags(seesMaster, isEligible, isQueried, isForced, reachesHome, sentinelPort !== undefined),
+      packFlags(seesMaster, isEligible, isQueried, isForced, reachesHome, sentinelPort !== undefined) |
+        (diskStates.indexOf(disk) << 6),
     );
     shortText.write(writer.uint48(masterView.term), masterView.master ?? '');
     if (sentinelPort !== undefined) writer.uint16(sentinelPort);
@@ -277,6 +280,7 @@ function decodeOptionalFields(
 function decodeMasterView(reader: FieldReader): MasterView {
   const [flags, term, id] = [reader.uint8(), reader.uint48(), shortText.read(reader)];
   const master = id === '' ? undefined : parseNodeId(id);
+  const disk = diskStates[flags >> 6] ?? 'working';
   return {
     term,
     master,
@@ -286,6 +290,7 @@ function decodeMasterView(reader: FieldReader): MasterView {
     ...((flags & 8) === 0 ? {} : { isForced: true }),
     ...((flags & 16) === 0 ? {} : { reachesHome: true }),
     ...((flags & 32) === 0 ? {} : { sentinelPort: reader.uint16() }),
+    ...(disk === 'working' ? {} : { disk }),
   };
 }
 

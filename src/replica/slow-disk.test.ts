@@ -10,6 +10,9 @@ const slowDisk = { operationMicrosMax: 100, syncMicrosMin: 1_500_000, syncMicros
 test('clients of a node with a slow disk are answered as soon as the others have their writes', () =>
   withSimCluster({}, async ({ machine, node, world, timeMs }) => {
     machine(3).diskLatency = slowDisk;
+    assert.equal((await node(3).put({ key: keyOf(0), value: bytes('first') })).kind, 'refused');
+    // The node has now found out how far ahead it must save the bound of its clock.
+    await world.sleep(5 * second);
     let late = 0;
     const answeredSoon = async (action: Promise<{ readonly kind: string }>, kind: string): Promise<void> => {
       const tookMs = await timeMs(async () => assert.equal((await action).kind, kind));
@@ -26,5 +29,5 @@ test('clients of a node with a slow disk are answered as soon as the others have
       // The last writes come after long pauses.
       await world.sleep(index < 15 ? second / 10 : 40 * second);
     }
-    assert.equal(late, 1, 'only the first write, while the node found out');
+    assert.equal(late, 0);
   }));

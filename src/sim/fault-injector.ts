@@ -12,6 +12,7 @@ import type { SimCluster } from './sim-cluster.ts';
 import { healthyLink, type LinkConditions } from './network/link-conditions.ts';
 import type { CrashMode, SimNode } from './sim-node.ts';
 import { typicalDisk, slowDisk } from './disk/disk-latency.ts';
+import { hangScopes } from './disk/disk-hang.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import type { FaultKind } from './plans/fault-kinds.ts';
@@ -29,6 +30,8 @@ const partitionMicrosMax = 6_000_000;
 const slowLinkMicrosMax = 800_000;
 const slowReplicaMicrosMax = 300_000;
 export const pauseMicrosMax = 3_000_000;
+/** Long enough for a node to notice the hang, and to send its clients away. */
+const diskHangMicrosMax = 8_000_000;
 const readErrorMicrosMax = 4_000_000;
 /** The maximum age of the snapshot to which a disk is rolled back. */
 const rollbackAgeMicrosMax = 6_000_000;
@@ -87,6 +90,7 @@ export class FaultInjector {
       resets: () => this.#resetConnection(),
       pauses: () => void this.#pause(),
       slowDisks: () => void this.#slowDownDisk(),
+      hungDisks: () => void this.#hangDisk(),
       diskErrors: () => this.#failDisk(),
       readErrors: () => void this.#failReads(),
       fullDisks: () => void this.#fillDisk(),
@@ -141,6 +145,7 @@ export class FaultInjector {
     for (const node of nodes) {
       node.disarmCrash();
       node.diskLatency = typicalDisk;
+      node.diskHang.end();
       node.disk.clearFaults();
       node.disk.ignoredSyncFolder = undefined;
       if (clockSteps || clockStepsOfAll || clockLags) this.#resetClock(node);
@@ -427,6 +432,15 @@ export class FaultInjector {
     await this.#world.sleep(this.#random.skewed(0, pauseMicrosMax));
     this.#world.note(`the disk of ${node.id} has space again`);
     node.disk.capacityBytes = Number.POSITIVE_INFINITY;
+  }
+
+  async #hangDisk(): Promise<void> {
+    // Hangs outlast the pauses between faults, so without this limit all disks would soon hang.
+    if (this.#cluster.nodes.some(({ diskHang }) => diskHang.isActive)) return;
+    const { diskHang } = this.#pickNode();
+    diskHang.begin(this.#random.pick(hangScopes));
+    await this.#world.sleep(this.#random.between(0, diskHangMicrosMax));
+    diskHang.end();
   }
 
   async #slowDownDisk(): Promise<void> {

@@ -19,6 +19,7 @@ import type { NodeEnvironment, NodeProcess } from '../replica/node-process.ts';
 import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { clusterFilePath } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
+import { DiskHang } from './disk/disk-hang.ts';
 import { drawLatencyMicros, typicalDisk, type DiskLatency } from './disk/disk-latency.ts';
 import { withNarration } from './narrated-store.ts';
 import { measureLoad, type NodeLoad } from './node-load.ts';
@@ -79,6 +80,7 @@ export class SimNode {
   readonly disk: SimDisk;
   readonly hardware: SimClockHardware;
   diskLatency: DiskLatency = typicalDisk;
+  readonly diskHang: DiskHang;
   /** Every power loss of this machine, including those while the process was down. */
   readonly powerLosses: PowerLoss[] = [];
   readonly #world: World;
@@ -126,6 +128,7 @@ export class SimNode {
     });
     const diskRandom = world.random.fork(`disk ${config.id}`);
     const { trace } = world.scheduler;
+    this.diskHang = new DiskHang(world.scheduler);
     this.disk = new SimDisk({
       random: diskRandom.fork('crash'),
       afterCrash: 'hang',
@@ -133,7 +136,7 @@ export class SimNode {
       schedule: (operation, bytes, complete) => {
         const scope = this.#incarnation?.scope;
         const delay = drawLatencyMicros(this.diskLatency, diskRandom, operation, bytes);
-        world.scheduler.after(delay, () => scope?.enter(complete));
+        world.scheduler.after(delay, () => this.diskHang.pass(operation, () => scope?.enter(complete)));
       },
       observe: (operation, path, position, bytes) => {
         trace.addText(operation);

@@ -9,6 +9,7 @@ import { edgeMutations } from './edge-mutations.ts';
 import { floorMutations } from './floor-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
+import { hungDiskMutations } from './hung-disk-mutations.ts';
 import { repairMutations } from './repair-mutations.ts';
 import { interactionMutations } from './interaction-mutations.ts';
 import { lateWriteMutations } from './late-write-mutations.ts';
@@ -52,6 +53,7 @@ export const mutations: readonly Mutation[] = [
   ...repairMutations,
   ...floorMutations,
   ...namingMutations,
+  ...hungDiskMutations,
   ...operatorMutations,
   ...storageMutations,
   ...logTailMutations,

@@ -25,8 +25,8 @@ export const namingMutations: readonly Mutation[] = [
     name: 'named-node-needs-link-home',
     guarantee: 'a follower node that alone has lost its link to the home region is not named',
     file: 'src/replica/advertised-node/master-tracker.ts',
-    find: 'return isIsolated ? homeUnreachableReason :',
-    replace: 'return false ? homeUnreachableReason :',
+    find: 'return isIsolated\n',
+    replace: 'return false\n',
     tests,
   },
   {

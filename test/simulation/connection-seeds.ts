@@ -11,6 +11,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { SeedRunner, type SeedReport } from '../../src/cli/simulate/seed-runner.ts';
 import { derivePlan } from '../../src/sim/plans/run-seed.ts';
+import { hungDisks } from '../../src/sim/scenarios/hung-disks.ts';
 import { longOutage } from '../../src/sim/scenarios/long-outage.ts';
 import { mixedWrites } from '../../src/sim/scenarios/mixed-writes.ts';
 import { partialFailover } from '../../src/sim/scenarios/partial-failover.ts';
@@ -25,7 +26,7 @@ const { values } = parseArgs({
     only: { type: 'string', default: '' },
   },
 });
-const names = [pipelines, healthyPipelines, mixedWrites, longOutage, regions, partialFailover]
+const names = [pipelines, healthyPipelines, hungDisks, mixedWrites, longOutage, regions, partialFailover]
   .map(({ name }) => name)
   .filter((name) => name.includes(values.only));
 if (names.length === 0) throw new Error(`no scenario that uses connections matches ${values.only}`);

@@ -3,7 +3,7 @@
  * is named.
  *
  * Each node's choice is piggybacked on heartbeat replies. Once any client has asked which node is named, a node also announces each change
- * immediately, by asking all peers for a heartbeat probe. Until then, no extra messages are sent.
+ * immediately, by asking all peers for a heartbeat probe. Until then, extra messages are sent only while a disk stalls (`disk-watchdog.ts`).
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -28,11 +28,12 @@ import {
   type MasterChoice,
   type ClusterView,
 } from './choose-master.ts';
+import type { DiskWatchdog } from './disk-watchdog.ts';
 
 export interface MasterListener {
   /** Called when the named node changes; undefined means that there is none. */
   onMasterChange(master: NodeId | undefined): void;
-  /** Called when `MasterApi.healthyNodes` has changed. */
+  /** Called when `MasterApi.healthyNodes` or `MasterApi.isWithdrawn` has changed. */
   onHealthChange?(): void;
   /**
    * Called when this node's clients should look up the named node again. If this node can't serve, the call repeats at each heartbeat while
@@ -54,6 +55,8 @@ export interface MasterApi {
   readonly term: number;
   /** The ids of the nodes that could be named now, sorted. */
   readonly healthyNodes: readonly NodeId[];
+  /** Whether a member is up, but leaves its clients to other nodes, because it cannot serve them and another node can. */
+  isWithdrawn(member: string): boolean;
   /** Why this member should get no clients; undefined if it is healthy. */
   unhealthyReason(): string | undefined;
   /** Names another healthy node, and makes the former one disconnect its clients. */
@@ -75,14 +78,18 @@ interface MasterTrackerDependencies {
   };
   readonly epoch: { readonly config: NodeConfig; readonly placement: PlacementTable };
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
+  readonly diskWatchdog: Pick<DiskWatchdog, 'state' | 'onHeartbeat'>;
   readonly record: Pick<ClusterRecord, 'regions'>;
   /** Why the node refuses some or all requests, apart from its health. */
   readonly refusal: string | undefined;
 }
 
 const announcedFields = ['master', 'seesMaster', 'reachesHome', 'isEligible', 'isQueried'] as const;
+/** The fields that are announced while any member's disk stalls, also without Sentinel clients. */
+const diskFields = ['disk', 'isEligible'] as const;
 
 const noQuorumReason = 'for most keys, this node does not reach a majority of the replicas';
+const hungDiskReason = 'the disk of this node does not respond';
 const homeUnreachableReason = 'this node cannot reach the home region, although its peers can';
 
 export class MasterTracker implements MasterApi {
@@ -90,6 +97,11 @@ export class MasterTracker implements MasterApi {
   readonly #listeners: MasterListener[] = [];
   #localView: MasterView = { ...noChoice, isEligible: false, isQueried: false };
   #wasQueried = false;
+  /** Whether a load balancer has asked for this member's health. */
+  #wasChecked = false;
+  /** What the members that are up have last reported. This member's entry is empty. */
+  #liveViews: ReadonlyMap<NodeId, MasterView | undefined> = new Map();
+  #withdrawnMembers: readonly string[] = [];
   #clusterView: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly MasterView[] } = {
     members: [],
     peerChoices: [],
@@ -141,7 +153,23 @@ export class MasterTracker implements MasterApi {
     return this.#healthyNodes;
   }
 
+  isWithdrawn(member: string): boolean {
+    return this.#withdrawnMembers.includes(member);
+  }
+
+  /** Set while the disk of this node hangs. The workers of a node share the disk and the clients, so the first to notice speaks for all. */
+  get hungDiskReason(): string | undefined {
+    const { diskWatchdog, epoch } = this.#dependencies();
+    const isHung =
+      diskWatchdog.state === 'hung' ||
+      epoch.config.members.some(
+        ({ id, node }) => this.#liveViews.get(id)?.disk === 'hung' && node === this.#localNodeId,
+      );
+    return isHung ? hungDiskReason : undefined;
+  }
+
   unhealthyReason(): string | undefined {
+    this.#wasChecked = true;
     this.recompute();
     return this.#dependencies().refusal ?? this.#unhealthyReason;
   }
@@ -188,15 +216,17 @@ export class MasterTracker implements MasterApi {
     if (shouldStepDown) this.#wasDeposed = false;
     if (shouldShed || shouldStepDown) for (const listener of this.#listeners) listener.onStepDown?.();
     for (const listener of this.#listeners) listener.onHeartbeat?.();
+    // This comes last, so that the requests that wait for a hung disk get their replies before their connections are closed.
+    this.#checkDisk();
   }
 
   /** Recomputes the choice, starting from `initialChoice`. Called whenever a peer has replied or gone down. */
   recompute(initialChoice: MasterChoice = this.#localView): void {
     if (this.#stage === 'stopped') return;
-    const { services, epoch } = this.#dependencies();
+    const { services, epoch, diskWatchdog } = this.#dependencies();
     const { id: self, members, timing } = epoch.config;
     const nowMs = services.clock.monotonicNow();
-    const liveViews = new Map<NodeId, MasterView | undefined>();
+    const liveViews = (this.#liveViews = new Map<NodeId, MasterView | undefined>());
     for (const { id } of members) {
       // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
       const status = services.health.isUp(id, nowMs) ? services.health.statusOf(id) : undefined;
@@ -227,16 +257,22 @@ export class MasterTracker implements MasterApi {
       isQueried,
       ...(this.#canReachHomeRegions && { reachesHome: true }),
       ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
+      ...(diskWatchdog.state !== 'working' && { disk: diskWatchdog.state }),
     };
     if (choice.master !== previousView.master && previousView.master === this.#localNodeId)
       this.#wasDeposed = choice.isForced === true;
     if (previousView.isEligible && !canServe) {
       this.#shedClientsUntilMs = nowMs + replicaLimits.sentinelDisconnectFactor * timing.peerDownAfterMs;
     }
-    if (isQueried && announcedFields.some((field) => previousView[field] !== this.#localView[field]))
+    const hasChanged = (field: keyof MasterView): boolean => previousView[field] !== this.#localView[field];
+    const isDiskStalled = [previousView, this.#localView, ...peerChoices].some(hasStalledDisk);
+    if ((isQueried && announcedFields.some(hasChanged)) || (isDiskStalled && diskFields.some(hasChanged)))
       this.#announceSoon();
     this.#setMaster(isMasterSeenHealthy(choice, peerChoices) ? choice.master : undefined);
-    this.#setHealthyNodes(listHealthyNodes(view.members));
+    const unfitMembers = members.filter(
+      ({ id }, index) => liveViews.has(id) && view.members[index]?.isEligible === false,
+    );
+    this.#setHealth(listHealthyNodes(view.members), unfitMembers);
     this.#onRecomputed?.();
   }
 
@@ -287,7 +323,30 @@ export class MasterTracker implements MasterApi {
     const { services, epoch } = this.#dependencies();
     // When a whole region fails or returns, the members notice at slightly different times. That must move no client.
     const isIsolated = nowMs - this.#isolatedSinceMs >= epoch.config.timing.peerDownAfterMs;
-    return isIsolated ? homeUnreachableReason : services.nodeClock.mintProblem?.message;
+    return isIsolated
+      ? homeUnreachableReason
+      : (this.hungDiskReason ?? services.nodeClock.mintProblem?.message);
+  }
+
+  #checkDisk(): void {
+    const { diskWatchdog, epoch } = this.#dependencies();
+    const { members, quorum } = epoch.config;
+    const [localNodeId, previousState] = [this.#localNodeId, diskWatchdog.state];
+    const servingPeers = members.filter(
+      ({ id, node = id }) => node !== localNodeId && this.#liveViews.get(id)?.isEligible === true,
+    );
+    diskWatchdog.onHeartbeat({
+      needState:
+        this.#localView.isQueried || this.#wasChecked || this.#clusterView.peerChoices.some(hasStalledDisk),
+      canServe: servingPeers.length > 0,
+      canWrite: () => {
+        const working = new Set(
+          servingPeers.map(({ id }) => id).filter((id) => this.#liveViews.get(id)?.disk === undefined),
+        );
+        return reachesQuorum(epoch.placement, quorum, (id) => working.has(id));
+      },
+    });
+    if (diskWatchdog.state !== previousState) this.recompute();
   }
 
   /** A member that can't forward writes to their home region is unhealthy only if clients would be better off at a peer. */
@@ -334,11 +393,21 @@ export class MasterTracker implements MasterApi {
     for (const listener of this.#listeners) listener.onMasterChange(master);
   }
 
-  #setHealthyNodes(healthyNodes: readonly NodeId[]): void {
-    if (healthyNodes.join() === this.#healthyNodes.join()) return;
+  #setHealth(healthyNodes: readonly NodeId[], unfitMembers: NodeConfig['members']): void {
+    const withdrawnMembers = healthyNodes.length === 0 ? [] : unfitMembers.map(({ id }) => id);
+    if (
+      healthyNodes.join() === this.#healthyNodes.join() &&
+      withdrawnMembers.join() === this.#withdrawnMembers.join()
+    )
+      return;
+    this.#withdrawnMembers = withdrawnMembers;
     this.#healthyNodes = healthyNodes;
     for (const listener of this.#listeners) listener.onHealthChange?.();
   }
+}
+
+function hasStalledDisk({ disk }: MasterView): boolean {
+  return disk === 'slow' || disk === 'hung';
 }
 
 /**

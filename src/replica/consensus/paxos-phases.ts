@@ -207,8 +207,10 @@ export class PaxosPhases {
    * pages, it fetches them from other replicas.
    */
   async presendPages(pages: readonly RunPage[], { replicaIds }: ReplicaSet): Promise<readonly RunPage[]> {
-    const { config, isUp } = this.nodeContext;
-    const liveReplicas = replicaIds.filter((replicaId) => replicaId === config.id || isUp(replicaId));
+    const { config, isUp, suspicion } = this.nodeContext;
+    const liveReplicas = replicaIds.filter(
+      (id) => id === config.id || (isUp(id) && !suspicion.hasHungDisk(id)),
+    );
     let remainingPages = pages;
     while (totalPageBytes(remainingPages) > config.valueBytesMax) {
       const count = countFitting(remainingPages, config.valueBytesMax, ({ record }) => record.length);

@@ -67,15 +67,16 @@ const refusalGraceMsMax = replicaLimits.keyLeaseMsMax;
 
 /**
  * Returns how long to wait for the `pendingReplicas` replicas after another replica has refused: `refusalGraceMsMax`, minus the time for which they have all
- * been silent already.
+ * been silent already. A replica with a hung disk counts as silent.
  */
 export function computeRefusalGraceMs(
-  { silentMs }: Pick<NodeContext, 'silentMs'>,
+  { silentMs, suspicion }: Pick<NodeContext, 'silentMs' | 'suspicion'>,
   pendingReplicas: Iterable<NodeId>,
 ): number {
   return Math.max(
     replicaLimits.silentPeerTimeoutMs,
-    refusalGraceMsMax - Math.min(...Array.from(pendingReplicas, silentMs)),
+    refusalGraceMsMax -
+      Math.min(...Array.from(pendingReplicas, (id) => (suspicion.hasHungDisk(id) ? Infinity : silentMs(id)))),
   );
 }
 

@@ -4,6 +4,8 @@ import type { NodeId } from '../../core/config.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { StoreStatus } from '../../storage/store.ts';
+import type { DiskWatchdog } from '../advertised-node/disk-watchdog.ts';
+import type { MasterTracker } from '../advertised-node/master-tracker.ts';
 import type { Membership } from '../members/membership.ts';
 import type {
   FloorStatus,
@@ -32,6 +34,8 @@ import { computeReadiness, type Readiness } from './readiness.ts';
 interface StatusReporterDependencies {
   readonly services: NodeServices;
   readonly liveness: PeerLiveness;
+  readonly diskWatchdog: Pick<DiskWatchdog, 'isStalled'>;
+  readonly master: Pick<MasterTracker, 'hungDiskReason'>;
   readonly epochState: () => EpochState;
   readonly membership: () => Membership;
   readonly pipeline: () => RequestPipeline;
@@ -50,6 +54,12 @@ export class StatusReporter implements StatusApi {
   }
 
   health(): Health {
+    if (this.#dependencies.diskWatchdog.isStalled)
+      return {
+        ok: false,
+        code: 'DISK_SLOW',
+        message: 'the disk does not respond: check its volume, or replace it',
+      };
     return checkStorageHealth(this.storage()) ?? this.#services.nodeClock.problem ?? { ok: true };
   }
 
@@ -72,7 +82,7 @@ export class StatusReporter implements StatusApi {
       isWritable: (node) =>
         node === config.id ? this.storage().state === 'open' : health.statusOf(node)?.isWritable !== false,
       refusal: this.refusal,
-      writeRefusal: nodeClock.mintProblem?.message,
+      writeRefusal: this.#dependencies.master.hungDiskReason ?? nodeClock.mintProblem?.message,
       unreachableHome: regions.unreachableHome,
     });
   }
@@ -143,6 +153,7 @@ export class StatusReporter implements StatusApi {
       supportsPubSub: true,
       ...(this.#dependencies.liveness.isClusterNew ? { isNew: true } : {}),
       ...buildStorageFlags(store),
+      ...(this.#dependencies.diskWatchdog.isStalled ? { hasSlowDisk: true } : {}),
       ...regions.statusFields,
     };
   }

@@ -182,6 +182,7 @@ export class PeerLiveness {
       if (!epochState().removed.includes(peer))
         nodeClock.recordPeerTime(peer, status.wallMs, sentAtMs, status.confirmedMs);
       this.health.onStatus(peer, status);
+      this.suspicion.onDiskState(peer, status.masterView?.disk);
       this.#checkClusterIsNew(status);
       keyWatch.onPeerUp(peer);
       master.recompute();

@@ -41,7 +41,7 @@ const expectations: readonly Expectation[] = [
   ],
 ];
 
-/** The pipeline scenarios choose their own cluster and workload. */
+/** The pipeline and hung-disk scenarios choose their own cluster and workload. */
 const pipelineExpectations: readonly Expectation[] = [
   ...[3, 5].flatMap((count) =>
     [1, 2].map((workers): Expectation => [
@@ -57,7 +57,8 @@ const byScenario = groupBy(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
   test(`seeds draw ${name} with every kind of cluster and workload that it supports`, () => {
-    const expected = name.endsWith('pipelines') ? pipelineExpectations : expectations;
+    const expected =
+      name.endsWith('pipelines') || name === 'hung-disks' ? pipelineExpectations : expectations;
     const missing = expected.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
     assert.deepEqual(
       missing.map(([what]) => what),

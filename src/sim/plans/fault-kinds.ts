@@ -50,6 +50,8 @@ const faultSelectors = {
   resets: ({ coinFlip }) => coinFlip(),
   pauses: ({ random }) => random.below(4) === 0,
   slowDisks: ({ random }) => random.below(4) === 0,
+  /** A disk completes no fsync, or no operation at all, for seconds. */
+  hungDisks: ({ random, allowsDiskErrors }) => random.fork('hung disks').below(8) === 0 && allowsDiskErrors,
   /** Writes and fsyncs fail occasionally. After a failed fsync the process exits. */
   diskErrors: ({ crashCoinFlip, coinFlip, allowsDiskErrors }) =>
     crashCoinFlip() && coinFlip() && allowsDiskErrors,

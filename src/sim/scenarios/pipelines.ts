@@ -132,7 +132,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
 }
 
 /** Resolves to whether all nodes are connected, authoritative for their partitions, and able to use key groups. */
-async function startCluster({ cluster }: ScenarioContext): Promise<boolean> {
+export async function startCluster({ cluster }: ScenarioContext): Promise<boolean> {
   await cluster.startAll(startTimeoutMicros);
   const isReady = (): boolean =>
     cluster.isConnected &&

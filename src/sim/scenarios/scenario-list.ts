@@ -7,6 +7,7 @@ import { tombstoneGc } from './tombstone-gc.ts';
 import { durableWrites } from './durable-writes.ts';
 import { groupTransfers } from './group-transfers.ts';
 import { homeRequests } from './home-requests.ts';
+import { hungDisks } from './hung-disks.ts';
 import { longOutage } from './long-outage.ts';
 import { membershipChange } from './membership-change.ts';
 import { messages } from './messages.ts';
@@ -31,6 +32,7 @@ const choices: readonly {
 }[] = [
   { scenario: pipelines, oneIn: 10, randomLabel: 'pipelines' },
   { scenario: healthyPipelines, oneIn: 10, randomLabel: 'healthy pipelines' },
+  { scenario: hungDisks, oneIn: 32, randomLabel: 'hung disks' },
   { scenario: longOutage, oneIn: 12, randomLabel: 'long outage' },
   { scenario: partialFailover, oneIn: 24, randomLabel: 'partial failover' },
   { scenario: homeRequests, oneIn: 24, randomLabel: 'home requests' },

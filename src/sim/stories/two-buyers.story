@@ -37,8 +37,8 @@ get n2 stock/apples
 # A client that needs several requests takes a lock first. The lock expires automatically, in case its holder dies.
 
 both lock n1 lock/apples ada | lock n3 lock/apples linus
-    n1: ada holds the lock
-    n3: refused: ada holds the lock
+    n1: refused: linus holds the lock
+    n3: linus holds the lock
 
 # With one owner left there is no majority, so atomic updates are refused.
 

@@ -118,6 +118,7 @@ export class MemoryNode implements NodeApi {
     unhealthyReason: () => undefined,
     failOver: () => 'no-successor',
     advertiseSentinelPort: () => {},
+    isWithdrawn: () => false,
     sentinelPortOf: () => undefined,
   };
   caches: CachesApi | undefined;

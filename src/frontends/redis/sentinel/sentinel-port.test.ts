@@ -50,6 +50,7 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
     follow: (given) => (listener = given).onMasterChange(master.getMaster()),
     unhealthyReason: () => state.problem,
     failOver: () => (state.failovers++, state.outcome),
+    isWithdrawn: () => false,
     sentinelPortOf: (peer) => (peer === 'n2' ? 26_380 : undefined),
   };
   const counts: string[] = [];

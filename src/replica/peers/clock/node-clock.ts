@@ -74,6 +74,8 @@ export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | '
   readonly confirmedMs?: number;
   /** Persists both bounds and the confirmed timestamp. Never called concurrently. */
   readonly saveBound: (wallMs: number, promisedUntilMs: number, confirmedMs: number) => Promise<void>;
+  /** Waits for a save on behalf of `reserve`, and may reject before the save ends. */
+  readonly awaitSave?: (save: Promise<void>) => Promise<void>;
 }
 
 export class NodeClock {
@@ -85,6 +87,7 @@ export class NodeClock {
   /** True in a single-node cluster, where there are no other clocks to compare with. */
   #isSingleNode: boolean;
   readonly #saveBound: NodeClockOptions['saveBound'];
+  readonly #awaitSave: NodeClockOptions['awaitSave'];
   #boundMs: number;
   #leadMs = leadMsMin;
   /**
@@ -109,6 +112,7 @@ export class NodeClock {
     this.#clock = options.clock;
     this.#clockSkewMsMax = options.clockSkewMsMax;
     this.#saveBound = options.saveBound;
+    this.#awaitSave = options.awaitSave;
     this.#boundMs = options.boundAtStartMs;
     this.#promisedUntilMs = options.promisedUntilMs ?? 0;
     this.#confirmedMs = options.confirmedMs ?? 0;
@@ -227,7 +231,7 @@ export class NodeClock {
 
   /**
    * Extends the persisted bound if the clock is close to it. Returns a `Promise` that must be awaited before `mint`, or undefined if no
-   * wait is needed. The `Promise` rejects if the bound can't be saved (e.g. `DISK_FULL`). Set `forPromises` to also extend the bound on
+   * wait is needed. The `Promise` rejects if the bound can't be saved (a full or hung disk). Set `forPromises` to also extend the bound on
    * ballots promised in memory.
    */
   reserve(forPromises = false): Promise<void> | undefined {
@@ -237,7 +241,7 @@ export class NodeClock {
     const remainingMs = untilMs - Math.max(this.#hybridClock.lastMs, this.wallNow);
     if (remainingMs > this.#leadMs / 2) return undefined;
     const extension = this.#extendBound();
-    if (remainingMs <= 1) return extension;
+    if (remainingMs <= 1) return this.#awaitSave?.(extension) ?? extension;
     // Ignore a failure for now: a later call reports it, once the clock reaches the bound.
     extension.catch(() => undefined);
     return undefined;

@@ -18,6 +18,7 @@ import { incarnationMax, type IncarnationId } from '../../../core/ring/incarnati
 import type { Disk } from '../../../ports/disk.ts';
 import type { Random } from '../../../ports/random.ts';
 import type { PeerInfo } from '../../../ports/transport.ts';
+import { observeDisk } from '../../../storage/node-files/observed-disk.ts';
 import { replenishReserve } from '../../../storage/node-files/reserve.ts';
 import type { NodeClockOptions } from '../clock/node-clock.ts';
 import {
@@ -39,6 +40,7 @@ export class NodeIdentity {
   readonly promisedUntilMs: number;
   readonly #disk: Disk;
   readonly #random: Random;
+  readonly #saveProgress = { isSaving: false, saveCount: 0, stepCount: 0 };
   #state: NodeState;
   #pendingSave: Promise<void> = Promise.resolve();
   #isSuperseded = false;
@@ -130,10 +132,28 @@ export class NodeIdentity {
     promisedUntilWallMs = this.#state.promisedUntilWallMs,
     confirmedWallMs = this.#state.confirmedWallMs ?? 0,
   ): Promise<void> {
+    return this.#save({ clockBoundWallMs: wallMs, promisedUntilWallMs, confirmedWallMs });
+  }
+
+  /** Writes the node state again, to find out whether the disk responds. */
+  saveUnchanged(): Promise<void> {
+    return this.#save({});
+  }
+
+  /** Whether a save is in flight, how many saves have succeeded, and how many of their disk operations have ended. */
+  get saveProgress(): { readonly isSaving: boolean; readonly saveCount: number; readonly stepCount: number } {
+    return { ...this.#saveProgress };
+  }
+
+  #save(changes: Partial<NodeState>): Promise<void> {
+    const progress = this.#saveProgress;
     const save = async (): Promise<void> => {
       if (this.#isSuperseded) throw new StoreError('STOPPING', 'this incarnation of the node has stopped');
-      const state = { ...this.#state, clockBoundWallMs: wallMs, promisedUntilWallMs, confirmedWallMs };
-      await saveNodeState(this.#disk, state);
+      const state = { ...this.#state, ...changes };
+      const disk = observeDisk(this.#disk, () => progress.stepCount++);
+      progress.isSaving = true;
+      await saveNodeState(disk, state).finally(() => (progress.isSaving = false));
+      progress.saveCount++;
       this.#state = state;
     };
     // Serialise the saves, because they all replace the same file. A failed save does not block the next.

@@ -13,6 +13,7 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
+import type { DiskState } from '../../../protocol/messages.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import { LatencyQuantile } from './latency-quantile.ts';
 
@@ -36,6 +37,7 @@ interface PeerStats {
   strikeCount: number;
   lastStrikeMs: number;
   isSuspect: boolean;
+  hasHungDisk: boolean;
   fastReplyStreak: number;
   lastProbeMs: number;
   rank: PeerRank;
@@ -136,6 +138,18 @@ export class PeerSuspicion {
     return true;
   }
 
+  /** A peer with a hung disk answers reads quickly, but with stale versions that cannot be repaired. So reads query it last. */
+  onDiskState(peer: NodeId, state: DiskState | undefined): void {
+    const stats = this.#peers.get(peer);
+    if (stats === undefined || stats.hasHungDisk === (state === 'hung')) return;
+    stats.hasHungDisk = state === 'hung';
+    this.#rankAll(Number.NEGATIVE_INFINITY);
+  }
+
+  hasHungDisk(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.hasHungDisk === true;
+  }
+
   isSuspect(peer: NodeId): boolean {
     return this.#peers.get(peer)?.isSuspect === true;
   }
@@ -234,7 +248,7 @@ export class PeerSuspicion {
     const demotionMs = demotionFactor * this.#fastestMs + demotionMarginMs;
     this.#hasDemotedPeers = false;
     for (const stats of this.#peers.values()) {
-      stats.rank = stats.isSuspect ? 2 : (stats.averageMs ?? 0) > demotionMs ? 1 : 0;
+      stats.rank = stats.isSuspect || stats.hasHungDisk ? 2 : (stats.averageMs ?? 0) > demotionMs ? 1 : 0;
       if (stats.rank > 0) this.#hasDemotedPeers = true;
     }
   }
@@ -247,6 +261,7 @@ function createStats(): PeerStats {
     strikeCount: 0,
     lastStrikeMs: Number.NEGATIVE_INFINITY,
     isSuspect: false,
+    hasHungDisk: false,
     fastReplyStreak: 0,
     lastProbeMs: Number.NEGATIVE_INFINITY,
     rank: 0,

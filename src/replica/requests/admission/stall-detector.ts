@@ -56,6 +56,12 @@ export class StallDetector {
     return this.#hasRecentStall ? this.#drainEofs() : undefined;
   }
 
+  /** Whether `waitForPendingEofs` would wait. */
+  pollRecentStall(): boolean {
+    this.#checkForStall();
+    return this.#hasRecentStall;
+  }
+
   /** True if the client has disconnected, and its request may have been sent before or during a recent stall. */
   isAbandoned(client: WaitingClient | undefined): boolean {
     return (

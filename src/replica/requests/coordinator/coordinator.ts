@@ -29,8 +29,9 @@ import { RequestDurations } from './request-durations.ts';
 import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api/request-outcomes.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
+import { TimestampQueue } from './timestamp-queue.ts';
 import { StallDetector } from '../admission/stall-detector.ts';
-import { validateNotReserved, validateValue, toRefusal, type Refusal } from '../api/write-validation.ts';
+import { validateNotReserved, validateValue, type Refusal } from '../api/write-validation.ts';
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
 const sampledValueBytesMax = limits.sampledReplyBytesMax;
@@ -98,6 +99,7 @@ export class Coordinator implements ClientRequests {
   readonly durations = new RequestDurations();
   #nodeContext: NodeContext;
   readonly #sender: RequestSender;
+  readonly #timestampQueue: TimestampQueue;
   readonly #refusals: ReturnType<typeof createAdmissionRefusals>;
   readonly #largeWriteLimiter: LargeWriteLimiter;
   readonly #groupRequests: CoordinatorOptions['groupRequests'];
@@ -107,10 +109,6 @@ export class Coordinator implements ClientRequests {
   #scanCount = 0;
   readonly #waitingScans: (() => void)[] = [];
   #isStartScheduled = false;
-  /**
-   * Resolves once the writes that are waiting for their timestamps have been sent. Later writes wait for this promise, to stay in order.
-   */
-  #pendingSend: Promise<void> | undefined;
   #isStopping = false;
 
   constructor({ nodeContext, actor, groupKeys, groupRequests }: CoordinatorOptions) {
@@ -118,6 +116,7 @@ export class Coordinator implements ClientRequests {
     this.#groupRequests = groupRequests;
     this.gate = new AdmissionGate(nodeContext);
     this.stallDetector = new StallDetector(nodeContext);
+    this.#timestampQueue = new TimestampQueue(nodeContext, this.stallDetector);
     this.#largeWriteLimiter = new LargeWriteLimiter(nodeContext.clock);
     this.#sender = new RequestSender(nodeContext, actor, groupKeys);
     this.#refusals = createAdmissionRefusals(nodeContext.config.id);
@@ -382,31 +381,19 @@ export class Coordinator implements ClientRequests {
       if (outcome === undefined) this.#groupRequests().put([write]);
     };
     const reservation = this.#nodeContext.nodeClock.reserve();
-    // The node persists an upper bound on the timestamps that it issues. Check for a process stall only after that disk write, since the
-    // process may also stall during it.
-    const ready =
-      reservation === undefined
-        ? this.stallDetector.waitForPendingEofs()
-        : reservation.then(() => this.stallDetector.waitForPendingEofs());
-    if (ready === undefined && this.#pendingSend === undefined) {
+    if (reservation === undefined && this.#timestampQueue.isOpen) {
       this.#sender.sendWrites(writes, waitedMs, onOutcome);
       return;
     }
-    const send = (): void => {
+    const refuse = (write: WriteRequest, refusal: Refusal): void =>
+      onOutcome(write, { kind: 'refused', ...refusal });
+    const send = (released: readonly WriteRequest[], elapsedMs: number): void => {
       const isAbandoned = ({ client }: WriteRequest): boolean => this.stallDetector.isAbandoned(client);
-      for (const write of writes.filter(isAbandoned)) {
-        onOutcome(write, { kind: 'refused', ...this.#refusals['client-gone'] });
-      }
-      const connectedWrites = writes.filter((write) => !isAbandoned(write));
-      this.#sender.sendWrites(connectedWrites, waitedMs, onOutcome);
+      for (const write of released.filter(isAbandoned)) refuse(write, this.#refusals['client-gone']);
+      const connectedWrites = released.filter((write) => !isAbandoned(write));
+      this.#sender.sendWrites(connectedWrites, elapsedMs, onOutcome);
     };
-    const pendingSend = Promise.all([ready, this.#pendingSend]).then(send, (error: unknown) => {
-      for (const write of writes) onOutcome(write, { kind: 'refused', ...toRefusal(error) });
-    });
-    this.#pendingSend = pendingSend;
-    void pendingSend.then(() => {
-      if (this.#pendingSend === pendingSend) this.#pendingSend = undefined;
-    });
+    this.#timestampQueue.hold({ writes, waitedMs, send, refuse }, reservation);
   }
 
   /**

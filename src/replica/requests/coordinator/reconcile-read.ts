@@ -218,8 +218,9 @@ class ReconciledRead {
         this.#wake();
       },
     });
-    await this.#waitUntil(
+    await this.#awaitWriteBack(
       () => isPurged || this.#tally.upToDateCount >= this.#tally.required || pendingCount === 0,
+      replyCountBefore,
     );
     if (isPurged) {
       this.#discard(record);
@@ -235,6 +236,23 @@ class ReconciledRead {
     if (this.#fanOut.isExhausted) return false;
     await this.#waitUntil(() => this.#replyCount > replyCountBefore);
     return true;
+  }
+
+  /**
+   * A replica with a hung disk answers reads, but never a write-back. So once the write-back is overdue, another node is queried, and the
+   * wait ends as soon as the read has another way to finish.
+   */
+  async #awaitWriteBack(isDone: () => boolean, replyCountBefore: number): Promise<void> {
+    const { clock, config } = this.#nodeContext;
+    let isOverdue = false;
+    const cancel = clock.startTimer(config.timing.hedgeAfterMs, () => {
+      isOverdue = true;
+      this.#fanOut.queryNext();
+      this.#wake();
+    });
+    const hasAlternative = (): boolean => this.#isBlockedByPromise || this.#replyCount > replyCountBefore;
+    await this.#waitUntil(() => isDone() || (isOverdue && hasAlternative()));
+    cancel();
   }
 
   /**
