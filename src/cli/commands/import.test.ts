@@ -13,15 +13,15 @@ import { computeCrc64 } from '../../frontends/redis/keys/crc64.ts';
 interface ImportFixture {
   readonly redis: RedisHarness;
   readonly folder: string;
-  readonly run: (path: string) => Promise<CommandResult>;
+  readonly run: (argument: string, input?: Buffer) => Promise<CommandResult>;
 }
 
 async function setUpImport(t: TestContext): Promise<ImportFixture> {
   const redis = await startRedisHarness(t);
   const http = await startHarness(t, { node: redis.node });
   http.acceptRedis = (socket) => redis.frontend.accept(socket);
-  const run = (path: string): Promise<CommandResult> =>
-    runCommand(['import', path, '--addr', `127.0.0.1:${http.port}`]);
+  const run = (argument: string, input: Buffer = Buffer.alloc(0)): Promise<CommandResult> =>
+    runCommand(['import', argument, '--addr', `127.0.0.1:${http.port}`], { input });
   return { redis, folder: await temporaryFolder(t), run };
 }
 
@@ -85,4 +85,16 @@ test('an append-only file with a flush keeps other keys, and is not replayed a s
   assert.equal((await run(path)).code, 0);
   assert.match((await run(path)).stderr, /"visits", which already exists/);
   assert.equal(await redis.call('MGET', 'other', 'flushed', 'visits'), '*3\r\n$1\r\n1\r\n$-1\r\n$1\r\n1\r\n');
+});
+
+test('a piped append-only file is checked before the first write, and can be resumed or sent as plain commands', async (t) => {
+  const { redis, run } = await setUpImport(t);
+  const encode = (commands: string): Buffer =>
+    gzipSync(Buffer.concat(commands.split('; ').map((line) => multibulk(...line.split(' ')))));
+  await redis.call('SET', 'live', '1');
+  const input = encode('SELECT 0; INCR a; FLUSHDB; INCR a; INCR live');
+  assert.match((await run('--from=1', input)).stderr, /"live", which already exists/);
+  assert.equal((await run('--from=4', input)).code, 0);
+  assert.equal((await run('--plain', encode('SELECT 0; INCR live'))).code, 0);
+  assert.equal(await redis.call('MGET', 'a', 'live'), '*2\r\n$-1\r\n$1\r\n3\r\n');
 });

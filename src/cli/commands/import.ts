@@ -5,6 +5,7 @@
 
 import { createReadStream, fstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { basename } from 'node:path';
 
 import { getCredentials } from '../../program/api-client/credentials.ts';
@@ -20,6 +21,7 @@ import { DeferredExpiries } from '../../tools/redis-migration/deferred-expiries.
 import { readRedisFile, isRedisFile } from '../../tools/redis-migration/redis-file.ts';
 import { ReplayPlan, replayHeadBytes } from '../../tools/redis-migration/replay-plan.ts';
 import { CommandSender, type RedisEntry } from '../../tools/redis-migration/command-sender.ts';
+import { SpooledSnapshot } from '../../tools/redis-migration/spooled-snapshot.ts';
 import { formatCounts, totalCount } from '../../tools/version-writer.ts';
 import { peek, gunzipIfNeeded, readLines, type Chunks } from '../../tools/line-reader.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
@@ -31,6 +33,7 @@ const printedErrorsMax = 1_000;
 interface ImportOptions extends ClientOptions {
   readonly overwrite?: boolean;
   readonly skip?: boolean;
+  readonly plain?: boolean;
   readonly from: number;
 }
 
@@ -43,6 +46,10 @@ export const importCommand = withExamples(
     .option(
       '--overwrite',
       'also overwrite newer values in the cluster, and restore keys that were deleted after the export',
+    )
+    .option(
+      '--plain',
+      'send a file of Redis commands as it is, including flushes, even if it looks like an AOF',
     )
     .option('--skip', 'exit 0 even if some keys could not be written')
     .option(
@@ -63,7 +70,7 @@ export const importCommand = withExamples(
 );
 
 async function importFile(task: LongTask, file: string | undefined, options: ImportOptions): Promise<void> {
-  const { sizeBytes, isFolder, readChunks } = await openInput(file);
+  const { sizeBytes, isFolder, isPipe, readChunks } = await openInput(file);
   const address = await chooseTarget(options);
   using client = new RetryingClient(address);
   using sender = new CommandSender({ address, login: getCredentials() });
@@ -78,29 +85,33 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
     };
     return await peek(await gunzipIfNeeded(source()), replayHeadBytes);
   };
-  const progress = (): number => (sizeBytes === 0 ? 0 : bytesRead / sizeBytes);
   const firstPass = await startPass();
   const isRedisFormat = isRedisFile(firstPass.head);
+  const description = { name: basename(file ?? ''), isFolder, isPlain: options.plain === true };
+  const plan = isRedisFormat ? new ReplayPlan(firstPass.head, description) : undefined;
+  await using spool = isPipe && plan?.needsScan === true ? await spoolInput(firstPass.all, task) : undefined;
+  const readAgain = async (): Promise<Chunks> => spool?.chunks() ?? (await startPass()).all;
+  const progress = (): number => spool?.fractionRead ?? (sizeBytes === 0 ? 0 : bytesRead / sizeBytes);
   const warnings = new Set<string>();
   let entries: AsyncIterable<ImportEntry>;
-  if (isRedisFormat) {
+  if (plan !== undefined) {
     const expiries = new DeferredExpiries();
-    const plan = new ReplayPlan(firstPass.head, { name: basename(file ?? ''), isFolder });
     const readForCheck = async function* (chunks?: Chunks): AsyncGenerator<RedisEntry> {
-      for await (const entry of readRedisFile(chunks ?? (await startPass()).all, { sender, expiries })) {
+      for await (const entry of readRedisFile(chunks ?? (await readAgain()), { sender, expiries })) {
         task.progress(progress(), () => `${entry.number} keys checked`);
-        if (task.isInterrupted) throw new CommandFailure('Interrupted. Nothing was written.');
+        throwIfInterrupted(task);
         yield entry;
       }
     };
-    if (file !== undefined) {
-      await plan.scan(readForCheck(firstPass.all));
+    const isStreamed = isPipe && spool === undefined;
+    if (!isStreamed) {
+      await plan.scan(readForCheck(spool?.chunks() ?? firstPass.all));
       // A resumed import would find its own keys in the cluster.
       if (options.from === 1) await plan.verify(readForCheck, sender);
       if (plan.hasFlushes)
         warnings.add('The flushes in the file were not sent. The entries that they delete were skipped.');
     }
-    const { all: allChunks } = file === undefined ? firstPass : await startPass();
+    const allChunks = isStreamed ? firstPass.all : await readAgain();
     entries = plan.select(
       readRedisFile(allChunks, { sender, expiries, onWarning: (message) => void warnings.add(message) }),
     );
@@ -136,11 +147,28 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   printDiagnostic(text);
 }
 
+/** Copies piped input to a temporary file, so that it can be read several times. */
+async function spoolInput(input: Chunks, task: LongTask): Promise<SpooledSnapshot> {
+  const chunks = async function* (): AsyncGenerator<Buffer> {
+    for await (const chunk of input) {
+      throwIfInterrupted(task);
+      yield chunk;
+    }
+  };
+  return await SpooledSnapshot.receive({ chunks: chunks() }, { folder: tmpdir(), task });
+}
+
+function throwIfInterrupted({ isInterrupted }: LongTask): void {
+  if (isInterrupted) throw new CommandFailure('Interrupted. Nothing was written.');
+}
+
 interface Input {
   /** The input size in bytes; 0 if unknown. */
   readonly sizeBytes: number;
   readonly isFolder: boolean;
-  /** Reads the input. Each call restarts from the beginning, except that standard input can be read only once. */
+  /** Whether the input can be read only once. */
+  readonly isPipe: boolean;
+  /** Reads the input. Each call restarts from the beginning, except for a pipe. */
   readonly readChunks: () => Chunks;
 }
 
@@ -149,7 +177,7 @@ async function openInput(file: string | undefined): Promise<Input> {
     if (process.stdin.isTTY)
       throw new UsageFailure('Specify a file to import, or pipe data to the standard input.');
     if (fstatSync(process.stdin.fd).isDirectory()) throw new UsageFailure('The standard input is a folder.');
-    return { sizeBytes: 0, isFolder: false, readChunks: () => process.stdin };
+    return { sizeBytes: 0, isFolder: false, isPipe: true, readChunks: () => process.stdin };
   }
   const isFolder = (await stat(file)).isDirectory();
   const paths = isFolder ? await listAofFiles(file) : [file];
@@ -157,6 +185,7 @@ async function openInput(file: string | undefined): Promise<Input> {
   return {
     sizeBytes: stats.reduce((sum, { size }) => sum + size, 0),
     isFolder,
+    isPipe: stats.some((each) => !each.isFile()),
     async *readChunks() {
       for (const path of paths) yield* createReadStream(path, { highWaterMark: 1024 * 1024 });
     },

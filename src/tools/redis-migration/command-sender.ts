@@ -34,6 +34,8 @@ const skippedCommands = new Set(['multi', 'exec', 'ping', 'publish', 'replconf',
 export interface FileCommand {
   readonly database: number;
   readonly args: readonly Buffer[];
+  /** Whether the file has not selected a database yet. */
+  readonly precedesSelect?: boolean;
 }
 
 export interface RedisEntry extends ImportEntry {
@@ -113,7 +115,7 @@ export class CommandSender implements Disposable {
     from: number,
     expiries: DeferredExpiries,
   ): AsyncGenerator<RedisEntry> {
-    let [database, number] = [0, from];
+    let [database, number, precedesSelect] = [0, from, true];
     /** The entries of the current transaction, buffered until its `EXEC`. */
     let transactionEntries: RedisEntry[] | undefined;
     while (!(await input.isAtEnd())) {
@@ -126,7 +128,7 @@ export class CommandSender implements Disposable {
         return;
       }
       const name = toKeyword(args[0]);
-      if (name === 'select') database = Number(args[1]);
+      if (name === 'select') [database, precedesSelect] = [Number(args[1]), false];
       if (name === 'multi') transactionEntries = [];
       if (name === 'exec' && transactionEntries !== undefined) {
         yield* transactionEntries;
@@ -134,9 +136,9 @@ export class CommandSender implements Disposable {
       }
       if (name === '' || name === 'select' || skippedCommands.has(name)) continue;
       for (const rewritten of rewriteForReplay(args)) {
-        const entry = this.#toEntry(expiries.rewriteCommand(rewritten, database), {
+        const command = { database, args: expiries.rewriteCommand(rewritten, database), precedesSelect };
+        const entry = this.#toEntry(command, {
           name: toKeyword(rewritten[0]),
-          database,
           number: number++,
         });
         if (transactionEntries === undefined) yield entry;
@@ -148,12 +150,13 @@ export class CommandSender implements Disposable {
   }
 
   #toEntry(
-    args: readonly Buffer[],
-    { name, database, number }: { readonly name: string; readonly database: number; readonly number: number },
+    command: FileCommand,
+    { name, number }: { readonly name: string; readonly number: number },
   ): RedisEntry {
+    const { database, args } = command;
     return {
       number,
-      command: { database, args },
+      command,
       bytes: args.reduce((sum, arg) => sum + arg.length, 0),
       name: () =>
         `${name.toUpperCase()} ${formatKey({ database, key: findKeys(args)[0] ?? args[1] ?? Buffer.alloc(0) })}`,

@@ -348,7 +348,7 @@ class Follower {
     }
     this.#isInitialSyncDone = false;
     this.#clients.server.pinToRunId(replication.state.runId);
-    await using snapshot = await SpooledSnapshot.receive(replication, this.#options);
+    await using snapshot = await SpooledSnapshot.receive(await replication.receiveSnapshot(), this.#options);
     copier.clear();
     const startPosition = { ...replication.position, database: 0 };
     this.#startReading(replication, startPosition.database);

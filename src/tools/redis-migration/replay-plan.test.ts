@@ -12,7 +12,7 @@ import { ReplayPlan } from './replay-plan.ts';
 async function plan(
   { port }: RedisHarness,
   commands: string,
-  { name = 'a.aof', preamble = '' } = {},
+  { name = 'a.aof', preamble = '', isPlain = false } = {},
 ): Promise<number[]> {
   using sender = new CommandSender({ address: { host: '127.0.0.1', port } });
   const bytes = Buffer.concat([
@@ -21,8 +21,8 @@ async function plan(
   ]);
   const read = (): AsyncIterable<RedisEntry> =>
     readRedisFile(Readable.from([bytes]), { sender, expiries: new DeferredExpiries() });
-  const replay = new ReplayPlan(bytes, { name, isFolder: false });
-  if (name !== '') await replay.scan(read());
+  const replay = new ReplayPlan(bytes, { name, isFolder: false, isPlain });
+  await replay.scan(read());
   await replay.verify(read, sender);
   const numbers: number[] = [];
   for await (const { number } of replay.select(read())) numbers.push(number);
@@ -45,7 +45,6 @@ test('a flush is skipped, along with the entries that it would delete', async (t
     assert.deepEqual(await plan(redis, commands), numbers, commands);
   assert.deepEqual(await plan(redis, 'FLUSHDB; INCR a', { preamble }), [3]);
   assert.deepEqual(await plan(redis, 'SELECT 0; INCR a; FLUSHDB; INCR a', { name: 'renamed' }), [3]);
-  await assert.rejects(plan(redis, 'SELECT 0; FLUSHDB', { name: '' }), /was not sent/);
   await assert.rejects(plan(redis, 'FLUSHDB', { name: 'a.1.incr.aof' }), /whole folder/);
 });
 
@@ -69,13 +68,44 @@ test('a file is refused if its replay would differ from a load by Redis', async 
     await assert.rejects(plan(redis, commands), reason, commands);
 });
 
-test('existing keys may be replaced by an append-only file, and modified by a plain or incremental file', async (t) => {
+test('existing keys may be replaced by an append-only file, and modified by a plain file', async (t) => {
   const redis = await startRedisHarness(t);
   await redis.call('SET', 'live', '1');
   assert.deepEqual(await plan(redis, 'SET live 2; INCR live'), [1, 2]);
   assert.deepEqual(await plan(redis, 'DEL live; RPUSH live a'), [1, 2]);
   assert.deepEqual(await plan(redis, 'INCR live', { preamble }), [1, 2]);
   assert.deepEqual(await plan(redis, 'INCR live; FLUSHDB', { name: 'seed.resp' }), [1, 2]);
-  for (const name of ['seed.resp', 'a.1.incr.aof'])
-    assert.deepEqual(await plan(redis, 'SELECT 0; INCR live', { name }), [1]);
+  assert.deepEqual(await plan(redis, 'SELECT 0; INCR live', { name: 'seed.resp' }), [1]);
+  for (const commands of [
+    'select 0; FLUSHDB; INCR live',
+    'MULTI; FLUSHDB; INCR live; EXEC',
+    'FUNCTION FLUSH; SELECT 0; INCR live',
+  ])
+    assert.deepEqual(await plan(redis, commands, { name: '' }), [1, 2], commands);
+});
+
+test('an input in the form of an append-only file is checked as one, unless it is said to be plain', async (t) => {
+  const redis = await startRedisHarness(t);
+  await redis.call('SET', 'live', '1');
+  for (const name of ['', 'renamed', 'a.1.incr.aof']) {
+    for (const commands of [
+      'SELECT 0; DEL live',
+      'MULTI; SELECT 0; INCR live; EXEC',
+      'FUNCTION LOAD x; SELECT 0; RPUSH live a',
+    ])
+      await assert.rejects(
+        plan(redis, commands, { name }),
+        /"live", which already exists/,
+        `${name}: ${commands}`,
+      );
+  }
+  const name = 'seed.resp';
+  for (const flush of ['FLUSHDB', 'FLUSHALL'])
+    await assert.rejects(
+      plan(redis, `SELECT 0; ${flush}; INCR a`, { name }),
+      /flushes database 0[^]*--plain/,
+    );
+  assert.deepEqual(await plan(redis, 'SELECT 1; FLUSHDB; FUNCTION FLUSH; INCR a', { name }), [3]);
+  assert.deepEqual(await plan(redis, 'SELECT 0; FLUSHDB; INCR live', { name, isPlain: true }), [1, 2]);
+  await assert.rejects(plan(redis, 'SELECT 0; FLUSHDB', { isPlain: true }), /persistence file/);
 });

@@ -4,10 +4,14 @@
  * than it does in Redis is refused before the first write.
  *
  * Skipped entries keep their numbers, so an import can resume at any entry. A plain file of commands is sent as it is.
+ *
+ * Redis writes `SELECT` before the first command on keys. A plain file that does the same cannot be told from an AOF by its content, so its
+ * flushes are sent only if the user says that it is plain.
  */
 
 import { toKeyword, type Args } from '../../frontends/redis/command/command-args.ts';
-import { CommandFailure } from '../../program/command-failure.ts';
+import { databases } from '../../frontends/redis/databases/database.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { forEachConcurrently } from '../retrying-client.ts';
 import { findKeys, type CommandSender, type RedisEntry, type FileCommand } from './command-sender.ts';
 import { findDestination } from './deferred-expiries.ts';
@@ -19,26 +23,42 @@ type Scope = number | 'databases' | 'function' | 'script';
 /** Reads the file again from its beginning. */
 type ReadEntries = () => AsyncIterable<RedisEntry>;
 
+/**
+ * - `aof`: its name or its beginning proves that Redis wrote it.
+ * - `likely-aof`: it has the form of an AOF.
+ * - `likely-plain`: it has that form too, but the name of a command file. It may modify existing keys, unless it has a flush.
+ * - `plain`: a file of commands.
+ */
+type InputKind = 'aof' | 'likely-aof' | 'likely-plain' | 'plain';
+
+interface InputDescription {
+  /** The file name; empty for the standard input. */
+  readonly name: string;
+  readonly isFolder: boolean;
+  /** Whether the user says that the input is a plain file of commands. */
+  readonly isPlain: boolean;
+}
+
 /** The number of distinct keys that are collected before the cluster is asked whether they exist. */
 const keysPerBatch = 10_000;
 
 export class ReplayPlan {
   /** For each scope, the entry number of its last flush. */
   readonly #lastFlushes = new Map<Scope, number>();
-  /** Whether the input is certainly a persistence file. */
-  readonly #isPersistenceFile: boolean;
-  /** Every AOF without a preamble begins with `SELECT`, but so do some plain files of commands. */
-  readonly #mayBePersistenceFile: boolean;
-  /** An incremental file continues a base file, whose keys are expected to exist. */
+  #kind: InputKind;
+  /** An incremental file continues a base file. */
   readonly #isIncremental: boolean;
   #hasCommands = false;
 
-  /** `head` is the beginning of the input, and `name` is its file name, if it has one. */
-  constructor(head: Buffer, { name, isFolder }: { readonly name: string; readonly isFolder: boolean }) {
-    const text = head.toString('latin1', 0, replayHeadBytes);
-    this.#isPersistenceFile = isFolder || /\.aof\b|^appendonly/i.test(name) || !text.startsWith('*');
-    this.#mayBePersistenceFile = this.#isPersistenceFile || text.startsWith(selectHead);
-    this.#isIncremental = !isFolder && name.includes('.incr.aof');
+  /** `head` is the beginning of the input. Throws `UsageFailure` if a persistence file is said to be plain. */
+  constructor(head: Buffer, input: InputDescription) {
+    this.#kind = classify(head.toString('latin1', 0, replayHeadBytes), input);
+    this.#isIncremental = !input.isFolder && input.name.includes('.incr.aof');
+  }
+
+  /** Whether `scan` must read the input before `select` does. */
+  get needsScan(): boolean {
+    return this.#kind !== 'plain';
   }
 
   get hasFlushes(): boolean {
@@ -48,19 +68,54 @@ export class ReplayPlan {
   /** Reads the whole file, and finds its flushes. Throws `CommandFailure` if the file is corrupt. */
   async scan(entries: AsyncIterable<RedisEntry>): Promise<void> {
     for await (const { number, command, isFromSnapshot } of entries) {
-      if (command === undefined || isFromSnapshot === true || !this.#mayBePersistenceFile) continue;
+      if (command === undefined || isFromSnapshot === true) continue;
+      // A rewritten AOF loads its function libraries before the first `SELECT`.
+      if (this.#kind !== 'aof' && command.precedesSelect === true && !isLibraryLoad(command.args))
+        this.#kind = 'plain';
+      if (this.#kind === 'plain') continue;
       this.#hasCommands = true;
       if (!isFlush(command.args)) continue;
       if (this.#isIncremental && scopeOf(command) !== 'script')
-        throw refusal('it flushes data of its base file, so it needs the whole folder');
+        throw this.#refusal('it flushes data of its base file');
       this.#lastFlushes.set(scopeOf(command), number);
     }
   }
 
   /** Throws `CommandFailure` if the replay would differ from a load by Redis. Call it after `scan`, and before the first write. */
   async verify(read: ReadEntries, sender: CommandSender): Promise<void> {
-    if (!this.#hasCommands) return;
-    const expectsNewKeys = (this.#isPersistenceFile || this.hasFlushes) && !this.#isIncremental;
+    if (!this.#hasCommands || this.#kind === 'plain') return;
+    const conflict = (await this.#findAmbiguousFlush(sender)) ?? (await this.#findConflict(read, sender));
+    if (conflict !== undefined) throw this.#refusal(conflict);
+  }
+
+  /** Yields the entries to replay. Throws `CommandFailure` at a flush that was not checked, as in a file that has grown since `scan`. */
+  async *select(entries: AsyncIterable<RedisEntry>): AsyncGenerator<RedisEntry> {
+    for await (const entry of entries) {
+      const { command, number, isFromSnapshot } = entry;
+      if (command !== undefined && this.#kind !== 'plain') {
+        if (this.hasFlushes && this.#isFlushed(scopeOf(command), number)) continue;
+        if (isFromSnapshot !== true && (isFlush(command.args) || affectsOtherData(command.args)))
+          throw new CommandFailure(
+            `${entry.name()} was not sent, because it would affect the cluster's other data.`,
+          );
+      }
+      yield entry;
+    }
+  }
+
+  /** The author of a plain file expects its flushes to delete the cluster's data. They may be skipped only if there is none. */
+  async #findAmbiguousFlush(sender: CommandSender): Promise<string | undefined> {
+    if (this.#kind !== 'likely-plain') return undefined;
+    for (const { index } of databases) {
+      if (this.#isFlushed(index, 1) && (await sender.runIdempotent(index, 'DBSIZE')) !== 0)
+        return `it flushes database ${index}, which has keys in the cluster`;
+    }
+    const flushesLibraries = this.#isFlushed('function', 1) && (await hasLibrary('*', sender));
+    return flushesLibraries ? "it flushes the cluster's function libraries" : undefined;
+  }
+
+  async #findConflict(read: ReadEntries, sender: CommandSender): Promise<string | undefined> {
+    const expectsNewKeys = this.#kind !== 'likely-plain' || this.hasFlushes;
     const existingIds = new Set<string>();
     const batch = new Map<string, RedisKey>();
     const checkBatch = async (): Promise<void> => {
@@ -73,32 +128,31 @@ export class ReplayPlan {
       if (command === undefined) continue;
       const [isFlushed, ...others] = scopesOf(command).map((scope) => this.#isFlushed(scope, number));
       if (others.some((other) => other !== isFlushed))
-        throw refusal(`${name()} involves two databases, of which one is flushed later`);
+        return `${name()} involves two databases, of which one is flushed later`;
       if (isFlushed === true) continue;
-      if (affectsOtherData(command.args)) throw refusal(`${name()} would affect the cluster's other data`);
+      if (affectsOtherData(command.args)) return `${name()} would affect the cluster's other data`;
       if (!expectsNewKeys || overwrites(command.args)) continue;
-      await refuseExistingLibrary(command.args, sender);
+      const library = findModifiedLibrary(command.args);
+      if (library !== undefined && (await hasLibrary(library, sender)))
+        return `its function library ${library} already exists in the cluster`;
       for (const key of keysOf(command)) batch.set(encodeKeyId(key), key);
       if (batch.size >= keysPerBatch) await checkBatch();
     }
     await checkBatch();
-    if (existingIds.size > 0) await refuseConflicts(this.select(read()), existingIds);
+    if (existingIds.size > 0) return await findKeyConflict(this.select(read()), existingIds);
+    return undefined;
   }
 
-  /** Yields the entries to replay. Throws `CommandFailure` at a flush that was not scanned, as on the standard input. */
-  async *select(entries: AsyncIterable<RedisEntry>): AsyncGenerator<RedisEntry> {
-    for await (const entry of entries) {
-      const { command, number, isFromSnapshot } = entry;
-      if (command !== undefined && this.#mayBePersistenceFile) {
-        if (this.hasFlushes && this.#isFlushed(scopeOf(command), number)) continue;
-        if (isFromSnapshot !== true && (isFlush(command.args) || affectsOtherData(command.args)))
-          throw new CommandFailure(
-            `${entry.name()} was not sent, because it would affect the cluster's other data. ` +
-              'Pass the append-only file by name, so that it is checked first, or import an RDB snapshot.',
-          );
-      }
-      yield entry;
-    }
+  #refusal(reason: string): CommandFailure {
+    const subject =
+      this.#kind === 'aof' ? 'The append-only file' : 'The input looks like an append-only file, and';
+    return new CommandFailure(
+      `${subject} cannot be replayed: ${reason}. Nothing was written.\n` +
+        `Import ${this.#isIncremental ? 'the whole folder, or ' : ''}an RDB snapshot instead: load the file into Redis, and run SAVE.` +
+        (this.#kind === 'aof'
+          ? ''
+          : '\nIf it is a plain file of commands, --plain sends them as they are, including flushes.'),
+    );
   }
 
   #isFlushed(scope: Scope, number: number): boolean {
@@ -107,15 +161,26 @@ export class ReplayPlan {
   }
 }
 
-const selectHead = '*2\r\n$6\r\nSELECT';
+/** The commands with which an AOF without a preamble can begin. Redis may put the first `SELECT` inside a transaction. */
+const aofHeadPattern = /^\*\d\r\n\$\d\r\n(?:SELECT|MULTI|FUNCTION)/;
 /** The number of bytes at the beginning of the input that `ReplayPlan` examines. */
-export const replayHeadBytes = selectHead.length;
+export const replayHeadBytes = '*3\r\n$8\r\nFUNCTION'.length;
+
+function classify(head: string, { name, isFolder, isPlain }: InputDescription): InputKind {
+  if (isFolder || /\.aof\b|^appendonly/i.test(name) || !head.startsWith('*')) {
+    if (isPlain)
+      throw new UsageFailure('--plain is for files of commands, but this is a persistence file of Redis.');
+    return 'aof';
+  }
+  if (isPlain || !aofHeadPattern.test(head)) return 'plain';
+  return /\.(?:resp|redis|txt)(?:\.gz)?$/i.test(name) ? 'likely-plain' : 'likely-aof';
+}
 
 /** A key may exist in the cluster if the file first replaces it and does not finally delete it, since a snapshot would replace it too. */
-async function refuseConflicts(
+async function findKeyConflict(
   entries: AsyncIterable<RedisEntry>,
   existingIds: ReadonlySet<string>,
-): Promise<void> {
+): Promise<string | undefined> {
   const isDeletedById = new Map<string, boolean>();
   for await (const { command } of entries) {
     if (command === undefined) continue;
@@ -124,30 +189,29 @@ async function refuseConflicts(
     for (const [index, id] of keysOf(command).map(encodeKeyId).entries()) {
       if (!existingIds.has(id)) continue;
       if (!isDeletedById.has(id) && !deletes && !overwrites(command.args))
-        throw refusal(`it modifies ${formatKeyId(id)}, which already exists in the cluster`);
+        return `it modifies ${formatKeyId(id)}, which already exists in the cluster`;
       isDeletedById.set(id, deletes || (index === 0 && /^(?:rename|renamenx|move)$/.test(name)));
     }
   }
   for (const [id, isDeleted] of isDeletedById)
-    if (isDeleted) throw refusal(`it deletes ${formatKeyId(id)}, which already exists in the cluster`);
+    if (isDeleted) return `it deletes ${formatKeyId(id)}, which already exists in the cluster`;
+  return undefined;
 }
 
-/** Refuses `FUNCTION DELETE`, and `FUNCTION LOAD` without `REPLACE`, of a library that the cluster has. */
-async function refuseExistingLibrary(args: Args, sender: CommandSender): Promise<void> {
-  if (toKeyword(args[0]) !== 'function') return;
+/** The library of `FUNCTION DELETE`, or of `FUNCTION LOAD` without `REPLACE`. */
+function findModifiedLibrary(args: Args): string | undefined {
+  if (toKeyword(args[0]) !== 'function') return undefined;
   const text = String(args[2]);
-  const name = toKeyword(args[1]) === 'delete' ? text : /^#!.*\bname=(\w+)/.exec(text)?.[1];
-  if (name === undefined) return;
-  const libraries = await sender.runIdempotent(0, 'FUNCTION', 'LIST', 'LIBRARYNAME', name);
-  if (Array.isArray(libraries) && libraries.length > 0)
-    throw refusal(`its function library ${name} already exists in the cluster`);
+  return toKeyword(args[1]) === 'delete' ? text : /^#!.*\bname=(\w+)/.exec(text)?.[1];
 }
 
-function refusal(reason: string): CommandFailure {
-  return new CommandFailure(
-    `The append-only file cannot be replayed: ${reason}. Nothing was written.\n` +
-      'Import an RDB snapshot instead: load the file into Redis, and run SAVE.',
-  );
+async function hasLibrary(pattern: string, sender: CommandSender): Promise<boolean> {
+  const libraries = await sender.runIdempotent(0, 'FUNCTION', 'LIST', 'LIBRARYNAME', pattern);
+  return Array.isArray(libraries) && libraries.length > 0;
+}
+
+function isLibraryLoad(args: Args): boolean {
+  return toKeyword(args[0]) === 'function' && toKeyword(args[1]) === 'load';
 }
 
 function isFlush(args: Args): boolean {

@@ -14,7 +14,10 @@ test('the snapshot file is unlinked, so a killed follower leaves no values there
   await server.write('SET', 'a', 'secret');
   const address = { host: '127.0.0.1', port: server.port };
   using replication = await ReplicationClient.open({ address }, undefined, new AbortController().signal);
-  await using snapshot = await SpooledSnapshot.receive(replication, { folder, task: new LongTask() });
+  await using snapshot = await SpooledSnapshot.receive(await replication.receiveSnapshot(), {
+    folder,
+    task: new LongTask(),
+  });
   assert.deepEqual(await readdir(folder), []);
   assert.ok((await buffer(snapshot.chunks())).includes('secret'));
 });

@@ -1,6 +1,7 @@
 /**
- * Spools the RDB snapshot of a server to a temporary file, because the server does not wait while the cluster loads the snapshot. The file
- * contains all user data, so it is unlinked as soon as it is open. The OS then removes it even if this process crashes.
+ * Spools Redis data to a temporary file: the snapshot of a server, which does not wait while the cluster loads it, or piped input, which
+ * must be checked before the first write. The file contains all user data, so it is unlinked as soon as it is open. The OS then removes it
+ * even if this process crashes.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -9,7 +10,12 @@ import { join } from 'node:path';
 
 import { formatBytes } from '../../program/terminal.ts';
 import type { LongTask } from '../long-task.ts';
-import type { ReplicationClient } from './replication-client.ts';
+
+interface SnapshotSource {
+  /** The size, if it is known in advance. */
+  readonly bytes?: number | undefined;
+  readonly chunks: AsyncIterable<Uint8Array>;
+}
 
 const chunkBytes = 256 * 1024;
 
@@ -24,15 +30,15 @@ export class SpooledSnapshot implements AsyncDisposable {
   }
 
   static async receive(
-    replication: ReplicationClient,
+    source: SnapshotSource,
     { folder, task }: { readonly folder: string; readonly task: LongTask },
   ): Promise<SpooledSnapshot> {
-    const path = join(folder, `mini-dynamo-follow-${randomUUID()}.rdb`);
+    const path = join(folder, `mini-dynamo-spool-${randomUUID()}.rdb`);
     const snapshot = new SpooledSnapshot(await open(path, 'wx+', 0o600), path);
     try {
       // If the system can't unlink an open file, the file is removed on disposal instead.
       await rm(path).catch(() => undefined);
-      await snapshot.#receive(replication, task);
+      await snapshot.#receive(source, task);
       return snapshot;
     } catch (error) {
       await snapshot[Symbol.asyncDispose]();
@@ -66,8 +72,7 @@ export class SpooledSnapshot implements AsyncDisposable {
     await rm(this.#path, { force: true });
   }
 
-  async #receive(replication: ReplicationClient, task: LongTask): Promise<void> {
-    const { bytes, chunks } = await replication.receiveSnapshot();
+  async #receive({ bytes, chunks }: SnapshotSource, task: LongTask): Promise<void> {
     for await (const chunk of chunks) {
       await this.#file.appendFile(chunk);
       this.#totalBytes += chunk.length;
