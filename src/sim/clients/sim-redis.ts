@@ -74,7 +74,13 @@ export class SimRedis {
         argumentBudget: new ReplyBudget(budgetLimits, eventLoop),
         get members() {
           const ids = [node.id, ...node.peers().map(({ id }) => id)].toSorted();
-          return ids.map((id) => ({ ids: [id], host: id, port: 1 }));
+          const { members } = node.members.record;
+          const hosts = ids.map((id) => members.find((member) => member.id === id)?.node ?? id);
+          return [...new Set(hosts)].map((host) => ({
+            ids: ids.filter((_, index) => hosts[index] === host),
+            host,
+            port: 1,
+          }));
         },
       },
     });

@@ -326,6 +326,32 @@ test('any name that a connection has had declares its mode, whatever the connect
     assertDivided(await Promise.all(nodes.map((node) => scan(() => host.connect(node, 'cluster-mode')))));
   }));
 
+test('the workers of a node answer as one node', () =>
+  withHost({ nodes: 6, workers: 2 }, async (host) => {
+    const scanAt = (node: number): Promise<string[]> =>
+      scan((page) => host.connect(node + (page % 2), 'cluster-mode'));
+    assertDivided(await Promise.all([1, 3, 5].map(scanAt)));
+    await host.fetchMap();
+    const clients = await host.connectEach([1, 4, 6]);
+    assertDivided(await list(clients));
+    await host.connect(2, 'other');
+    const listed = await callAll(clients, 'CLIENT LIST');
+    assert.deepEqual(
+      listed.map((text) => String(text).includes('name=other')),
+      [true, false, false],
+    );
+    assertDivided(await host.write(await subscribe(clients)));
+    assertEachHasAll(await list([await host.connect(2)]));
+  }));
+
+test('nodes that disagree about the map list all slots', () =>
+  withHost({}, async (host) => {
+    host.stage.cluster.network.partition([id(2)], [id(3)]);
+    await host.sleep(65);
+    const listed = await list(await host.connectCluster('cluster-mode'));
+    assertEachHasAll(listed.slice(1));
+  }));
+
 test('every node finds the keys of a slot, since the client may have an old map', () =>
   withHost({}, async (host) => {
     const request = `CLUSTER GETKEYSINSLOT ${slotOf(Buffer.from('k1'))} 9`;
