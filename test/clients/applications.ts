@@ -2,7 +2,9 @@
  * The applications of the failover table, one for each client of docs/operations/client-failover.md.
  *
  * An application's source is a template in the folder of its language. `{{example 1}}` stands for the first code block under the client's
- * heading on that page, unchanged. Five times a second, an application adds the current time to a set, and prints `wrote <time>` once that
+ * heading on that page, unchanged, and `{{example 2 of go-redis}}` for a block under another heading.
+ *
+ * Five times a second, an application adds the current time to a set, and prints `wrote <time>` once that
  * is acknowledged. With a queue library, a job does the write. An application prints `heard` for each message that its subscriber receives.
  * If its client can read from replicas, it first makes one such read.
  */
@@ -28,6 +30,8 @@ export interface Application {
   readonly subscribes: boolean;
   /** Set if it connects to HAProxy, and not to sentinels. */
   readonly isProxied?: true;
+  /** Set if it runs in cluster mode. Its channel, and the prefix of its key, is then `VICTIM_TAG`: a hash tag of the node that will fail. */
+  readonly isClusterMode?: true;
 }
 
 export const applications: readonly Application[] = [
@@ -67,6 +71,38 @@ export const applications: readonly Application[] = [
   },
   { name: 'Sidekiq', language: 'ruby', files: ['sidekiq.rb'], packages: ['sidekiq'], subscribes: false },
   {
+    name: 'ioredis in cluster mode',
+    language: 'node',
+    files: ['ioredis-cluster.mjs'],
+    packages: ['ioredis'],
+    subscribes: true,
+    isClusterMode: true,
+  },
+  {
+    name: 'node-redis in cluster mode',
+    language: 'node',
+    files: ['node-redis-cluster.mjs'],
+    packages: ['redis'],
+    subscribes: true,
+    isClusterMode: true,
+  },
+  {
+    name: 'redis-py in cluster mode',
+    language: 'python',
+    files: ['redis_py_cluster.py'],
+    packages: ['redis'],
+    subscribes: true,
+    isClusterMode: true,
+  },
+  {
+    name: 'go-redis in cluster mode',
+    language: 'go',
+    files: ['cluster.go'],
+    packages: ['github.com/redis/go-redis/v9'],
+    subscribes: true,
+    isClusterMode: true,
+  },
+  {
     name: 'ioredis via HAProxy',
     language: 'node',
     files: ['haproxy.mjs'],
@@ -94,11 +130,11 @@ export function examplesUnder(heading: string, file = 'client-failover.md'): rea
 
 /** Fills the template of one of an application's files with the page's examples. */
 export function readSource({ name, language, template }: Application, file: string): string {
-  const examples = examplesUnder(name);
   return readFileSync(join(import.meta.dirname, language, `${template ?? file}.in`), 'utf8')
     .replaceAll('{{name}}', name)
     .replaceAll(
-      /\{\{example (\d)\}\}/g,
-      (_, number: string) => examples[Number(number) - 1] ?? assert.fail(`${name} has no example ${number}`),
+      /\{\{example (\d)(?: of ([^}]+))?\}\}/g,
+      (_, number: string, heading: string = name) =>
+        examplesUnder(heading)[Number(number) - 1] ?? assert.fail(`${heading} has no example ${number}`),
     );
 }

@@ -6,6 +6,7 @@
  * is read back. The case runs in a network namespace of its own, and exchanges JSON files with its caller.
  */
 
+import assert from 'node:assert/strict';
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,6 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Redis } from 'ioredis';
 
+import { slotOf } from '../../src/core/ring/partitioner.ts';
 import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { FaultNetwork } from '../e2e/faults/fault-network.ts';
@@ -192,8 +194,21 @@ class Site {
     return await this.settled();
   }
 
+  /** Finds a hash tag that cluster-mode clients send to the machine that will fail. */
+  async findVictimTag(): Promise<string> {
+    const ranges = (await this.call(hostOf(victim), ports.client, 'CLUSTER', 'SLOTS')) as [
+      number,
+      number,
+      [string],
+    ][];
+    const tags = Array.from({ length: 100 }, (_, index) => `{${index}}`);
+    const isAtVictim = (tag: string): boolean =>
+      ranges.find(([, to]) => slotOf(Buffer.from(tag)) <= to)?.[2][0] === hostOf(victim);
+    return tags.find(isAtVictim) ?? assert.fail(`${victim} has no slots`);
+  }
+
   /** Publishes at every machine, without failover of its own. A gap in a subscriber's messages is thus that subscriber's own. */
-  publish(): void {
+  publish(channel: string): void {
     const publishers = machines.map((machine) =>
       this.connect(hostOf(machine), ports.client, {
         enableOfflineQueue: false,
@@ -204,7 +219,7 @@ class Site {
     setInterval(() => {
       // In Redis, only a message that is published at the master reaches all servers. In mini-dynamo, any does.
       for (const publisher of this.#given.system === 'redis' ? publishers : publishers.slice(-1))
-        publisher.publish('news', 'text').catch(() => {});
+        publisher.publish(channel, 'text').catch(() => {});
     }, publishEveryMs);
   }
 
@@ -249,7 +264,7 @@ async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
   const site = new Site(given, folder, password, await readFile(ca, 'utf8'));
   for (const machine of machines) site.start(machine);
   await site.settled();
-  site.publish();
+  site.publish('news');
   if (given.applications.some(({ language }) => language === 'java')) {
     const store = ['-keystore', 'ca.p12', '-storepass', 'changeit'];
     execFileSync('keytool', ['-importcert', '-noprompt', '-file', 'ca.crt', ...store], {
@@ -258,7 +273,7 @@ async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
     });
   }
   const all = given.applications
-    .filter(({ isProxied }) => !isProxied)
+    .filter(({ isProxied, isClusterMode }) => !isProxied && !isClusterMode)
     .map((application) => new Observed(application, folder));
   const allWork = async (when: string, withinMs: number): Promise<void> => {
     const sinceMs = Date.now();
@@ -287,7 +302,11 @@ async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
   }
   const proxied = given.applications.filter(({ isProxied }) => isProxied);
   if (proxied.length > 0) await startHaproxy(folder);
-  all.push(...proxied.map((application) => new Observed(application, folder)));
+  const clustered = given.applications.filter(({ isClusterMode }) => isClusterMode);
+  const tag = clustered.length > 0 ? await site.findVictimTag() : '';
+  process.env['VICTIM_TAG'] = tag;
+  if (clustered.length > 0) site.publish(tag);
+  all.push(...[...proxied, ...clustered].map((application) => new Observed(application, folder)));
   await allWork('before the fault', waitTimeoutMs);
 
   const faultAtMs = Date.now();
@@ -300,7 +319,9 @@ async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
   const endMs = Date.now();
   return await Promise.all(
     all.map((each) =>
-      outcomeOf(each, { faultAtMs, endMs }, (key) => site.call(master, ports.client, 'SMEMBERS', key)),
+      outcomeOf(each, { faultAtMs, endMs }, (key) =>
+        site.call(master, ports.client, 'SMEMBERS', each.application.isClusterMode ? tag + key : key),
+      ),
     ),
   );
 }

@@ -45,9 +45,10 @@ const problem =
     : '--rounds must be a whole number above 0';
 if (problem !== undefined) refuse(problem);
 
-// HAProxy's health check is one of mini-dynamo.
+// HAProxy's health check is one of mini-dynamo, and Redis with sentinels has no cluster mode.
 const chosen = applications.filter(
-  ({ name, isProxied }) => names.includes(name) && !(isProxied && system === 'redis'),
+  ({ name, isProxied, isClusterMode }) =>
+    names.includes(name) && !((isProxied ?? isClusterMode) && system === 'redis'),
 );
 const installed = await install(chosen, values.latest ? 'latest' : 'pinned');
 const results: (Outcome & { readonly fault: Fault })[] = [];

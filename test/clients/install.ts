@@ -81,8 +81,9 @@ export const toolchains: Readonly<Record<Language, Toolchain>> = {
         ? run(folder, 'go', 'get', 'github.com/redis/go-redis/v9@latest')
         : run(folder, 'go', 'mod', 'download'),
     build: async (folder, file) => {
-      await run(folder, 'go', 'build', '-o', 'application', file);
-      return [join(folder, 'application')];
+      const program = join(folder, file.replace('.go', ''));
+      await run(folder, 'go', 'build', '-o', program, file);
+      return [program];
     },
     versionOf: async (folder, name) =>
       (await run(folder, 'go', 'list', '-m', '-f', '{{.Version}}', name)).slice(1),
