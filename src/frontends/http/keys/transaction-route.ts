@@ -11,7 +11,7 @@
 
 import * as z from 'zod';
 
-import { badRequest, StoreError } from '../../../core/errors.ts';
+import { badRequest } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
@@ -74,7 +74,7 @@ type TransactionExchange = UpdateClient & Pick<ForwardedContext, 'requestHeaders
 
 export interface TransactionServices {
   readonly store: NodeAccess;
-  readonly redis: RedisGateway | undefined;
+  readonly redis: Pick<RedisGateway, 'prepareOperations'> | undefined;
 }
 
 const target = { path: '/keys', query: '' };
@@ -111,7 +111,11 @@ export function transactionRoute(options: TransactionServices & { readonly value
     async ({ body, exchange }) => {
       const transaction = parseTransaction(options, exchange, body);
       const { updates, keys } = transaction;
-      checkPermissions(exchange.user, transaction);
+      const refusal = checkPermissions(exchange.user, transaction);
+      if (refusal !== undefined) {
+        exchange.refuse(refusal);
+        return undefined;
+      }
       const region = findRemoteHome(store.node, keys);
       if (region === undefined) {
         if (!(await tryOtherWorker(store, exchange, keys, body)))
@@ -265,18 +269,19 @@ function withExpiry({ key, mutation, ttlMs }: KeyUpdate, time: TimeBounds): KeyM
   return { key, mutation: { ...mutation, expiresAtMs: ttlStartMs(time) + ttlMs } };
 }
 
-function checkPermissions(user: User | undefined, { updates, operations }: Transaction): void {
+function checkPermissions(
+  user: User | undefined,
+  { updates, operations }: Transaction,
+): ErrorReply | undefined {
   const isPermitted = ({ key, mutation: { kind }, hasCondition }: KeyUpdate): boolean =>
     (kind === 'keep' || user?.mayWrite(key) !== false) &&
     ((kind !== 'keep' && !hasCondition) || user?.mayRead(key) !== false);
   const deniedKey =
     updates.find((update) => !isPermitted(update))?.key ??
     operations?.keys.find((key) => user?.mayWrite(key) === false);
-  if (deniedKey !== undefined)
-    throw new StoreError(
-      'PERMISSION_DENIED',
-      `this user lacks read or write permission for the key ${quoteKey(deniedKey)}`,
-    );
+  if (deniedKey === undefined) return undefined;
+  const message = `this user lacks read or write permission for the key ${quoteKey(deniedKey)}`;
+  return { code: 'PERMISSION_DENIED', message, details: toKeyFields(deniedKey) };
 }
 
 /** Converts one change to an update. Throws `BAD_REQUEST` with the invalid field in the message. */
