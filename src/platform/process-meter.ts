@@ -3,6 +3,8 @@
  *
  * Node's event loop monitor reports the maximum delay since its last reset, so resetting it on each scrape would make scrapers interfere
  * with each other. Instead, each second's maximum delay is added to a cumulative histogram.
+ *
+ * The monitor also reveals a paused or CPU-throttled process: it misses samples, and the CPU time used does not account for them.
  */
 
 import { statfs } from 'node:fs/promises';
@@ -20,6 +22,25 @@ const windowMs = 1_000;
 /** Timeout for `statfs`. If the call takes longer, for example because an NFS server is down, the disk metrics are omitted. */
 const statfsTimeoutMs = 1_000;
 
+/** Less lost time than this in one window is the jitter of timers. */
+const lostMsMin = 200;
+/** A gap of this length is a pause. A CPU quota causes shorter gaps, since its period is normally 100 ms. */
+const pauseMsMin = 300;
+/** The number of windows over which the recent CPU use is averaged. */
+const cpuWindowCount = 5;
+
+interface CpuReading {
+  readonly atMs: number;
+  readonly cpuMs: number;
+}
+
+export interface ProcessMeterOptions {
+  readonly clock: Clock;
+  readonly directory: string;
+  /** Receives the time for which the process was due to run, but did not. */
+  readonly lostTime?: { add(kind: 'paused' | 'throttled', lostMs: number): void };
+}
+
 type DiskStats = ProcessStats['disk'];
 
 export class ProcessMeter {
@@ -28,26 +49,33 @@ export class ProcessMeter {
   readonly #startedWallMs: number;
   readonly #monitor = monitorEventLoopDelay({ resolution: sampleIntervalMs });
   readonly #eventLoopDelays = new LatencyHistogram();
+  readonly #lostTime: ProcessMeterOptions['lostTime'];
+  /** The readings at the start of the last few windows, oldest first. */
+  #readings: readonly CpuReading[];
   #cancelWindow: CancelTimer;
   /** The `statfs` call in flight. Only one is allowed at a time, because each call blocks a thread while the disk hangs. */
   #pendingStatfs: Promise<DiskStats> | undefined;
 
   /** Starts monitoring the event loop, until `stop` is called. */
-  constructor(options: { readonly clock: Clock; readonly directory: string }) {
+  constructor(options: ProcessMeterOptions) {
     this.#clock = options.clock;
     this.#directory = options.directory;
     this.#startedWallMs = Math.round(this.#clock.wallNow() - process.uptime() * 1_000);
+    this.#lostTime = options.lostTime;
+    this.#readings = [this.#readCpu()];
     this.#monitor.enable();
     this.#cancelWindow = this.#clock.startTimer(windowMs, () => this.#endWindow());
   }
 
   async read(): Promise<Omit<ProcessStats, 'connections' | 'version'>> {
     const { rss, heapUsed, external } = process.memoryUsage();
-    const { user, system } = process.cpuUsage();
+    const now = this.#readCpu();
+    const [oldest = now] = this.#readings;
     return {
       runtimeVersion: process.versions.node,
       startedWallMs: this.#startedWallMs,
-      cpuSeconds: (user + system) / 1e6,
+      cpuSeconds: now.cpuMs / 1_000,
+      recentCpu: (now.cpuMs - oldest.cpuMs) / Math.max(1, now.atMs - oldest.atMs),
       residentBytes: rss,
       heapBytes: heapUsed,
       externalBytes: external,
@@ -61,7 +89,24 @@ export class ProcessMeter {
     this.#monitor.disable();
   }
 
+  #readCpu(): CpuReading {
+    const { user, system } = process.cpuUsage();
+    return { atMs: this.#clock.monotonicNow(), cpuMs: (user + system) / 1_000 };
+  }
+
+  #reportLostTime(start: CpuReading, end: CpuReading): void {
+    const [elapsedMs, cpuMs] = [end.atMs - start.atMs, end.cpuMs - start.cpuMs];
+    // The monitor does not count its first sample after a reset.
+    const lostMs = elapsedMs - (this.#monitor.count + 1) * sampleIntervalMs - cpuMs;
+    if (lostMs < lostMsMin) return;
+    const longestGapMs = Math.max(this.#monitor.max / 1e6, elapsedMs - windowMs);
+    this.#lostTime?.add(longestGapMs - cpuMs >= pauseMsMin ? 'paused' : 'throttled', lostMs);
+  }
+
   #endWindow(): void {
+    const now = this.#readCpu();
+    this.#reportLostTime(this.#readings.at(-1) ?? now, now);
+    this.#readings = [...this.#readings, now].slice(-cpuWindowCount);
     // `max` is 0 if no sample was taken in this window.
     this.#eventLoopDelays.add(Math.max(0, this.#monitor.max / 1e6 - sampleIntervalMs));
     this.#monitor.reset();

@@ -190,16 +190,16 @@ export class NodeNetwork {
     const { config, peerListen, sharedListen, dataDirectory } = settings;
     this.#setRecordSource(() => node.members.record);
     const getNodes = this.#getNodes;
-    const meter = new ProcessMeter({ clock, directory: dataDirectory });
+    const history = createRequestHistory(node);
+    const meter = new ProcessMeter({ clock, directory: dataDirectory, lostTime: history.traffic.lostTime });
     closers.add(() => Promise.resolve(meter.stop()));
     this.#watchUsers(closers);
     await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, closers);
     const openPorts: SharedPort[] = [];
     const version = packageVersion();
-    const history = createRequestHistory(node);
     const redis = createRedisFrontend({
       node,
-      observer,
+      observer: counters,
       random: this.#options.random,
       config: {
         valueBytesMax: config.valueBytesMax,
@@ -218,7 +218,7 @@ export class NodeNetwork {
     closers.add(() => redis.stop());
     const httpFrontend = createHttpFrontend({
       node,
-      observer,
+      observer: counters,
       config: {
         valueBytesMax: config.valueBytesMax,
         paths: storagePaths(settings),
@@ -397,11 +397,16 @@ function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['membe
 /** Fetches the debug pages of the other members over HTTP, from their client addresses. */
 function createPeerHttpClient(getNodes: () => readonly ClusterNode[], dataDirectory: string): PeerHttpClient {
   const addressOf = (id: NodeId): Address | undefined => getNodes().find((node) => node.id === id)?.address;
-  const fetchJson: PeerHttpClient['fetchJson'] = async (id, path, authorization = '') => {
+  const fetchJson: PeerHttpClient['fetchJson'] = async (
+    id,
+    path,
+    authorization = '',
+    timeoutMs = debugPageTimeoutMs,
+  ) => {
     const address = addressOf(id);
     if (address === undefined) return undefined;
     const headers = { accept: 'application/json', authorization };
-    const reply = await requestNode(address, { method: 'GET', path, headers, timeoutMs: debugPageTimeoutMs });
+    const reply = await requestNode(address, { method: 'GET', path, headers, timeoutMs });
     if (reply.kind !== 'answered' || reply.status !== 200) return undefined;
     return JSON.parse(String(reply.body)) as unknown;
   };

@@ -111,7 +111,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-watched-key',
     guarantee: 'EXEC changes nothing if the watched key has changed',
     file: 'src/frontends/redis/transactions/transaction.ts',
-    find: 'if (watched.some((watchedKey) => !handle.forKey(watchedKey.key).hasVersion(watchedKey.dot)))\n      return watchFailedReply;',
+    find: "if (changed !== undefined) return { kind: 'null-array', changedKey: changed.key };",
     replace: '',
     tests: [stories],
   },

@@ -48,6 +48,22 @@ test('the advice never suggests removing a running member', () => {
   assert.match(adviceFor(silent), /^Start the nodes, or check the network/);
 });
 
+test('a member that accepts connections is not told to start', () => {
+  const advice = adviceFor(member('n1', {}, 'n3'), { ...silent, isHanging: true });
+  assert.match(advice, /^n3 accepts connections, but does not answer: its process is paused[^\n]*$/);
+});
+
+test('a known cause replaces the advice on its symptoms, but not on lost data', () => {
+  const causes = [{ kind: 'paused-node', node: 'n3', summary: '', remedy: 'Raise the limit.' }];
+  const owners = [{ id: 'n3', level: false, last_compared_ms: 5, unfinished: 0, ahead: 2, last_error: '' }];
+  const advise = (state: MemberState): string => statusAdvice([state], (word) => word, 0, causes).join(' ');
+  assert.equal(
+    advise(member('n1', { antiEntropy: { ...inSync, owners }, load: { queued: 4 } }, 'n3')),
+    'Raise the limit.',
+  );
+  assert.match(advise(member('n1', { antiEntropy: rebuilding })), /^Raise the limit\. .*repair$/);
+});
+
 test('each cause that blocks the tombstone floor, a restart or writes gets its own advice', () => {
   const tls = { mode: 'required', certificate_expires_ms: 1_000 };
   const cases: readonly (readonly [Partial<MemberState>, RegExp])[] = [

@@ -1,13 +1,13 @@
 /**
- * The "What to do" section of `status`. It suggests an action for each problem that blocks a quorum, a safe restart or tombstone garbage
- * collection. The advice depends only on structured fields of the `/debug` replies, never on the wording of their messages.
+ * The "What to do" section of `status`. It suggests an action for each problem that slows requests, or blocks a quorum, a safe restart or
+ * tombstone garbage collection.
+ * The advice depends only on structured fields of the `/debug` replies, never on the wording of their messages.
  */
 
-import {
-  formatBlockingKey,
-  certificateWarnings,
-  type AntiEntropyPage,
-} from '../../frontends/http/monitoring/status-summary.ts';
+import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
+import { formatSlowDiskRemedy } from '../../frontends/http/monitoring/diagnosis.ts';
+import { formatKey } from '../../frontends/http/monitoring/quote-text.ts';
+import { certificateWarnings, type AntiEntropyPage } from '../../frontends/http/monitoring/status-summary.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 import type { SafeToStopReply } from '../../program/api-client/safe-to-stop.ts';
 
@@ -17,6 +17,8 @@ export interface MemberState {
   /** The id of the member's node. It differs from `id` only if the member is one of several workers of a node. */
   readonly node: string;
   readonly isUp: boolean;
+  /** Whether the member's port accepted a connection, but gave no reply. */
+  readonly isHanging?: boolean;
   /** The error code of `/health`; undefined for a healthy member. */
   readonly healthCode?: string | undefined;
   readonly ring?: Pick<RouteReply<'GET /debug/ring'>, 'removed'> | undefined;
@@ -39,11 +41,13 @@ export function statusAdvice(
   members: readonly MemberState[],
   command: CommandFormatter,
   nowMs: number,
+  causes: readonly Finding[] = [],
 ): readonly string[] {
-  const reachability = reachabilityAdvice(members, command);
+  const reachability = reachabilityAdvice(members, command, causes);
   const perMember = members.flatMap((member) => [
     ...healthAdvice(member),
     ...maintenanceAdvice(member, command, nowMs),
+    ...(causes.length === 0 ? overloadAdvice(member) : []),
   ]);
   // Skip repair advice while members are unreachable, because replicas cannot converge until those members are back.
   const repair =
@@ -51,9 +55,11 @@ export function statusAdvice(
       ? []
       : members.flatMap((member) => [
           ...blockingKeyAdvice(member, command),
-          ...repairAdvice(member, command),
+          ...repairAdvice(member, command, causes),
         ]);
-  const advice = [...new Set([...reachability, ...perMember, ...repair])];
+  const advice = [
+    ...new Set([...reachability, ...causes.map(({ remedy }) => remedy), ...perMember, ...repair]),
+  ];
   if (advice.length > 0 || !members.some(hasBlockers)) return advice;
   return [
     'No persistent cause was found. Run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
@@ -64,11 +70,17 @@ function hasBlockers({ floor, safeToStop }: MemberState): boolean {
   return safeToStop?.spare === false || floor?.partitions.some(({ reason }) => reason !== '') === true;
 }
 
-function reachabilityAdvice(members: readonly MemberState[], command: CommandFormatter): readonly string[] {
+function reachabilityAdvice(
+  members: readonly MemberState[],
+  command: CommandFormatter,
+  causes: readonly Finding[],
+): readonly string[] {
+  // A node that keeps pausing loses its links again and again, although the network is fine.
+  const pausedIds = new Set(causes.flatMap(({ kind, node }) => (kind === 'paused-node' ? [node] : [])));
   const removedIds = new Set(members.flatMap(({ ring }) => ring?.removed ?? []));
   const brokenLinks = members.flatMap(({ id, peers }) =>
     (peers?.peers ?? [])
-      .filter((peer) => !peer.up && !removedIds.has(peer.id))
+      .filter((peer) => !peer.up && !removedIds.has(peer.id) && !pausedIds.has(peer.id) && !pausedIds.has(id))
       .map((peer) => ({ from: id, id: peer.id })),
   );
   const isSeenByPeer = (id: string): boolean =>
@@ -76,7 +88,7 @@ function reachabilityAdvice(members: readonly MemberState[], command: CommandFor
   const findMember = (id: string): MemberState | undefined => members.find((member) => member.id === id);
   const downIds = [...members.filter(({ isUp }) => !isUp), ...brokenLinks].map(({ id }) => id);
   return [...new Set(downIds)].map((id) => {
-    const { isUp = false, node = id } = findMember(id) ?? {};
+    const { isUp = false, isHanging = false, node = id } = findMember(id) ?? {};
     const unreachableFrom = brokenLinks.filter((entry) => entry.id === id).map(({ from }) => from);
     if (unreachableFrom.length > 0 && (isUp || isSeenByPeer(id))) {
       return `${id} is running, but is unreachable from ${unreachableFrom.join(', ')}: check the network and the certificates between them. See their logs for the cause.`;
@@ -85,6 +97,8 @@ function reachabilityAdvice(members: readonly MemberState[], command: CommandFor
       return `Other nodes can reach ${id}, but this command cannot: check the network and the certificates between this machine and ${id}.`;
     if (!members.some((member) => member.isUp))
       return 'Start the nodes, or check the network and the certificates between this machine and the nodes.';
+    if (isHanging)
+      return `${id} accepts connections, but does not answer: its process is paused or hangs, or is down behind a proxy. Resume or restart ${node}.`;
     return `Start ${node}. If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
   });
 }
@@ -92,13 +106,13 @@ function reachabilityAdvice(members: readonly MemberState[], command: CommandFor
 function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
   if (healthCode === undefined) return [];
   if (healthCode === 'DISK_FULL') return [`Add disk space on ${id}, or delete keys.`];
-  if (healthCode === 'DISK_SLOW') return [`Stop other programs' I/O on ${id}'s disk, or replace the disk.`];
+  if (healthCode === 'DISK_SLOW') return [formatSlowDiskRemedy(id)];
   if (healthCode.startsWith('CLOCK')) return [`Correct the clock of ${id} (NTP).`];
   return [`See the log of ${id} for the cause of ${healthCode}.`];
 }
 
 function maintenanceAdvice(
-  { id, ring, peers, load, regions, safeToStop }: MemberState,
+  { id, ring, peers, regions, safeToStop }: MemberState,
   command: CommandFormatter,
   nowMs: number,
 ): readonly string[] {
@@ -123,17 +137,20 @@ function maintenanceAdvice(
     ...(certificateWarnings(id, peers, nowMs).length > 0
       ? ['Renew the certificates: docs/operations/runbooks.md#rotate-certificates.']
       : []),
-    ...((load?.queued ?? 0) > 0
-      ? [`If requests keep queueing at ${id}, add nodes or workers, or reduce the load.`]
-      : []),
   ];
+}
+
+function overloadAdvice({ id, load }: MemberState): readonly string[] {
+  return (load?.queued ?? 0) > 0
+    ? [`If requests keep queueing at ${id}, add nodes or workers, or reduce the load.`]
+    : [];
 }
 
 function blockingKeyAdvice({ id, floor }: MemberState, command: CommandFormatter): readonly string[] {
   const [first] = floor?.blocking_keys ?? [];
   if (first === undefined) return [];
   const { kind, peer, code, key } = first;
-  const [rejectingNode, keyLabel] = [kind === 'repair' ? id : peer, formatBlockingKey(first)];
+  const [rejectingNode, keyLabel] = [kind === 'repair' ? id : peer, formatKey(first)];
   if (code.startsWith('DISK_'))
     return [`Add disk space on ${rejectingNode}, or repair its disk, so that it can store ${keyLabel}.`];
   if (code.startsWith('CLOCK_'))
@@ -152,10 +169,17 @@ function blockingKeyAdvice({ id, floor }: MemberState, command: CommandFormatter
   return [`Make sure that all replicas of ${keyLabel} are up, then overwrite or delete it.${details}`];
 }
 
-function repairAdvice({ id, antiEntropy, hints }: MemberState, command: CommandFormatter): readonly string[] {
+function repairAdvice(
+  { id, antiEntropy, hints }: MemberState,
+  command: CommandFormatter,
+  causes: readonly Finding[],
+): readonly string[] {
+  // Whatever slows requests also makes replicas lag. They catch up once it is gone, and a repair would only add load.
+  const isLagExplained = causes.length > 0 && antiEntropy?.enabled === true;
   const isOutOfSync =
     antiEntropy !== undefined &&
-    (!antiEntropy.evidence.complete || antiEntropy.owners.some(({ level: isInSync }) => !isInSync));
+    (!antiEntropy.evidence.complete ||
+      (!isLagExplained && antiEntropy.owners.some(({ level: isInSync }) => !isInSync)));
   const leadIn =
     antiEntropy?.enabled === false
       ? `Anti-entropy is off at ${id}, so repair the replicas`
@@ -166,7 +190,7 @@ function repairAdvice({ id, antiEntropy, hints }: MemberState, command: CommandF
     ...(pendingHandoffs > 0
       ? [`Wait until ${id} has handed its records to their new owners. Progress: ${command('members')}`]
       : []),
-    ...(hints !== undefined && hints.count > 0 && hints.last_error !== ''
+    ...(hints !== undefined && hints.count > 0 && hints.last_error !== '' && !isLagExplained
       ? [
           `${id} delivers its hints as soon as their targets accept writes. Check the targets: ${command('health')}`,
         ]

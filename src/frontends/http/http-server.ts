@@ -183,7 +183,7 @@ export function createHttpFrontend(options: {
       load,
       replyBudget,
       observer,
-      replyRecorder: new ReplyRecorder(history, node.partitioner),
+      replyRecorder: new ReplyRecorder(history, node.partitioner, config.redis),
       isSaturated: () => node.isSaturated,
       serve,
     },

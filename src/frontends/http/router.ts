@@ -43,6 +43,7 @@ import { pubsubRoutes, PubSubStreams } from './pubsub-routes.ts';
 import type { ProcessStats } from './monitoring/metric-table.ts';
 import { openApiRoutes } from './openapi/openapi.ts';
 import { RecentLoad } from './monitoring/recent-load.ts';
+import { trafficRoutes } from './monitoring/traffic-routes.ts';
 import { transactionRoute } from './keys/transaction-route.ts';
 import type { RouteResponse, Route } from './route.ts';
 import {
@@ -100,13 +101,14 @@ export class Router {
   constructor(options: RouterOptions) {
     this.#options = options;
     const { node, observer, backupSnapshots, valueBytesMax, redis } = options;
-    const recentLoad = (this.#recentLoad = new RecentLoad(node));
+    const recentLoad = (this.#recentLoad = new RecentLoad(options.history.traffic, options.store));
     const streams = (this.#streams = new EventStreams(observer, options.heap.streams, options.replyBudget));
     const pubsubOptions = { ...options, streams, messages: node.messages };
     const pubsubStreams = new PubSubStreams(pubsubOptions);
     const routes = [
       ...statusRoutes(options),
       ...clusterRoutes({ ...options, recentLoad }),
+      ...trafficRoutes({ ...options, recentLoad }),
       ...membersRoutes(options),
       ...regionsRoutes(node),
       ...consoleRoutes(),

@@ -62,6 +62,8 @@ export class ReplyBudget {
   readonly eventLoop: EventLoop;
   /** The most that one connection may hold of each pool. A single reply may take more of the main pool. */
   readonly connectionBytesMax: number;
+  /** The number of requests that were refused because the main pool had no memory for them in time. */
+  refusalCount = 0;
   readonly #spareBytesMax: number;
   readonly #mainBytesMax: number;
   readonly #waiters: BudgetWaiter[] = [];
@@ -79,6 +81,11 @@ export class ReplyBudget {
 
   get reservedBytes(): number {
     return this.#mainBytes + this.#spareBytes;
+  }
+
+  /** The number of requests that have queued for the main pool since startup. */
+  get waitCount(): number {
+    return this.#lastTicket;
   }
 
   get waiterCount(): number {

@@ -152,6 +152,7 @@ export class Reservation {
       this.#deadlineMs = budget.eventLoop.monotonicNow() + (timeoutMs ?? budget.limits.waitMsMax);
     }
     if (this.#mainBytes > 0 || !(await this.#waitForGrant(Math.max(bytes - this.bytes, this.upfrontBytes)))) {
+      budget.refusalCount++;
       throw outOfMemoryError();
     }
   }

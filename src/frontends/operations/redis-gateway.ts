@@ -1,9 +1,17 @@
 /** The interface through which the HTTP frontend passes Redis commands to the Redis frontend, which runs them. */
 
+import type { Socket } from 'node:net';
 import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 import type { KeyMutation, UpdateInput } from '../../replica/requests/api/update-request.ts';
 import type { User } from '../access/users.ts';
 import type { Reservation } from '../memory/reservation.ts';
+
+export interface GatewayClient {
+  /** The name of the client's program; empty if unknown. */
+  readonly name: string;
+  readonly isConsole: boolean;
+  readonly socket: Socket;
+}
 
 export interface GatewayRequest {
   readonly calls: readonly (readonly Buffer[])[];
@@ -13,8 +21,7 @@ export interface GatewayRequest {
   readonly isReadOnly?: boolean;
   readonly user: User | undefined;
   readonly address: string;
-  /** The client's display name. It defaults to the name of the web console. */
-  readonly client?: string;
+  readonly client?: GatewayClient;
   /** The reservation to which the replies are charged. Without it, their memory is not limited. */
   readonly reservation?: Reservation;
 }
@@ -41,14 +48,14 @@ export type OperationsResult =
 export interface PreparedOperations {
   /** All keys that the operations can access. The caller must check that the user may write them. */
   readonly keys: readonly Uint8Array[];
+  /** The operations as Redis commands, for `MONITOR`. */
+  readonly commands: readonly (readonly Buffer[])[];
   /** Runs the operations, as a part of an `UpdateFunction`. */
   decide(current: UpdateInput, time: TimeBounds): OperationsResult | 'unfinished';
 }
 
-export interface WaitRequest {
+export interface WaitRequest extends Pick<GatewayRequest, 'user' | 'address' | 'client'> {
   readonly args: readonly Buffer[];
-  readonly user: User | undefined;
-  readonly address: string;
 }
 
 export interface WaitListener {
@@ -66,6 +73,10 @@ export interface CommandWait {
 
 export interface RedisGateway {
   readonly commands: readonly CommandHelp[];
+  /** Whether any client is running `MONITOR`. */
+  isMonitored(): boolean;
+  /** Shows a request that does not go through `run` to those clients. */
+  showInMonitor(address: string, args: readonly Buffer[]): void;
   /**
    * Resolves to the RESP2-encoded replies: one per command, or one for the whole transaction. They are returned in a `Buffer` to keep them
    * off the JavaScript heap.

@@ -5,6 +5,7 @@
  * failures are counted, but only the first `failuresPerSecondMax` in each second are stored.
  */
 
+import { formatRoundedSize } from '../../core/text/format-size.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { User } from '../access/users.ts';
 
@@ -23,6 +24,8 @@ export interface FinishedRequest {
   readonly redactedView?: { readonly sender: User | undefined; readonly args: readonly Buffer[] } | undefined;
   /** The request's keys, in their stored form. */
   readonly keys: readonly Uint8Array[];
+  /** The size of the reply or of the request, whichever is larger. */
+  readonly bytes: number;
   /** Explains why this command can be slow even on a healthy cluster; undefined for cheap commands. */
   readonly slowHint?: string | undefined;
 }
@@ -56,6 +59,8 @@ const failuresMax = 500;
 /** Maximum keys stored per request. A single request can have hundreds of thousands. */
 const keysPerRequestMax = 32;
 const failuresPerSecondMax = 50;
+/** A request that moves this many bytes is slow even on a healthy cluster. */
+export const bigValueBytesMin = 500_000;
 export const recentWindowMs = 10 * 60_000;
 
 /** HTTP error codes and Redis error prefixes that indicate a fault of the cluster rather than of the client. */
@@ -192,13 +197,15 @@ export class RecentRequests {
   /**
    * The likely cause of a failure or delay: a replica that is down or slow, overload on this node, or else the cost of the command itself.
    */
-  #diagnose({ keys: [key], slowHint = '' }: FinishedRequest): string {
+  #diagnose({ keys: [key], bytes, slowHint = '' }: FinishedRequest): string {
     const { id } = this.#node;
     const replicaIds = key === undefined ? undefined : new Set(this.#node.placementOf(key).owners);
     const peers = this.#node.peers().filter((peer) => replicaIds === undefined || replicaIds.has(peer.id));
     const downPeerIds = peers.filter(({ up }) => !up).map((peer) => peer.id);
     if (downPeerIds.length > 0)
       return `${downPeerIds.join(' and ')} ${downPeerIds.length === 1 ? 'is' : 'are'} down`;
+    // A big value also delays the replicas that send it, so it comes before them.
+    if (bytes >= bigValueBytesMin) return slowHint || `The request moves ${formatRoundedSize(bytes)}`;
     const slowPeerIds = peers.filter(({ suspect }) => suspect).map((peer) => peer.id);
     if (slowPeerIds.length > 0)
       return `${slowPeerIds.join(' and ')} ${slowPeerIds.length === 1 ? 'is' : 'are'} responding slowly`;

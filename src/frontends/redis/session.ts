@@ -17,6 +17,7 @@ import { isAllowed, type Access } from '../access/access.ts';
 import type { Permission } from '../access/permission.ts';
 import type { User, Users } from '../access/users.ts';
 import type { NodeAccess } from '../operations/execute-operation.ts';
+import type { GatewayRequest } from '../operations/redis-gateway.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
@@ -75,6 +76,11 @@ export interface DatabaseContext extends NodeAccess, KeyNotifiers {
   readonly replyBudget: ReplyBudget;
   readonly startedAtMs: number;
   readonly sessions: ReadonlySet<Session>;
+  /** The clients that send commands over HTTP (connection/http-sessions.ts). They cannot receive push messages. */
+  readonly httpSessions: {
+    list(): readonly Session[];
+    open(server: DatabaseContext, request: Pick<GatewayRequest, 'user' | 'address' | 'client'>): Session;
+  };
   readonly stats: ServerStats;
   readonly valueCache: DecodedValueCache;
   readonly scanCursors: ScanCursors;
@@ -163,7 +169,7 @@ export class Session implements WaitingClient {
   readonly node: NodeApi;
   readonly address: string;
   readonly localAddress: string;
-  readonly connectedAtMs: number;
+  connectedAtMs: number;
   protocol: ProtocolVersion = 2;
   /** The authenticated user; see `resolveUser`. */
   user: User | undefined = undefined;
@@ -172,6 +178,8 @@ export class Session implements WaitingClient {
   declaredMode: DeclaredMode | undefined = undefined;
   libraryName = '';
   libraryVersion = '';
+  /** Whether the client is the web console, whose commands do not count as traffic. */
+  isConsole = false;
   /** The commands queued since `MULTI`; undefined outside a transaction. */
   transaction: OpenTransaction | undefined = undefined;
   /** The watched keys or, if `WATCH` failed, its error. After such an error, the next `EXEC` fails too. */

@@ -13,7 +13,8 @@ const replyTimeoutMs = 5_000;
 export type ProbeResult =
   | { readonly kind: 'ok' }
   | { readonly kind: 'failed'; readonly code?: string; readonly message: string }
-  | { readonly kind: 'no-reply'; readonly message: string };
+  /** `isConnected` is true if the port accepted the connection, as that of a paused process does. */
+  | { readonly kind: 'no-reply'; readonly message: string; readonly isConnected: boolean };
 
 type ProbeOptions = Pick<NodeRequest, 'timeoutMs' | 'signal'>;
 
@@ -37,7 +38,8 @@ async function probe(address: Address, path: string, options: ProbeOptions): Pro
     headers: { accept: 'text/plain' },
     ...options,
   });
-  if (reply.kind !== 'answered') return { kind: 'no-reply', message: reply.message };
+  if (reply.kind !== 'answered')
+    return { kind: 'no-reply', message: reply.message, isConnected: reply.kind === 'unanswered' };
   if (reply.status === 200) return { kind: 'ok' };
   const message = replyMessage(reply.body) || `status ${reply.status}`;
   // The plain-text error body of `/health` has the form `<code>: <message>`.

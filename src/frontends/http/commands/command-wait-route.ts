@@ -9,6 +9,7 @@ import * as z from 'zod';
 import { StoreError } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { RedisGateway } from '../../operations/redis-gateway.ts';
+import { identifyClient } from '../client-name.ts';
 import type { EventStreams } from '../connection/event-streams.ts';
 import type { HeapBudgets } from '../connection/heap-budget.ts';
 import { routeWithBody, type Route } from '../route.ts';
@@ -27,7 +28,12 @@ const waitingEvent = 'data: waiting\n\n';
 export function commandWaitRoute({ node, redis, streams, heap }: WaitRouteOptions): Route {
   return routeWithBody('POST /commands/wait', 'user', bodySchema, ({ body, exchange }) => {
     const args = toCommandArgs(body.command, 'command');
-    const wait = redis.prepareWait({ args, user: exchange.user, address: exchange.remoteAddress });
+    const wait = redis.prepareWait({
+      args,
+      user: exchange.user,
+      address: exchange.remoteAddress,
+      client: identifyClient(exchange),
+    });
     if (node.watchedKeyCount() + wait.keys.length > heap.watchedKeysMax)
       throw new StoreError('OVERLOADED', `this node can watch at most ${heap.watchedKeysMax} keys`);
     streams.open(exchange, { names: args }, waitingEvent, () =>

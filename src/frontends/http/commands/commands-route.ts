@@ -9,6 +9,7 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import { deadlineRefusal } from '../../../replica/requests/api/write-validation.ts';
 import type { RedisGateway } from '../../operations/redis-gateway.ts';
 import { decodeBase64 } from '../../values/json-key.ts';
+import { identifyClient } from '../client-name.ts';
 import { validateInput } from '../validate-input.ts';
 import { parseCommands, type ArgumentCodec } from './command-arguments.ts';
 import {
@@ -62,7 +63,14 @@ export function commandsRoutes(
       if (wallNow() > (exchange.clientDeadlineMs ?? Infinity))
         throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
       const { user, remoteAddress: address, reservation } = exchange;
-      const replies = await redis.run({ calls, isTransaction, user, address, reservation });
+      const replies = await redis.run({
+        calls,
+        isTransaction,
+        user,
+        address,
+        reservation,
+        client: identifyClient(exchange),
+      });
       return {
         type: jsonType,
         body: await jsonToBuffer(fieldJson('replies', arrayJson(eachReply(replies)))),

@@ -18,6 +18,7 @@ import * as z from 'zod';
 import { badRequest } from '../../../core/errors.ts';
 import type { GatewayRequest, RedisGateway } from '../../operations/redis-gateway.ts';
 import { clientLimits } from '../../client-limits.ts';
+import { identifyClient } from '../client-name.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import { parseCommands, type ArgumentCodec, type ParsedCommand } from './command-arguments.ts';
 import { percentDecode } from '../kv/key-path.ts';
@@ -66,7 +67,7 @@ export function redisRoutes(redis: RedisGateway, streams: PubSubStreams): readon
       isTransaction: false,
       user,
       address,
-      client: 'REST',
+      client: identifyClient(exchange),
       reservation,
       ...options,
     });

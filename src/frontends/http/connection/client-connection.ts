@@ -158,11 +158,18 @@ export class ClientConnection implements ReplyConnection {
     this.#updateBackpressure();
   }
 
+  record(reply: ClientReply, bodyBytes: number): void {
+    if (reply.isRecorded) return;
+    reply.isRecorded = true;
+    const tookMs = performance.now() - reply.startedAtMs;
+    this.#context.replyRecorder.record(reply, { tookMs, bodyBytes, failure: reply.failure });
+  }
+
   /** Called just before a handler writes a reply with a body of `bodyBytes` bytes to the socket. */
   onReplying(reply: ClientReply, bodyBytes: number): void {
     if (this.#isClosed || reply.phase !== 'running') return;
     reply.phase = 'answered';
-    this.#context.replyRecorder.record(reply, performance.now() - reply.startedAtMs, reply.failure);
+    this.record(reply, bodyBytes);
     reply.outputBytes = bodyBytes + replyOverheadBytes;
     if (bodyBytes > unreservedBytesMax || reply.activeReservation !== undefined)
       reply.reservation.resize(bodyBytes);

@@ -32,6 +32,8 @@ export interface ReplyConnection {
   readonly account: ReplyAccount;
   /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
   setPendingBody(body: PendingBody | undefined): void;
+  /** Adds a request to the node's statistics, at most once. */
+  record(reply: ClientReply, bodyBytes: number): void;
   /** Called just before a reply with a body of `bodyBytes` bytes is written to the socket. */
   onReplying(reply: ClientReply, bodyBytes: number): void;
   /** Called when a reply has been flushed or discarded. */
@@ -56,6 +58,10 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
   /** The authenticated user; undefined if authentication is disabled. */
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
+  /** The keys and the Redis commands in the body of a transaction, for the statistics and `MONITOR`. */
+  keys: readonly Uint8Array[] | undefined = undefined;
+  commands: readonly (readonly Buffer[])[] | undefined = undefined;
+  isRecorded = false;
   /** When the request started running, on the monotonic clock. */
   startedAtMs = 0;
   /** The error that was sent, if any. */
@@ -120,6 +126,8 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
    */
   send(status: number, headers: OutgoingHttpHeader[], body?: Uint8Array | string): void {
     const connection = this.clientConnection;
+    // A request counts even if its client has given up.
+    if (this.startedAtMs > 0) connection?.record(this, body?.length ?? 0);
     if (this.destroyed || this.headersSent || connection === undefined) return;
     if (connection.isStopping || hasLargeUnreadBody(this.req)) headers.push('Connection', 'close');
     connection.onReplying(this, body === undefined ? 0 : body.length);

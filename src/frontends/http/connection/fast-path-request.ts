@@ -57,7 +57,9 @@ const allowedHeaders: ReadonlySet<string> = new Set([
   'tracestate',
   'user-agent',
   'x-causal-context',
+  'x-client-name',
   'x-counts-until',
+  'x-queued-updates',
   'x-retry-of',
   'x-unless-newer-than',
 ]);

@@ -90,16 +90,23 @@ export class FastPathConnection {
     return this.#exchange === exchange && !this.#isHalfClosed;
   }
 
-  /** Sends the reply, which may be an error. Does nothing unless `exchange` is the running request. */
+  /** Sends the reply, which may be an error. Sends nothing unless `exchange` is the running request. */
   sendReply(
     exchange: FastPathExchange,
     { status, headers, body }: RenderedResponse,
     failure: ErrorReply | undefined,
   ): void {
+    const { load, replyRecorder } = this.#options.context;
+    // A request counts even if its client has given up.
+    if (!exchange.isRecorded)
+      replyRecorder.record(exchange, {
+        tookMs: performance.now() - this.#startedAtMs,
+        bodyBytes: body.length,
+        failure,
+      });
+    exchange.isRecorded = true;
     if (this.#exchange !== exchange) return;
     this.#releaseLoad();
-    const { load, replyRecorder } = this.#options.context;
-    replyRecorder.record(exchange, performance.now() - this.#startedAtMs, failure);
     const shouldClose = load.stopping || this.#isHalfClosed;
     this.#write(
       formatHead(status, headers, shouldClose ? connectionCloseHeader : this.#keepAliveHeaders),
@@ -236,6 +243,7 @@ interface RenderedResponse {
 class FastPathExchange implements KeyRequestContext {
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
+  isRecorded = false;
   /** The reply's reservation, once it has needed one. */
   activeReservation: Reservation | undefined = undefined;
   readonly #connection: FastPathConnection;

@@ -146,11 +146,13 @@ export const statsSchema = z.object({
   floor: z.string(),
   witness: z.string(),
   remarks: z.array(z.string()),
+  /** Those `remarks` that load alone can cause; older releases omit them. */
+  symptoms: z.array(z.string()).optional(),
 });
 
 /** One member's entry. The statistics are absent if the member did not respond (`silent`) or is `down`. */
 const memberSchema = statsSchema
-  .omit({ remarks: true })
+  .omit({ remarks: true, symptoms: true })
   .partial()
   .extend({
     id: z.string(),
@@ -170,5 +172,6 @@ export const clusterStatsSchema = z.object({
   write: z.boolean(),
   members: z.array(memberSchema),
   remarks: z.array(z.string()),
+  symptoms: z.array(z.string()).optional().describe('those remarks that load alone can cause'),
 });
 export type ClusterStats = z.infer<typeof clusterStatsSchema>;

@@ -116,6 +116,8 @@ export function transactionRoute(options: TransactionServices & { readonly value
         exchange.refuse(refusal);
         return undefined;
       }
+      exchange.keys = keys;
+      exchange.commands = transaction.operations?.commands;
       const region = findRemoteHome(store.node, keys);
       if (region === undefined) {
         if (!(await tryOtherWorker(store, exchange, keys, body)))

@@ -1,17 +1,21 @@
-/** Records failed and slow key requests when their replies are sent. Also records which client wrote each key. */
+/** Records each HTTP request of an application when its reply is sent: in `MONITOR`, in the statistics, and in the request history. */
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Token } from '../../../core/ring/token.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { User } from '../../access/users.ts';
-import type { KeyActivity } from '../../recent/key-activity.ts';
+import type { RedisGateway } from '../../operations/redis-gateway.ts';
 import {
   isStoreFault,
+  redactSecrets,
   type FinishedRequest,
   type Failure,
-  type RecentRequests,
 } from '../../recent/recent-requests.ts';
-import type { ErrorReply } from '../connection/error-reply.ts';
+import type { RequestHistory } from '../../recent/request-history.ts';
+import { accountedKeysMax, type KeyUse, type RequestOutcome } from '../../recent/traffic.ts';
+import { parseKeyFields } from '../../values/json-key.ts';
+import { findProgramName, isFromConsole } from '../client-name.ts';
+import { isRedisPath, type ErrorReply } from '../connection/error-reply.ts';
 import { isKeyPath, tryParseKeyPath } from './key-path.ts';
 
 /** A request that is about to be answered. */
@@ -22,90 +26,169 @@ export interface RecordableRequest {
   readonly remoteAddress: string;
   readonly user?: User | undefined;
   readonly token?: Token | undefined;
+  /** The keys and the Redis commands in the body of a transaction. */
+  readonly commands?: readonly (readonly Buffer[])[] | undefined;
+  readonly keys?: readonly Uint8Array[] | undefined;
 }
 
+export interface RecordedReply {
+  readonly tookMs: number;
+  readonly bodyBytes: number;
+  /** The error sent to the client, if any. */
+  readonly failure: ErrorReply | undefined;
+}
+
+/** The operation of each method on `/kv`, and of each other route for applications. These names are metric labels. */
+const operations: ReadonlyMap<string, string> = new Map([
+  ['GET', 'get'],
+  ['HEAD', 'get'],
+  ['PUT', 'put'],
+  ['DELETE', 'delete'],
+  ['POST', 'add'],
+  ['GET /keys', 'list'],
+  ['POST /keys', 'commit'],
+  ['POST /keys/watch', 'watch'],
+  ['POST /keys/turn', 'lease'],
+  ['POST /commands/wait', 'wait'],
+  ['POST /messages', 'publish'],
+  ['GET /messages', 'subscribe'],
+]);
+const accessErrorCodes: ReadonlySet<string> = new Set([
+  'LOGIN_REQUIRED',
+  'LOGIN_BLOCKED',
+  'PERMISSION_DENIED',
+  'FOREIGN_PAGE',
+]);
+
 const argBytesMax = 200;
+const shownKeysMax = 30;
 /** The query parameters that are safe to record. Others may contain a key, a key prefix, or a misplaced access token. */
 const recordablePattern = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
 
 export class ReplyRecorder {
-  readonly #recentRequests: RecentRequests;
-  readonly #activity: KeyActivity;
+  readonly #history: RequestHistory;
   readonly #partitioner: Partitioner;
-  /** Client names, keyed by the request's headers object. A connection reuses that object between requests. */
-  readonly #clientNames = new WeakMap<IncomingHttpHeaders, string>();
+  readonly #redis: RedisGateway | undefined;
 
-  constructor(
-    { recent, activity }: { readonly recent: RecentRequests; readonly activity: KeyActivity },
-    partitioner: Partitioner,
-  ) {
+  constructor(history: RequestHistory, partitioner: Partitioner, redis: RedisGateway | undefined) {
+    this.#history = history;
     this.#partitioner = partitioner;
-    this.#recentRequests = recent;
-    this.#activity = activity;
+    this.#redis = redis;
   }
 
-  /** Records a finished request. `failure` is the error sent to the client, if any. */
-  record(request: RecordableRequest, durationMs: number, failure: ErrorReply | undefined): void {
+  record(request: RecordableRequest, reply: RecordedReply): void {
+    const { failure } = reply;
+    const operation = findOperation(request, failure);
+    if (operation === undefined) return;
+    const { traffic, recent } = this.#history;
+    const { requestHeaders: headers } = request;
+    const outcome = classifyOutcome(request, failure);
+    const tookMs = outcome === 'rejected' || isLongPoll(request) ? undefined : reply.tookMs;
+    if (!isFromConsole(headers)) {
+      // A failed `If-None-Match` is no contention: clients poll for locks with it.
+      const isContended =
+        outcome === 'conflict'
+          ? operation === 'commit' || headers['if-match'] !== undefined
+          : headers['x-queued-updates'] !== undefined;
+      const bytes = measureBytes(request, reply);
+      const listKeys = (): readonly KeyUse[] => listKeyUses(request, failure, { bytes, isContended });
+      traffic.record({ api: 'http', operation, outcome, tookMs, bytes, isContended, listKeys });
+    }
+    if (outcome !== 'rejected' && this.#redis?.isMonitored() === true) {
+      for (const args of [describe(request, reply).args.map(redactSecrets), ...(request.commands ?? [])])
+        this.#redis.showInMonitor(`${request.remoteAddress}:0`, args);
+    }
     const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
     if (!isRead(request) && isStored) this.#recordWrite(request);
-    if (failure !== undefined && isStoreFault(failure.code) && isApplicationRequest(request.url)) {
-      this.#recentRequests.recordFailure(toFailure(request, failure), () =>
-        this.#describe(request, durationMs),
+    if (failure !== undefined && outcome === 'store-error')
+      recent.recordFailure(toFailure(request, failure), () => describe(request, reply));
+    else if (tookMs !== undefined && tookMs > recent.slowerThanMs)
+      recent.recordSlow(
+        describe(request, reply),
+        outcome === 'ok' ? undefined : failure && toFailure(request, failure),
       );
-    } else if (durationMs > this.#recentRequests.slowerThanMs && !isLongPoll(request)) {
-      const slowRequest = this.#describe(request, durationMs);
-      // `NOT_FOUND` is a normal read result, so it is not recorded as a failure.
-      const isSuccess = failure === undefined || failure.code === 'NOT_FOUND';
-      if (slowRequest.keys.length > 0)
-        this.#recentRequests.recordSlow(slowRequest, isSuccess ? undefined : toFailure(request, failure));
-    }
   }
 
   #recordWrite(request: RecordableRequest): void {
     const { token, url, method = '' } = request;
-    const { isWatching } = this.#activity;
+    const { activity } = this.#history;
+    const { isWatching } = activity;
     const key = token === undefined || isWatching ? parseKeyFromUrl(url) : undefined;
     const keyToken = token ?? (key && this.#partitioner.tokenOf(key));
     if (keyToken === undefined) return;
-    const client = this.#clientName(request);
-    this.#activity.recordWriter(keyToken, client);
-    if (isWatching && key !== undefined) this.#activity.recordChange(key, client, () => [method]);
+    const client = findClientName(request);
+    activity.recordWriter(keyToken, client);
+    if (isWatching && key !== undefined) activity.recordChange(key, client, () => [method]);
   }
+}
 
-  #describe(request: RecordableRequest, durationMs: number): FinishedRequest {
-    const { method = '', url, remoteAddress } = request;
-    const key = parseKeyFromUrl(url);
-    const [path = '', ...queries] = url.split('?');
-    const options = queries
-      .join('?')
-      .split('&')
-      .filter((part) => recordablePattern.test(part));
-    const target =
-      (key === undefined ? path : Buffer.from(key).toString()) +
-      (options.length === 0 ? '' : `?${options.join('&')}`);
-    return {
-      tookMs: durationMs,
-      address: remoteAddress,
-      client: this.#clientName(request),
-      name: '',
-      args: [method, target].map((arg) => Buffer.from(arg.slice(0, argBytesMax))),
-      keys: key === undefined ? [] : [key],
-    };
-  }
+/** Undefined for the routes of operators, and for Redis commands that reached the Redis frontend, which records each of them. */
+function findOperation(
+  { method = '', url }: RecordableRequest,
+  failure: ErrorReply | undefined,
+): string | undefined {
+  if (url.startsWith('/kv/')) return operations.get(method);
+  const path = parsePath(url);
+  if (/^\/redis\/p?subscribe\//.test(path)) return 'subscribe';
+  if (isRedisPath(path) || path === '/commands') return failure && 'commands';
+  return operations.get(isKeyPath(path) ? method : `${method} ${path}`);
+}
 
-  /** The client's name: the user name if there is one, otherwise the program in `User-Agent`, otherwise the address. */
-  #clientName({ user, requestHeaders, remoteAddress }: RecordableRequest): string {
-    if (user?.isAnonymous === false) return user.name;
-    let name = this.#clientNames.get(requestHeaders);
-    if (name === undefined) {
-      const { 'user-agent': userAgent = '' } = requestHeaders;
-      name = userAgent.startsWith('Mozilla/') ? 'a browser' : (userAgent.split(/[ /]/, 1)[0] ?? '');
-      // Node.js's default user agents are too common to identify a client.
-      if (/^(?:|node|undici)$/.test(name)) name = remoteAddress;
-      this.#clientNames.set(requestHeaders, name);
-    }
-    return name;
-  }
+function classifyOutcome(request: RecordableRequest, failure: ErrorReply | undefined): RequestOutcome {
+  // A missing key and a key with siblings are normal results of a read.
+  if (failure === undefined || failure.code === 'NOT_FOUND' || failure.code === 'SIBLINGS') return 'ok';
+  if (failure.code === 'CONDITION_FAILED' && !isRead(request)) return 'conflict';
+  if (accessErrorCodes.has(failure.code)) return 'rejected';
+  return isStoreFault(failure.code) ? 'store-error' : 'client-error';
+}
+
+function measureBytes({ requestHeaders }: RecordableRequest, { bodyBytes, failure }: RecordedReply): number {
+  // The body of a refused request may never have been sent.
+  return failure === undefined ? Math.max(bodyBytes, Number(requestHeaders['content-length'] ?? 0)) : 0;
+}
+
+function listKeyUses(
+  request: RecordableRequest,
+  failure: ErrorReply | undefined,
+  { bytes, isContended }: Omit<KeyUse, 'key'>,
+): readonly KeyUse[] {
+  const details = failure?.details ?? {};
+  const hasUnmetKey = isContended && (details.key ?? details.key_base64) !== undefined;
+  const keys = hasUnmetKey ? [parseKeyFields(details)] : listRequestKeys(request);
+  return keys
+    .slice(0, accountedKeysMax)
+    .map((key) => ({ key, bytes: keys.length === 1 ? bytes : 0, isContended }));
+}
+
+function listRequestKeys({ url, keys = [] }: RecordableRequest): readonly Uint8Array[] {
+  const key = parseKeyFromUrl(url);
+  return key === undefined ? keys : [key];
+}
+
+function describe(request: RecordableRequest, reply: RecordedReply): FinishedRequest {
+  const { method = '', url, remoteAddress, keys = [] } = request;
+  const path = parsePath(url);
+  const [, query = ''] = url.split('?', 2);
+  const options = query.split('&').filter((part) => recordablePattern.test(part));
+  // The rest of a path under `/redis` holds the arguments of a command.
+  const subject = parseKeyFromUrl(url) ?? Buffer.from(isRedisPath(path) ? '/redis' : path);
+  const target = Buffer.concat([subject, Buffer.from(options.length === 0 ? '' : `?${options.join('&')}`)]);
+  return {
+    tookMs: reply.tookMs,
+    address: remoteAddress,
+    client: findClientName(request),
+    name: '',
+    args: [Buffer.from(method), target, ...keys.slice(0, shownKeysMax)].map((arg) =>
+      Buffer.from(arg.subarray(0, argBytesMax)),
+    ),
+    keys: listRequestKeys(request),
+    bytes: measureBytes(request, reply),
+  };
+}
+
+/** The client's name: the user name if there is one, otherwise its program, otherwise the address. */
+function findClientName({ user, requestHeaders, remoteAddress }: RecordableRequest): string {
+  return user?.isAnonymous === false ? user.name : findProgramName(requestHeaders) || remoteAddress;
 }
 
 function isRead({ method }: RecordableRequest): boolean {
@@ -119,20 +202,16 @@ function toFailure(request: RecordableRequest, { code, message, details = {} }: 
   return { code, message, outcome, acknowledged, required };
 }
 
-/**
- * Whether the URL is a key request from an application. The web console's polling is excluded, so that its failures do not fill the list of
- * recent failures.
- */
-function isApplicationRequest(url: string): boolean {
-  return url.startsWith('/k') && !/^\/keys\/(?:tree|about|activity)\b/.test(url);
-}
-
 function isLongPoll({ requestHeaders }: RecordableRequest): boolean {
   return requestHeaders['prefer'] !== undefined;
 }
 
+/** A proxy may send an absolute URL (RFC 9112, §3.2.2). */
+function parsePath(url: string): string {
+  return /^(?:https?:\/\/[^/?]*)?([^?]*)/i.exec(url)?.[1] ?? '';
+}
+
 function parseKeyFromUrl(url: string): Uint8Array | undefined {
-  const queryStart = url.indexOf('?');
-  const path = queryStart < 0 ? url : url.slice(0, queryStart);
+  const path = parsePath(url);
   return isKeyPath(path) ? tryParseKeyPath(path) : undefined;
 }

@@ -34,6 +34,8 @@ test('a node summarizes itself with the remarks of status, except those on tombs
       running_ms: 0,
       floor: '',
       remarks: [],
+      symptoms: own.symptoms?.map((text) => /queued|differs/.exec(text)?.[0]),
+      recent: { ...own.recent, requests: [], answer_ms: [] },
     },
     {
       id: 'n1',
@@ -46,6 +48,7 @@ test('a node summarizes itself with the remarks of status, except those on tombs
       floor: '',
       witness: 'no (lost)',
       remarks: [],
+      symptoms: ['queued', 'differs'],
       recent: { every_ms: 5_000, samples_max: 60, requests: [], answer_ms: [] },
     },
   );

@@ -12,7 +12,7 @@ import type { NodeApi, PeerStatus } from '../../../replica/node-api.ts';
 import { siblingsToJson } from '../../schemas/siblings-schema.ts';
 import { antiEntropyJson } from './anti-entropy-json.ts';
 import { statsSchema, type ClusterStats } from '../console/console-schemas.ts';
-import { countOperations, type LoadSamples, type RecentLoad } from './recent-load.ts';
+import type { RecentLoad } from './recent-load.ts';
 import { json, route, type Route } from '../route.ts';
 import {
   antiEntropySchema,
@@ -21,10 +21,11 @@ import {
   repairWarnings,
   hintWarnings,
   inSyncCell,
+  lagWarnings,
   loadWarnings,
   loadSchema,
   authoritativeCell,
-  type AntiEntropyPage,
+  withoutInFlightWrites,
 } from './status-summary.ts';
 import { tombstoneFloorJson, loadJson } from './status-routes.ts';
 
@@ -43,7 +44,7 @@ export interface PeerHttpClient {
   /** The command that restarts a member; undefined if unknown. */
   startCommand?(id: NodeId): string | undefined;
   /** Fetches any path from a member, without validating the response. */
-  fetchJson(id: NodeId, path: string, authorization?: string): Promise<unknown>;
+  fetchJson(id: NodeId, path: string, authorization?: string, timeoutMs?: number): Promise<unknown>;
 }
 
 export function clusterRoutes({
@@ -55,7 +56,7 @@ export function clusterRoutes({
   readonly peerClient: PeerHttpClient;
   readonly recentLoad: RecentLoad;
 }): readonly Route[] {
-  const localStats = (): MemberStats => getStats(node, recentLoad.stats);
+  const localStats = (): MemberStats => getStats(node, recentLoad);
   return [
     route('GET /debug/figures', 'monitor', () => json(localStats())),
     route('GET /debug/cluster', 'monitor', async ({ exchange }) => {
@@ -69,7 +70,7 @@ export function clusterRoutes({
   ];
 }
 
-function getStats(node: NodeApi, recent: LoadSamples): MemberStats {
+function getStats(node: NodeApi, recentLoad: RecentLoad): MemberStats {
   const { id, members } = node;
   const { softwareVersion } = members;
   const health = node.health();
@@ -79,16 +80,14 @@ function getStats(node: NodeApi, recent: LoadSamples): MemberStats {
   const antiEntropy = antiEntropySchema.parse(antiEntropyJson(node.antiEntropy()));
   // A replica that is down is expected to be out of sync, so it is not reported.
   const downIds = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [] : [peer.id])));
-  const owners = antiEntropy.owners.filter(
-    (replica) => !downIds.has(replica.id) && !hasOnlyInFlightWrites(replica),
-  );
+  const owners = withoutInFlightWrites(antiEntropy).owners.filter((replica) => !downIds.has(replica.id));
   const settledAntiEntropy = { ...antiEntropy, owners };
   return {
     id,
     ...(softwareVersion === undefined ? {} : { program: softwareVersion }),
-    operations: countOperations(node),
+    operations: recentLoad.totals.requests,
     running_ms: Math.round(performance.now()),
-    recent,
+    recent: recentLoad.stats,
     keys: node.storage().keys,
     hints: Object.fromEntries(hints.targets.map(({ target, count }) => [target, count])),
     level: inSyncCell(settledAntiEntropy),
@@ -101,23 +100,12 @@ function getStats(node: NodeApi, recent: LoadSamples): MemberStats {
       ...repairWarnings(id, settledAntiEntropy, undefined),
       ...hintWarnings(id, { count: hints.count, last_error: hints.lastError }),
     ],
+    symptoms: [
+      ...loadWarnings(id, load),
+      ...(antiEntropy.enabled ? lagWarnings(id, settledAntiEntropy) : []),
+    ],
   };
 }
-
-/**
- * Whether a replica differs from this node only because of writes in flight. This is assumed if the two were compared recently, with no
- * errors and no backlog.
- */
-function hasOnlyInFlightWrites({
-  unfinished,
-  ahead,
-  last_error,
-  last_compared_ms,
-}: AntiEntropyPage['owners'][number]): boolean {
-  const isRecentlyCompared = last_compared_ms !== null && last_compared_ms < comparisonAgeMsMax;
-  return isRecentlyCompared && unfinished === 0 && ahead === 0 && last_error === '';
-}
-const comparisonAgeMsMax = 10_000;
 
 interface MemberView {
   readonly id: NodeId;
@@ -149,7 +137,7 @@ async function buildClusterStats(
     read,
     write,
     members: members.map(({ id, state, stats, silentMs }) => {
-      const { remarks: _, ...memberStats } = stats ?? { remarks: [] };
+      const { remarks: _, symptoms: __, ...memberStats } = stats ?? { remarks: [], symptoms: [] };
       const start = state === 'up' ? undefined : peerClient.startCommand?.(id);
       return {
         ...memberStats,
@@ -165,6 +153,9 @@ async function buildClusterStats(
       ...peers.flatMap((peer) => unreachableWarnings(peer, members)),
       ...members.flatMap(({ stats }) => stats?.remarks ?? []),
     ],
+    symptoms: members.flatMap((member) =>
+      member.state === 'silent' ? unreachableWarnings(member, members) : (member.stats?.symptoms ?? []),
+    ),
   };
 }
 

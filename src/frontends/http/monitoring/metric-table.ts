@@ -8,6 +8,8 @@ import type { LatencyHistogram } from '../../../core/latency/latency-histogram.t
 import type { CacheStatus } from '../../../replica/caches/caches-api.ts';
 import type { RegionLag } from '../../../protocol/messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
+import type { ReplyBudget } from '../../memory/reply-budget.ts';
+import type { OperationCounts, Traffic } from '../../recent/traffic.ts';
 
 /** Statistics of the process and its machine. */
 export interface ProcessStats {
@@ -15,6 +17,8 @@ export interface ProcessStats {
   readonly runtimeVersion: string;
   readonly startedWallMs: number;
   readonly cpuSeconds: number;
+  /** The CPU use of the last few seconds; 1 is one core. */
+  readonly recentCpu: number;
   readonly residentBytes: number;
   readonly heapBytes: number;
   readonly externalBytes: number;
@@ -30,6 +34,8 @@ export interface ProcessStats {
 
 export interface MetricsSources {
   readonly node: NodeApi;
+  readonly traffic: Traffic;
+  readonly replyBudget: ReplyBudget;
   /** Counters of components outside the node object, such as the transport. */
   readonly componentCounters: Readonly<Record<string, number>>;
   /** When this node's peer certificate or its CA expires (wall-clock ms); undefined without TLS. */
@@ -53,6 +59,62 @@ export interface Metric {
 }
 
 const toSeconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
+
+const requestMetrics: readonly Metric[] = [
+  {
+    name: 'mini_dynamo_requests_total',
+    type: 'counter',
+    help: 'Client requests received by this node, by API (redis or http) and operation.',
+    read: ({ traffic }) => listOperations(traffic).map(([labels, { requests }]) => [labels, requests]),
+  },
+  {
+    name: 'mini_dynamo_request_errors_total',
+    type: 'counter',
+    help: 'Client requests that got an error other than a conflict, by API, operation and fault (client or store).',
+    read: ({ traffic }) =>
+      listOperations(traffic).flatMap(([labels, { outcomes }]) => [
+        [{ ...labels, fault: 'client' }, outcomes.rejected + outcomes['client-error']],
+        [{ ...labels, fault: 'store' }, outcomes['store-error']],
+      ]),
+  },
+  {
+    name: 'mini_dynamo_request_conflicts_total',
+    type: 'counter',
+    help: 'Conditional HTTP writes whose condition did not hold, and transactions aborted by WATCH; by API and operation.',
+    read: ({ traffic }) =>
+      listOperations(traffic).map(([labels, { outcomes }]) => [labels, outcomes.conflict]),
+  },
+  {
+    name: 'mini_dynamo_reply_budget_limit_bytes',
+    type: 'gauge',
+    help: 'Size of the memory budget for replies.',
+    read: ({ replyBudget }) => replyBudget.limits.bytesMax,
+  },
+  {
+    name: 'mini_dynamo_reply_budget_used_bytes',
+    type: 'gauge',
+    help: 'Memory reserved for replies that are being built or sent.',
+    read: ({ replyBudget }) => replyBudget.reservedBytes,
+  },
+  {
+    name: 'mini_dynamo_reply_budget_waiting',
+    type: 'gauge',
+    help: 'Requests waiting for reply memory.',
+    read: ({ replyBudget }) => replyBudget.waiterCount,
+  },
+  {
+    name: 'mini_dynamo_reply_budget_waits_total',
+    type: 'counter',
+    help: 'Requests that had to wait for reply memory.',
+    read: ({ replyBudget }) => replyBudget.waitCount,
+  },
+  {
+    name: 'mini_dynamo_reply_budget_refusals_total',
+    type: 'counter',
+    help: 'Requests refused because no reply memory became free in time.',
+    read: ({ replyBudget }) => replyBudget.refusalCount,
+  },
+];
 
 const loadMetrics: readonly Metric[] = [
   {
@@ -113,7 +175,7 @@ const loadMetrics: readonly Metric[] = [
   {
     name: 'mini_dynamo_connections',
     type: 'gauge',
-    help: 'Open connections, including peer connections.',
+    help: 'Open connections that this node has accepted, from clients and peers.',
     read: ({ process }) => process?.connections,
   },
   {
@@ -385,12 +447,19 @@ const eventsMetric: Metric = {
 };
 
 export const metrics: readonly Metric[] = [
+  ...requestMetrics,
   ...loadMetrics,
   ...replicationMetrics,
   ...regionMetrics,
   ...machineMetrics,
   eventsMetric,
 ];
+
+function listOperations({ operations }: Traffic): readonly (readonly [Sample[0], OperationCounts])[] {
+  return Object.entries(operations).flatMap(([api, byName]) =>
+    Array.from(byName, ([operation, counts]) => [{ api, operation }, counts] as const),
+  );
+}
 
 /** The replication lag of each region for which a lag has been reported. */
 function regionLags({ members }: NodeApi): readonly (readonly [region: string, lag: RegionLag])[] {

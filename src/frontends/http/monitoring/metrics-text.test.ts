@@ -1,8 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
+import { until } from '../../../../test/support/frontends/test-harness.ts';
+import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import type { NodeId } from '../../../core/config.ts';
 import { LatencyHistogram } from '../../../core/latency/latency-histogram.ts';
+import { getProcessReplyBudget, ReplyBudget } from '../../memory/reply-budget.ts';
+import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
+import { createEventLoop } from '../../operations/event-loop.ts';
+import { Traffic } from '../../recent/traffic.ts';
 import { metrics, type MetricsSources, type ProcessStats } from './metric-table.ts';
 import { renderMetrics } from './metrics-text.ts';
 
@@ -11,6 +17,7 @@ const processStats: ProcessStats = {
   runtimeVersion: '26.0.0',
   startedWallMs: 1_699_999_000_000,
   cpuSeconds: 12.5,
+  recentCpu: 0.5,
   residentBytes: 300,
   heapBytes: 200,
   externalBytes: 100,
@@ -21,7 +28,15 @@ const processStats: ProcessStats = {
 
 function linesOf(node: MemoryNode, sources: Partial<MetricsSources> = {}): readonly string[] {
   const certificates = { certificateExpiresMs: undefined, clientCertificateExpiresMs: undefined };
-  return renderMetrics({ node, componentCounters: {}, ...certificates, process: processStats, ...sources })
+  return renderMetrics({
+    node,
+    traffic: new Traffic(),
+    replyBudget: getProcessReplyBudget(),
+    componentCounters: {},
+    ...certificates,
+    process: processStats,
+    ...sources,
+  })
     .trimEnd()
     .split('\n');
 }
@@ -51,6 +66,26 @@ test('each metric has its help, its type and then its samples, as Prometheus wan
   );
   assert.equal(new Set(served).size, served.length);
   for (const { name, type } of metrics) assert.equal(name.endsWith('_total'), type === 'counter', name);
+});
+
+test('the reply budget shows its use, and the requests that wait or are refused', async () => {
+  const clock = new ManualClock();
+  const replyBudget = new ReplyBudget(
+    { bytesMax: 8e6, requestBytesMax: 8e6, waitMsMax: 1_000 },
+    createEventLoop(clock),
+  );
+  const reserve = (): Promise<void> => new Reservation(new ReplyAccount(replyBudget), alwaysNext).wait(5e6);
+  const read = (): string =>
+    linesOf(new MemoryNode(), { replyBudget })
+      .flatMap((line) => /^mini_dynamo_reply_budget_(.*)/.exec(line)?.[1] ?? [])
+      .join(', ');
+  await reserve();
+  const refused = assert.rejects(reserve(), { code: 'OVERLOADED' });
+  await until(() => replyBudget.waiterCount === 1);
+  assert.equal(read(), 'limit_bytes 8000000, used_bytes 5000000, waiting 1, waits_total 1, refusals_total 0');
+  clock.advance(1_000);
+  await refused;
+  assert.match(read(), /waiting 0, waits_total 1, refusals_total 1$/);
 });
 
 test('durations are histograms in seconds, by operation and outcome', () => {

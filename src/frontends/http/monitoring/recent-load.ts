@@ -1,37 +1,22 @@
 /**
- * Samples the request rate and average latency over the last few minutes, for the web console.
+ * A node's requests, errors and latencies in each interval of the last 15 minutes, for the web console.
  *
- * The node's other load metrics are cumulative since startup, so they do not show recent changes.
+ * Intervals end at multiples of `sampleIntervalMs` on the wall clock, so those of different nodes can be added up.
  */
 
-import type { StatusApi } from '../../../replica/node-api.ts';
+import type { CancelTimer } from '../../../ports/clock.ts';
+import type { NodeAccess } from '../../operations/execute-operation.ts';
+import type { Traffic } from '../../recent/traffic.ts';
+import type { NodeTraffic } from '../console/traffic-schemas.ts';
 
-/** The sampling interval. `samplesMax` samples cover five minutes, which is enough to show a recent change in load. */
 export const sampleIntervalMs = 5_000;
-export const samplesMax = 60;
+export const intervalsMax = 180;
+/** `GET /debug/figures` reports five minutes. */
+const samplesMax = 60;
 
-/** The counters of client requests, by outcome. */
-const operationCounters = [
-  'gets.answered',
-  'gets.unavailable',
-  'puts.acknowledged',
-  'puts.unknown',
-  'agreement.rounds',
-];
-
-/** The number of client key requests that the node has served since startup. */
-export function countOperations(node: Pick<StatusApi, 'counters'>): number {
-  const counters = node.counters();
-  return operationCounters.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
-}
-
-interface Totals {
-  readonly atMs: number;
-  readonly operationCount: number;
-  /** The number of requests whose latency was measured. */
-  readonly measuredCount: number;
-  readonly sumMs: number;
-}
+type Interval = NodeTraffic['intervals'][number] & { readonly sumMs: number };
+type Totals = Omit<Interval, 'at'>;
+type Timers = Pick<NodeAccess, 'wallNow' | 'monotonicNow' | 'after'>;
 
 /** The recent samples, oldest first. */
 export interface LoadSamples {
@@ -45,58 +30,85 @@ export interface LoadSamples {
 }
 
 export class RecentLoad {
-  readonly #node: Pick<StatusApi, 'counters' | 'durations'>;
-  readonly #now: () => number;
-  readonly #timer: NodeJS.Timeout;
-  readonly #samples: { readonly requests: number; readonly latencyMs: number | null }[] = [];
+  readonly #traffic: Traffic;
+  readonly #timers: Timers;
+  #intervals: readonly Interval[] = [];
   #previousTotals: Totals;
+  #cancelTimer: CancelTimer;
 
-  /** Takes a sample every few seconds, until `stop`. `now` is a monotonic clock. */
-  constructor(node: Pick<StatusApi, 'counters' | 'durations'>, now = () => performance.now()) {
-    this.#node = node;
-    this.#now = now;
-    this.#previousTotals = this.#readTotals();
-    this.#timer = setInterval(() => this.sample(), sampleIntervalMs);
-    this.#timer.unref();
+  /** Ends an interval of `traffic` every few seconds, until `stop`. */
+  constructor(traffic: Traffic, timers: Timers) {
+    this.#traffic = traffic;
+    this.#timers = timers;
+    this.#previousTotals = this.totals;
+    this.#cancelTimer = this.#scheduleEnd(timers.wallNow());
   }
 
   stop(): void {
-    clearInterval(this.#timer);
+    this.#cancelTimer();
   }
 
-  sample(): void {
-    const [previous, totals] = [this.#previousTotals, this.#readTotals()];
-    this.#previousTotals = totals;
-    const seconds = (totals.atMs - previous.atMs) / 1_000;
-    const measuredCount = totals.measuredCount - previous.measuredCount;
-    this.#samples.push({
-      requests: roundToPrecision((totals.operationCount - previous.operationCount) / seconds),
-      latencyMs:
-        measuredCount === 0 ? null : roundToPrecision((totals.sumMs - previous.sumMs) / measuredCount),
-    });
-    if (this.#samples.length > samplesMax) this.#samples.shift();
+  /** The totals since startup. */
+  get totals(): Totals {
+    const { operations, latencies } = this.#traffic;
+    const totals = { requests: 0, errors: 0, store_errors: 0, conflicts: 0 };
+    for (const { requests, outcomes } of [...operations.redis.values(), ...operations.http.values()]) {
+      totals.requests += requests;
+      totals.errors += outcomes.rejected + outcomes['client-error'] + outcomes['store-error'];
+      totals.store_errors += outcomes['store-error'];
+      totals.conflicts += outcomes.conflict;
+    }
+    return { ...totals, latencies: latencies.cumulativeCounts, sumMs: latencies.sumMs };
+  }
+
+  /** The intervals that have ended, oldest first. Those that a paused process slept through are missing. */
+  get intervals(): NodeTraffic['intervals'] {
+    return this.#intervals.map(({ sumMs: _sumMs, ...interval }) => interval);
   }
 
   get stats(): LoadSamples {
+    const intervals = this.#intervals.slice(-samplesMax);
     return {
       every_ms: sampleIntervalMs,
       samples_max: samplesMax,
-      requests: this.#samples.map(({ requests }) => requests),
-      answer_ms: this.#samples.map(({ latencyMs }) => latencyMs),
+      requests: intervals.map(({ requests }) => toRate(requests)),
+      answer_ms: intervals.map(({ sumMs, latencies }) => {
+        const measuredCount = latencies.at(-1) ?? 0;
+        return measuredCount === 0 ? null : roundToPrecision(sumMs / measuredCount);
+      }),
     };
   }
 
-  #readTotals(): Totals {
-    const durations = Object.values(this.#node.durations).flatMap((outcomes) => Object.values(outcomes));
-    return {
-      atMs: this.#now(),
-      operationCount: countOperations(this.#node),
-      measuredCount: durations.reduce((sum, { cumulativeCounts }) => sum + (cumulativeCounts.at(-1) ?? 0), 0),
-      sumMs: durations.reduce((sum, { sumMs }) => sum + sumMs, 0),
+  #scheduleEnd(afterMs: number): CancelTimer {
+    const endMs = (Math.floor(afterMs / sampleIntervalMs) + 1) * sampleIntervalMs;
+    return this.#timers.after(endMs - this.#timers.wallNow(), () => this.#endInterval(endMs));
+  }
+
+  #endInterval(at: number): void {
+    const [previous, totals] = [this.#previousTotals, this.totals];
+    this.#previousTotals = totals;
+    const interval = {
+      at,
+      requests: totals.requests - previous.requests,
+      errors: totals.errors - previous.errors,
+      store_errors: totals.store_errors - previous.store_errors,
+      conflicts: totals.conflicts - previous.conflicts,
+      latencies: totals.latencies.map((count, index) => count - (previous.latencies[index] ?? 0)),
+      sumMs: totals.sumMs - previous.sumMs,
     };
+    // Later intervals exist if the wall clock has been set back.
+    this.#intervals = [...this.#intervals.filter((other) => other.at < at), interval].slice(-intervalsMax);
+    this.#traffic.endInterval(this.#timers.monotonicNow());
+    // The margin keeps a timer that fires early by the wall clock from ending the same interval twice.
+    this.#cancelTimer = this.#scheduleEnd(this.#timers.wallNow() + sampleIntervalMs / 5);
   }
 }
 
-function roundToPrecision(value: number): number {
+/** Converts the count of one interval to a rate per second. */
+export function toRate(count: number): number {
+  return count / (sampleIntervalMs / 1_000);
+}
+
+export function roundToPrecision(value: number): number {
   return Number(value.toPrecision(3));
 }

@@ -13,6 +13,7 @@ import {
 import type { RequestHistory } from '../../recent/request-history.ts';
 import { encodeBase64, toKeyFields, tryDecodeUtf8 } from '../../values/json-key.ts';
 import type { RequestsPage } from '../console/console-schemas.ts';
+import { escapeControls } from './quote-text.ts';
 
 const listedRequestsMax = 200;
 
@@ -96,14 +97,22 @@ export function mergeRequestPages(pages: readonly RequestsPage[]): RequestsPage 
   };
 }
 
-/** Warnings about a node's recent failed and slow requests, for `mini-dynamo status`. */
-export function requestWarnings(nodeId: string, page: RequestsPage | undefined): readonly string[] {
+/**
+ * Warnings about a node's recent failed and slow requests, for `mini-dynamo status`. If the cause is known, they quote no request, since
+ * most are its victims.
+ */
+export function requestWarnings(
+  nodeId: string,
+  page: RequestsPage | undefined,
+  { isCauseKnown = false } = {},
+): readonly string[] {
   if (page === undefined) return [];
   const { failed_last_minute: failedCount, failed, slow } = page;
   const [last] = failed;
   const overLimit = failed.find(({ code }) => code === overLimitCode);
   const slowest = slow.toSorted((left, right) => right.took_ms - left.took_ms)[0];
   const formatRequestCount = (number: number): string => `${number} ${number === 1 ? 'request' : 'requests'}`;
+  const quote = (text: string): string => (isCauseKnown ? '' : ` ${text}`);
   return [
     ...(overLimit === undefined
       ? []
@@ -113,14 +122,19 @@ export function requestWarnings(nodeId: string, page: RequestsPage | undefined):
     ...(failedCount === 0 || last === undefined
       ? []
       : [
-          `${nodeId}: ${formatRequestCount(failedCount)} failed in the last minute. The latest, from ${last.client}: ${last.request} ` +
-            `(${last.code}, ${last === overLimit ? 'see above' : last.cause}). ${last.outcome}.`,
+          `${nodeId}: ${formatRequestCount(failedCount)} failed in the last minute.` +
+            quote(
+              `The latest, from ${last.client}: ${last.request} ` +
+                `(${last.code}, ${last === overLimit ? 'see above' : last.cause}). ${last.outcome}.`,
+            ),
         ]),
     ...(slowest === undefined
       ? []
       : [
-          `${nodeId}: ${formatRequestCount(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes. The slowest, from ${slowest.client}: ` +
-            `${slowest.request}, ${Math.round(slowest.took_ms)} ms.`,
+          `${nodeId}: ${formatRequestCount(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes.` +
+            quote(
+              `The slowest, from ${slowest.client}: ${slowest.request}, ${Math.round(slowest.took_ms)} ms.`,
+            ),
         ]),
-  ];
+  ].map(escapeControls);
 }

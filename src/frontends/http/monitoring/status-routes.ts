@@ -13,6 +13,8 @@ import type { StoreStatus } from '../../../storage/store.ts';
 import { cachesJson } from '../admin/cache-settings.ts';
 import { scrubStatusJson } from '../admin/maintenance-routes.ts';
 import type { User } from '../../access/users.ts';
+import type { ReplyBudget } from '../../memory/reply-budget.ts';
+import type { RequestHistory } from '../../recent/request-history.ts';
 import { antiEntropyJson } from './anti-entropy-json.ts';
 import { prefersJson } from '../connection/error-reply.ts';
 import { decodeBase64, toKeyFields, checkKeyLength } from '../../values/json-key.ts';
@@ -47,6 +49,8 @@ export interface ClientTlsStatus {
 
 export interface StatusOptions {
   readonly node: NodeApi;
+  readonly history: RequestHistory;
+  readonly replyBudget: ReplyBudget;
   readonly paths: PersistencePaths;
   /** Returns the TLS status of peer connections; undefined if they do not use TLS. */
   readonly peerTls: (() => PeerTlsStatus) | undefined;
@@ -76,6 +80,8 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
       const process = await processStats?.();
       const body = renderMetrics({
         node,
+        traffic: options.history.traffic,
+        replyBudget: options.replyBudget,
         componentCounters: componentCounters(),
         certificateExpiresMs: peerTls?.().certificateExpiresMs,
         clientCertificateExpiresMs: clientTls?.certificateExpiresMs,

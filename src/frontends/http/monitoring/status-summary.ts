@@ -6,6 +6,7 @@
 import * as z from 'zod';
 
 import { formatDuration } from '../../../core/text/format-duration.ts';
+import { formatKey } from './quote-text.ts';
 
 export const antiEntropySchema = z.object({
   enabled: z.boolean(),
@@ -63,6 +64,18 @@ export function inSyncCell(page: AntiEntropyPage | undefined): string {
   return outOfSyncCount === 0 ? 'yes' : `no (${outOfSyncCount})`;
 }
 
+/**
+ * Leaves out the replicas that differ only by writes in flight, as all do under load. That is assumed if anti-entropy is on, and its last
+ * comparison left no backlog.
+ */
+export function withoutInFlightWrites(page: AntiEntropyPage): AntiEntropyPage {
+  const owners = page.owners.filter(
+    ({ unfinished, ahead, last_error, last_compared_ms }) =>
+      !page.enabled || last_compared_ms === null || unfinished > 0 || ahead > 0 || last_error !== '',
+  );
+  return { ...page, owners };
+}
+
 /** The age of the oldest tombstone floor among the partitions; `none` if a partition has no floor. */
 export function floorCell(page: FloorPage | undefined, nowWallMs: number): string {
   if (page === undefined || page.partitions.length === 0) return emptyCell;
@@ -85,20 +98,9 @@ export function hintWarnings(
   return [`${nodeId}: ${page.last_error}`];
 }
 
-/** Warns about each problem with anti-entropy or the tombstone floor. */
-export function repairWarnings(
-  nodeId: string,
-  antiEntropy: AntiEntropyPage | undefined,
-  floor: FloorPage | undefined,
-): readonly string[] {
+/** Warns about each replica that differs from this node. */
+export function lagWarnings(nodeId: string, antiEntropy: AntiEntropyPage | undefined): readonly string[] {
   const warnings: string[] = [];
-  if (antiEntropy !== undefined && !antiEntropy.evidence.complete) {
-    const { incomplete_partitions: count } = antiEntropy.evidence;
-    const cause = antiEntropy.evidence.cause ?? 'unknown';
-    warnings.push(
-      `${nodeId}: may be missing acknowledged writes in ${formatPartitionCount(count)} until repair completes (${cause})`,
-    );
-  }
   for (const replica of antiEntropy?.owners ?? []) {
     if (replica.level) continue;
     const lag =
@@ -114,6 +116,24 @@ export function repairWarnings(
     const error = replica.last_error === '' ? '' : `; ${replica.last_error}`;
     warnings.push(`${nodeId}: differs from ${replica.id}: ${lag}, ${lastCompared}${error}`);
   }
+  return warnings;
+}
+
+/** Warns about each problem with anti-entropy or the tombstone floor. */
+export function repairWarnings(
+  nodeId: string,
+  antiEntropy: AntiEntropyPage | undefined,
+  floor: FloorPage | undefined,
+): readonly string[] {
+  const warnings: string[] = [];
+  if (antiEntropy !== undefined && !antiEntropy.evidence.complete) {
+    const { incomplete_partitions: count } = antiEntropy.evidence;
+    const cause = antiEntropy.evidence.cause ?? 'unknown';
+    warnings.push(
+      `${nodeId}: may be missing acknowledged writes in ${formatPartitionCount(count)} until repair completes (${cause})`,
+    );
+  }
+  warnings.push(...lagWarnings(nodeId, antiEntropy));
   const { foreign: misplaced, unreadable } = antiEntropy ?? {};
   if (misplaced !== undefined && misplaced.last_error !== '' && misplaced.records + misplaced.hints > 0) {
     const backlogText = `${misplaced.records} records and ${misplaced.hints} hints`;
@@ -143,23 +163,14 @@ export function repairWarnings(
     const { kind, peer, code, blocked_ms: blockedMs } = first;
     const subject =
       kind === 'repair'
-        ? `the version of ${formatBlockingKey(first)} on ${peer} has been refused here`
-        : `${kind === 'hint' ? 'a hint' : 'a record'} of ${formatBlockingKey(first)} could not be delivered to ${peer}`;
+        ? `the version of ${formatKey(first)} on ${peer} has been refused here`
+        : `${kind === 'hint' ? 'a hint' : 'a record'} of ${formatKey(first)} could not be delivered to ${peer}`;
     const moreNote = others.length === 0 ? '' : `; /debug/floor lists ${others.length} more`;
     warnings.push(
       `${nodeId}: ${subject} for ${formatDuration(blockedMs)} (${code}), which holds back the tombstone floor${moreNote}`,
     );
   }
   return warnings;
-}
-
-/** Names a key that holds back the tombstone floor. The key is absent if the user may not read it. */
-export function formatBlockingKey({
-  key,
-  key_base64: base64,
-}: NonNullable<FloorPage['blocking_keys']>[number]): string {
-  if (key !== undefined) return `key ${JSON.stringify(key)}`;
-  return base64 === undefined ? 'a key that this user may not read' : `the key with base64 ${base64}`;
 }
 
 export const peersSchema = z.object({

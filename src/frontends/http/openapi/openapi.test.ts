@@ -9,6 +9,8 @@ test('every route is in the document, with its summary, body and response', asyn
   const { request, frontend } = await startHarness(t, {
     redis: {
       commands: [],
+      isMonitored: () => false,
+      showInMonitor: () => assert.fail(),
       prepareOperations: () => assert.fail(),
       prepareWait: () => assert.fail(),
       run: () => Promise.resolve(Buffer.alloc(0)),

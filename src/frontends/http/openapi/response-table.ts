@@ -29,6 +29,7 @@ import {
   treeSchema,
   userSchema,
 } from '../console/console-schemas.ts';
+import { nodeTrafficSchema, trafficSchema } from '../console/traffic-schemas.ts';
 import { offerFields } from '../admin/regions-routes.ts';
 import {
   antiEntropySchema,
@@ -118,6 +119,8 @@ export const responseTable = {
   'GET /debug/repair': jobProgressSchema,
   'POST /debug/repair': jobSchema,
   'GET /debug/requests': requestsSchema,
+  'GET /debug/traffic': trafficSchema,
+  'GET /debug/traffic/node': nodeTrafficSchema,
   'GET /debug/ring': z.object({
     epoch: z.number(),
     founding: z.number(),

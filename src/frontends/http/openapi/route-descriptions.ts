@@ -309,6 +309,10 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'GET /debug/peers': { summary: 'This node’s view of its peers.' },
   'GET /debug/figures': { summary: 'Statistics of this node for the console.' },
   'GET /debug/cluster': { summary: 'Statistics of all nodes for the console.' },
+  'GET /debug/traffic': {
+    summary: "The cluster's recent traffic, its hot keys, and the causes of slow requests.",
+  },
+  'GET /debug/traffic/node': { summary: "This node's part of /debug/traffic." },
   'GET /debug/requests': { summary: 'Recent failed and slow requests.', query: z.object(nodeScopeParameter) },
   'GET /debug/repair': { summary: 'The progress of a repair.' },
   'POST /debug/repair': {

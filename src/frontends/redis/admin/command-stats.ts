@@ -3,7 +3,7 @@
  * transaction or script are counted as part of `EXEC` or `EVAL`.
  */
 
-import type { Reply } from '../protocol/reply.ts';
+import { OperationCounts } from '../../recent/traffic.ts';
 
 /**
  * The maximum number of distinct error codes to track, since scripts can return arbitrary codes. Beyond this limit, an error with a new
@@ -11,36 +11,20 @@ import type { Reply } from '../protocol/reply.ts';
  */
 const errorCodesMax = 128;
 
-interface Counts {
-  calls: number;
-  micros: number;
-  /** The number of calls that were rejected before they started. */
-  rejected: number;
-  failed: number;
-}
+/** The operation under which metrics count the requests that are not valid commands. Redis lists no such command. */
+export const invalidCommandName = 'invalid';
 
 type Rows = readonly (readonly [string, string])[];
 
 export class CommandStats {
-  readonly #byCommand = new Map<string, Counts>();
+  readonly #byCommand: ReadonlyMap<string, OperationCounts>;
+  /** The counts at the last `CONFIG RESETSTAT`. */
+  #baseline: ReadonlyMap<string, OperationCounts> = new Map();
   readonly #countByErrorCode = new Map<string, number>();
   #errorsTotal = 0;
 
-  /** Records one call. `tookMs` is undefined if the call was rejected before it started. */
-  record(command: string, reply: Reply, tookMs: number | undefined): void {
-    let counts = this.#byCommand.get(command);
-    if (counts === undefined) {
-      counts = { calls: 0, micros: 0, rejected: 0, failed: 0 };
-      this.#byCommand.set(command, counts);
-    }
-    if (tookMs !== undefined) {
-      counts.calls++;
-      counts.micros += tookMs * 1_000;
-    }
-    if (reply.kind !== 'error') return;
-    if (tookMs === undefined) counts.rejected++;
-    else counts.failed++;
-    this.recordError(reply.text);
+  constructor(byCommand: ReadonlyMap<string, OperationCounts>) {
+    this.#byCommand = byCommand;
   }
 
   recordError(text: string): void {
@@ -52,7 +36,7 @@ export class CommandStats {
   }
 
   clear(): void {
-    this.#byCommand.clear();
+    this.#baseline = structuredClone(this.#byCommand);
     this.#countByErrorCode.clear();
     this.#errorsTotal = 0;
   }
@@ -62,10 +46,17 @@ export class CommandStats {
   }
 
   get commandRows(): Rows {
-    return Array.from(this.#byCommand, ([name, { calls, micros, rejected, failed }]) => {
+    return [...this.#byCommand].flatMap(([name, counts]) => {
+      const baseline = this.#baseline.get(name) ?? new OperationCounts();
+      if (name === invalidCommandName || counts.requests === baseline.requests) return [];
+      const count = (outcome: keyof typeof counts.outcomes): number =>
+        counts.outcomes[outcome] - baseline.outcomes[outcome];
+      const [rejected, failed] = [count('rejected'), count('client-error') + count('store-error')];
+      const calls = counts.requests - baseline.requests - rejected;
+      const micros = (counts.sumMs - baseline.sumMs) * 1_000;
       const microsPerCall = calls === 0 ? 0 : micros / calls;
       const stats = `calls=${calls},usec=${Math.round(micros)},usec_per_call=${microsPerCall.toFixed(2)}`;
-      return [`cmdstat_${name}`, `${stats},rejected_calls=${rejected},failed_calls=${failed}`];
+      return [[`cmdstat_${name}`, `${stats},rejected_calls=${rejected},failed_calls=${failed}`] as const];
     });
   }
 

@@ -7,6 +7,7 @@
 
 import { createHash } from 'node:crypto';
 import os from 'node:os';
+import { listSessions } from '../connection/client-commands.ts';
 import { Waiter } from '../blocking/blocked-clients.ts';
 import { countKeysByDatabase } from '../keys/scan-commands.ts';
 import type { Session } from '../session.ts';
@@ -113,12 +114,12 @@ function buildSections(session: Session): Readonly<Record<string, Section>> {
       ['uptime_in_days', Math.floor(uptimeSeconds / 86_400)],
     ],
     Clients: [
-      ['connected_clients', server.sessions.size],
-      ['blocked_clients', [...server.sessions].filter((client) => client.waiter !== undefined).length],
+      ['connected_clients', listSessions(server).length],
+      ['blocked_clients', listSessions(server).filter((client) => client.waiter !== undefined).length],
       ['tracking_clients', server.tracking.size],
       ['pubsub_clients', [...server.sessions].filter((client) => client.subscriptions.total > 0).length],
       ['watching_clients', [...server.sessions].filter((client) => client.watched !== undefined).length],
-      ['total_blocking_keys', countBlockingKeys(server.sessions)],
+      ['total_blocking_keys', countBlockingKeys(listSessions(server))],
       ['clients_request_bytes', stats.requestBytes],
       ['clients_reply_bytes', stats.replyBytes],
     ],
@@ -178,9 +179,9 @@ function buildSections(session: Session): Readonly<Record<string, Section>> {
 }
 
 /** The number of distinct keys on which this node's clients are blocked. */
-function countBlockingKeys(sessions: ReadonlySet<Session>): number {
+function countBlockingKeys(sessions: readonly Session[]): number {
   return new Set(
-    [...sessions].flatMap(({ waiter }) => (waiter instanceof Waiter ? [...waiter.queues.keys()] : [])),
+    sessions.flatMap(({ waiter }) => (waiter instanceof Waiter ? [...waiter.queues.keys()] : [])),
   ).size;
 }
 

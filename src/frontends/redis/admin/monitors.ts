@@ -1,4 +1,4 @@
-/** `MONITOR`: sends the monitoring connections a copy of every command that this node receives from Redis clients. */
+/** `MONITOR`: sends the monitoring connections a copy of every Redis command and HTTP key request that this node receives. */
 
 import { simpleReply, type Reply } from '../protocol/reply.ts';
 import type { Users, User } from '../../access/users.ts';

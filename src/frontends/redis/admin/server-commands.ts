@@ -198,8 +198,9 @@ function configRewrite(): never {
   throw new CommandError(`ERR CONFIG REWRITE is not supported; ${nodesFileHint}`);
 }
 
-function resetStats({ server: { stats } }: Session): Reply {
+function resetStats({ server: { stats, history } }: Session): Reply {
   stats.commands.clear();
+  history.traffic.clearRankings();
   Object.assign(stats, zeroStats);
   return okReply;
 }

@@ -14,7 +14,7 @@ import { lookupCommand } from '../command/command-table.ts';
 import { extractKeys } from '../command/command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, okReply } from '../protocol/reply.ts';
-import { Session, type DatabaseContext } from '../session.ts';
+import type { Session, DatabaseContext } from '../session.ts';
 import { BlockedClients, disconnectedReply } from './blocked-clients.ts';
 import type { TakeRequest } from './take-request.ts';
 
@@ -32,9 +32,8 @@ export class ReadinessWaits {
   }
 
   /** Implements `RedisGateway.prepareWait`. */
-  prepare({ args, user, address }: WaitRequest): CommandWait {
-    const session = new Session({ id: 0, server: this.#server, address: `${address}:0`, localAddress: '' });
-    session.user = user;
+  prepare({ args, ...sender }: WaitRequest): CommandWait {
+    const session = this.#server.httpSessions.open(this.#server, sender);
     const request = this.#toDryRun(parseBlockingCall(session, args));
     return { keys: request.keys, start: (listener) => this.#start(session, request, listener) };
   }
@@ -85,6 +84,7 @@ function parseBlockingCall(session: Session, args: readonly Buffer[]): TakeReque
       throw badRequest(`${command.name.toUpperCase()} is not a blocking command`);
     const refusal = authorizeCall(session, { command, args });
     if (refusal !== undefined) throw new StoreError('PERMISSION_DENIED', refusal.text);
+    session.lastCommand = command.name;
     return command.blocking(args, extractKeys(command, args));
   } catch (error) {
     throw error instanceof CommandError ? badRequest(error.message) : error;

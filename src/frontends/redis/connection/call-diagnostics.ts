@@ -1,4 +1,4 @@
-/** Records commands for diagnostics: failed and slow commands, and which client changed which key. */
+/** Records every command, whether it arrives on a Redis connection or over HTTP: in the statistics, and in the request history. */
 
 import type { Token } from '../../../core/ring/token.ts';
 import { extractKeys, type Call } from '../command/command.ts';
@@ -10,8 +10,11 @@ import {
   type FinishedRequest,
   type Failure,
 } from '../../recent/recent-requests.ts';
+import { invalidCommandName } from '../admin/command-stats.ts';
 import { formatPublicArgs, formatArgs } from '../admin/redact-args.ts';
 import type { Session } from '../session.ts';
+import type { KeyUse, RequestOutcome } from '../../recent/traffic.ts';
+import { listCallKeys, listTransactionKeys, type ExecutedTransaction } from './key-uses.ts';
 
 /** Limits on the number of recorded arguments and on the bytes of each. They match the limits of the Redis slow log. */
 const displayLimits = { argsMax: 32, bytesMax: 128 } as const;
@@ -19,8 +22,14 @@ const displayLimits = { argsMax: 32, bytesMax: 128 } as const;
 const refusalLengthMax = 512;
 
 interface FinishedCall {
+  readonly name: string;
   readonly reply: Reply;
-  readonly tookMs: number;
+  /** Undefined for a blocking command, which is slow on purpose. */
+  readonly tookMs: number | undefined;
+  readonly requestBytes: number;
+  readonly replyBytes: number;
+  /** Set for `EXEC`. */
+  readonly transaction?: ExecutedTransaction | undefined;
   /** The token of the written key; set only for a single-key write. */
   readonly token?: Token | undefined;
   readonly isWrite: boolean;
@@ -28,53 +37,84 @@ interface FinishedCall {
   readonly getCall: () => Call;
 }
 
+/** Records a command that was refused before it started. `name` is undefined if the request is not a valid command. */
+export function recordRejection(
+  { server, isConsole }: Session,
+  name: string | undefined,
+  { text }: ErrorReply,
+): void {
+  if (isConsole) return;
+  server.stats.commands.recordError(text);
+  server.history.traffic.record({
+    api: 'redis',
+    operation: name ?? invalidCommandName,
+    outcome: 'rejected',
+    tookMs: undefined,
+    bytes: 0,
+    isContended: false,
+    listKeys: () => [],
+  });
+}
+
 /** Records a finished command. */
-export function recordCall(session: Session, { reply, tookMs, token, isWrite, getCall }: FinishedCall): void {
-  const { recent, activity } = session.server.history;
-  const error =
-    reply.kind === 'error'
-      ? reply
-      : reply.kind === 'array'
-        ? findStoreFault(reply.items, getCall())
-        : undefined;
+export function recordCall(session: Session, finished: FinishedCall): void {
+  const { name, reply, tookMs, token, isWrite, transaction, getCall } = finished;
+  const { traffic, recent, activity } = session.server.history;
+  const error = reply.kind === 'error' ? reply : transaction && findStoreFault(reply);
   const code = error === undefined ? '' : parseErrorCode(error);
-  if (error !== undefined && isStoreFault(code))
+  let outcome: RequestOutcome = transaction !== undefined && reply.kind === 'null-array' ? 'conflict' : 'ok';
+  if (error !== undefined) outcome = isStoreFault(code) ? 'store-error' : 'client-error';
+  if (!session.isConsole) {
+    if (reply.kind === 'error') session.server.stats.commands.recordError(reply.text);
+    traffic.record({
+      api: 'redis',
+      operation: name,
+      outcome,
+      tookMs,
+      bytes: Math.max(finished.requestBytes, finished.replyBytes),
+      isContended: outcome === 'conflict',
+      listKeys: () => listKeyUses(session, finished),
+    });
+  }
+  if (error !== undefined && outcome === 'store-error')
     recent.recordFailure(classifyFailure(error, reply, getCall()), () =>
-      toFinishedRequest(session, getCall(), tookMs),
+      toFinishedRequest(session, finished),
     );
-  if (error !== undefined && code === overLimitCode) recordOverLimit(session, error, getCall(), tookMs);
+  if (error !== undefined && code === overLimitCode) recordOverLimit(session, error, finished);
   // Record the writer even if the outcome is unknown, since the write may have been applied.
   if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN')) {
     if (token !== undefined) activity.recordWriter(token, session.label);
     if (token === undefined || activity.isWatching) recordChange(session, getCall());
   }
-  if (tookMs <= recent.slowerThanMs) return;
-  recent.recordSlow(
-    toFinishedRequest(session, getCall(), tookMs),
-    error && classifyFailure(error, reply, getCall()),
-  );
+  if (tookMs === undefined || tookMs <= recent.slowerThanMs) return;
+  recent.recordSlow(toFinishedRequest(session, finished), error && classifyFailure(error, reply, getCall()));
+}
+
+function listKeyUses(session: Session, { transaction, reply, getCall }: FinishedCall): readonly KeyUse[] {
+  return transaction === undefined
+    ? listCallKeys(session, getCall(), reply)
+    : listTransactionKeys(session, transaction, reply);
 }
 
 /** Shows a request that exceeded a limit in the log and in `status`. Only as many are logged as are stored. */
-function recordOverLimit(session: Session, { text }: ErrorReply, call: Call, tookMs: number): void {
+function recordOverLimit(session: Session, { text }: ErrorReply, finished: FinishedCall): void {
   const { history, observer } = session.server;
   const message = String(redactSecrets(Buffer.from(text.slice(overLimitCode.length + 1, refusalLengthMax))));
   history.recent.recordFailure({ code: overLimitCode, message, outcome: 'not-applied' }, () => {
     const { label: client, address } = session;
     observer.log('warn', 'redis.limit-exceeded', `refused a request: ${message}`, {
-      command: call.command.name,
+      command: finished.name,
       client,
       address,
     });
-    return toFinishedRequest(session, call, tookMs);
+    return toFinishedRequest(session, finished);
   });
 }
 
 /** Finds a server-side error in the reply of a non-atomic `EXEC`, whose commands ran separately. Prefers an `UNKNOWN` error. */
-function findStoreFault(replies: readonly Reply[], { command }: Call): ErrorReply | undefined {
-  if (command.name !== 'exec') return undefined;
-  const faults = replies
-    .filter((reply) => reply.kind === 'error')
+function findStoreFault(reply: Reply): ErrorReply | undefined {
+  const faults = (reply.kind === 'array' ? reply.items : [])
+    .filter((item) => item.kind === 'error')
     .filter((error) => isStoreFault(parseErrorCode(error)));
   return faults.find((error) => parseErrorCode(error) === 'UNKNOWN') ?? faults[0];
 }
@@ -121,7 +161,9 @@ export function recordChange(session: Session, call: Call): void {
   }
 }
 
-function toFinishedRequest(session: Session, { command, args }: Call, tookMs: number): FinishedRequest {
+function toFinishedRequest(session: Session, finished: FinishedCall): FinishedRequest {
+  const { tookMs = 0, requestBytes, replyBytes } = finished;
+  const { command, args } = finished.getCall();
   const keys = extractKeys(command, args);
   const { users } = session.server.access;
   return {
@@ -135,6 +177,7 @@ function toFinishedRequest(session: Session, { command, args }: Call, tookMs: nu
       args: formatPublicArgs(args, keys, displayLimits),
     },
     keys: keys.map((key) => session.toStoredKey(key)),
+    bytes: Math.max(requestBytes, replyBytes),
     slowHint: command.slowHint,
   };
 }

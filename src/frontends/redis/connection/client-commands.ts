@@ -154,8 +154,13 @@ function checkKillTarget({ access }: DatabaseContext, args: Args): void {
     throw new CommandError(`ERR No such user '${formatForError(user, 128)}'`, 'latin1');
 }
 
+/** The clients of this node, including those that send commands over HTTP. */
+export function listSessions({ sessions, httpSessions }: DatabaseContext): readonly Session[] {
+  return [...sessions, ...httpSessions.list()];
+}
+
 function listClients(server: DatabaseContext, args: Args): string {
-  let sessions = [...server.sessions];
+  let sessions = listSessions(server);
   const option = toKeyword(args[2]);
   if (option === 'type' && args.length === 4) {
     sessions = sessions.filter(createTypeFilter(args[3]));
@@ -179,7 +184,7 @@ function createTypeFilter(arg: Buffer | undefined): (session: Session) => boolea
 
 /** Closes the connection with a given address, or all connections that match every filter. */
 function kill(server: DatabaseContext, args: Args, requester: Session | undefined): number {
-  const sessions = [...server.sessions];
+  const sessions = listSessions(server);
   if (args.length === 3) {
     const address = args[2]?.toString('latin1');
     const targets = sessions.filter((candidate) => candidate.address === address);
@@ -245,7 +250,7 @@ function unblock(server: DatabaseContext, args: Args): number {
   if (!/^(?:|timeout|error)$/.test(reason)) {
     throw new CommandError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
   }
-  const waiter = [...server.sessions].find((session) => session.id === id)?.waiter;
+  const waiter = listSessions(server).find((session) => session.id === id)?.waiter;
   waiter?.unblock(reason === 'error' ? unblockedReply : timeoutReply);
   return waiter === undefined ? 0 : 1;
 }

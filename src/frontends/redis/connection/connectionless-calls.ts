@@ -12,6 +12,7 @@ import type { Session } from '../session.ts';
 import { computeBatchSize } from '../engine/key-batches.ts';
 import { requestKinds } from '../pipeline/order-rules.ts';
 import { Scheduler } from '../pipeline/scheduler.ts';
+import { recordRejection } from './call-diagnostics.ts';
 import { createPendingRequest, PendingRequest, type Requester } from './pending-request.ts';
 
 /** A single call or a transaction. `args` is undefined for a transaction. */
@@ -76,6 +77,9 @@ export class ConnectionlessCalls implements Requester {
       )
         pending.reply ??= this.#overflow?.skippedReply;
       startedRequests.push(pending);
+      // A forwarded call is accounted for by the node that received it from its client.
+      if (pending.reply?.kind === 'error' && !this.session.isForwarded)
+        recordRejection(this.session, pending.name, pending.reply);
       if (pending.reply !== undefined) continue;
       this.#scheduler.add(pending);
       pending.isRunning = true;

@@ -6,6 +6,7 @@
 import { StoreError } from '../../../core/errors.ts';
 import type { GatewayRequest } from '../../operations/redis-gateway.ts';
 import { TimeSlices } from '../../operations/time-slices.ts';
+import { formatCall } from '../admin/monitors.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
 import { lookupCommand } from '../command/command-table.ts';
 import { extractKeys, type Call, type Command } from '../command/command.ts';
@@ -13,21 +14,20 @@ import { toKeyword } from '../command/command-args.ts';
 import type { MeteredRequest } from '../memory/operation-meter.ts';
 import { moveOffHeap } from '../memory/reply-builder.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
-import { CommandError, errorReply, type Reply } from '../protocol/reply.ts';
+import { CommandError, errorReply, measureReply, type Reply } from '../protocol/reply.ts';
 import { runNestedCall } from '../engine/run-call.ts';
-import { Session, type DatabaseContext } from '../session.ts';
+import type { Session, DatabaseContext } from '../session.ts';
 import { errorToReply } from '../engine/store-replies.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import { ConnectionlessCalls } from './connectionless-calls.ts';
-import { recordCall } from './call-diagnostics.ts';
+import { recordCall, recordRejection } from './call-diagnostics.ts';
+import { measureArgs } from './key-uses.ts';
 
 /** Implements `RedisGateway.run`. Throws `FOREIGN_PAGE` if a read-only request contains a command that may write. */
 export async function runHttpCalls(server: DatabaseContext, request: GatewayRequest): Promise<Buffer> {
-  const { calls, isTransaction, isReadOnly = false, user, address, client = 'console' } = request;
+  const { calls, isTransaction, isReadOnly = false } = request;
   if (isReadOnly && calls.some(mayWrite)) throw new StoreError('FOREIGN_PAGE', writeRefusedMessage);
-  const session = new Session({ id: 0, server, address: `${address}:0`, localAddress: '' });
-  session.user = user;
-  session.libraryName = client;
+  const session = server.httpSessions.open(server, request);
   const metered = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
   const slices = new TimeSlices();
   // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.
@@ -36,7 +36,11 @@ export async function runHttpCalls(server: DatabaseContext, request: GatewayRequ
     run: async () => moveOffHeap(await runOne(session, metered, args), 2),
   }));
   const replies = isTransaction
-    ? [await runTransaction(session, metered, calls, slices).catch(errorToReply)]
+    ? [
+        await runTransaction(session, metered, calls, slices).catch((error: unknown) =>
+          reject(session, 'exec', error),
+        ),
+      ]
     : await new ConnectionlessCalls(session, metered, { tooLargeReply, skippedReply, slices }).run(
         runnableCalls,
       );
@@ -94,17 +98,52 @@ async function runOne(
     if (args.length > atomicReadKeysMax && !isSplitByKey()) checkAtomicReadLimit([call]);
   } catch (error) {
     // Return the error instead of throwing it. A thrown error would be reported as an unknown outcome, though the command never ran.
-    return errorToReply(error);
+    return reject(session, lookupCommand(args).name, error);
   }
-  const startedAtMs = performance.now();
-  const reply = await runNestedCall(session, call, request);
-  const tookMs = performance.now() - startedAtMs;
-  const isWrite = call.command.flags.includes('write');
-  recordCall(session, { reply, tookMs, isWrite, getCall: () => call });
+  return await runRecorded(session, call, () => runNestedCall(session, call, request));
+}
+
+function reject(session: Session, name: string, error: unknown): Reply {
+  const reply = errorToReply(error);
+  recordRejection(session, name, reply);
   return reply;
 }
 
-const execArgs = [Buffer.from('EXEC')];
+/** Counts a command as received, and shows it to `MONITOR`. */
+function announce(session: Session, call: Call): void {
+  const { stats, monitors } = session.server;
+  session.lastCommand = call.command.name;
+  if (!session.isConsole) stats.commandsProcessed++;
+  if (monitors.size > 0) monitors.broadcast(session, formatCall(call));
+}
+
+async function runRecorded(
+  session: Session,
+  call: Call,
+  run: () => Promise<Reply>,
+  transaction?: Transaction,
+): Promise<Reply> {
+  const { name, flags, isBlocking } = call.command;
+  announce(session, call);
+  const startedAtMs = session.server.monotonicNow();
+  const reply = await run();
+  recordCall(session, {
+    name,
+    reply,
+    tookMs: isBlocking ? undefined : session.server.monotonicNow() - startedAtMs,
+    requestBytes: (transaction?.calls ?? [call]).reduce((sum, each) => sum + measureArgs(each), 0),
+    replyBytes: measureReply(reply),
+    transaction,
+    isWrite: flags.includes('write'),
+    getCall: () => call,
+  });
+  return reply;
+}
+
+function createBareCall(name: string): Call {
+  const args = [Buffer.from(name)];
+  return { command: lookupCommand(args), args };
+}
 
 async function runTransaction(
   session: Session,
@@ -122,16 +161,10 @@ async function runTransaction(
     throw new CommandError(
       `ERR a transaction over HTTP may contain at most ${serverCallsMax} server-wide commands, such as INFO or SCAN`,
     );
-  const startedAtMs = performance.now();
-  const reply = await new Transaction(0, resolvedCalls).runAndRecord(session, request).catch(errorToReply);
-  const tookMs = performance.now() - startedAtMs;
-  recordCall(session, {
-    reply,
-    tookMs,
-    isWrite: false,
-    getCall: () => ({ command: lookupCommand(execArgs), args: execArgs }),
-  });
-  return reply;
+  for (const call of [createBareCall('MULTI'), ...resolvedCalls]) announce(session, call);
+  const transaction = new Transaction(0, resolvedCalls);
+  const run = (): Promise<Reply> => transaction.runAndRecord(session, request).catch(errorToReply);
+  return await runRecorded(session, createBareCall('EXEC'), run, transaction);
 }
 
 /**

@@ -15,11 +15,13 @@ import { SessionMergePolicy } from '../pipeline/merge-policy.ts';
 import { requestKinds } from '../pipeline/order-rules.ts';
 import { runMerge } from '../pipeline/run-merge.ts';
 import { Scheduler } from '../pipeline/scheduler.ts';
-import { errorReply, nullReply, type Reply } from '../protocol/reply.ts';
+import { errorReply, measureReply, nullReply, type Reply } from '../protocol/reply.ts';
 import type { RedisLimits } from '../redis-limits.ts';
 import type { Session } from '../session.ts';
+import { Transaction } from '../transactions/transaction.ts';
 import { toTrackedCall } from '../tracking/tracking-commands.ts';
-import { recordCall } from './call-diagnostics.ts';
+import { recordCall, recordRejection } from './call-diagnostics.ts';
+import type { ExecutedTransaction } from './key-uses.ts';
 import { toCall, type PendingRequest, type Requester } from './pending-request.ts';
 
 export interface RunnerContext {
@@ -32,6 +34,8 @@ export class RequestRunner {
   readonly #requester: Requester;
   readonly #context: RunnerContext;
   readonly #scheduler: Scheduler<PendingRequest>;
+  /** The transaction of an `EXEC` that takes it from the session. Such an `EXEC` is a barrier, so only one runs at a time. */
+  #barrierTransaction: ExecutedTransaction | undefined;
   #acceptedCount = 0;
   /** Whether requests are being started. A request that finishes meanwhile must not start later ones ahead of them. */
   #isStarting = false;
@@ -112,6 +116,8 @@ export class RequestRunner {
     }
     this.#session.lastCommand = name;
     if (pending.transaction !== undefined) this.#session.transaction = undefined;
+    else if (name === 'exec' && transaction instanceof Transaction)
+      this.#barrierTransaction = { calls: transaction.calls, watched: this.#session.watched };
     pending.order = this.#acceptedCount++;
     if (this.#scheduler.add(pending)) this.#start(pending);
   }
@@ -135,12 +141,11 @@ export class RequestRunner {
   }
 
   /** Called when a request has its reply. */
-  finish(pending: PendingRequest, reply: Reply): void {
+  finish(pending: PendingRequest, reply: Reply, replyBytes = measureReply(reply)): void {
     if (pending.span !== undefined) endSpan(pending.span, reply);
     pending.span = undefined;
-    if (this.#isClosed) return;
-    this.#recordStats(pending, reply);
-    this.#scheduler.finish(pending);
+    this.#recordStats(pending, reply, replyBytes);
+    if (!this.#isClosed) this.#scheduler.finish(pending);
   }
 
   /** Drops the requests that have not started. Their client may already be sending newer writes on another connection. */
@@ -232,25 +237,26 @@ export class RequestRunner {
   }
 
   /** Updates the command statistics, and records a slow or failed command. */
-  #recordStats(pending: PendingRequest, reply: Reply): void {
-    const { stats } = this.#session.server;
-    const { name, kind, plainAccess, command, startedAtMs, token } = pending;
-    if (name === undefined) {
-      if (reply.kind === 'error') stats.commands.recordError(reply.text);
-      return;
-    }
-    if (startedAtMs === 0) {
+  #recordStats(pending: PendingRequest, reply: Reply, replyBytes: number): void {
+    const { name, kind, plainAccess, command, startedAtMs, token, requestBytes } = pending;
+    if (name === undefined || startedAtMs === 0) {
       // The command has not run: it was queued for `EXEC`, or refused.
-      if (reply.kind === 'error') stats.commands.record(name, reply, undefined);
+      if (reply.kind === 'error') recordRejection(this.#session, name, reply);
       return;
     }
-    // Time spent blocked on a key is not counted.
-    const tookMs = command?.isBlocking === true ? 0 : this.#session.server.monotonicNow() - startedAtMs;
-    stats.commands.record(name, reply, tookMs);
+    let transaction: ExecutedTransaction | undefined = pending.transaction;
+    if (name === 'exec' && transaction === undefined) {
+      transaction = this.#barrierTransaction;
+      this.#barrierTransaction = undefined;
+    }
     const isWrite = plainAccess === 'write' || command?.flags.includes('write') === true;
     recordCall(this.#session, {
+      name,
       reply,
-      tookMs,
+      tookMs: command?.isBlocking === true ? undefined : this.#session.server.monotonicNow() - startedAtMs,
+      requestBytes,
+      replyBytes,
+      transaction,
       token: kind.isWrite && kind.holds === 'none' ? token : undefined,
       isWrite,
       getCall: () => toCall(pending),

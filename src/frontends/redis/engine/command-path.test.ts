@@ -5,12 +5,13 @@ import { test } from 'node:test';
 
 /**
  * Limits on the code path of a command: how many frontend files it runs through, and how often it moves between files. `node
- * --expose-internals test/support/redis/trace-requests.ts INCR` prints the path.
+ * --expose-internals test/support/redis/trace-requests.ts INCR` prints the path. It includes the sampling of hot keys, which a busy node
+ * skips for most commands.
  */
 const most = {
-  GET: { files: 17, steps: 58 },
-  INCR: { files: 31, steps: 98 },
-  EVAL: { files: 41, steps: 145 },
+  GET: { files: 21, steps: 71 },
+  INCR: { files: 34, steps: 110 },
+  EVAL: { files: 43, steps: 158 },
 };
 
 test('a command has a short code path through the frontends', () => {

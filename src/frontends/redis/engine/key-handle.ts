@@ -25,6 +25,7 @@ import type { Database } from '../databases/database.ts';
 import type { ScanCursors } from '../keys/scan-cursor.ts';
 import type { DecodedValueCache } from './decoded-value-cache.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
+import type { Script } from '../scripts/script-cache.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
 import { CommandError, wrongTypeError, type Reply } from '../protocol/reply.ts';
 
@@ -46,6 +47,8 @@ export interface OperationContext {
   readonly outbox: Outbox;
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
   readonly isMonitored?: boolean;
+  /** Reports the CPU time of a script that needed more than one time slice. */
+  recordLongScript?(script: Script, cpuMs: number, key: Buffer | undefined): void;
   /** The operation's key group; absent in a single-key operation. */
   readonly group?: OperationKeyGroup | undefined;
   /** Whether this is a dry run, which only finds out whether the operation would change anything. */

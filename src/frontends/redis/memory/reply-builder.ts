@@ -65,6 +65,7 @@ export class ReplyBuilder {
   #chargedBytes = 0;
   readonly #chunks: Buffer[] = [];
   #encodedCount = 0;
+  #largestItem = { index: 0, bytes: 0 };
   /** The size of the pages that have been encoded. */
   encodedBytes = 0;
 
@@ -76,8 +77,11 @@ export class ReplyBuilder {
 
   /** Adds an item. Returns true if that completed a page. May abort the operation. */
   add(item: Reply): boolean {
+    const bytes = measureReply(item);
+    if (bytes > this.#largestItem.bytes)
+      this.#largestItem = { index: this.#encodedCount + this.#items.length, bytes };
     this.#items.push(item);
-    this.#itemBytes += measureReply(item) + 16;
+    this.#itemBytes += bytes + 16;
     if (item.kind === 'chunks') this.#chargedBytes += item.bytes;
     if (this.#itemBytes < pageBytes || this.#meter === undefined) return false;
     this.#encodePage(this.#meter);
@@ -91,7 +95,7 @@ export class ReplyBuilder {
       return aggregateReply(this.#shape, this.#items);
     this.#encodePage(meter, 'last');
     encoder.encodeHeader(this.#shape, this.#encodedCount, meter.protocol);
-    return toChunkedReply([...takeChunks(), ...this.#chunks]);
+    return { ...toChunkedReply([...takeChunks(), ...this.#chunks]), largestItem: this.#largestItem };
   }
 
   #encodePage(meter: OperationMeter, isLast?: 'last'): void {

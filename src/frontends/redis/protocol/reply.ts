@@ -38,7 +38,8 @@ export type Reply =
   | { readonly kind: 'text'; readonly text: string; readonly encoding?: 'latin1' }
   | { readonly kind: 'null' }
   /** A null array, which RESP2 distinguishes from a null string. */
-  | { readonly kind: 'null-array' }
+  /** For an aborted `EXEC`, `changedKey` is the watched key that has changed. It is not sent. */
+  | { readonly kind: 'null-array'; readonly changedKey?: Buffer }
   | { readonly kind: 'array'; readonly items: readonly Reply[] }
   /** A set; an array in RESP2. */
   | { readonly kind: 'set'; readonly items: readonly Reply[] }
@@ -55,7 +56,13 @@ export type Reply =
   /** A reply that was already encoded by the region to which the request was forwarded. */
   | { readonly kind: 'encoded'; readonly value: Uint8Array }
   /** A large reply that was encoded for its client while it was built (memory/reply-builder.ts). `bytes` is the length of all chunks. */
-  | { readonly kind: 'chunks'; readonly chunks: readonly Uint8Array[]; readonly bytes: number }
+  | {
+      readonly kind: 'chunks';
+      readonly chunks: readonly Uint8Array[];
+      readonly bytes: number;
+      /** Tells the accounting of requests which key of an `MGET` has the big value. */
+      readonly largestItem?: { readonly index: number; readonly bytes: number };
+    }
   | LazyReply
   /** Human-readable text; a bulk string in RESP2. */
   | { readonly kind: 'verbatim'; readonly text: string };

@@ -58,6 +58,10 @@ export class CommitOperations implements PreparedOperations {
     this.keys = distinct(this.#calls.flatMap(({ keys }) => keys));
   }
 
+  get commands(): readonly (readonly Buffer[])[] {
+    return this.#calls.map(({ args }) => args);
+  }
+
   decide(current: UpdateInput, time: TimeBounds): OperationsResult | 'unfinished' {
     try {
       return this.#slices.runSlice(current.fingerprint, () => this.#run(current, time));

@@ -1,0 +1,102 @@
+/** Schemas of `GET /debug/traffic`. The console uses these types too, so this file must not import anything that requires Node. */
+
+import * as z from 'zod';
+
+/** A key is in `key`, or in `key_base64` if it is not UTF-8. Both are absent if the user may not read the key. */
+const keyFields = { key: z.string().exactOptional(), key_base64: z.string().exactOptional() };
+
+const findingSchema = z.object({
+  kind: z
+    .string()
+    .describe('unresponsive-node, paused-node, slow-disk, slow-node, slow-script, big-value or hot-key'),
+  node: z.string().exactOptional(),
+  script: z.string().exactOptional().describe("a script's SHA-1, or a function's name"),
+  ...keyFields,
+  summary: z.string().describe('one sentence that names the culprit and gives the evidence'),
+  remedy: z.string(),
+});
+export type Finding = z.infer<typeof findingSchema>;
+
+function createHotKeysSchema(valueDescription: string) {
+  return z.object({
+    keys: z.array(
+      z.object({
+        ...keyFields,
+        value: z.number().describe(valueDescription),
+        notable: z.boolean().describe('whether the key stands out enough for the remedy to matter'),
+      }),
+    ),
+    remedy: z.string(),
+  });
+}
+
+const resourcesSchema = z.object({
+  cpu: z.number().describe('CPU use in the last few seconds; 1 is one core'),
+  memory_bytes: z.number().describe('resident memory'),
+  data_bytes: z.number(),
+  disk_free_bytes: z.number().nullable(),
+  disk_size_bytes: z.number().nullable(),
+  paused_ms: z.number().describe('the time in the last minute for which the process was stopped'),
+  throttled_ms: z.number().describe('the time in the last minute that the process lost in shorter gaps'),
+});
+
+export const trafficSchema = z.object({
+  every_ms: z.number(),
+  samples: z
+    .array(
+      z.object({
+        at: z.number().describe('the end of the interval, in Unix milliseconds'),
+        requests: z.number().describe('per second, as are the next three'),
+        errors: z.number().describe('all error replies but conflicts'),
+        store_errors: z.number().describe('those errors that the store caused, and not the client'),
+        conflicts: z.number(),
+        p50_ms: z.number().nullable(),
+        p99_ms: z.number().nullable(),
+      }),
+    )
+    .describe('the last 15 minutes, oldest first'),
+  nodes: z.array(
+    z.object({
+      id: z.string(),
+      up: z.boolean(),
+      resources: resourcesSchema
+        .nullable()
+        .describe('null if the node did not report; its traffic is then missing'),
+    }),
+  ),
+  hot_keys: z.object({
+    busiest: createHotKeysSchema('the estimated number of requests in the last minute'),
+    contended: createHotKeysSchema('the number of updates that conflicted or queued in the last minute'),
+    largest: createHotKeysSchema('the bytes of the largest reply or write in the last minute'),
+  }),
+  findings: z.array(findingSchema).describe('the causes of slow requests; empty if none is known'),
+});
+export type TrafficPage = z.infer<typeof trafficSchema>;
+
+const tallyFields = { ...keyFields, count: z.number(), sum: z.number(), max: z.number() };
+const rankingSchema = z.object({ total: z.number(), top: z.array(z.object(tallyFields)) });
+export type KeyRanking = z.infer<typeof rankingSchema>;
+
+/** One node's measurements, in a form that can be added up. */
+export const nodeTrafficSchema = z.object({
+  intervals: z.array(
+    z.object({
+      at: z.number(),
+      requests: z.number(),
+      errors: z.number(),
+      store_errors: z.number(),
+      conflicts: z.number(),
+      latencies: z.array(z.number()).readonly().describe('cumulative counts, in the buckets of /metrics'),
+    }),
+  ),
+  resources: resourcesSchema.nullable(),
+  slow_disk: z.boolean(),
+  keys: z.object({
+    busiest: rankingSchema,
+    contended: rankingSchema,
+    largest: rankingSchema,
+    delayed: rankingSchema,
+  }),
+  scripts: z.array(z.object({ ...tallyFields, script: z.string(), source: z.string().exactOptional() })),
+});
+export type NodeTraffic = z.infer<typeof nodeTrafficSchema>;

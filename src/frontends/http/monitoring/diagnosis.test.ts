@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { KeyRanking, NodeTraffic } from '../console/traffic-schemas.ts';
+import { diagnose, type MemberTraffic } from './diagnosis.ts';
+
+function rank(sums: Readonly<Record<string, number>> = {}, max = 1): KeyRanking {
+  const top = Object.entries(sums).map(([key, sum]) => ({ key, sum, count: sum / max, max }));
+  return { total: top.reduce((total, { sum }) => total + sum, 0), top };
+}
+
+type Signs = Partial<
+  NodeTraffic['keys'] &
+    Pick<NodeTraffic, 'scripts' | 'slow_disk'> & { paused_ms: number; throttled_ms: number }
+>;
+type Member = Omit<MemberTraffic, 'id'>;
+
+function member({
+  scripts = [],
+  slow_disk = false,
+  paused_ms = 0,
+  throttled_ms = 0,
+  ...rankings
+}: Signs = {}): Member {
+  const keys = { busiest: rank(), contended: rank(), largest: rank(), delayed: rank(), ...rankings };
+  const resources = {
+    cpu: 0,
+    memory_bytes: 0,
+    data_bytes: 0,
+    disk_free_bytes: 0,
+    disk_size_bytes: 0,
+    paused_ms,
+    throttled_ms,
+  };
+  return { isUp: true, isSuspect: false, report: { intervals: [], resources, slow_disk, keys, scripts } };
+}
+
+const earlierRelease: Member = { isUp: true, isSuspect: false, report: undefined };
+const slowScript = { script: 'abc', count: 2, sum: 600, max: 300 };
+const victimSigns = { throttled_ms: 9_000, busiest: rank({ a: 9_000 }), delayed: rank({ a: 900 }) };
+
+const cases: readonly (readonly [title: string, members: readonly Member[], findings: string])[] = [
+  [
+    'conflicts add up over the nodes',
+    [member({ contended: rank({ a: 12 }) }), member({ contended: rank({ a: 12 }) })],
+    'hot-key a',
+  ],
+  [
+    'the other keys of a contended transaction are not blamed',
+    [member({ contended: rank({ a: 400, cart: 40 }) })],
+    'hot-key a',
+  ],
+  [
+    'rare conflicts are no finding',
+    [member({ contended: rank({ a: 30 }), busiest: rank({ a: 2_000 }) })],
+    '',
+  ],
+  [
+    'a key with most of the requests is hot',
+    [member({ busiest: rank({ a: 9_000, b: 3_000 }) })],
+    'hot-key a',
+  ],
+  ['a key with most of the slow requests is hot', [member({ delayed: rank({ a: 90, b: 3 }) })], 'hot-key a'],
+  ['an even load is no finding', [member({ busiest: rank({ a: 9_000, b: 9_000, c: 9_000 }) })], ''],
+  ['one read of a big value is no finding', [member({ largest: rank({ a: 2e6 }, 2e6) })], ''],
+  ['a script that was briefly slow is no finding', [member({ scripts: [{ ...slowScript, max: 20 }] })], ''],
+  [
+    'the victims of a slow script are not blamed',
+    [member(), { ...member({ scripts: [slowScript], ...victimSigns }), isSuspect: true }],
+    'slow-script abc',
+  ],
+  [
+    'independent causes are all named',
+    [member({ slow_disk: true }), member({ largest: rank({ a: 2e7 }, 2e6) })],
+    'slow-disk n1, big-value a',
+  ],
+  ['a node under a CPU quota is named', [member(), member(victimSigns)], 'paused-node n2'],
+  [
+    'nodes that share a busy machine are not blamed',
+    [member({ paused_ms: 2_500 }), member({ paused_ms: 7_000 })],
+    '',
+  ],
+  [
+    'nodes that are all paused for long are all named',
+    [member({ paused_ms: 30_000 }), member({ paused_ms: 30_000 })],
+    'paused-node n1, paused-node n2',
+  ],
+  ['a node of an earlier release is no finding', [member(), earlierRelease], ''],
+  [
+    'a slow node of an earlier release is named',
+    [member(), { ...earlierRelease, isSuspect: true }],
+    'slow-node n2',
+  ],
+  [
+    'the keys that fail while a node is down are not blamed',
+    [member(victimSigns), { ...earlierRelease, isUp: false }],
+    'unresponsive-node n2',
+  ],
+];
+
+for (const [title, members, expected] of cases) {
+  test(title, () => {
+    const { findings } = diagnose(members.map((each, index) => ({ ...each, id: `n${index + 1}` })));
+    assert.equal(
+      findings.map(({ kind, node, script, key }) => `${kind} ${node ?? script ?? key}`).join(', '),
+      expected,
+    );
+  });
+}

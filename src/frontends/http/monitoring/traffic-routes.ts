@@ -1,0 +1,179 @@
+/**
+ * `GET /debug/traffic`: the cluster's recent traffic, its hot keys, and the causes of slow requests. The serving node adds up what each
+ * member reports at `GET /debug/traffic/node`. A member names only the keys that the user may read.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import { latencyBucketsMs } from '../../../core/latency/latency-histogram.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { User } from '../../access/users.ts';
+import { redactSecrets } from '../../recent/recent-requests.ts';
+import type { RequestHistory } from '../../recent/request-history.ts';
+import type { TopKeys } from '../../recent/top-keys.ts';
+import { toKeyFields, type KeyFields } from '../../values/json-key.ts';
+import {
+  nodeTrafficSchema,
+  type KeyRanking,
+  type NodeTraffic,
+  type TrafficPage,
+} from '../console/traffic-schemas.ts';
+import { json, route, type Route } from '../route.ts';
+import type { PeerHttpClient } from './cluster-routes.ts';
+import { diagnose, type MemberTraffic } from './diagnosis.ts';
+import type { ProcessStats } from './metric-table.ts';
+import { intervalsMax, roundToPrecision, sampleIntervalMs, toRate, type RecentLoad } from './recent-load.ts';
+
+interface TrafficRoutesOptions {
+  readonly node: NodeApi;
+  readonly history: RequestHistory;
+  readonly recentLoad: RecentLoad;
+  readonly peerClient: PeerHttpClient;
+  readonly processStats: (() => Promise<ProcessStats>) | undefined;
+}
+
+const reportedKeysMax = 20;
+/** How long to wait for a member's report. It is below the timeout of `status`, which must get a reply even if a member hangs. */
+const reportTimeoutMs = 3_000;
+/** An interval is shown this long after its end, when every member has ended it too. */
+const settleMs = 1_000;
+
+export function trafficRoutes(options: TrafficRoutesOptions): readonly Route[] {
+  const { node, peerClient } = options;
+  return [
+    route('GET /debug/traffic/node', 'monitor', async ({ exchange }) =>
+      json(await buildReport(options, exchange.user)),
+    ),
+    route('GET /debug/traffic', 'monitor', async ({ exchange: { user, requestHeaders } }) => {
+      const untilMs = node.wallNow() - settleMs;
+      const fetchReport = async (id: NodeId): Promise<readonly [string, NodeTraffic | undefined]> => {
+        const page = peerClient.fetchJson(
+          id,
+          '/debug/traffic/node',
+          requestHeaders.authorization,
+          reportTimeoutMs,
+        );
+        return [id, nodeTrafficSchema.safeParse(await page.catch(() => undefined)).data];
+      };
+      const [report, ...peerReports] = await Promise.all([
+        buildReport(options, user),
+        ...node.peers().flatMap(({ id, up }) => (up ? [fetchReport(id)] : [])),
+      ]);
+      const reports = new Map(peerReports);
+      const members: readonly MemberTraffic[] = [
+        { id: node.id, isUp: true, isSuspect: false, report },
+        ...node
+          .peers()
+          .map(({ id, up, suspect }) => ({ id, isUp: up, isSuspect: suspect, report: reports.get(id) })),
+      ].sort((left, right) => left.id.localeCompare(right.id, 'en', { numeric: true }));
+      return json({
+        every_ms: sampleIntervalMs,
+        samples: mergeIntervals(
+          members.flatMap((member) => member.report?.intervals ?? []),
+          untilMs,
+        ),
+        nodes: members.map((member) => ({
+          id: member.id,
+          up: member.isUp,
+          resources: member.report?.resources ?? null,
+        })),
+        ...diagnose(members),
+      } satisfies TrafficPage);
+    }),
+  ];
+}
+
+async function buildReport(
+  { node, history: { traffic }, recentLoad, processStats }: TrafficRoutesOptions,
+  user: User | undefined,
+): Promise<NodeTraffic> {
+  const process = await processStats?.();
+  const { logBytes, snapshotBytes } = node.storage();
+  const health = node.health();
+  const sumLostMs = (kind: string): number =>
+    Math.round(traffic.lostTime.list().find(({ name }) => name === kind)?.sum ?? 0);
+  return {
+    intervals: recentLoad.intervals,
+    resources:
+      process === undefined
+        ? null
+        : {
+            cpu: roundToPrecision(process.recentCpu),
+            memory_bytes: process.residentBytes,
+            data_bytes: logBytes + snapshotBytes,
+            disk_free_bytes: process.disk?.freeBytes ?? null,
+            disk_size_bytes: process.disk?.sizeBytes ?? null,
+            paused_ms: sumLostMs('paused'),
+            throttled_ms: sumLostMs('throttled'),
+          },
+    slow_disk: !health.ok && health.code === 'DISK_SLOW',
+    keys: {
+      busiest: reportKeys(traffic.keys.busiest, user),
+      contended: reportKeys(traffic.keys.contended, user),
+      largest: reportKeys(traffic.keys.largest, user),
+      delayed: reportKeys(traffic.keys.delayed, user),
+    },
+    scripts: traffic.scripts
+      .list()
+      .slice(0, reportedKeysMax)
+      .map(({ name, detail, ...tally }) => ({
+        ...tally,
+        script: name,
+        ...(detail?.key && toVisibleKey(detail.key, user)),
+        // A script's text is an argument of its command, and users do not see each other's arguments.
+        ...(user === undefined && detail?.source && { source: detail.source }),
+      })),
+  };
+}
+
+/** The heaviest keys that the user may read and, without its name, the heaviest other key. */
+function reportKeys(ranking: TopKeys, user: User | undefined): KeyRanking {
+  const top: KeyRanking['top'] = [];
+  let hasHiddenKey = false;
+  for (const { name, count, sum, max } of ranking.list()) {
+    const fields = toVisibleKey(Buffer.from(name, 'latin1'), user);
+    if (fields !== undefined || !hasHiddenKey) top.push({ ...fields, count, sum, max });
+    hasHiddenKey ||= fields === undefined;
+    if (top.length === reportedKeysMax) break;
+  }
+  return { total: ranking.total, top };
+}
+
+function toVisibleKey(key: Uint8Array, user: User | undefined): KeyFields | undefined {
+  return user?.mayRead(key) === false ? undefined : toKeyFields(redactSecrets(key));
+}
+
+/** Adds up the members' intervals of the 15 minutes before `untilMs`. */
+export function mergeIntervals(intervals: NodeTraffic['intervals'], untilMs: number): TrafficPage['samples'] {
+  const byEnd = new Map<number, NodeTraffic['intervals']>();
+  for (const interval of intervals) byEnd.set(interval.at, [...(byEnd.get(interval.at) ?? []), interval]);
+  return [...byEnd]
+    .filter(([at]) => at <= untilMs && at > untilMs - intervalsMax * sampleIntervalMs)
+    .sort(([left], [right]) => left - right)
+    .map(([at, parts]) => {
+      const sum = (read: (part: (typeof parts)[number]) => number): number =>
+        parts.reduce((total, part) => total + read(part), 0);
+      const latencies = [...latencyBucketsMs, Infinity].map((_, index) =>
+        sum((part) => part.latencies[index] ?? 0),
+      );
+      return {
+        at,
+        requests: toRate(sum((part) => part.requests)),
+        errors: toRate(sum((part) => part.errors)),
+        store_errors: toRate(sum((part) => part.store_errors)),
+        conflicts: toRate(sum((part) => part.conflicts)),
+        p50_ms: estimateQuantileMs(latencies, 0.5),
+        p99_ms: estimateQuantileMs(latencies, 0.99),
+      };
+    });
+}
+
+/** Interpolates within the quantile's bucket, as Prometheus' `histogram_quantile` does. */
+function estimateQuantileMs(cumulativeCounts: readonly number[], quantile: number): number | null {
+  const rank = quantile * (cumulativeCounts.at(-1) ?? 0);
+  if (rank === 0) return null;
+  const bucket = cumulativeCounts.findIndex((count) => count >= rank);
+  const [below, upTo] = [cumulativeCounts[bucket - 1] ?? 0, cumulativeCounts[bucket] ?? 0];
+  const lowerMs = latencyBucketsMs[bucket - 1] ?? 0;
+  const upperMs = latencyBucketsMs[bucket] ?? lowerMs;
+  return roundToPrecision(lowerMs + ((upperMs - lowerMs) * (rank - below)) / (upTo - below));
+}
