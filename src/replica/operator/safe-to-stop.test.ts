@@ -115,6 +115,14 @@ test('a node may not stop while the disk of another node is full or slow', () =>
     );
   }));
 
+test('one late reply keeps other nodes from stopping, but is not blamed on the disk', () =>
+  withSimCluster({}, async ({ machine, node, world }) => {
+    await world.sleep(20 * second);
+    machine(3).diskLatency = { operationMicrosMax: 100, syncMicrosMin: 900_000, syncMicrosMax: 900_001 };
+    await node(1).put({ key: keyOf(0), value: someValue });
+    assert.deepEqual((await node(2).operator.checkSafeToStop()).waitingFor, ['n3 is responding slowly']);
+  }));
+
 test('a slow disk keeps other nodes from stopping, even while it is idle', () =>
   withSimCluster({}, async ({ machine, node, world }) => {
     const slow = machine(3);

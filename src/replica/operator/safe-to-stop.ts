@@ -23,7 +23,7 @@ import type { NodeContext } from '../node-context.ts';
 import type { Readiness } from './readiness.ts';
 import { computeReadiness } from './readiness.ts';
 
-/** The fsync latency above which a disk counts as slow. Clients would wait this long for every write whose quorum needs that disk. */
+/** The latency above which a peer counts as slow. Clients would wait this long for every write whose quorum needs that peer. */
 const slowSyncMs = 500;
 
 export interface SafeToStopStatus {
@@ -118,8 +118,7 @@ export class SafeToStopCheck {
     const timeoutMs = config.timing.requestTimeoutMs;
     const { isWritable, hasSlowDisk } = await this.#fetchDiskState(peer);
     if (!isWritable) return [`${peer} cannot write to its disk`];
-    const slowDiskMessage = `the disk of ${peer} is slow`;
-    if (hasSlowDisk === true) return [slowDiskMessage];
+    if (hasSlowDisk === true) return [`the disk of ${peer} is slow`];
     const recordReply = await rpc.callOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
     if (recordReply.kind !== 'record') return [`${peer} is not responding`];
     const unreachable = otherMembers.filter((other) => other !== peer && !recordReply.hears.includes(other));
@@ -142,8 +141,8 @@ export class SafeToStopCheck {
     }
     const { reply, elapsedMs } = await pendingReport;
     // A peer runs an fsync before it replies to `floor-report`. So the latency reveals a slow disk even if the peer has not noticed it yet,
-    // or runs an earlier release that does not report slow disks.
-    if (elapsedMs > slowSyncMs) return [slowDiskMessage];
+    // or runs an earlier release that does not report slow disks. A paused process or a slow network looks the same, so no cause is named.
+    if (elapsedMs > slowSyncMs) return [`${peer} is responding slowly`];
     if (reply.kind !== 'floor-report') return [`${peer} is not responding`];
     const hintProblems = this.#describeOldHints(peer, reply.oldestHint);
     return syncingCount === 0

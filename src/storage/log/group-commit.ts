@@ -59,13 +59,14 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   #queueBytes = 0;
   #isRunning = false;
   #arrivalNumber = 0;
-  readonly #slowDiskDetector = new SlowDiskDetector();
+  readonly #slowDiskDetector: SlowDiskDetector;
   /** The moving average of the duration of a batch write. */
   #meanWriteMs = 0;
   readonly #drainWaiters: (() => void)[] = [];
 
   constructor(options: GroupCommitOptions<Entry, Rows>) {
     this.#options = options;
+    this.#slowDiskDetector = new SlowDiskDetector(options.clock);
     this.#segmentCapacity = options.segmentBytesMax - segmentHeaderBytes;
   }
 
@@ -146,7 +147,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
 
   /** The current write latency if the disk is slow; otherwise undefined. */
   get slowWriteMs(): number | undefined {
-    return this.#slowDiskDetector.slowWriteMs(this.#options.clock.monotonicNow());
+    return this.#slowDiskDetector.pollSlowWriteMs();
   }
 
   /** The total size of the entries that are not durable yet. */
@@ -231,17 +232,18 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   #commit(batch: Batch<Entry, Rows>): void {
-    this.#slowDiskDetector.begin(this.#options.clock.monotonicNow());
+    this.#slowDiskDetector.begin();
     const failure = batch.dependency?.failure;
     if (failure !== undefined) return this.#onFailed(batch, failure);
     this.#options.write(batch).then(
       (location) => this.#onWritten(batch, location),
       (error: unknown) => this.#onFailed(batch, error),
     );
+    this.#slowDiskDetector.onSubmitted();
   }
 
   #onWritten(batch: Batch<Entry, Rows>, location: BatchLocation): void {
-    const durationMs = this.#slowDiskDetector.end(this.#options.clock.monotonicNow());
+    const durationMs = this.#slowDiskDetector.end();
     this.#meanWriteMs += (durationMs - this.#meanWriteMs) * latestWriteWeight;
     this.durations.add(durationMs);
     try {
@@ -255,7 +257,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   #onFailed(batch: Batch<Entry, Rows>, error: unknown): void {
-    this.#slowDiskDetector.end(this.#options.clock.monotonicNow());
+    this.#slowDiskDetector.end();
     const failure = error instanceof StoreError ? error : unexpectedError(error);
     this.#options.onFailed(batch, failure);
     batch.settle(failure);
