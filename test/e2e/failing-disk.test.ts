@@ -6,7 +6,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { execFile, spawn } from 'node:child_process';
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -14,6 +14,9 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 
+import { Redis } from 'ioredis';
+
+import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { hasStatus, formatStatus, type KeyClient } from '../../src/program/api-client/key-client.ts';
 import { checkHealth } from '../../src/program/api-client/health-check.ts';
@@ -149,6 +152,44 @@ test('a node whose log lies on a full disk starts, serves and stops as any other
 });
 
 test(
+  'a Sentinel client leaves a master whose fsyncs hang, and the node is ready again after the hang',
+  { skip: withoutLinux || withoutProgram('strace') },
+  async (context) => {
+    const cluster = await TemporaryCluster.create({ nodes: 3 });
+    let strace: ChildProcess | undefined = undefined;
+    // A process cannot exit while strace delays one of its threads.
+    context.after(() => strace?.kill('SIGKILL'));
+    context.after(() => cluster.remove());
+    await cluster.start();
+    await cluster.waitForPeers();
+    const redis = new Redis({
+      name: 'mymaster',
+      sentinels: cluster.nodes.map(({ address }) => ({ ...address })),
+    });
+    redis.on('error', () => undefined);
+    context.after(() => redis.disconnect());
+    await redis.set('before', 'kept');
+    const { id, address } =
+      cluster.nodes.find((node) => node.address.port === redis.stream.remotePort) ?? assert.fail();
+    const { pid } = (await findRunningProcess(cluster.dataDirectory(id))) ?? assert.fail();
+    strace = await injectIntoSyncs(context, pid, 'delay_enter=600s');
+    if (strace === undefined) return;
+
+    const hasMoved = async (): Promise<boolean> =>
+      (await redis.set('during', 'kept').catch(String)) === 'OK' && redis.stream.remotePort !== address.port;
+    const isReady = async (): Promise<boolean> =>
+      (await fetch(`http://${address.host}:${address.port}/ready?keys=most`)).ok;
+    assert.ok(await waitUntil(hasMoved, { timeoutMs: waitTimeoutMs }), 'the client stays with the hung node');
+    assert.equal(await isReady(), false);
+    assert.ok((await redis.cluster('SLOTS')).every(([, , owner]) => owner?.[1] !== address.port));
+
+    strace.kill('SIGKILL');
+    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), 'the node stays withdrawn');
+    for (const key of ['before', 'during']) await expectRead(cluster.client(id), key, 'kept');
+  },
+);
+
+test(
   'a failed fsync is not acknowledged, stops the node with a clear message, and loses nothing',
   { skip: withoutLinux || withoutProgram('strace') },
   async (context) => {
@@ -159,7 +200,7 @@ test(
     for (let index = 0; index < 20; index++) {
       assert.ok(hasStatus(await client.put(`before-${index}`, `value ${index}`), 204));
     }
-    if (!(await failSyncs(context, n1.child.pid ?? 0))) return;
+    if ((await injectIntoSyncs(context, n1.child.pid ?? 0, 'error=EIO')) === undefined) return;
     const reply = await client.put('during', 'lost?');
     assert.ok(!hasStatus(reply, 204), 'a write that was not synced was acknowledged');
     const { code, stderr } = await n1.ended;
@@ -202,8 +243,12 @@ async function smallDisk(context: TestContext, size: string): Promise<string | u
   return disk.folder;
 }
 
-/** Makes every further fsync of a process fail with EIO; false, with the test skipped with a reason, without strace. */
-async function failSyncs(context: TestContext, pid: number): Promise<boolean> {
+/** Applies a fault to every fsync of a process, until the returned strace is killed. Skips the test if strace cannot attach. */
+async function injectIntoSyncs(
+  context: TestContext,
+  pid: number,
+  fault: string,
+): Promise<ChildProcess | undefined> {
   const strace = spawn(
     'strace',
     [
@@ -213,13 +258,13 @@ async function failSyncs(context: TestContext, pid: number): Promise<boolean> {
       '-e',
       'trace=fdatasync,fsync',
       '-e',
-      'inject=fdatasync,fsync:error=EIO',
+      `inject=fdatasync,fsync:${fault}`,
       '-o',
       '/dev/null',
     ],
     { stdio: ['ignore', 'ignore', 'pipe'] },
   );
-  context.after(() => strace.kill());
+  context.after(() => strace.kill('SIGKILL'));
   let said = '';
   strace.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
   const failed = once(strace, 'error').then(([error]) => firstLine(error));
@@ -228,9 +273,9 @@ async function failSyncs(context: TestContext, pid: number): Promise<boolean> {
     timeoutMs: waitTimeoutMs,
   }).then((yes) => (yes ? undefined : 'it does not attach'));
   const problem = await Promise.race([failed, ended, attached]);
-  if (problem === undefined) return true;
-  context.skip(unsupported(`strace cannot make syncs fail: ${problem}`));
-  return false;
+  if (problem === undefined) return strace;
+  context.skip(unsupported(`strace cannot inject faults into fsyncs: ${problem}`));
+  return undefined;
 }
 
 function firstLine(error: unknown): string {

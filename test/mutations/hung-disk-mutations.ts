@@ -85,4 +85,12 @@ export const hungDiskMutations: readonly Mutation[] = [
     replace: '',
     tests,
   },
+  {
+    name: 'hung-disk-between-epochs',
+    guarantee: 'a node that cannot store a new cluster record gives up its clients',
+    file: 'src/replica/advertised-node/master-tracker.ts',
+    find: 'isSwitchingEpoch || reachesQuorum',
+    replace: 'reachesQuorum',
+    tests,
+  },
 ];

@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedRedis } from '../support/redis/simulated-redis.ts';
+import { firstLevel, latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { lost, SimulatedRedis } from '../support/redis/simulated-redis.ts';
 import {
   apiOf,
   bytes,
@@ -71,6 +72,25 @@ test('without Sentinel clients, a replica withdraws within 5 s of a write throug
     await harness.world.sleep(5 * second);
     assert.deepEqual(listWithdrawn(harness), ['n3']);
   }));
+
+for (const foundingLevel of [firstLevel, latestLevel]) {
+  test(`a master whose disk hangs while the cluster record changes steps down (from level ${foundingLevel})`, () =>
+    withSimCluster({ foundingLevel, upgrade: 'manual' }, async ({ nodes, node, world }) => {
+      const master = node(3).master.getMaster();
+      const hung = nodes.find(({ id }) => id === master) ?? assert.fail();
+      const other = apiOf(nodes.find(({ id }) => id !== master));
+      const client = new SimulatedRedis(world).connect(hung);
+      hung.diskHang.begin('fsyncs');
+      await (foundingLevel === firstLevel
+        ? other.members.upgrade()
+        : other.members.set({ quorumMode: 'strict' }));
+      await world.sleep(5 * second);
+      for (const { api } of nodes) assert.notEqual(api?.master.getMaster(), master);
+      assert.ok(other.master.getMaster() !== undefined && other.master.isWithdrawn(hung.id));
+      assert.equal(await client?.call('PING'), lost);
+      assert.equal((await other.put(write)).kind, 'stored');
+    }));
+}
 
 test('writes that wait for the disk are refused at their deadlines, then at once, and never run later', () =>
   withSimCluster({}, async ({ machine, node, world }) => {

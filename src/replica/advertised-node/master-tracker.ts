@@ -79,6 +79,8 @@ interface MasterTrackerDependencies {
   readonly epoch: { readonly config: NodeConfig; readonly placement: PlacementTable };
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
   readonly diskWatchdog: Pick<DiskWatchdog, 'state' | 'onHeartbeat'>;
+  /** Whether the node has left an epoch, and has yet to store the cluster record of the next. */
+  readonly isSwitchingEpoch: boolean;
   readonly record: Pick<ClusterRecord, 'regions'>;
   /** Why the node refuses some or all requests, apart from its health. */
   readonly refusal: string | undefined;
@@ -210,7 +212,9 @@ export class MasterTracker implements MasterApi {
     this.#checkHomeLinks(nowMs);
     this.recompute();
     const { isEligible, isQueried } = this.#localView;
-    const shouldShed = !isEligible && isQueried && nowMs <= this.#shedClientsUntilMs;
+    // A hung disk also sheds the clients of a load balancer, which usually leaves open connections alone.
+    const shouldShed =
+      !isEligible && (isQueried || this.hungDiskReason !== undefined) && nowMs <= this.#shedClientsUntilMs;
     // A client that is disconnected too early may ask a peer that still advertises this node.
     const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
     if (shouldStepDown) this.#wasDeposed = false;
@@ -223,7 +227,7 @@ export class MasterTracker implements MasterApi {
   /** Recomputes the choice, starting from `initialChoice`. Called whenever a peer has replied or gone down. */
   recompute(initialChoice: MasterChoice = this.#localView): void {
     if (this.#stage === 'stopped') return;
-    const { services, epoch, diskWatchdog } = this.#dependencies();
+    const { services, epoch, diskWatchdog, isSwitchingEpoch } = this.#dependencies();
     const { id: self, members, timing } = epoch.config;
     const nowMs = services.clock.monotonicNow();
     const liveViews = (this.#liveViews = new Map<NodeId, MasterView | undefined>());
@@ -244,7 +248,7 @@ export class MasterTracker implements MasterApi {
       termMin: Math.floor(services.clock.wallNow() / 1_000),
       members: members.map(({ id, node = id }) => ({
         node,
-        isEligible: id === self ? isEligible : liveViews.has(id) && isPeerEligible(liveViews.get(id)),
+        isEligible: id === self ? isEligible : this.#isPeerEligible(id),
       })),
     });
     const previousView = this.#localView;
@@ -268,7 +272,9 @@ export class MasterTracker implements MasterApi {
     const isDiskStalled = [previousView, this.#localView, ...peerChoices].some(hasStalledDisk);
     if ((isQueried && announcedFields.some(hasChanged)) || (isDiskStalled && diskFields.some(hasChanged)))
       this.#announceSoon();
-    this.#setMaster(isMasterSeenHealthy(choice, peerChoices) ? choice.master : undefined);
+    // Between epochs, the peers' choices are not updated. If that lasts, clients must ask another sentinel.
+    const isStuck = isSwitchingEpoch && diskWatchdog.state === 'hung';
+    this.#setMaster(!isStuck && isMasterSeenHealthy(choice, peerChoices) ? choice.master : undefined);
     const unfitMembers = members.filter(
       ({ id }, index) => liveViews.has(id) && view.members[index]?.isEligible === false,
     );
@@ -318,6 +324,19 @@ export class MasterTracker implements MasterApi {
     return this.#master === node || this.#clusterView.peerChoices.some(({ master }) => master === node);
   }
 
+  /**
+   * Whether to treat a peer as able to serve clients. A peer that has not chosen a node yet has just started, and will be able to serve soon.
+   * Treating it as healthy makes nodes that start together choose the same node.
+   */
+  #isPeerEligible(id: NodeId): boolean {
+    if (!this.#liveViews.has(id)) return false;
+    const masterView = this.#liveViews.get(id);
+    // compat(level 4): a peer reports no view. It stays at that level if its disk hangs while the others move on.
+    if (masterView === undefined)
+      return !this.#canGossip || this.#dependencies().services.health.statusOf(id)?.hasSlowDisk !== true;
+    return masterView.isEligible || (masterView.master === undefined && masterView.disk !== 'hung');
+  }
+
   /** Why this member can't serve although it has a quorum. */
   #findLocalProblem(nowMs: number): string | undefined {
     const { services, epoch } = this.#dependencies();
@@ -329,22 +348,22 @@ export class MasterTracker implements MasterApi {
   }
 
   #checkDisk(): void {
-    const { diskWatchdog, epoch } = this.#dependencies();
+    const { diskWatchdog, epoch, isSwitchingEpoch } = this.#dependencies();
     const { members, quorum } = epoch.config;
     const [localNodeId, previousState] = [this.#localNodeId, diskWatchdog.state];
-    const servingPeers = members.filter(
-      ({ id, node = id }) => node !== localNodeId && this.#liveViews.get(id)?.isEligible === true,
+    const servingPeers = members.flatMap(({ id, node = id }) =>
+      node !== localNodeId && this.#isPeerEligible(id) ? [id] : [],
     );
+    const hasWorkingDisk = (id: NodeId): boolean => {
+      const view = this.#liveViews.get(id);
+      return view !== undefined && view.disk === undefined && servingPeers.includes(id);
+    };
+    const isWatched = this.#localView.isQueried || this.#wasChecked;
     diskWatchdog.onHeartbeat({
-      needState:
-        this.#localView.isQueried || this.#wasChecked || this.#clusterView.peerChoices.some(hasStalledDisk),
+      needState: isWatched || isSwitchingEpoch || this.#clusterView.peerChoices.some(hasStalledDisk),
       canServe: servingPeers.length > 0,
-      canWrite: () => {
-        const working = new Set(
-          servingPeers.map(({ id }) => id).filter((id) => this.#liveViews.get(id)?.disk === undefined),
-        );
-        return reachesQuorum(epoch.placement, quorum, (id) => working.has(id));
-      },
+      // Between epochs, this node cannot ask its peers. But a majority of them has just stored the new cluster record.
+      canWrite: () => isSwitchingEpoch || reachesQuorum(epoch.placement, quorum, hasWorkingDisk),
     });
     if (diskWatchdog.state !== previousState) this.recompute();
   }
@@ -408,13 +427,4 @@ export class MasterTracker implements MasterApi {
 
 function hasStalledDisk({ disk }: MasterView): boolean {
   return disk === 'slow' || disk === 'hung';
-}
-
-/**
- * Whether to treat a peer as able to serve clients. A peer that has not chosen a node yet has just started, and will be able to serve soon.
- * Treating it as healthy makes nodes that start together choose the same node.
- */
-function isPeerEligible(masterView: MasterView | undefined): boolean {
-  // compat(level 4): earlier releases don't report `isEligible`.
-  return masterView?.master === undefined || masterView.isEligible;
 }
