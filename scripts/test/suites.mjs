@@ -60,8 +60,20 @@ export function listSuite(suite, scope) {
 
 /** @param {readonly string[]} globs */
 function expandGlobs(globs) {
-  const files = globs.flatMap((glob) =>
-    globSync(glob, { cwd: root, exclude: ['**/node_modules'] }).toSorted(),
-  );
+  const files = globs.flatMap(expandBraces).flatMap((glob) => {
+    const matches = globSync(glob, { cwd: root, exclude: ['**/node_modules'] });
+    // Otherwise a renamed file would silently move to another suite.
+    if (matches.length === 0) throw new Error(`no test file matches ${glob}`);
+    return matches.toSorted();
+  });
   return [...new Set(files.map((file) => file.replaceAll(path.sep, '/')))];
+}
+
+/**
+ * Returns one glob for each name in the braces.
+ * @param {string} glob
+ */
+function expandBraces(glob) {
+  const [list, names = ''] = /\{(.*?)\}/.exec(glob) ?? [];
+  return list === undefined ? [glob] : names.split(',').map((name) => glob.replace(list, name));
 }
