@@ -83,7 +83,7 @@ for (const foundingLevel of [firstLevel, latestLevel]) {
       hung.diskHang.begin('fsyncs');
       await (foundingLevel === firstLevel
         ? other.members.upgrade()
-        : other.members.set({ quorumMode: 'strict' }));
+        : other.members.set({ siblings: [{ prefix: 'cart/', redis: 'newest' }] }));
       await world.sleep(5 * second);
       for (const { api } of nodes) assert.notEqual(api?.master.getMaster(), master);
       assert.ok(other.master.getMaster() !== undefined && other.master.isWithdrawn(hung.id));
