@@ -25,6 +25,7 @@ import { extname, join } from 'node:path';
 import {
   bringUp,
   waitUntilConnected,
+  waitForGroupMigration,
   waitForKeyGroups,
   waitUntilReady,
 } from '../server/local-cluster/bring-up.ts';
@@ -153,8 +154,9 @@ export class TestCluster implements AsyncDisposable {
     const problems = await waitUntilConnected(runningNodes, timeoutMs);
     if (problems.length > 0) throw new Error(problems.join('\n'));
     const [firstName] = names;
-    if (firstName !== undefined)
-      await waitForKeyGroups(this.#getCluster(firstName).settings, this.#getNode(firstName));
+    if (firstName === undefined) return;
+    await waitForKeyGroups(this.#getCluster(firstName).settings, this.#getNode(firstName));
+    if (names.length === this.nodes.length) await waitForGroupMigration(this.#getNode(firstName), timeoutMs);
   }
 
   /** Kills nodes with SIGKILL, to simulate a crash. */

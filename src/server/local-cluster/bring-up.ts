@@ -156,13 +156,28 @@ export async function waitForKeyGroups(
   node: ClusterNode,
 ): Promise<void> {
   if (groups.length === 0 || upgrade === 'manual') return;
-  const areGroupsActive = async (): Promise<boolean> => {
+  await waitForCluster(node, ({ settings_agreed: agreed }) => agreed.includes('groups'), groupsWaitMs);
+}
+
+/**
+ * Waits until no key group is migrating. If one node of a new cluster starts late, even its empty groups migrate for a few seconds. That
+ * needs all nodes, and ordered listings are refused meanwhile.
+ */
+export async function waitForGroupMigration(node: ClusterNode, timeoutMs: number): Promise<void> {
+  await waitForCluster(node, ({ groups_taking_in: migrating }) => migrating.length === 0, timeoutMs);
+}
+
+async function waitForCluster(
+  node: ClusterNode,
+  condition: (cluster: ReturnType<typeof clusterSchema.parse>) => boolean,
+  timeoutMs: number,
+): Promise<void> {
+  const isMet = async (): Promise<boolean> => {
     const reply = await new KeyClient(node.address).request('GET', '/cluster');
     // Stop waiting on an error, since the user may not have permission to read `/cluster`.
-    if (!hasStatus(reply, 200)) return true;
-    return clusterSchema.parse(JSON.parse(reply.body.toString())).settings_agreed.includes('groups');
+    return !hasStatus(reply, 200) || condition(clusterSchema.parse(JSON.parse(reply.body.toString())));
   };
-  await waitUntil(areGroupsActive, { timeoutMs: groupsWaitMs });
+  await waitUntil(isMet, { timeoutMs });
 }
 
 /** Returns a message that lists the nodes that `node` does not see as up, or undefined if it sees them all. */
