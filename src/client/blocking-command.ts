@@ -45,7 +45,8 @@ export async function runBlockingCommand(
     const nextWait = Math.min(deadline, session.deadlineAfter(intervalMs));
     const stream = await openWait(session, args, options);
     const result = await readWait(session, stream, deadline, options.signal);
-    if (result !== 'lost') reply = await runCommand(session, args, options);
+    // Any other node may have frozen during the wait, and a pop that is sent to a frozen node has an unknown outcome.
+    if (result !== 'lost') reply = await runCommand(session, args, options, stream.node);
     if (result === 'timed-out' || session.remainingMs(deadline) <= 0) break;
     if (reply === null) await session.sleep(Math.max(0, session.remainingMs(nextWait)), options.signal);
   }

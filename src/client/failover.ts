@@ -35,6 +35,8 @@ export interface ClientRequest {
   readonly path: string;
   /** The key of the request, if any. Its replicas are tried first, and errors name it. */
   readonly key?: string | Uint8Array | undefined;
+  /** The node to try first, even before the replicas. */
+  readonly node?: Node | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -59,6 +61,8 @@ export interface ClientResponse {
   readonly body: Uint8Array;
   /** The body, if the request set `isStream`. */
   readonly stream?: ReadableStream<Uint8Array>;
+  /** The node that sends `stream`. */
+  readonly node?: Node;
 }
 
 export interface Failure {
@@ -197,7 +201,7 @@ export class ClientSession {
     let context: string | undefined;
     /** The error to report. An error returned by a node is preferred, since it is more informative than a network error. */
     let bestError: StoreError | undefined;
-    const replicas = request.key === undefined ? [] : (this.#routing?.getReplicas(request.key) ?? []);
+    const replicas = this.#listPreferredNodes(request);
     // The replicas are tried first, while `failureCount` is zero or negative. Only failures of configured nodes count towards the backoff.
     for (let failureCount = 1 - replicas.length; ; failureCount++) {
       request.signal?.throwIfAborted();
@@ -237,6 +241,13 @@ export class ClientSession {
       await this.sleep(backoffMs, request.signal);
       backoffMs = Math.min(2 * backoffMs, backoffMsMax);
     }
+  }
+
+  #listPreferredNodes({ key, node }: ClientRequest): readonly Node[] {
+    const replicas = key === undefined ? [] : (this.#routing?.getReplicas(key) ?? []);
+    return node === undefined
+      ? replicas
+      : [node, ...replicas.filter(({ baseUrl }) => baseUrl !== node.baseUrl)];
   }
 
   /**
@@ -325,10 +336,11 @@ export class ClientSession {
   }
 
   async #sendOnce(
-    { baseUrl, headers: authHeaders }: Node,
+    node: Node,
     request: ClientRequest,
     { remainingMs, round, retryOf, context }: Attempt,
   ): Promise<ClientResponse | Failure> {
+    const { baseUrl, headers: authHeaders } = node;
     const { method, path, headers, body, isIdempotent = false } = request;
     const signal = request.finishesAttempt === true ? undefined : request.signal;
     const isWrite = isWriteRequest(request);
@@ -362,7 +374,7 @@ export class ClientSession {
       this.#liveness.recordResponse(baseUrl, this.#environment.now());
       if (request.isStream === true && response.ok && response.body !== null) {
         const { status, headers: responseHeaders, body: stream } = response;
-        return { status, headers: responseHeaders, contentType: '', body: new Uint8Array(0), stream };
+        return { status, headers: responseHeaders, contentType: '', body: new Uint8Array(0), stream, node };
       }
       if (!isWrite) {
         cancelTimer();

@@ -54,11 +54,12 @@ export function splitOptions(
   return isOptions ? [parameters.slice(0, -1), last as CommandOptions] : [parameters, {}];
 }
 
-/** Runs the command and returns its reply. For an error reply, rejects with a `StoreError` whose code is the reply's first word. */
+/** Runs the command, on `node` if possible. For an error reply, rejects with a `StoreError` whose code is the reply's first word. */
 export async function runCommand(
   session: ClientSession,
   args: readonly unknown[],
   { signal, timeoutMs, as, block }: CommandOptions,
+  node?: ClientResponse['node'],
 ): Promise<CommandReply> {
   const name = parseCommandName(args);
   const key = findFirstKey(name, args);
@@ -86,7 +87,7 @@ export async function runCommand(
     extractFailure,
     finishesAttempt,
   };
-  return decodeReply(parseReply(await session.send({ ...request, signal, timeoutMs })) ?? null, as);
+  return decodeReply(parseReply(await session.send({ ...request, node, signal, timeoutMs })) ?? null, as);
 }
 
 /** The name of a command in lower case. Throws a `TypeError` if it is missing. */

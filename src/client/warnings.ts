@@ -12,6 +12,11 @@ export function warnOnce(topic: string, advice: string): void {
   console.warn(`mini-dynamo: ${topic}: ${advice}`);
 }
 
+/** For tests, which share a process. */
+export function forgetWarnings(): void {
+  printed.clear();
+}
+
 /** Lower-case names of options, separated by spaces, and what to do instead. */
 type IgnoredOptions = readonly [names: string, advice: string];
 

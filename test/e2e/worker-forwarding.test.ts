@@ -5,6 +5,7 @@ import { createConnection } from 'node:net';
 import { after, before, test } from 'node:test';
 import { Redis } from 'ioredis';
 
+import { connect as connectClient } from '../../src/client/client.ts';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
@@ -194,4 +195,22 @@ test('atomic updates over HTTP are forwarded', async () => {
       assert.deepEqual([(await post()).status, (await post()).status], [204, 412]);
     }
   });
+});
+
+test('the operations of a forwarded transaction wake a worker, appear in a listing, and report their errors', async () => {
+  const options = { user: 'shop', password: 'shop-token', routeToReplicas: false, timeoutMs: waitTimeoutMs };
+  const db = connectClient(`http://127.0.0.1:${port}`, options);
+  const check = async (prefix: string): Promise<void> => {
+    const [count, jobs] = [`${prefix}count`, `${prefix}jobs`];
+    const job = db.command('BLPOP', jobs, 0, { block: true });
+    await db.transact([], (tx) => (tx.add(count), tx.command('RPUSH', jobs, 'a')));
+    assert.deepEqual(await job, [jobs, 'a']);
+    const wrong = db.transact([], (tx) => (tx.add(count), tx.command('RPUSH', count, 'a')));
+    await assert.rejects(wrong, { code: 'WRONGTYPE', key: count });
+    assert.deepEqual(
+      (await db.list({ prefix })).entries.map(({ value }) => value),
+      [1],
+    );
+  };
+  await checkForwarded((names) => Promise.all(names.map((name) => check(`shop:{${name}}`))));
 });

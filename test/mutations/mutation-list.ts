@@ -7,6 +7,7 @@ import { clusterIdMutations } from './cluster-id-mutations.ts';
 import { clockMutations } from './clock-mutations.ts';
 import { edgeMutations } from './edge-mutations.ts';
 import { floorMutations } from './floor-mutations.ts';
+import { clientMutations } from './client-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
 import { hungDiskMutations } from './hung-disk-mutations.ts';
@@ -41,6 +42,7 @@ export const mutations: readonly Mutation[] = [
   ...lateWriteMutations,
   ...pageMutations,
   ...groupMutations,
+  ...clientMutations,
   ...transactionMutations,
   ...cacheMutations,
   ...clockMutations,

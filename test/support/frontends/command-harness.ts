@@ -2,6 +2,7 @@
 
 import type { TestContext } from 'node:test';
 
+import type { HttpFrontendConfig } from '../../../src/frontends/http/http-server.ts';
 import { startRedisHarness } from '../redis/test-harness.ts';
 import { MemoryNode } from './memory-node.ts';
 import { startHarness } from './test-harness.ts';
@@ -17,9 +18,12 @@ export interface CommandHarness {
 export async function startCommandHarness(
   test: TestContext,
   node = new MemoryNode(),
+  config: Pick<HttpFrontendConfig, 'access' | 'replyBudget' | 'limits'> & {
+    readonly groups?: readonly string[];
+  } = {},
 ): Promise<CommandHarness> {
-  const redis = await startRedisHarness(test, { node });
-  const http = await startHarness(test, { node, redis: redis.frontend.gateway });
+  const redis = await startRedisHarness(test, { ...config, node });
+  const http = await startHarness(test, { ...config, node, redis: redis.frontend.gateway });
   return { node, url: `http://127.0.0.1:${http.port}`, redisPort: redis.port, stop: () => http.stop() };
 }
 

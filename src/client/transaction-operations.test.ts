@@ -1,0 +1,171 @@
+/** Tests of `add` and `command` in a transaction. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { createAccess } from '../../test/support/access/known-users.ts';
+import {
+  connectLosing,
+  connectObserved,
+  startClientHarness,
+  collect,
+  until,
+} from '../../test/support/frontends/client-harness.ts';
+import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
+import { RemoteHome } from '../../test/support/frontends/remote-home.ts';
+import { connect, type Client, type Transaction } from './client.ts';
+
+function checkOut(tx: Transaction): void {
+  tx.add('sold', 2);
+  tx.command('XADD', 'mails', '*', 'to', 'ada');
+}
+
+async function readTotals(db: Client): Promise<readonly unknown[]> {
+  return [(await db.get('sold'))?.value, await db.command('XLEN', 'mails')];
+}
+
+test('additions and commands commit in order with the rest, and read nothing', async (t) => {
+  const { db, url, node } = await startClientHarness(t);
+  const requests: string[] = [];
+  const binary = Uint8Array.of(255, 0);
+  await connectObserved(url, (request) => requests.push(request)).transact(['order'], (tx) => {
+    tx.set('order', 'apples');
+    checkOut(tx);
+    tx.command('PEXPIRE', 'sold', 60_000);
+    tx.add('sold');
+    tx.add(binary, 2n ** 62n);
+    tx.command('RPUSH', '{a}list', binary, ...Array.from({ length: 9_000 }, (_, index) => index));
+    tx.command('LMOVE', '{a}list', '{b}list', 'LEFT', 'LEFT');
+  });
+  assert.deepEqual(requests, ['GET /kv/order', 'POST /keys']);
+  assert.deepEqual(await readTotals(db), [3, 1]);
+  assert.equal((await db.get('sold'))?.expiresAtMs, node.wallMs + 60_000);
+  assert.equal((await db.add(binary, 0n)).value, 2n ** 62n);
+  assert.deepEqual(
+    [await db.command('LLEN', '{a}list'), await db.command('LPOP', '{b}list')],
+    [9_000, binary],
+  );
+});
+
+test('only committed operations raise keyspace events', async (t) => {
+  const { db } = await startClientHarness(t);
+  await db.command('CONFIG', 'SET', 'notify-keyspace-events', 'KA');
+  const names: string[] = [];
+  const events = await db.subscribe('__keyspace@0__:k', ({ text }) => names.push(text));
+  await assert.rejects(db.transact([], (tx) => (tx.command('RPUSH', 'k', 1), tx.add('k'))));
+  await db.transact([], (tx) => tx.add('k'));
+  await until(() => names.length > 0).finally(() => events.end());
+  assert.deepEqual(names, ['incrby']);
+});
+
+test('a conflict discards the operations, and a key that is only read may have one', async (t) => {
+  const { db } = await startClientHarness(t);
+  await db.transact(['sold'], async (tx) => {
+    if (tx.get('sold') === undefined) await db.put('sold', 10);
+    checkOut(tx);
+  });
+  assert.deepEqual(await readTotals(db), [12, 1]);
+});
+
+test('any error of an operation aborts everything, and names its key', async (t) => {
+  const { db } = await startClientHarness(t);
+  await db.put('text', 'a');
+  const cases: readonly [code: string, key: string, run: (tx: Transaction) => void][] = [
+    ['WRONGTYPE', 'text', (tx) => tx.command('LPUSH', 'text', 1)],
+    ['WRONGTYPE', 'mails', (tx) => tx.add('mails')],
+    ['NOT_A_NUMBER', 'text', (tx) => tx.add('text')],
+    ['ERR', 'sold', (tx) => tx.add('sold', 2n ** 63n - 1n)],
+    ['ERR', 'mails', (tx) => tx.command('XADD', 'mails', '1-1', 'a', 'b')],
+    ['ERR', 'text', (tx) => tx.command('MOVE', 'text', 1)],
+    ['ERR', 'text', (tx) => tx.command('COPY', 'text', 'copy', 'DB', 1)],
+  ];
+  for (const [code, key, run] of cases) {
+    const order = db.once('once/1', ['order'], (tx) => (tx.set('order', 1), checkOut(tx), run(tx)));
+    await assert.rejects(order, { code, key, outcome: 'not-applied' });
+  }
+  assert.deepEqual(await collect(db.keys()), ['text']);
+});
+
+test('only non-blocking writes to named keys that the transaction does not set are allowed', async (t) => {
+  const { db } = await startClientHarness(t);
+  const refused =
+    'GET a,BLPOP a 0,EVAL return 1 a,FCALL f 1 a,FLUSHALL,PUBLISH a b,CONFIG RESETSTAT,MULTI,NONE a,INCR,INCR ,INCR order,RENAME a order,INCR gone,INCR once/1';
+  for (const [name = '', ...args] of refused.split(',').map((line) => line.split(' '))) {
+    const order = db.once('once/1', ['order', 'gone'], (tx) => {
+      tx.command(name, ...args);
+      tx.set('order', 1);
+      tx.delete('gone');
+    });
+    await assert.rejects(order, { code: 'BAD_REQUEST', outcome: 'not-applied' }, name);
+  }
+  await assert.rejects(
+    db.transact([], (tx) => tx.add('a', 0.5)),
+    TypeError,
+  );
+  assert.deepEqual(await collect(db.keys()), []);
+});
+
+test('operations need write permission for their keys, and cannot read others, also in the home region', async (t) => {
+  const [node, homeNode] = [new MemoryNode(), new MemoryNode()];
+  const link = new RemoteHome(node, homeNode);
+  const { access } = createAccess({ ada: { write: ['a/'], read: ['sold'] } });
+  const { url } = await startClientHarness(t, { node, access });
+  const home = await startClientHarness(t, { node: homeNode });
+  const db = connect(url, { user: 'ada', password: 'ada-token' });
+  await home.db.put('secret/1', 'x');
+  const denied = { code: 'PERMISSION_DENIED', key: 'sold' };
+  await assert.rejects(
+    db.transact([], (tx) => (tx.add('a/n'), tx.add('sold'))),
+    denied,
+  );
+  await assert.rejects(
+    db.transact([], (tx) => tx.command('RENAME', 'a/n', 'sold')),
+    denied,
+  );
+  assert.equal(link.sent.length, 0);
+  await db.transact([], (tx) => tx.command('RPUSH', 'a/ids', 1));
+  const copySecret = db.transact([], (tx) =>
+    tx.command('SORT', 'a/ids', 'GET', 'secret/*', 'STORE', 'a/out'),
+  );
+  await assert.rejects(copySecret, { code: 'ERR', message: /only the keys that it names/ });
+});
+
+test('a region waits only for the keys that its home region has changed', async (t) => {
+  const [node, homeNode] = [new MemoryNode(), new MemoryNode()];
+  const link = new RemoteHome(node, homeNode);
+  const { db } = await startClientHarness(t, { node });
+  await startClientHarness(t, { node: homeNode });
+  const watch = t.mock.method(node, 'watch');
+  await db.transact(['only read'], (tx) => (tx.add('sold', 2), tx.command('SREM', 'none', 1)));
+  assert.deepEqual([(await db.get('sold'))?.value, link.sent.length, watch.mock.callCount()], [2, 1, 0]);
+});
+
+test('operations count as changes for once, which survives a lost reply', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  assert.equal(
+    await connectLosing(url, 'POST /keys').once('once/1', [], (tx) => (checkOut(tx), 'first')),
+    'first',
+  );
+  assert.equal(await db.once('once/1', [], (tx) => (checkOut(tx), 'second')), 'first');
+  assert.deepEqual(await readTotals(db), [2, 1]);
+});
+
+test('a commit whose reply is lost is never applied twice', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  await db.put('cart', 1);
+  const others: readonly ((tx: Transaction) => unknown)[] = [
+    (tx) => tx.get('cart'),
+    (tx) => tx.command('PERSIST', 'cart'),
+    (tx) => tx.delete('none'),
+    (tx) => tx.set('cart', 1),
+    (tx) => tx.delete('cart'),
+  ];
+  for (const [index, run] of others.entries()) {
+    const order = connectLosing(url, 'POST /keys').transact(
+      ['cart', 'none'],
+      (tx) => (run(tx), checkOut(tx)),
+    );
+    await assert.rejects(order, { outcome: 'unknown', code: /^(?:UNKNOWN|UNREACHABLE)$/ });
+    assert.deepEqual(await readTotals(db), [2 * (index + 1), index + 1]);
+  }
+});

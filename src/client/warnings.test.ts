@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { startClientHarness, collect } from '../../test/support/frontends/client-harness.ts';
+import { forgetWarnings } from './warnings.ts';
+
+test('a lost nested value or an ignored option causes one warning, and the call runs as before', async (t) => {
+  const { db } = await startClientHarness(t);
+  const { mock } = t.mock.method(console, 'warn', () => undefined);
+  const untyped = (options: unknown): never => options as never;
+  const cases: readonly [warning: RegExp, call: () => Promise<unknown>][] = [
+    [/Set is stored as \{\}.*"tags"/, () => db.put('k', { user: [{ tags: new Set([1]) }] })],
+    [/Map is stored as \{\}/, () => db.update('k', () => ({ field: new Map([[1, 2]]) }))],
+    [/Promise is stored as \{\}/, () => db.transact(['k'], (tx) => tx.set('k', [Promise.resolve()]))],
+    [/NaN is stored as null/, () => db.put('k', { field: NaN })],
+    [/Uint8Array is stored as a plain object/, () => db.put('k', { field: Uint8Array.of(1) })],
+    [/lists all keys.*prefix/, () => collect(db.keys(untyped('session/')))],
+    [/"nx": use ifAbsent/, () => db.put('k', 1, untyped({ nx: true }))],
+    [/"ex": use ttlMs/, () => db.put('k', 1, untyped({ ex: 60 }))],
+    [/"expireIn": use ttlMs/, () => db.putMany([['k', 1]], untyped({ expireIn: 60 }))],
+    [/"ifVersion"/, () => db.update('k', () => 2, untyped({ ifVersion: 'stale' }))],
+    [/"min": use least/, () => db.add('k', -5, untyped({ min: 0 }))],
+  ];
+  forgetWarnings();
+  const harmless = { empty: {}, none: null, at: new Date(), own: { set: new Set(), toJSON: () => 1 } };
+  await db.put('k', harmless, untyped({ nx: false, shop: 'eu' }));
+  for (const [index, [warning, call]] of cases.entries()) {
+    await call();
+    await call();
+    assert.equal(mock.callCount(), index + 1, warning.source);
+    assert.match(String(mock.calls[index]?.arguments[0]), warning);
+  }
+  assert.equal((await db.get('k'))?.value, -8);
+});

@@ -1,0 +1,77 @@
+/** The client library on both frontends of one `MemoryNode`, with key groups and streams. A test can observe and lose its requests. */
+
+import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
+
+import { connect, type Client, type ConnectOptions } from '../../../src/client/client.ts';
+import { waitUntil } from '../../../src/program/wait-until.ts';
+import { waitTimeoutMs } from '../../e2e/wait-timeout.ts';
+import { startCommandHarness, type CommandHarness } from './command-harness.ts';
+import { MemoryNode } from './memory-node.ts';
+
+export interface ClientHarness extends CommandHarness {
+  readonly db: Client;
+}
+
+export async function startClientHarness(
+  test: TestContext,
+  {
+    node = new MemoryNode(),
+    ...config
+  }: Parameters<typeof startCommandHarness>[2] & { readonly node?: MemoryNode } = {},
+): Promise<ClientHarness> {
+  node.treeThresholdBytes = 4_096;
+  const harness = await startCommandHarness(test, node, { groups: ['{}'], ...config });
+  return { ...harness, db: connect(harness.url, { routeToReplicas: false }) };
+}
+
+/**
+ * A client that calls `onResponse` with each request, such as `POST /keys`, once the node has replied. If that throws, the reply is lost.
+ * The client starts at the first address.
+ */
+export function connectObserved(
+  urls: string | readonly string[],
+  onResponse: (request: string) => unknown,
+  options: ConnectOptions = {},
+): Client {
+  return connect(urls, {
+    ...options,
+    environment: {
+      fetch: async (url, init) => {
+        const response = await fetch(url, init);
+        await onResponse(`${init.method} ${new URL(url).pathname}`);
+        init.signal?.throwIfAborted();
+        return response;
+      },
+      now: () => performance.now(),
+      after: (delayMs, callback) => {
+        const timer = setTimeout(callback, delayMs);
+        return () => clearTimeout(timer);
+      },
+      random: () => 0,
+    },
+  });
+}
+
+/** A client that loses the first reply to this request. */
+export function connectLosing(url: string, lostRequest: string): Client {
+  let isLost = false;
+  return connectObserved(url, (request) => {
+    if (isLost || request !== lostRequest) return;
+    isLost = true;
+    throw new TypeError('fetch failed');
+  });
+}
+
+export async function until(condition: () => boolean): Promise<void> {
+  assert.ok(
+    await waitUntil(() => Promise.resolve(condition()), { timeoutMs: waitTimeoutMs }),
+    String(condition),
+  );
+}
+
+export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const collected: Item[] = [];
+  for await (const item of items) collected.push(item);
+  return collected;
+}
