@@ -1,15 +1,20 @@
 /**
- * The commands `put`, `get` and `delete`. `put` reads the value from an argument, a file or standard input, and `get` writes it to standard
- * output. `delete` writes a tombstone, so that a replica that missed the delete cannot bring the value back.
+ * The commands `put`, `get`, `delete` and `keys`. `put` reads the value from an argument, a file or standard input, and `get` writes it to
+ * standard output. `delete` writes a tombstone, so that a replica that missed the delete cannot bring the value back.
  */
 
 import { fstatSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 
+import { clientLimits } from '../../frontends/client-limits.ts';
+import { keysSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
+import { formatErrorReply } from '../../program/api-client/reply-fields.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import {
+  chooseTarget,
+  clientCommand,
   keyCommand,
   formatClusterCommand,
   sendKeyRequest,
@@ -17,7 +22,7 @@ import {
 } from '../options/client-command.ts';
 import { parseHeaderText, parseInteger, withExamples } from '../options/command-options.ts';
 import { describeCause } from '../../program/system-error.ts';
-import { printLine, writeBytes } from '../../program/terminal.ts';
+import { isStdoutOpen, printDiagnostic, printLine, writeBytes } from '../../program/terminal.ts';
 
 interface PutOptions extends ClientOptions {
   readonly file?: string;
@@ -41,6 +46,11 @@ export const putCommand = withExamples(
       'the causal context of a read; the write replaces the siblings returned by that read',
       parseHeaderText,
     )
+    .option(
+      '--ttl <ms>',
+      'the value expires after this many milliseconds',
+      parseInteger(1, clientLimits.ttlMsMax),
+    )
     .option('--w <count>', 'write quorum: replicas that must acknowledge the write', parseInteger(1, 256))
     .option(
       '--regions <count>',
@@ -50,6 +60,7 @@ export const putCommand = withExamples(
     .action(put),
   [
     ['put greeting hello', ''],
+    ['put session/7 ada --ttl 60000', 'expires after a minute'],
     ['put photo --file cat.png -t image/png', ''],
     ['put notes < notes.txt', 'from the standard input'],
   ],
@@ -129,4 +140,40 @@ export const deleteCommand = withExamples(
 async function deleteKey(key: string, options: ClientOptions): Promise<void> {
   const reply = await sendKeyRequest(options, { method: 'DELETE', path: keyPath(Buffer.from(key)) });
   printLine(`deleted, version ${reply.header('etag') ?? 'unknown'}`);
+}
+
+export const keysCommand = withExamples(
+  clientCommand('keys')
+    .description('list keys, one per line and in no particular order')
+    .argument('[prefix]', 'list only the keys that start with this text', '')
+    .action(listKeys),
+  [
+    ['keys', ''],
+    ['keys session/', ''],
+  ],
+);
+
+async function listKeys(prefix: string, options: ClientOptions): Promise<void> {
+  if (prefix.endsWith('*')) printDiagnostic('Warning: the argument is a prefix, so * matches only itself.');
+  const target = { ...options, addr: await chooseTarget(options) };
+  const query = new URLSearchParams({ prefix });
+  while (isStdoutOpen()) {
+    const reply = await sendKeyRequest(target, { method: 'GET', path: `/keys?${query.toString()}` });
+    if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
+    const { keys, cursor, partial } = keysSchema.parse(JSON.parse(Buffer.from(reply.body).toString()));
+    await writeBytes(Buffer.from(keys.map((fields) => `${formatKey(fields)}\n`).join('')));
+    if (cursor === null) {
+      if (partial === true) printDiagnostic('Only the keys that this user may read are listed.');
+      return;
+    }
+    query.set('cursor', cursor);
+  }
+}
+
+/** A key that is not printable text becomes `base64:…`, so that each line is one key and no key can control the terminal. */
+function formatKey(fields: { readonly key: string } | { readonly key_base64: string }): string {
+  if (!('key' in fields)) return `base64:${fields.key_base64}`;
+  return /^base64:|\p{Cc}/u.test(fields.key)
+    ? `base64:${Buffer.from(fields.key).toString('base64')}`
+    : fields.key;
 }

@@ -25,6 +25,7 @@ const loadersByHeading: Readonly<Record<string, Readonly<Record<string, CommandL
     put: async () => (await import('./keys.ts')).putCommand,
     get: async () => (await import('./keys.ts')).getCommand,
     delete: async () => (await import('./keys.ts')).deleteCommand,
+    keys: async () => (await import('./keys.ts')).keysCommand,
   },
   'Diagnostics:': {
     health: async () => (await import('./health.ts')).healthCommand,
@@ -74,7 +75,7 @@ const loadersByHeading: Readonly<Record<string, Readonly<Record<string, CommandL
  */
 export async function createProgram(commandName?: string): Promise<Command> {
   const root = new Command('mini-dynamo')
-    .description('A leaderless, always-writable, replicated key-value store.')
+    .description('A leaderless, replicated key-value store.')
     .version(packageVersion(), '-v, --version')
     .configureHelp({ showGlobalOptions: false })
     .showHelpAfterError(helpHint)

@@ -27,6 +27,7 @@ export interface ClientOptions {
   readonly r?: number;
   readonly w?: number;
   readonly regions?: number;
+  readonly ttl?: number;
   readonly timeout?: number;
 }
 
@@ -134,6 +135,7 @@ function buildQuery(options: ClientOptions): string {
   if (options.r !== undefined) parameters.set('r', String(options.r));
   if (options.w !== undefined) parameters.set('w', String(options.w));
   if (options.regions !== undefined) parameters.set('regions', String(options.regions));
+  if (options.ttl !== undefined) parameters.set('ttl', String(options.ttl));
   if (options.timeout !== undefined) parameters.set('timeout', String(options.timeout));
   return parameters.size === 0 ? '' : `?${parameters.toString()}`;
 }
