@@ -61,6 +61,7 @@ function close(server: Server): void {
 async function startShop(context: TestContext, answersMax: number): Promise<string> {
   const shop = await readFile(new URL('../../examples/shop.mjs', import.meta.url), 'utf8');
   const program = `${shop.replace("'mini-dynamo'", JSON.stringify(pathToFileURL(client).href))}
+    mailer.send = () => {};
     const [usualFetch, answers] = [fetch, { left: Infinity }];
     globalThis.fetch = (...request) => usualFetch(...request).finally(() => {
       if (--answers.left === 0) process.kill(process.pid, 'SIGKILL');
@@ -75,42 +76,85 @@ async function startShop(context: TestContext, answersMax: number): Promise<stri
   return `http://127.0.0.1:${Number.parseInt(String(port[0]))}`;
 }
 
-test('the shop keeps sessions, carts and stock when a node dies, and never oversells', async () => {
-  const { db, server } = await load<{ readonly db: Client; readonly server: Server }>('shop.mjs');
+interface Shop {
+  readonly db: Client;
+  readonly server: Server;
+  readonly mailer: { send: (mail: { readonly to: string; readonly order: string }) => unknown };
+  readonly mailWorker: Promise<void>;
+}
+
+/** Sends a request as a customer would: again after each 503. */
+async function askShop(method: string, url: string, session = ''): Promise<Response> {
+  const signal = AbortSignal.timeout(waitTimeoutMs);
+  for (;;) {
+    const response = await fetch(url, { method, headers: { Cookie: session }, signal });
+    if (response.status !== 503) return response;
+  }
+}
+
+/** Returns the session cookie of a new customer. */
+async function signUp(address: string, name: string): Promise<string> {
+  await askShop('POST', `${address}/signup?name=${name}&email=${name}@example.org`);
+  return (
+    (await askShop('POST', `${address}/login?name=${name}`)).headers.get('set-cookie')?.split(';')[0] ?? ''
+  );
+}
+
+test('the shop signs up, sells, lists and mails each order while a node dies, and never oversells', async () => {
+  const { db, server, mailer, mailWorker } = await load<Shop>('shop.mjs');
+  const mailed = new Set<string>();
+  mailer.send = ({ to, order }) => mailed.add(`${to} ${order}`);
   const address = await addressOf(server);
-  const ask = async (method: string, path: string, session = ''): Promise<Response> =>
-    await fetch(address + path, { method, headers: { Cookie: session } });
-  const login = async (): Promise<string> =>
-    (await ask('POST', '/login?name=ada')).headers.get('set-cookie')?.split(';')[0] ?? '';
+  const ask = async (method: string, path: string, session?: string): Promise<Record<string, unknown>> =>
+    (await (await askShop(method, address + path, session)).json()) as Record<string, unknown>;
+  // The worker waits at the first replica of its stream.
+  const ring = await fetch(`${cluster.url('n1')}/debug/ring?key=order-mails`);
+  const victim = /"owners":\["(\w+)"/.exec(await ring.text())?.[1] ?? assert.fail('no replica is named');
   try {
-    assert.equal((await ask('GET', '/cart')).status, 401);
-    assert.equal((await ask('GET', '//')).status, 503, 'an address that is none');
-    const [ada, bob] = [await login(), await login()];
-    for (const session of [ada, bob]) await ask('POST', '/cart?item=apples&count=6', session);
-    await ask('POST', '/cart?item=pears&count=1', bob);
-    await cluster.kill('n1');
-    assert.deepEqual(await (await ask('GET', '/cart', ada)).json(), { apples: 6 });
-    // Ada got no answer to the first one.
-    await ask('POST', '/order?id=1', ada);
-    assert.deepEqual(await (await ask('POST', '/order?id=1', ada)).json(), { ordered: { apples: 6 } });
-    assert.deepEqual(await (await ask('POST', '/order', bob)).json(), { problem: 'sold out' });
-    assert.deepEqual(await (await ask('GET', '/cart', bob)).json(), { apples: 6, pears: 1 });
-    const stock = await db.getMany<number>(['stock/apples', 'stock/pears']);
-    assert.deepEqual(
-      stock.map(({ result }) => result?.value),
-      [4, 10],
+    assert.equal((await fetch(`${address}/cart`)).status, 401);
+    const rivals = await Promise.all(
+      ['cy', 'di', 'ed'].map((name) => ask('POST', `/signup?name=${name}&email=a@b`)),
     );
+    assert.equal(rivals.filter(({ problem }) => problem === 'the email is taken').length, 2);
+    const [ada, bob] = [await signUp(address, 'ada'), await signUp(address, 'bob')];
+    await ask('POST', '/cart?item=apples&count=6', bob);
+    await db.update('stock/apples', () => 30);
+    const ids = Array.from({ length: 25 }, (_, index) => String(index + 10));
+    for (const id of ids) {
+      await ask('POST', '/cart?item=apples&count=1', ada);
+      // Ada sends each order twice.
+      await Promise.all([ask('POST', `/order?id=${id}`, ada), id === '20' && cluster.kill(victim)]);
+      assert.deepEqual(await ask('POST', `/order?id=${id}`, ada), { ordered: { apples: 1 } });
+    }
+    assert.deepEqual(await ask('POST', '/order', bob), { problem: 'sold out' });
+    assert.deepEqual(await ask('GET', '/cart', bob), { apples: 6 });
+    assert.deepEqual(
+      [(await db.get('stock/apples'))?.value, (await db.get('orders-placed'))?.value],
+      [5, 25],
+    );
+    const history = ids.toReversed().map((id) => ({ id, items: { apples: 1 } }));
+    const { orders, cursor } = await ask('GET', '/orders', ada);
+    assert.deepEqual(orders, history.slice(0, 20));
+    assert.deepEqual(await ask('GET', `/orders?cursor=${String(cursor)}`, ada), {
+      orders: history.slice(20),
+    });
+    assert.ok(
+      await waitUntil(async () => (await db.command('XLEN', 'order-mails')) === 0, {
+        timeoutMs: waitTimeoutMs,
+      }),
+    );
+    assert.deepEqual(mailed, new Set(ids.map((id) => `ada@example.org ${id}`)));
   } finally {
     close(server);
-    await cluster.start('n1');
+    await mailWorker;
+    await cluster.start(victim);
   }
 });
 
 test('the shop makes an order once, at whichever of its requests to the store it is killed', async (context) => {
   const db = cluster.client();
   const lasting = await startShop(context, Infinity);
-  const login = await fetch(`${lasting}/login?name=ada`, { method: 'POST' });
-  const headers = { Cookie: login.headers.get('set-cookie')?.split(';')[0] ?? '' };
+  const headers = { Cookie: await signUp(lasting, 'fay') };
   const post = async (url: string): Promise<unknown> =>
     await (await fetch(url, { method: 'POST', headers })).json();
   const pears = async (): Promise<number | undefined> => (await db.get<number>('stock/pears'))?.value;
