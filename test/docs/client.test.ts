@@ -1,4 +1,4 @@
-/** The examples of docs/guides/client-library.md run as they stand there, each behind the first statements of the page. */
+/** The examples of the client library's guides run as they stand there, each behind the first statements of client-library.md. */
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,8 +11,10 @@ import { startHarness } from '../support/frontends/test-harness.ts';
 import { startRedisHarness } from '../support/redis/test-harness.ts';
 
 const root = path.join(import.meta.dirname, '../..');
-const page = readFileSync(path.join(root, 'docs/guides/client-library.md'), 'utf8');
-const examples = Array.from(page.matchAll(/```ts\n([\s\S]*?)```/g), ([, code = '']) => code);
+const pages = ['client-library', 'data-modelling']
+  .map((name) => readFileSync(path.join(root, `docs/guides/${name}.md`), 'utf8'))
+  .join('');
+const examples = Array.from(pages.matchAll(/```ts\n([\s\S]*?)```/g), ([, code = '']) => code);
 const library = pathToFileURL(path.join(root, 'src/client/client.ts')).href;
 /** They go on until somebody ends them, or start nodes, which test/e2e/test-cluster.test.ts does. */
 const notRun = /db\.watch|mini-dynamo\/testing/;
@@ -20,6 +22,8 @@ const notRun = /db\.watch|mini-dynamo\/testing/;
 test('every example of the client library runs as it stands', async (t) => {
   const siblings = [{ prefix: 'notes/', redis: 'newest' }] as const;
   const { node, frontend } = await startRedisHarness(t, { groups: ['{}'], siblings });
+  // Streams need B+trees.
+  node.treeThresholdBytes = 4_096;
   const { port } = await startHarness(t, { groups: ['{}'], node, redis: frontend.gateway });
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-examples-'));
   t.after(() => rmSync(folder, { recursive: true }));

@@ -8,7 +8,12 @@ import path from 'node:path';
 import { test } from 'node:test';
 
 const root = path.join(import.meta.dirname, '../..');
-const pages = ['README.md', 'docs/guides/client-library.md', 'docs/guides/concurrent-updates.md'];
+const pages = [
+  'README.md',
+  'docs/guides/client-library.md',
+  'docs/guides/concurrent-updates.md',
+  'docs/guides/data-modelling.md',
+];
 /** Examples that go on from the first ones of their page. */
 const beginning = "import { connect } from 'mini-dynamo';\nconst db = connect(['http://127.0.0.1:9001']);\n";
 
