@@ -56,6 +56,16 @@ test('commands, scripts and transactions on one key group are forwarded, and rea
     assert.equal(count('workers.declined'), 0);
   }));
 
+test("beside other writes, a forwarded script's own TRYAGAIN arrives unchanged", () =>
+  withPair('{q}a', async ({ client, count }) => {
+    const script = `EVAL "redis.call('INCR', KEYS[1]) return redis.error_reply('TRYAGAIN mine')" 1 {q}a`;
+    const replies = await Promise.all(
+      ['INCR {q}a', script, script, 'INCR {q}a'].map((request) => client.call(request)),
+    );
+    assert.deepEqual(replies, [1, '-TRYAGAIN mine', '-TRYAGAIN mine', 4]);
+    assert.ok(count('workers.forwarded') > 0);
+  }));
+
 test('nothing is forwarded by a replica, by a tracking client, or for keys in several records', () =>
   withPair('k', async ({ client, connect, replica, count }) => {
     assert.equal(await connect(replica).call('INCR k'), 1);

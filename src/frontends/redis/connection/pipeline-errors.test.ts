@@ -13,6 +13,7 @@ test('TRYAGAIN becomes BUSY exactly where resending the pipeline would repeat ot
   for (const [pipeline, code] of Object.entries({
     'INCR down, INCR a': 'BUSY',
     'INCR down': 'TRYAGAIN',
+    'EVAL return(redis.pcall([[incr]],KEYS[1])) 1 down, INCR a': 'BUSY',
     'SET a 1, PING, INCR down': 'BUSY',
     'GET a, INCR down, GET b, PING': 'TRYAGAIN',
     'INCR down, PUBLISH channel text': 'BUSY',

@@ -156,9 +156,10 @@ async function sendBatch(
   if (response.kind !== 'answered') return operations.map(() => toFailureReply(response));
   const { header: responseHeader, parts: responseParts } = decodeForwarded<ResponseHeader>(response.content);
   if (responseHeader.holders !== undefined) session.recordAckCount(responseHeader.holders);
-  const replies = responseParts
-    .slice(0, responseParts.length - responseHeader.changed.length)
-    .map(toEncodedReply);
+  const replies = decodeReplies(
+    responseParts.slice(0, responseParts.length - responseHeader.changed.length),
+    responseHeader.scriptErrors,
+  );
   if (replies.length === 0)
     throw new StoreError('FRAME_INVALID', 'the response of the home region contains no replies');
   const writtenKeys = responseParts.slice(replies.length).map((key, index): WrittenKey => {
@@ -200,8 +201,16 @@ function toFailureReply(response: Exclude<ForwardOutcome, { readonly kind: 'answ
     : errorReply(formatStoreError(response.code, response.message));
 }
 
+/** Wraps the replies of a response. `scriptErrors` has the indexes of the errors that scripts have produced. */
+export function decodeReplies(parts: readonly Uint8Array[], scriptErrors: readonly number[] = []): Reply[] {
+  return parts.map((part, index) => {
+    const reply = toEncodedReply(part);
+    return reply.kind === 'error' && scriptErrors.includes(index) ? { ...reply, isFromScript: true } : reply;
+  });
+}
+
 /** Wraps an encoded reply. Errors and integers are decoded, since callers inspect them. */
-export function toEncodedReply(bytes: Uint8Array): Reply {
+function toEncodedReply(bytes: Uint8Array): Reply {
   if (bytes.length === 0) return disconnectedReply;
   if (bytes[0] !== errorTypeByte && bytes[0] !== integerTypeByte) return { kind: 'encoded', value: bytes };
   const text = Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.length - 3).toString('latin1');

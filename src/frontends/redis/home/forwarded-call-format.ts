@@ -43,4 +43,6 @@ export interface ResponseHeader {
    * deleted from a key group. Such a delete leaves no version.
    */
   readonly changed: readonly string[];
+  /** The indexes of the parts that are errors of scripts. Earlier releases omit the field. */
+  readonly scriptErrors?: readonly number[];
 }

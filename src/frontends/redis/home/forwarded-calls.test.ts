@@ -270,6 +270,17 @@ test('scripts and functions that are loaded in any region are known in the home 
   assert.deepEqual(await sendAll(us, 'CLIENT SETNAME cluster-mode', `FUNCTION LOAD ${code}`), ['OK', 'lib']);
 });
 
+test("beside another write, a script's own TRYAGAIN arrives unchanged in every region", async (t) => {
+  const { us, eu } = await startRegions(t);
+  for (const region of [eu, us]) {
+    for (const verb of ['return', 'error']) {
+      const script = `EVAL "redis.call('INCR', KEYS[1]) ${verb}(redis.error_reply('TRYAGAIN mine'))" 1 n`;
+      const [, ...replies] = await sendAll(region, 'INCR a', script, script);
+      for (const reply of replies) assert.match(String(reply), /^-TRYAGAIN mine/);
+    }
+  }
+});
+
 /** Waits until the region watches a key, or no longer does. */
 function untilWaiting({ node }: RedisHarness, isWaiting = true): Promise<void> {
   const isWatched = (): boolean => [...node.watchers].some(({ name }) => /^(?:list|set)$/.test(name));

@@ -57,6 +57,7 @@ export function serveForwardedCalls(server: DatabaseContext): void {
     const responseHeader: ResponseHeader = {
       holders: session.takeMinAckCount(),
       changed: changed.map(([, dot]) => formatDot(dot)),
+      scriptErrors: findScriptErrors(results),
     };
     const keys = changed.map(([name]) => Buffer.from(name, 'latin1'));
     return encodeForwarded({ header: responseHeader, parts: [...replies, ...keys] });
@@ -107,6 +108,13 @@ function withAccess(server: DatabaseContext, access: Access): DatabaseContext {
     blockedClients: toDescriptor(new BlockedClients()),
   }) as DatabaseContext;
   return Object.defineProperty(context, 'databases', toDescriptor(new DatabaseContexts(context)));
+}
+
+/** The indexes of the errors that scripts have produced. An encoded error does not show its origin. */
+export function findScriptErrors(replies: readonly Reply[]): number[] {
+  return replies.flatMap((reply, index) =>
+    reply.kind === 'error' && reply.isFromScript === true ? [index] : [],
+  );
 }
 
 /** Encodes the replies for the client. Replies beyond the size limit of the response are replaced by an error. */

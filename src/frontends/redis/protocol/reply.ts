@@ -16,9 +16,16 @@ export type Reply =
   | { readonly kind: 'simple'; readonly text: string }
   /**
    * A one-line error, whose first word is the error code. With the `latin1` encoding, each character is sent as one byte, so that an error
-   * can quote a client's input unchanged. `isRefusal` proves that the operation has changed nothing, and never will.
+   * can quote a client's input unchanged. `isRefusal` proves that the operation has changed nothing, and never will. `isFromScript`
+   * marks an error that a script has returned or raised.
    */
-  | { readonly kind: 'error'; readonly text: string; readonly encoding?: 'latin1'; readonly isRefusal?: true }
+  | {
+      readonly kind: 'error';
+      readonly text: string;
+      readonly encoding?: 'latin1';
+      readonly isRefusal?: true;
+      readonly isFromScript?: true;
+    }
   /** An integer. Values beyond 2^53 are `bigint`. */
   | { readonly kind: 'integer'; readonly value: number | bigint }
   /** A double; a bulk string in RESP2. If `text` is set, it is sent instead of `value`, to give more digits than `%.17g` would print. */

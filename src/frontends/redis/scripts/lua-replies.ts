@@ -160,7 +160,7 @@ function truncateToInt64(value: number): Int64 {
 function tableToReply(stack: LuaStack, protocol: ProtocolVersion, meter: OperationMeter | undefined): Reply {
   stack.reserve();
   const error = readField(stack, 'err', 'string', () => stack.textAt(-1));
-  if (error !== undefined) return { kind: 'error', text: error, encoding: 'latin1' };
+  if (error !== undefined) return { kind: 'error', text: error, encoding: 'latin1', isFromScript: true };
   const status = readField(stack, 'ok', 'string', () => stack.bytesAt(-1).toString());
   if (status !== undefined) return { kind: 'simple', text: status };
   const double = readField(stack, 'double', 'number', () => stack.numberAt(-1));

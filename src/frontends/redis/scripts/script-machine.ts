@@ -293,5 +293,6 @@ function toErrorReply(stack: LuaStack, sha: string): Reply {
     kind: 'error',
     text: `${text === '' ? 'ERR unknown error' : text}${location}`,
     encoding: 'latin1',
+    isFromScript: true,
   };
 }

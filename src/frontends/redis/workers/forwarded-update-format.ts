@@ -30,4 +30,6 @@ export interface ResultsHeader {
   readonly results: readonly UpdateResult[];
   /** For each published message, whether it is for `SSUBSCRIBE`. */
   readonly sharded: readonly boolean[];
+  /** The indexes of the parts that are errors of scripts. Earlier releases omit the field. */
+  readonly scriptErrors?: readonly number[];
 }

@@ -12,7 +12,12 @@ import { clientLimits } from '../../client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import type { Call } from '../command/command.ts';
-import { decodeCalls, encodeReplies, ForwardedSessions } from '../home/serve-forwarded-calls.ts';
+import {
+  decodeCalls,
+  encodeReplies,
+  findScriptErrors,
+  ForwardedSessions,
+} from '../home/serve-forwarded-calls.ts';
 import { runMergedCalls } from '../pipeline/run-merge.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { Reply } from '../protocol/reply.ts';
@@ -68,7 +73,12 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
     reservation.account.close();
     const acknowledged = session.takeMinAckCount();
     return encodeForwarded<ResultsHeader>({
-      header: { acknowledged, results, sharded: messages.map(({ isSharded }) => isSharded) },
+      header: {
+        acknowledged,
+        results,
+        sharded: messages.map(({ isSharded }) => isSharded),
+        scriptErrors: findScriptErrors(replies),
+      },
       parts: [
         ...encodeReplies(encoder, replies, header),
         ...messages.flatMap(({ channel, content }) => [channel, content]),

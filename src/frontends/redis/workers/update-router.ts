@@ -9,13 +9,13 @@
 import { setMaxListeners } from 'node:events';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { NodeId } from '../../../core/config.ts';
-import { StoreError } from '../../../core/errors.ts';
+import { outOfRange, StoreError } from '../../../core/errors.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { WorkersApi } from '../../../replica/workers/worker-requests.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import type { Call } from '../command/command.ts';
-import { encodeOperations, toEncodedReply } from '../home/forward-calls.ts';
+import { encodeOperations, decodeReplies } from '../home/forward-calls.ts';
 import { arrayReply, errorReply, type Reply } from '../protocol/reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { writeErrorToReply } from '../engine/store-replies.ts';
@@ -217,7 +217,7 @@ class UpdateRouter {
     if (response.kind === 'unknown')
       return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${response.message}`));
     const {
-      header: { acknowledged, results, sharded },
+      header: { acknowledged, results, scriptErrors, sharded },
       parts: responseParts,
     } = decodeForwarded<ResultsHeader>(response.content);
     if (results.length !== updates.length)
@@ -225,12 +225,16 @@ class UpdateRouter {
     if (acknowledged !== undefined) session.recordAckCount(acknowledged);
     const declinedCount = results.filter((result) => result === 'declined').length;
     if (declinedCount > 0) session.server.observer.count('redis.updates_handed_back', declinedCount);
-    this.#publish(responseParts.slice(responseParts.length - 2 * sharded.length), sharded);
+    const replies = decodeReplies(
+      responseParts.slice(0, responseParts.length - 2 * sharded.length),
+      scriptErrors,
+    );
+    this.#publish(responseParts.slice(replies.length), sharded);
     let partIndex = 0;
     return results.map((result) => {
-      if (result === 'reply') return toEncodedReply(responseParts[partIndex++] ?? new Uint8Array(0));
+      if (result === 'reply') return replies[partIndex++] ?? outOfRange();
       return typeof result === 'number'
-        ? arrayReply(responseParts.slice(partIndex, (partIndex += result)).map(toEncodedReply))
+        ? arrayReply(replies.slice(partIndex, (partIndex += result)))
         : result;
     });
   }
