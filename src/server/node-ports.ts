@@ -228,6 +228,7 @@ export class NodeNetwork {
         allowedOrigins: settings.allowedOrigins,
         processStats: () =>
           readProcessStats({ meter, backupSnapshots: this.#options.backupSnapshots }, version, openPorts),
+        resourceStats: () => meter.read(),
         loopbackNames: loopbackNames(settings),
         access,
         peerClient: createPeerHttpClient(getNodes, dataDirectory),

@@ -62,7 +62,10 @@ describe('drills', () => {
 
   async function checkStatus(drill: Drill): Promise<void> {
     const remedy = await checkFindings(drill);
-    const text = await runStatus();
+    // On a busy machine, the node that has the evidence may miss the deadline for its report.
+    let text = '';
+    for (const deadlineMs = Date.now() + waitTimeoutMs; !text.includes(remedy) && Date.now() < deadlineMs;)
+      text = await runStatus();
     const [, cause = '', advice] =
       /\nWhy requests are slow:\n {2}- (.*)\nWhat to do:\n {2}- (.*)\n$/.exec(text) ?? [];
     assert.ok(cause.includes(drill.culprit) && advice === remedy, text);

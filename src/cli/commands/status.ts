@@ -76,7 +76,8 @@ async function status(options: InspectOptions & { readonly json?: boolean }): Pr
   const findings = traffic?.findings ?? [];
   // This command has probed each node itself, so its own advice on an unresponsive node is more exact.
   const causes = findings.filter(({ kind }) => kind !== 'unresponsive-node');
-  const warnings = [...rows.flatMap((row) => nodeWarnings(row, causes)), ...clusterWarnings(rows)];
+  const isCauseKnown = causes.length > 0 || rows.some(({ isHanging }) => isHanging === true);
+  const warnings = [...rows.flatMap((row) => nodeWarnings(row, { isCauseKnown })), ...clusterWarnings(rows)];
   const advice = statusAdvice(rows, (...args) => formatClusterCommand(options, ...args), Date.now(), causes);
   if (options.json === true) {
     const report: StatusReport = {
@@ -213,7 +214,7 @@ function toNodeJson(row: Row, traffic: TrafficPage | undefined) {
   };
 }
 
-function nodeWarnings(row: Row, causes: readonly Finding[]): readonly string[] {
+function nodeWarnings(row: Row, diagnosis: { readonly isCauseKnown: boolean }): readonly string[] {
   const { id, inspected } = row;
   return [
     ...probeWarnings(inspected, row.health),
@@ -222,7 +223,7 @@ function nodeWarnings(row: Row, causes: readonly Finding[]): readonly string[] {
     ...certificateWarnings(id, row.peers, Date.now()),
     ...repairWarnings(id, row.antiEntropy, row.floor),
     ...hintWarnings(id, row.hints),
-    ...requestWarnings(id, row.requests, { isCauseKnown: causes.length > 0 }),
+    ...requestWarnings(id, row.requests, diagnosis),
   ];
 }
 

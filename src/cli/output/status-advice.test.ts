@@ -53,9 +53,18 @@ test('a member that accepts connections is not told to start', () => {
   assert.match(advice, /^n3 accepts connections, but does not answer: its process is paused[^\n]*$/);
 });
 
+test('a replica that lags under load needs no repair, unless anti-entropy fails or is off', () => {
+  const replica = { id: 'n3', level: false, last_compared_ms: 5, unfinished: 0, ahead: 2, last_error: '' };
+  const advise = (changes: object): string =>
+    adviceFor(member('n1', { antiEntropy: { ...inSync, owners: [replica], ...changes } }));
+  assert.equal(advise({}), '');
+  assert.match(advise({ enabled: false }), /repair$/);
+  assert.match(advise({ owners: [{ ...replica, unfinished: 1 }] }), /repair$/);
+});
+
 test('a known cause replaces the advice on its symptoms, but not on lost data', () => {
   const causes = [{ kind: 'paused-node', node: 'n3', summary: '', remedy: 'Raise the limit.' }];
-  const owners = [{ id: 'n3', level: false, last_compared_ms: 5, unfinished: 0, ahead: 2, last_error: '' }];
+  const owners = [{ id: 'n3', level: false, last_compared_ms: 5, unfinished: 1, ahead: 2, last_error: '' }];
   const advise = (state: MemberState): string => statusAdvice([state], (word) => word, 0, causes).join(' ');
   assert.equal(
     advise(member('n1', { antiEntropy: { ...inSync, owners }, load: { queued: 4 } }, 'n3')),

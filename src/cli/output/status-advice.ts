@@ -86,7 +86,9 @@ function reachabilityAdvice(
   const isSeenByPeer = (id: string): boolean =>
     members.some(({ peers }) => peers?.peers.some((peer) => peer.id === id && peer.up) === true);
   const findMember = (id: string): MemberState | undefined => members.find((member) => member.id === id);
-  const downIds = [...members.filter(({ isUp }) => !isUp), ...brokenLinks].map(({ id }) => id);
+  const downIds = [...members.filter(({ id, isUp }) => !isUp && !pausedIds.has(id)), ...brokenLinks].map(
+    ({ id }) => id,
+  );
   return [...new Set(downIds)].map((id) => {
     const { isUp = false, isHanging = false, node = id } = findMember(id) ?? {};
     const unreachableFrom = brokenLinks.filter((entry) => entry.id === id).map(({ from }) => from);
@@ -176,10 +178,16 @@ function repairAdvice(
 ): readonly string[] {
   // Whatever slows requests also makes replicas lag. They catch up once it is gone, and a repair would only add load.
   const isLagExplained = causes.length > 0 && antiEntropy?.enabled === true;
+  // Under load, a comparison often finds a replica a few writes behind. A repair helps only if comparisons fail or do not run.
+  const needsRepair = ({
+    level: isInSync,
+    unfinished,
+    last_compared_ms,
+  }: AntiEntropyPage['owners'][number]): boolean =>
+    !isInSync && (antiEntropy?.enabled === false || unfinished > 0 || last_compared_ms === null);
   const isOutOfSync =
     antiEntropy !== undefined &&
-    (!antiEntropy.evidence.complete ||
-      (!isLagExplained && antiEntropy.owners.some(({ level: isInSync }) => !isInSync)));
+    (!antiEntropy.evidence.complete || (!isLagExplained && antiEntropy.owners.some(needsRepair)));
   const leadIn =
     antiEntropy?.enabled === false
       ? `Anti-entropy is off at ${id}, so repair the replicas`

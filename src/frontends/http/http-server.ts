@@ -36,7 +36,7 @@ import { createHeapBudgets } from './connection/heap-budget.ts';
 import { isKeyPath, parseTarget, type RequestTarget } from './kv/key-path.ts';
 import type { KeyRequestContext, FrontendLoad } from './kv/key-request-context.ts';
 import { KeyHandler } from './kv/key-handler.ts';
-import type { ProcessStats } from './monitoring/metric-table.ts';
+import type { ProcessStats, ResourceStats } from './monitoring/metric-table.ts';
 import { ReplyRecorder } from './kv/reply-recorder.ts';
 import { Router, type RouterOptions } from './router.ts';
 import type { JoinConfig } from './admin/members-routes.ts';
@@ -61,6 +61,8 @@ export interface HttpFrontendConfig {
   readonly componentCounters?: () => Readonly<Record<string, number>>;
   /** Returns process statistics for `/metrics`; none by default. */
   readonly processStats?: () => Promise<ProcessStats>;
+  /** Returns the use of CPU, memory and disk for `/debug/traffic`; none by default. */
+  readonly resourceStats?: () => Promise<ResourceStats>;
   /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   readonly loopbackNames?: readonly string[] | undefined;
   /** The origins allowed to make cross-origin requests, normalised by `parseOrigin`; none by default. */
@@ -231,6 +233,7 @@ function withDefaults(
     peerTls: undefined,
     clientTls: undefined,
     processStats: undefined,
+    resourceStats: undefined,
     backupSnapshots: undefined,
     redis: undefined,
     heap: createHeapBudgets(config.limits?.heapBytes),

@@ -36,9 +36,14 @@ export class TopKeys<Detail = undefined> {
     this.#rankBy = rankBy;
   }
 
-  add(name: string, amount: number, detail?: Detail): void {
+  /** If `amount` is a part of a larger amount that is added piece by piece, `max` is the sum of the pieces so far. */
+  add(
+    name: string,
+    amount: number,
+    { detail, max = amount }: { readonly detail?: Detail; readonly max?: number } = {},
+  ): void {
     this.#currentTotal += amount;
-    mergeTally(this.#current, { name, count: 1, sum: amount, max: amount, detail });
+    mergeTally(this.#current, { name, count: 1, sum: amount, max, detail });
     if (this.#current.size < entriesMax) return;
     const kept = this.#rank(this.#current).slice(0, keptMax);
     this.#current = new Map(kept.map((tally) => [tally.name, tally]));

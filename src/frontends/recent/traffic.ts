@@ -46,6 +46,12 @@ export class OperationCounts {
   readonly outcomes = { conflict: 0, rejected: 0, 'client-error': 0, 'store-error': 0 };
 }
 
+/** The CPU time of a script's latest time slice, and of its run so far. */
+export interface ScriptProgress {
+  readonly addedMs: number;
+  readonly runMs: number;
+}
+
 export interface ScriptDetail {
   /** The beginning of the script's text. */
   readonly source: string | undefined;
@@ -120,17 +126,18 @@ export class Traffic {
     if (isSampled) this.#scheduleSample(Math.max(1, uses.length));
   }
 
-  /** Records a long run of a script, on the member that ran it. `key` is its first key, in stored form. */
+  /** Records the progress of a long run of a script, on the member that runs it. `key` is its first key, in stored form. */
   recordScript(
     name: string,
-    cpuMs: number,
+    { addedMs, runMs }: ScriptProgress,
     { source, key }: Readonly<Record<'source' | 'key', Uint8Array | undefined>>,
   ): void {
     const text = source && String(redactSecrets(source.subarray(0, 4 * sourceLengthMax)));
-    this.scripts.add(name.slice(0, sourceLengthMax), cpuMs, {
+    const detail = {
       source: text?.trim().replaceAll(/\s+/g, ' ').slice(0, sourceLengthMax),
       key: key === undefined || key.length > limits.keyBytesMax ? undefined : Uint8Array.from(key),
-    });
+    };
+    this.scripts.add(name.slice(0, sourceLengthMax), addedMs, { detail, max: runMs });
   }
 
   /** Must be called every few seconds, with the monotonic time. */

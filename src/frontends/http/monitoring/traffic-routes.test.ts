@@ -211,10 +211,14 @@ test('a hot key is named only to users who may read it', async (context) => {
   const as = (name: string): Headers => ({ Authorization: `Bearer ${name}-token` });
   for (let count = 0; count < 20; count++) await get('/kv/secret', { ...as('ops'), 'X-Queued-Updates': '9' });
   for (const key of ['public/a', 'forbidden']) await get(`/kv/${key}`, as('alice'));
-  history.traffic.recordScript('abc', 500, {
-    source: Buffer.from('return "secret"'),
-    key: Buffer.from('secret'),
-  });
+  history.traffic.recordScript(
+    'abc',
+    { addedMs: 500, runMs: 500 },
+    {
+      source: Buffer.from('return "secret"'),
+      key: Buffer.from('secret'),
+    },
+  );
   assert.deepEqual(toPairs((await readTraffic(as('ops'))).hot_keys.busiest), ['secret 20', 'public/a 1']);
   const { findings, hot_keys: hotKeys } = await readTraffic(as('watcher'));
   assert.deepEqual(toPairs(hotKeys.busiest), ['public/a 1']);
@@ -223,6 +227,42 @@ test('a hot key is named only to users who may read it', async (context) => {
     assert.doesNotMatch(await get(path, as('watcher')), /secret/);
     assert.equal((await http.request('GET', path, { headers: as('alice') })).status, 403);
   }
+});
+
+test('a disk that hangs is named, and not the key whose requests fail', async (context) => {
+  const node = new MemoryNode();
+  context.mock.method(node, 'peers', () => []);
+  context.mock.method(node, 'health', () => ({ ok: false, code: 'DISK_SLOW', message: '' }));
+  const { history, readTraffic } = await startFrontends(context, { node });
+  for (let count = 0; count < 100; count++) history.traffic.keys.delayed.add('a', 1);
+  assert.deepEqual(
+    (await readTraffic()).findings.map(({ summary }) => summary),
+    ['The disk of n1 is slow.'],
+  );
+});
+
+test('a blocked client that disconnects is no error', async (context) => {
+  const { history, redis, readCounter } = await startFrontends(context);
+  const client = await redis.connect();
+  client.send('BLPOP jobs 0\r\n');
+  await until(() => redis.frontend.stats.commandsProcessed === 1);
+  client.close();
+  await until(() => history.traffic.operations.redis.has('blpop'));
+  assert.deepEqual(await readCounter('request_errors'), {});
+});
+
+test('an endless script is named while it runs', async (context) => {
+  const { redis, readTraffic } = await startFrontends(context);
+  let isRunning = true;
+  const reply = redis.call('EVAL', 'while true do end', '1', 'a').finally(() => (isRunning = false));
+  let findings: TrafficPage['findings'] = [];
+  while (isRunning && findings.length === 0) ({ findings } = await readTraffic());
+  await redis.call('SCRIPT', 'KILL');
+  assert.match(await reply, /killed/);
+  assert.match(
+    findings.map(({ summary }) => summary).join(),
+    /^Slow script: \w{40} \("while true do end"\) on key "a"/,
+  );
 });
 
 test('a finding is one short, printable line, whatever the key', async (context) => {

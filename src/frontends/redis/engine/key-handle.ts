@@ -12,6 +12,7 @@ import { hasPassed, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { Mutation, CurrentValue } from '../../../replica/requests/api/update-request.ts';
+import type { ScriptProgress } from '../../recent/traffic.ts';
 import { checkFieldExpirySupport } from '../../values/field-expiry.ts';
 import {
   openLargeValue,
@@ -47,8 +48,8 @@ export interface OperationContext {
   readonly outbox: Outbox;
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
   readonly isMonitored?: boolean;
-  /** Reports the CPU time of a script that needed more than one time slice. */
-  recordLongScript?(script: Script, cpuMs: number, key: Buffer | undefined): void;
+  /** Reports each time slice of a script after its first, so that even an endless script is diagnosed. */
+  recordLongScript?(script: Script, progress: ScriptProgress, key: Buffer | undefined): void;
   /** The operation's key group; absent in a single-key operation. */
   readonly group?: OperationKeyGroup | undefined;
   /** Whether this is a dry run, which only finds out whether the operation would change anything. */

@@ -22,6 +22,7 @@ import {
 } from './key-handle.ts';
 import type { DecodedValueCache } from './decoded-value-cache.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
+import type { ScriptProgress } from '../../recent/traffic.ts';
 import type { Script } from '../scripts/script-cache.ts';
 import { Outbox } from '../pubsub/outbox.ts';
 import { CommandError, crossSlotError, OperationAbortedError } from '../protocol/reply.ts';
@@ -145,10 +146,10 @@ export class OperationHandles implements OperationContext {
     return (this.#operation.seed + Math.imul(this.#seedCount++, 0x9e37_79b9)) | 0;
   }
 
-  recordLongScript({ sha, source, kind }: Script, cpuMs: number, key: Buffer | undefined): void {
+  recordLongScript({ sha, source, kind }: Script, progress: ScriptProgress, key: Buffer | undefined): void {
     const { history, database } = this.#operation.server;
     // The source of a function is generated, so it would tell an operator nothing.
-    history.traffic.recordScript(sha, cpuMs, {
+    history.traffic.recordScript(sha, progress, {
       source: kind === 'function' ? undefined : source,
       key: key && toStoredKey(database, key),
     });

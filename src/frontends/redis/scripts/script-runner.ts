@@ -66,26 +66,27 @@ export class ScriptRunner {
     const runningScript = { call, startedAtMs: operationClock.monotonicMs() };
     this.#runningScripts.add(runningScript);
     let script: LoadableScript | undefined;
-    let cpuMs = 0;
     try {
       script = this.#getLoadableScript(call.script, machine);
       if (this.#killedCalls.has(call)) throw killedError();
       const work = machine.run(call, handle, script);
       // The first time slice is not measured: most scripts need no other, and reading the CPU time is a system call.
       let step = work.next();
+      let runMs = 0;
       while (step.done !== true) {
         if (this.#killedCalls.has(call)) throw killedError();
         yield;
         const startCpuMs = operationClock.cpuMs();
         step = work.next();
-        cpuMs += operationClock.cpuMs() - startCpuMs;
+        const addedMs = operationClock.cpuMs() - startCpuMs;
+        runMs += addedMs;
+        handle.operation.recordLongScript?.(call.script, { addedMs, runMs }, call.keys[0]);
       }
       return step.value;
     } catch (error) {
       // A compile error does not abort the enclosing transaction, since the script has not changed anything.
       throw error instanceof CommandError && script !== undefined ? new OperationAbortedError(error) : error;
     } finally {
-      if (cpuMs > 0) handle.operation.recordLongScript?.(call.script, cpuMs, call.keys[0]);
       this.#runningScripts.delete(runningScript);
       this.#releaseMachine(machine);
     }
