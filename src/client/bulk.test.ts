@@ -5,15 +5,15 @@ import { connect, StoreError, type Client } from './client.ts';
 /** A client of one in-memory node, which rejects keys with the prefix `no`. */
 function startStore(): { readonly db: Client; readonly most: () => number } {
   const values = new Map<string, string>();
-  let underWay = 0;
+  let inFlight = 0;
   let most = 0;
   const db = connect('http://a', {
     timeoutMs: 0,
     environment: {
       fetch: async (url, { method, body }) => {
-        most = Math.max(most, ++underWay);
+        most = Math.max(most, ++inFlight);
         await new Promise(setImmediate);
-        underWay--;
+        inFlight--;
         const key = url.slice('http://a/kv/'.length);
         if (key.startsWith('no')) {
           return Response.json({ code: 'QUORUM_NOT_MET', outcome: 'unknown' }, { status: 503 });

@@ -27,12 +27,12 @@ interface Story extends SimHarness {
   readonly others: readonly SimNode[];
 }
 
-function play(options: SimHarnessOptions, story: (stage: Story) => Promise<void>): Promise<void> {
-  return withSimCluster({ seed: 7, ...options }, async (stage) => {
-    const { nodes, cluster } = stage;
+function withCluster(options: SimHarnessOptions, story: (harness: Story) => Promise<void>): Promise<void> {
+  return withSimCluster({ seed: 7, ...options }, async (harness) => {
+    const { nodes, cluster } = harness;
     const { replicaIds } = getPreferenceList(cluster.placement, murmurHash(key));
     await story({
-      ...stage,
+      ...harness,
       owners: replicaIds.flatMap((id) =>
         nodes.filter((node) => node.id === id),
       ) as unknown as SimHarness['nodes'],
@@ -57,14 +57,14 @@ async function held(node: SimNode | undefined): Promise<string> {
 }
 
 test('every owner gets every write, not only the first W', () =>
-  play({}, async ({ world, nodes, owners }) => {
+  withCluster({}, async ({ world, nodes, owners }) => {
     assert.equal((await put(nodes[0], 'a')).kind, 'stored');
     await world.sleep(second);
     assert.deepEqual(await Promise.all(owners.map(held)), ['a', 'a', 'a']);
   }));
 
 test('an owner that is down gets a hint although W was met, and the record when it is back', () =>
-  play({}, async ({ world, cluster, owners }) => {
+  withCluster({}, async ({ world, cluster, owners }) => {
     const [first, , last] = owners;
     kill(last);
     await world.sleep(second);
@@ -77,7 +77,7 @@ test('an owner that is down gets a hint although W was met, and the record when 
   }));
 
 test('an owner that hangs gets a hint at the deadline', () =>
-  play({}, async ({ world, owners }) => {
+  withCluster({}, async ({ world, owners }) => {
     const [first, , last] = owners;
     last.scope?.pause();
     assert.equal((await put(first, 'a')).kind, 'stored');
@@ -91,7 +91,7 @@ test('an owner that hangs gets a hint at the deadline', () =>
   }));
 
 test('writes stored on fallbacks can be read while the replicas are down', () =>
-  play({ nodes: 5 }, async ({ world, owners, others }) => {
+  withCluster({ nodes: 5 }, async ({ world, owners, others }) => {
     kill(owners[0]);
     kill(owners[1]);
     await world.sleep(second);
@@ -101,7 +101,7 @@ test('writes stored on fallbacks can be read while the replicas are down', () =>
   }));
 
 test('a fallback that holds nothing does not prove that a key is missing', () =>
-  play({ nodes: 5 }, async ({ world, owners, others }) => {
+  withCluster({ nodes: 5 }, async ({ world, owners, others }) => {
     assert.equal((await put(owners[0], 'a')).kind, 'stored');
     kill(owners[0]);
     kill(owners[1]);
@@ -112,7 +112,7 @@ test('a fallback that holds nothing does not prove that a key is missing', () =>
   }));
 
 test('a write that misses its quorum is unknown, says how many acknowledged, and may surface', () =>
-  play({}, async ({ world, cluster, owners }) => {
+  withCluster({}, async ({ world, cluster, owners }) => {
     kill(owners[1]);
     kill(owners[2]);
     await world.sleep(second);
@@ -126,7 +126,7 @@ test('a write that misses its quorum is unknown, says how many acknowledged, and
   }));
 
 test('under strict a hint does not make up for an owner', () =>
-  play({ nodes: 5, quorumMode: 'strict' }, async ({ world, owners, others }) => {
+  withCluster({ nodes: 5, quorumMode: 'strict' }, async ({ world, owners, others }) => {
     kill(owners[0]);
     kill(owners[1]);
     await world.sleep(second);
@@ -136,7 +136,7 @@ test('under strict a hint does not make up for an owner', () =>
 
 test('a request may be strict in a sloppy cluster, and sloppy in a strict one', async () => {
   for (const quorumMode of ['sloppy', 'strict'] as const) {
-    await play({ nodes: 5, quorumMode }, async ({ world, owners, others }) => {
+    await withCluster({ nodes: 5, quorumMode }, async ({ world, owners, others }) => {
       kill(owners[0]);
       kill(owners[1]);
       await world.sleep(second);
@@ -155,7 +155,7 @@ test('a request may be strict in a sloppy cluster, and sloppy in a strict one', 
 });
 
 test('a version that fewer than R hold is written back before a read shows it', () =>
-  play({}, async ({ cluster, owners }) => {
+  withCluster({}, async ({ cluster, owners }) => {
     const [first, second_, third] = owners;
     const node = apiOf(first);
     // Only the first owner has the write, as if its coordinator had died halfway.
@@ -176,7 +176,7 @@ test('a version that fewer than R hold is written back before a read shows it', 
   }));
 
 test('reads find and repair a lagging replica, even if no quorum needs it', () =>
-  play({}, async ({ world, owners }) => {
+  withCluster({}, async ({ world, owners }) => {
     const [first, second_, third] = owners;
     const fields = { key, value: bytes('new'), counter: 0, writerId: 'n1', deleted: false };
     const wallMs = first.hardware.wallMs();
@@ -188,7 +188,7 @@ test('reads find and repair a lagging replica, even if no quorum needs it', () =
   }));
 
 test('a hint stays until its owner has acknowledged the record', () =>
-  play({}, async ({ world, cluster, owners }) => {
+  withCluster({}, async ({ world, cluster, owners }) => {
     const [first, , last] = owners;
     kill(last);
     await world.sleep(second);
@@ -206,7 +206,7 @@ test('a hint stays until its owner has acknowledged the record', () =>
   }));
 
 test('a delete outlives the replica that missed it', () =>
-  play({}, async ({ world, cluster, owners }) => {
+  withCluster({}, async ({ world, cluster, owners }) => {
     await put(owners[0], 'a');
     await world.sleep(second);
     kill(owners[2]);
@@ -225,7 +225,7 @@ for (const [where, offsetMs] of [
   ['behind', -3_600_000],
 ] as const) {
   test(`a node whose clock is an hour ${where} uses the cluster time: the later write wins`, () =>
-    play({ nodes: 5, clockOffsetMs: (id) => (id === 'n3' ? offsetMs : 0) }, async ({ nodes }) => {
+    withCluster({ nodes: 5, clockOffsetMs: (id) => (id === 'n3' ? offsetMs : 0) }, async ({ nodes }) => {
       const [n1, , n3] = nodes;
       for (const [node, value] of [
         [n1, 'a'],
@@ -242,7 +242,7 @@ for (const [where, offsetMs] of [
 }
 
 test('timestamps that a lone node took from a clock an hour ahead block only that node', () =>
-  play({}, async ({ world, cluster, nodes }) => {
+  withCluster({}, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     for (const node of nodes) kill(node);
     n3.hardware.jump(3_600_000);
@@ -265,7 +265,7 @@ test('timestamps that a lone node took from a clock an hour ahead block only tha
   }));
 
 test('a node that has just started makes clients wait for its peers, and refuses requests that need them', () =>
-  play({}, async ({ world, cluster, nodes }) => {
+  withCluster({}, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     for (let restart = 0; restart < 3; restart++) {
       kill(n1);
@@ -298,7 +298,7 @@ test('a node that has just started makes clients wait for its peers, and refuses
   }));
 
 test('nodes whose disks were all full become ready once there is space, even without writes', () =>
-  play({}, async ({ world, cluster }) => {
+  withCluster({}, async ({ world, cluster }) => {
     const { nodes } = cluster;
     const canWrite = (): boolean => nodes.every((node) => apiOf(node).readiness().write);
     assert.equal((await put(nodes[0], 'a')).kind, 'stored');
@@ -314,7 +314,7 @@ test('nodes whose disks were all full become ready once there is space, even wit
   }));
 
 test('readiness reports whether a read and a write through the node would succeed', () =>
-  play({}, async ({ world, cluster, nodes }) => {
+  withCluster({}, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     const ready = (): string => {
       const { read, write } = apiOf(n1).readiness();
@@ -348,7 +348,7 @@ test('readiness reports whether a read and a write through the node would succee
   }));
 
 test('a timestamp of the year 9999 is refused and not adopted', () =>
-  play({}, async ({ owners }) => {
+  withCluster({}, async ({ owners }) => {
     const node = apiOf(owners[0]);
     const farAhead = {
       key,
@@ -365,7 +365,7 @@ test('a timestamp of the year 9999 is refused and not adopted', () =>
 
 test('a write with the context of what it replaces wins, however slow the clock of its coordinator', () =>
   // A clock with a larger offset would be outvoted.
-  play({ clockOffsetMs: (id) => (id === 'n1' ? 200 : 0) }, async ({ cluster, nodes }) => {
+  withCluster({ clockOffsetMs: (id) => (id === 'n1' ? 200 : 0) }, async ({ cluster, nodes }) => {
     const [n1, n2] = nodes;
     // This write saves the second coordinator's clock bound, so its next write gets its timestamp immediately.
     await apiOf(n2).put({ key: bytes('other'), value: bytes('x') });
@@ -381,7 +381,7 @@ test('a write with the context of what it replaces wins, however slow the clock 
   }));
 
 test('a read continues when the replica that it asked first falls silent', () =>
-  play({ nodes: 5 }, async ({ world, owners, others }) => {
+  withCluster({ nodes: 5 }, async ({ world, owners, others }) => {
     await put(owners[0], 'a');
     owners[0]?.scope?.pause();
     const startMicros = world.scheduler.nowMicros;
@@ -391,7 +391,7 @@ test('a read continues when the replica that it asked first falls silent', () =>
   }));
 
 test('a hint for a non-member is refused, and so is a record that the node does not own', () =>
-  play({ nodes: 5 }, async ({ owners, others }) => {
+  withCluster({ nodes: 5 }, async ({ owners, others }) => {
     const fields = { key, value: bytes('x'), wallMs: 1, counter: 0, writerId: 'n1', deleted: false };
     await assert.rejects(apiOf(owners[0]).local.put(fields, 'n99'), { code: 'UNKNOWN_NODE' });
     await assert.rejects(apiOf(others[0]).local.put(fields), { code: 'NOT_OWNER' });
@@ -401,7 +401,7 @@ test('a hint for a non-member is refused, and so is a record that the node does 
   }));
 
 test('quorums out of range, empty and oversized keys are refused before anything is written', () =>
-  play({}, async ({ owners }) => {
+  withCluster({}, async ({ owners }) => {
     const node = apiOf(owners[0]);
     const value = bytes('x');
     const codes: string[] = [];
@@ -427,7 +427,7 @@ test('quorums out of range, empty and oversized keys are refused before anything
   }));
 
 test('a stopped node leaves hints for the writes that its peers had not acknowledged', () =>
-  play({}, async ({ world, cluster, owners }) => {
+  withCluster({}, async ({ world, cluster, owners }) => {
     const [first, , last] = owners;
     last.scope?.pause();
     assert.equal((await put(first, 'a')).kind, 'stored');

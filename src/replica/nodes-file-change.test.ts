@@ -42,22 +42,22 @@ for (const { n, before, after } of [
   test(`no value is missing with n = ${n} after the nodes file names ${after.length} nodes instead of ${before}`, () =>
     withSimCluster(
       { nodes: before, quorum: { n, r: Math.min(n, 2), w: Math.min(n, 2) }, timing: fastFloors },
-      async (stage) => {
-        await fill(stage);
-        await restartWith(stage, after);
-        await foundOf(stage);
-        await stage.world.sleep(15 * second);
-        assert.equal(await foundOf(stage), keys.length * stage.cluster.nodes.length);
+      async (harness) => {
+        await fill(harness);
+        await restartWith(harness, after);
+        await foundOf(harness);
+        await harness.world.sleep(15 * second);
+        assert.equal(await foundOf(harness), keys.length * harness.cluster.nodes.length);
       },
     ));
 }
 
 test('a node refuses a nodes file that takes out the only owner of keys, and starts with the former one', () =>
-  withSimCluster({ quorum: { n: 1, r: 1, w: 1 } }, async (stage) => {
-    await fill(stage);
-    assert.equal(await restartWith(stage, [1, 2]), false);
-    assert.match(stage.cluster.failedStarts[0] ?? '', /no longer lists n3.*"mini-dynamo leave n3"/);
-    assert.equal(await restartWith(stage, [1, 2, 3]), true);
-    await stage.world.sleep(2 * second);
-    assert.equal(await foundOf(stage), keys.length * stage.cluster.nodes.length);
+  withSimCluster({ quorum: { n: 1, r: 1, w: 1 } }, async (harness) => {
+    await fill(harness);
+    assert.equal(await restartWith(harness, [1, 2]), false);
+    assert.match(harness.cluster.failedStarts[0] ?? '', /no longer lists n3.*"mini-dynamo leave n3"/);
+    assert.equal(await restartWith(harness, [1, 2, 3]), true);
+    await harness.world.sleep(2 * second);
+    assert.equal(await foundOf(harness), keys.length * harness.cluster.nodes.length);
   }));

@@ -46,7 +46,10 @@ interface Setup {
 }
 
 /** A node that started at 1,000, so that a request from before its restart may be in flight until 1,500. */
-function createAuthority(setup: Setup): { readonly vouching: PartitionAuthority; readonly notes: unknown[] } {
+function createAuthority(setup: Setup): {
+  readonly authority: PartitionAuthority;
+  readonly notes: unknown[];
+} {
   const {
     n = 3,
     w,
@@ -63,7 +66,7 @@ function createAuthority(setup: Setup): { readonly vouching: PartitionAuthority;
   const notes: unknown[] = [];
   let state: ClusterState = { vouched: new Set(saved) };
   let lossReason: StoreStatus['lossReason'] = cause ?? false;
-  const vouching = new PartitionAuthority({
+  const authority = new PartitionAuthority({
     config: {
       id: self,
       members: members.map((id) => ({ id, weight: 1, zone: '' })),
@@ -73,7 +76,7 @@ function createAuthority(setup: Setup): { readonly vouching: PartitionAuthority;
     placement,
     store: {
       status: () => ({ lossReason }) as StoreStatus,
-      setAuthoritative: (partition, isVouched) => notes.push({ partition, isVouched }),
+      setAuthoritative: (partition, isAuthoritative) => notes.push({ partition, isAuthoritative }),
       clearLoss: () => {
         lossReason = false;
         notes.push('the store vouches again');
@@ -94,7 +97,7 @@ function createAuthority(setup: Setup): { readonly vouching: PartitionAuthority;
     remoteReplicas,
     fetchForeignPartitions,
   });
-  return { vouching, notes };
+  return { authority, notes };
 }
 
 /** Returns true if the node vouches after these comparisons. By default other owners are down. */
@@ -103,19 +106,19 @@ async function isAuthoritativeAfter(
   comparisons: readonly (AuthorityState | undefined)[],
   isUp: (id: NodeId) => boolean = () => false,
 ): Promise<boolean> {
-  const { vouching } = createAuthority(setup);
+  const { authority } = createAuthority(setup);
   comparisons.forEach((peerAuthority, index) => {
     if (peerAuthority !== undefined)
-      vouching.recordComparison(0, { peer: node(index + 2), peerAuthority, startedAtMs: 1_500 });
+      authority.recordComparison(0, { peer: node(index + 2), peerAuthority, startedAtMs: 1_500 });
   });
-  await vouching.promoteSynced(isUp);
-  return vouching.isAuthoritative(0);
+  await authority.promoteSynced(isUp);
+  return authority.isAuthoritative(0);
 }
 
 test('a node whose disk lost nothing vouches for the partitions that it owns', () => {
-  const { vouching } = createAuthority({ w: 2 });
-  assert.deepEqual([vouching.isAuthoritative(0), vouching.isAuthoritative(1)], [true, false]);
-  assert.equal(vouching.authorityGap, undefined);
+  const { authority } = createAuthority({ w: 2 });
+  assert.deepEqual([authority.isAuthoritative(0), authority.isAuthoritative(1)], [true, false]);
+  assert.equal(authority.authorityGap, undefined);
 });
 
 test('a node that lost its disk vouches once it has compared with enough vouching replicas', async () => {
@@ -130,29 +133,29 @@ test('a node that lost its disk vouches once it has compared with enough vouchin
 });
 
 test('a removed node whose disk lost data never vouches, but a member that owns nothing does', () => {
-  const vouches = (cause: LossReason | undefined, isRemoved = true): boolean =>
-    createAuthority({ w: 2, cause, isRemoved, self: n4 }).vouching.isFullyAuthoritative;
-  assert.ok(vouches(undefined) && vouches('fresh'));
+  const isAuthoritative = (cause: LossReason | undefined, isRemoved = true): boolean =>
+    createAuthority({ w: 2, cause, isRemoved, self: n4 }).authority.isFullyAuthoritative;
+  assert.ok(isAuthoritative(undefined) && isAuthoritative('fresh'));
   for (const cause of ['lost', 'rolled-back', 'damaged'] as const) {
-    assert.equal(vouches(cause), false);
-    assert.equal(vouches(cause, false), true);
+    assert.equal(isAuthoritative(cause), false);
+    assert.equal(isAuthoritative(cause, false), true);
   }
 });
 
 test('a node vouches for all its partitions except those just gained, and notes when it has fetched them', async () => {
-  const { vouching, notes } = createAuthority({ w: 2, placement: ownedByAll(3, 2), saved: [0] });
-  vouching.start();
+  const { authority, notes } = createAuthority({ w: 2, placement: ownedByAll(3, 2), saved: [0] });
+  authority.start();
   assert.deepEqual(notes.splice(0), [
-    { partition: 0, isVouched: true },
-    { partition: 1, isVouched: false },
+    { partition: 0, isAuthoritative: true },
+    { partition: 1, isAuthoritative: false },
   ]);
-  assert.deepEqual(vouching.authorityGap, { cause: 'gained', partitions: 1 });
-  assert.deepEqual([vouching.stateOf(1), vouching.partitionsToFetch], ['no', 1]);
+  assert.deepEqual(authority.authorityGap, { cause: 'gained', partitions: 1 });
+  assert.deepEqual([authority.stateOf(1), authority.partitionsToFetch], ['no', 1]);
   for (const peer of [n2, n3])
-    vouching.recordComparison(1, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
-  await vouching.promoteSynced(() => true);
-  assert.deepEqual(notes, [{ partition: 1, isVouched: true }, { vouched: [0, 1] }]);
-  assert.deepEqual([vouching.authorityGap, vouching.partitionsToFetch], [undefined, 0]);
+    authority.recordComparison(1, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
+  await authority.promoteSynced(() => true);
+  assert.deepEqual(notes, [{ partition: 1, isAuthoritative: true }, { vouched: [0, 1] }]);
+  assert.deepEqual([authority.authorityGap, authority.partitionsToFetch], [undefined, 0]);
 });
 
 test('a replica that lost data itself counts only when all replicas have been compared', async () => {
@@ -174,11 +177,11 @@ test('W fresh owners vouch for all: a new cluster serves at once', async () => {
 });
 
 test('a cluster stays new although a fresh owner has vouched first', async () => {
-  const { vouching } = createAuthority({ w: 2, cause: 'fresh' });
+  const { authority } = createAuthority({ w: 2, cause: 'fresh' });
   for (const peerAuthority of ['fresh', 'yes'] as const)
-    vouching.recordComparison(0, { peer: n2, peerAuthority, startedAtMs: 1_500 });
-  await vouching.promoteSynced((id) => id === n2);
-  assert.equal(vouching.isAuthoritative(0), true);
+    authority.recordComparison(0, { peer: n2, peerAuthority, startedAtMs: 1_500 });
+  await authority.promoteSynced((id) => id === n2);
+  assert.equal(authority.isAuthoritative(0), true);
 });
 
 test('a node that is the only owner needs no comparison', async () => {
@@ -190,38 +193,38 @@ test('a partition that the nodes file gave to a node is complete once no member 
   for (const given of [{ saved: [] }, { cause: 'fresh' }] as const) {
     let foreign: readonly number[] | undefined;
     const up = new Set<NodeId>();
-    const { vouching } = createAuthority({
+    const { authority } = createAuthority({
       n: 1,
       w: 1,
       ...given,
       members: [n1, n2, n3],
       foreignAt: (member) => Promise.resolve(member === n3 ? foreign : []),
     });
-    const vouches = async (): Promise<boolean> => {
-      for (let look = 0; look < 2; look++) await vouching.promoteSynced((id) => up.has(id));
-      return vouching.isAuthoritative(0);
+    const isAuthoritative = async (): Promise<boolean> => {
+      for (let look = 0; look < 2; look++) await authority.promoteSynced((id) => up.has(id));
+      return authority.isAuthoritative(0);
     };
-    assert.equal(await vouches(), false, 'nobody was heard');
+    assert.equal(await isAuthoritative(), false, 'nobody was heard');
     up.add(n2).add(n3);
-    assert.equal(await vouches(), false, 'n3 did not answer');
+    assert.equal(await isAuthoritative(), false, 'n3 did not answer');
     foreign = [0];
-    assert.equal(await vouches(), false, 'n3 still has records');
+    assert.equal(await isAuthoritative(), false, 'n3 still has records');
     foreign = [1];
-    assert.equal(await vouches(), true);
+    assert.equal(await isAuthoritative(), true);
   }
 });
 
 test('where W members have each write, W - 1 of them may be down when the nodes file gives away partitions', async () => {
-  const vouches = async (...up: readonly NodeId[]): Promise<boolean> => {
+  const isAuthoritative = async (...up: readonly NodeId[]): Promise<boolean> => {
     const members = [n1, n2, n3, n4, node(5)];
-    const { vouching } = createAuthority({ w: 2, saved: [], members });
+    const { authority } = createAuthority({ w: 2, saved: [], members });
     for (const peer of [n2, n3])
-      vouching.recordComparison(0, { peer, peerAuthority: 'no', startedAtMs: 1_500 });
-    for (let look = 0; look < 2; look++) await vouching.promoteSynced((id) => up.includes(id));
-    return vouching.isAuthoritative(0);
+      authority.recordComparison(0, { peer, peerAuthority: 'no', startedAtMs: 1_500 });
+    for (let look = 0; look < 2; look++) await authority.promoteSynced((id) => up.includes(id));
+    return authority.isAuthoritative(0);
   };
-  assert.equal(await vouches(n2, n3), false);
-  assert.equal(await vouches(n2, n3, n4), true);
+  assert.equal(await isAuthoritative(n2, n3), false);
+  assert.equal(await isAuthoritative(n2, n3, n4), true);
 });
 
 test('an owner that is up is waited for', async () => {
@@ -231,29 +234,29 @@ test('an owner that is up is waited for', async () => {
 });
 
 test('a comparison that started while requests from before the restart may be in flight proves nothing', async () => {
-  const vouches = async (cause: LossReason, startedAtMs: number): Promise<boolean> => {
-    const { vouching } = createAuthority({ n: 3, w: 3, cause });
-    for (const peer of [n2, n3]) vouching.recordComparison(0, { peer, peerAuthority: 'yes', startedAtMs });
-    await vouching.promoteSynced(() => false);
-    return vouching.isAuthoritative(0);
+  const isAuthoritative = async (cause: LossReason, startedAtMs: number): Promise<boolean> => {
+    const { authority } = createAuthority({ n: 3, w: 3, cause });
+    for (const peer of [n2, n3]) authority.recordComparison(0, { peer, peerAuthority: 'yes', startedAtMs });
+    await authority.promoteSynced(() => false);
+    return authority.isAuthoritative(0);
   };
-  assert.equal(await vouches('lost', 1_499), false);
-  assert.equal(await vouches('lost', 1_500), true);
-  assert.equal(await vouches('fresh', 1_000), true);
+  assert.equal(await isAuthoritative('lost', 1_499), false);
+  assert.equal(await isAuthoritative('lost', 1_500), true);
+  assert.equal(await isAuthoritative('fresh', 1_000), true);
 });
 
 test('an owner that does not vouch is compared again until it does', async () => {
-  const { vouching, notes } = createAuthority({ n: 3, w: 2, cause: 'lost' });
-  assert.equal(vouching.needsComparison(0, n2), true);
-  vouching.recordComparison(0, { peer: n2, peerAuthority: 'no', startedAtMs: 2_000 });
-  assert.equal(vouching.needsComparison(0, n2), true);
-  vouching.recordComparison(0, { peer: n2, peerAuthority: 'yes', startedAtMs: 2_000 });
-  assert.equal(vouching.needsComparison(0, n2), false);
-  assert.deepEqual([vouching.authorityGap, vouching.stateOf(0)], [{ cause: 'lost', partitions: 1 }, 'no']);
-  vouching.recordComparison(0, { peer: n3, peerAuthority: 'yes', startedAtMs: 2_000 });
-  await vouching.promoteSynced(() => true);
-  assert.deepEqual([vouching.authorityGap, vouching.stateOf(0)], [undefined, 'yes']);
-  assert.deepEqual(notes, [{ partition: 0, isVouched: true }, 'the store vouches again']);
+  const { authority, notes } = createAuthority({ n: 3, w: 2, cause: 'lost' });
+  assert.equal(authority.needsComparison(0, n2), true);
+  authority.recordComparison(0, { peer: n2, peerAuthority: 'no', startedAtMs: 2_000 });
+  assert.equal(authority.needsComparison(0, n2), true);
+  authority.recordComparison(0, { peer: n2, peerAuthority: 'yes', startedAtMs: 2_000 });
+  assert.equal(authority.needsComparison(0, n2), false);
+  assert.deepEqual([authority.authorityGap, authority.stateOf(0)], [{ cause: 'lost', partitions: 1 }, 'no']);
+  authority.recordComparison(0, { peer: n3, peerAuthority: 'yes', startedAtMs: 2_000 });
+  await authority.promoteSynced(() => true);
+  assert.deepEqual([authority.authorityGap, authority.stateOf(0)], [undefined, 'yes']);
+  assert.deepEqual(notes, [{ partition: 0, isAuthoritative: true }, 'the store vouches again']);
 });
 
 test('a node that vouches again has found every acknowledged write, for any set of holders', async () => {
@@ -273,9 +276,9 @@ test('a node that vouches again has found every acknowledged write, for any set 
         const comparisons = Array.from({ length: n - 1 }, (_, index) =>
           compared.includes(index + 1) ? 'yes' : undefined,
         );
-        const vouches = await isAuthoritativeAfter({ n, w, cause: 'lost' }, comparisons);
+        const isAuthoritative = await isAuthoritativeAfter({ n, w, cause: 'lost' }, comparisons);
         // With W = 1 the write is gone with its only holder.
-        if (vouches && w > 1) assert.ok(holders.some((holder) => compared.includes(holder)));
+        if (isAuthoritative && w > 1) assert.ok(holders.some((holder) => compared.includes(holder)));
       },
     ),
   );
@@ -293,12 +296,12 @@ function table(isMoving: boolean): PlacementTable {
 
 test('a pending owner compares with enough former owners to find every write', async () => {
   const isDone = async (r: number, w: number, compared: number): Promise<boolean> => {
-    const { vouching } = createAuthority({ r, w, self: n4, placement: table(true), saved: [] });
+    const { authority } = createAuthority({ r, w, self: n4, placement: table(true), saved: [] });
     for (const peer of [n1, n2, n3].slice(0, compared)) {
-      vouching.recordComparison(1, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
+      authority.recordComparison(1, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
     }
-    await vouching.promoteSynced(() => false);
-    return vouching.isAuthoritative(1);
+    await authority.promoteSynced(() => false);
+    return authority.isAuthoritative(1);
   };
   assert.deepEqual([await isDone(2, 2, 1), await isDone(2, 2, 2)], [false, true]);
   assert.deepEqual(
@@ -313,14 +316,14 @@ test('after a member was removed, either of two replicas may have what the other
   const members = [n1, n2, n4].map((id) => ({ id, weight: 1, zone: '' }));
   const [replicaIds, nextReplicaIds] = [[[n1, n2]], [[n1, n2, n4]]];
   const placement = createPlacement({ epoch: 3, replicationFactor: 3, members, replicaIds, nextReplicaIds });
-  const { vouching } = createAuthority({ w: 2, self: n4, placement, saved: [] });
-  for (const [peer, vouches] of [
+  const { authority } = createAuthority({ w: 2, self: n4, placement, saved: [] });
+  for (const [peer, isAuthoritative] of [
     [n2, false],
     [n1, true],
   ] as const) {
-    vouching.recordComparison(0, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
-    await vouching.promoteSynced(() => false);
-    assert.equal(vouching.isAuthoritative(0), vouches);
+    authority.recordComparison(0, { peer, peerAuthority: 'yes', startedAtMs: 1_500 });
+    await authority.promoteSynced(() => false);
+    assert.equal(authority.isAuthoritative(0), isAuthoritative);
   }
 });
 
@@ -339,20 +342,24 @@ test('what a pending owner has fetched counts after this move, but not in the ne
 
 test('where too few owners are complete, N - W + 1 owners of each other region are compared too', async () => {
   const [e1, e2, e3] = ['e1', 'e2', 'e3'] as [NodeId, NodeId, NodeId];
-  const vouchesAfterAll = async (
+  const isAuthoritativeAfterAll = async (
     ...compared: readonly (readonly [NodeId, AuthorityState])[]
   ): Promise<boolean> => {
-    const { vouching } = createAuthority({ w: 2, cause: 'lost', beyond: () => [[e1, e2, e3]] });
+    const { authority } = createAuthority({ w: 2, cause: 'lost', beyond: () => [[e1, e2, e3]] });
     for (const [peer, peerAuthority] of compared)
-      vouching.recordComparison(0, { peer, peerAuthority, startedAtMs: 1_500 });
-    await vouching.promoteSynced(() => false);
-    return vouching.isAuthoritative(0);
+      authority.recordComparison(0, { peer, peerAuthority, startedAtMs: 1_500 });
+    await authority.promoteSynced(() => false);
+    return authority.isAuthoritative(0);
   };
-  assert.equal(await vouchesAfterAll([n2, 'yes'], [n3, 'yes']), true, 'the region has it all');
-  assert.equal(await vouchesAfterAll([n2, 'yes'], [n3, 'no']), false);
-  assert.equal(await vouchesAfterAll([n2, 'fresh'], [n3, 'fresh']), false, 'empty disks prove nothing');
-  assert.equal(await vouchesAfterAll([n2, 'yes'], [n3, 'no'], [e1, 'yes']), false);
-  assert.equal(await vouchesAfterAll([n2, 'yes'], [n3, 'no'], [e1, 'yes'], [e3, 'yes']), true);
-  const isAway = await vouchesAfterAll([n2, 'yes'], [e1, 'yes'], [e2, 'yes'], [e3, 'yes']);
+  assert.equal(await isAuthoritativeAfterAll([n2, 'yes'], [n3, 'yes']), true, 'the region has it all');
+  assert.equal(await isAuthoritativeAfterAll([n2, 'yes'], [n3, 'no']), false);
+  assert.equal(
+    await isAuthoritativeAfterAll([n2, 'fresh'], [n3, 'fresh']),
+    false,
+    'empty disks prove nothing',
+  );
+  assert.equal(await isAuthoritativeAfterAll([n2, 'yes'], [n3, 'no'], [e1, 'yes']), false);
+  assert.equal(await isAuthoritativeAfterAll([n2, 'yes'], [n3, 'no'], [e1, 'yes'], [e3, 'yes']), true);
+  const isAway = await isAuthoritativeAfterAll([n2, 'yes'], [e1, 'yes'], [e2, 'yes'], [e3, 'yes']);
   assert.equal(isAway, false, 'n3 may have the only copy of a write');
 });

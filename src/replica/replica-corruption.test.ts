@@ -18,7 +18,7 @@ const config = createConfig({ n: 2, r: 1, w: 2 });
 const older = createRecord({ key: 'k', value: 'older', wallMs: 1_500 });
 
 /** A replica that knows that its newer version of the key is corrupt. */
-async function rotten(): Promise<Replica> {
+async function createCorruptReplica(): Promise<Replica> {
   const harness = new LogStoreHarness();
   const newer: StoredRecord = createRecord({ key: 'k', value: 'newer', wallMs: 1_600 });
   await (await harness.open()).merge(newer);
@@ -32,7 +32,7 @@ async function rotten(): Promise<Replica> {
 
 for (const path of ['write', 'read', 'handoff'] as const) {
   test(`a ${path} that loses to an unreadable version is not acknowledged`, async () => {
-    const replica = await rotten();
+    const replica = await createCorruptReplica();
     const refusals = await replica.put(encodeRun([older]), {
       origin: replica.arrivals.encodeOrigin(path, n2),
     });
@@ -41,13 +41,13 @@ for (const path of ['write', 'read', 'handoff'] as const) {
 }
 
 test('a record from anti-entropy that loses to an unreadable version is no error', async () => {
-  const replica = await rotten();
+  const replica = await createCorruptReplica();
   const origin = replica.arrivals.encodeOrigin('anti-entropy', n2);
   assert.deepEqual(await replica.put(encodeRun([older]), { origin }), []);
 });
 
 test('a newer version replaces the unreadable one, and is acknowledged', async () => {
-  const replica = await rotten();
+  const replica = await createCorruptReplica();
   const newest = createRecord({ key: 'k', value: 'newest', wallMs: 1_700 });
   const origin = replica.arrivals.encodeOrigin('write', n2);
   assert.deepEqual(await replica.put(encodeRun([newest]), { origin }), []);

@@ -91,10 +91,10 @@ test('a replica that starts to vouch during a read does not vouch for the result
   const slow = withOverrides(store, {
     fingerprints: (tokens) => Promise.resolve(store.fingerprints(tokens)),
   });
-  let vouches = false;
-  const replica = createReplica(slow, { isAuthoritative: () => vouches });
+  let isAuthoritative = false;
+  const replica = createReplica(slow, { isAuthoritative: () => isAuthoritative });
   const fingerprints = replica.reads.fingerprints([1, 1]);
-  vouches = true;
+  isAuthoritative = true;
   assert.equal((await fingerprints).isAuthoritative(0), false);
   assert.equal((await replica.reads.fingerprints([1, 1])).isAuthoritative(0), true);
 });
@@ -121,19 +121,19 @@ test('in a run that was corrupted in transit only the corrupt records are refuse
 
 test('an accept is refused by a replica that has lost data, and when it arrives too late', async () => {
   const store = await openTestStore(new SimDisk().session());
-  let vouches = false;
-  const replica = createReplica(store, { isAuthoritative: () => vouches });
+  let isAuthoritative = false;
+  const replica = createReplica(store, { isAuthoritative: () => isAuthoritative });
   const codeOf = async (arrival: Omit<Arrival, 'origin'>): Promise<string | undefined> => {
     const run = encodeRun([createRecord({ key: 'a', wallMs, isConsensus: true })]);
     return (await replica.put(run, { origin: 0, ageMsMax: 1_000, ...arrival }))[0]?.code;
   };
   assert.equal(await codeOf({ path: 'write' }), 'NOT_READY');
   assert.equal(await codeOf({ path: 'read' }), 'NOT_READY');
-  vouches = true;
+  isAuthoritative = true;
   assert.equal(await codeOf({ path: 'write', waitedMs: 60_000 }), 'REQUEST_TIMEOUT');
   assert.equal(await codeOf({ path: 'write' }), undefined);
   // Repair fills the gap, and no coordinator counts the reply.
-  vouches = false;
+  isAuthoritative = false;
   assert.equal(await codeOf({ path: 'handoff' }), undefined);
 });
 
@@ -150,8 +150,8 @@ test('a pending owner promises and accepts, but returns its records only once it
     replicaIds,
     nextReplicaIds: replicaIds.map(() => self),
   });
-  let vouches = false;
-  const replica = createReplica(store, { placement, isAuthoritative: () => vouches });
+  let isAuthoritative = false;
+  const replica = createReplica(store, { placement, isAuthoritative: () => isAuthoritative });
   // It may have kept this record from an earlier time as an owner.
   await store.merge(createRecord({ key: 'a', wallMs: wallMs - 1, isConsensus: true }));
   const toldOf = async (counter: number): Promise<unknown> => {
@@ -165,7 +165,7 @@ test('a pending owner promises and accepts, but returns its records only once it
   assert.equal(await toldOf(1), undefined);
   const version = encodeRun([createRecord({ key: 'a', wallMs, counter: 1, isConsensus: true })]);
   assert.deepEqual(await replica.put(version, { origin: 0, ageMsMax: 1_000, path: 'write' }), []);
-  vouches = true;
+  isAuthoritative = true;
   assert.equal(await toldOf(2), wallMs);
 });
 

@@ -122,9 +122,12 @@ function putOf(record: StoredRecord, path: PutRequest['path'] = 'read', ageMsMax
 const stored: Reply = { kind: 'stored', count: 1, refusals: [] };
 
 /** The record in a reply to a get of one key, and whether the replica vouches for it. */
-function storedIn(reply: Reply): { readonly record: StoredRecord | undefined; readonly isVouched: boolean } {
+function storedIn(reply: Reply): {
+  readonly record: StoredRecord | undefined;
+  readonly isAuthoritative: boolean;
+} {
   assert.ok(reply.kind === 'got', reply.kind);
-  return { record: reply.records[0], isVouched: !reply.nonAuthoritativeIndexes.has(0) };
+  return { record: reply.records[0], isAuthoritative: !reply.nonAuthoritativeIndexes.has(0) };
 }
 
 function recordOf(value: string): StoredRecord {
@@ -140,10 +143,10 @@ const get: Request = { kind: 'get', timeoutMs: 1_000, keys: [{ ...keyBytes(key),
 
 test('a record is stored and read back, and its owner vouches for it', async () => {
   const { ask } = await startHandler();
-  assert.deepEqual(storedIn(await ask(get)), { record: undefined, isVouched: true });
+  assert.deepEqual(storedIn(await ask(get)), { record: undefined, isAuthoritative: true });
   assert.deepEqual(await ask(putOf(recordOf('apples'))), stored);
-  const { record, isVouched } = storedIn(await ask(get));
-  assert.ok(record !== undefined && isVouched);
+  const { record, isAuthoritative } = storedIn(await ask(get));
+  assert.ok(record !== undefined && isAuthoritative);
 });
 
 test('a large record is sent without a copy, and arrives whole', async () => {
@@ -192,7 +195,7 @@ test('a request that was delayed for less than its timeout is answered', async (
   const { ask, counters, clock } = await startHandler();
   await ask(get);
   clock.advance(5_000);
-  assert.equal(storedIn(await ask(get, initialVersion, clock.monotonicNow() - 950)).isVouched, true);
+  assert.equal(storedIn(await ask(get, initialVersion, clock.monotonicNow() - 950)).isAuthoritative, true);
   assert.equal(counters.read('requests.expired'), 0);
 });
 
@@ -220,10 +223,10 @@ test('a node whose disk has lost something still answers, but does not vouch for
   await disk.makeDirectory('quarantine');
   disk.writeNow('quarantine/evidence-lost', new Uint8Array(0));
   const { ask } = await startHandler(disk);
-  assert.deepEqual(storedIn(await ask(get)), { record: undefined, isVouched: false });
+  assert.deepEqual(storedIn(await ask(get)), { record: undefined, isAuthoritative: false });
   await ask(putOf(recordOf('apples')));
-  const { record, isVouched } = storedIn(await ask(get));
-  assert.ok(record !== undefined && !isVouched);
+  const { record, isAuthoritative } = storedIn(await ask(get));
+  assert.ok(record !== undefined && !isAuthoritative);
 });
 
 test('a frame that does not parse is counted and gets no reply', async () => {

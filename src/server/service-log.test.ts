@@ -36,53 +36,53 @@ class Harness {
 }
 
 test('the log records when quorums were lost and regained, and why', (context) => {
-  const stage = new Harness(context);
-  assert.deepEqual(stage.after(20), ['info node.ready read and write quorums are available']);
-  stage.readiness = { ...alone, read: true };
-  assert.deepEqual(stage.after(1), [
+  const harness = new Harness(context);
+  assert.deepEqual(harness.after(20), ['info node.ready read and write quorums are available']);
+  harness.readiness = { ...alone, read: true };
+  assert.deepEqual(harness.after(1), [
     'warn node.not-ready writes may fail for lack of a quorum: down: n2, n3',
   ]);
-  assert.deepEqual(stage.after(60), []);
-  stage.readiness = ready;
-  assert.deepEqual(stage.after(10), []);
+  assert.deepEqual(harness.after(60), []);
+  harness.readiness = ready;
+  assert.deepEqual(harness.after(10), []);
   const again = 'read and write quorums have been available again for 10s, after an outage of 1m 1s';
-  assert.deepEqual(stage.after(100), [`info node.ready ${again}`]);
+  assert.deepEqual(harness.after(100), [`info node.ready ${again}`]);
 });
 
 test('flapping readiness logs only two lines', (context) => {
-  const stage = new Harness(context);
-  stage.after(1);
+  const harness = new Harness(context);
+  harness.after(1);
   const lines = Array.from({ length: 100 }, (_, second) => {
-    stage.readiness = second % 2 === 0 ? alone : ready;
-    return stage.after(1);
+    harness.readiness = second % 2 === 0 ? alone : ready;
+    return harness.after(1);
   });
   assert.equal(lines.flat().length, 1);
-  assert.equal(stage.after(20).length, 1);
+  assert.equal(harness.after(20).length, 1);
 });
 
 test('a node may take a moment to find its peers, but not for ever', (context) => {
-  const stage = new Harness(context, alone);
-  assert.deepEqual(stage.after(9), []);
-  assert.deepEqual(stage.after(5), [
+  const harness = new Harness(context, alone);
+  assert.deepEqual(harness.after(9), []);
+  assert.deepEqual(harness.after(5), [
     'warn node.not-ready reads and writes may fail for lack of a quorum: down: n2, n3',
   ]);
 });
 
 test('failed requests are logged immediately, then once a minute, and so is the recovery', (context) => {
-  const stage = new Harness(context);
-  stage.after(30);
-  stage.counters = { 'gets.unavailable': 2, 'puts.acknowledged': 9 };
-  assert.deepEqual(stage.after(1), ['warn requests.failing 2 requests have failed']);
+  const harness = new Harness(context);
+  harness.after(30);
+  harness.counters = { 'gets.unavailable': 2, 'puts.acknowledged': 9 };
+  assert.deepEqual(harness.after(1), ['warn requests.failing 2 requests have failed']);
   const lines: string[] = [];
   for (let second = 1; second <= 120; second++) {
-    stage.counters = { 'gets.unavailable': 2 + second, 'admission.refused.late': second * 1_000 };
-    lines.push(...stage.after(1));
+    harness.counters = { 'gets.unavailable': 2 + second, 'admission.refused.late': second * 1_000 };
+    lines.push(...harness.after(1));
   }
   assert.deepEqual(lines, [
     'warn requests.failing 60060 requests have failed in the last 1m 0s',
     'warn requests.failing 60060 requests have failed in the last 1m 0s',
   ]);
-  assert.deepEqual(stage.after(300), ['info requests.answered no request has failed for 1m 0s']);
-  stage.counters = { 'puts.unknown': 1 };
-  assert.deepEqual(stage.after(1), ['warn requests.failing 1 request has failed']);
+  assert.deepEqual(harness.after(300), ['info requests.answered no request has failed for 1m 0s']);
+  harness.counters = { 'puts.unknown': 1 };
+  assert.deepEqual(harness.after(1), ['warn requests.failing 1 request has failed']);
 });

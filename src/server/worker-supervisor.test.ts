@@ -81,113 +81,113 @@ class Harness {
 
   /** Starts two workers and lets them serve. */
   static async serving(): Promise<Harness> {
-    const stage = new Harness(2);
-    const started = stage.supervisor.start();
-    for (const process of stage.launched) process.serve();
+    const harness = new Harness(2);
+    const started = harness.supervisor.start();
+    for (const process of harness.launched) process.serve();
     assert.deepEqual(await started, { kind: 'serving' });
-    return stage;
+    return harness;
   }
 }
 
 test('the start is complete once every worker serves', async () => {
-  const stage = new Harness(3);
+  const harness = new Harness(3);
   let outcome: unknown;
-  void stage.supervisor.start().then((started) => (outcome = started));
-  stage.process(0).serve();
-  stage.process(2).serve();
+  void harness.supervisor.start().then((started) => (outcome = started));
+  harness.process(0).serve();
+  harness.process(2).serve();
   await turn();
   assert.equal(outcome, undefined);
-  stage.process(1).serve();
+  harness.process(1).serve();
   await turn();
   assert.deepEqual(outcome, { kind: 'serving' });
-  assert.deepEqual(stage.supervisor.pids, [100, 101, 102]);
+  assert.deepEqual(harness.supervisor.pids, [100, 101, 102]);
 });
 
 test('a worker that exits before it serves stops the other workers too', async () => {
-  const stage = new Harness(3);
-  const started = stage.supervisor.start();
-  stage.process(0).serve();
-  stage.process(1).end({ code: 2, signal: null });
-  assert.deepEqual(stage.process(0).asked, ['stop']);
-  assert.deepEqual(stage.process(2).asked, ['stop']);
-  stage.process(0).end(clean);
-  stage.process(2).end(clean);
+  const harness = new Harness(3);
+  const started = harness.supervisor.start();
+  harness.process(0).serve();
+  harness.process(1).end({ code: 2, signal: null });
+  assert.deepEqual(harness.process(0).asked, ['stop']);
+  assert.deepEqual(harness.process(2).asked, ['stop']);
+  harness.process(0).end(clean);
+  harness.process(2).end(clean);
   assert.deepEqual(await started, { kind: 'failed', workerNumber: 2, exit: { code: 2, signal: null } });
-  stage.clock.advance(60_000);
-  assert.equal(stage.launched.length, 3, 'nothing was started again');
+  harness.clock.advance(60_000);
+  assert.equal(harness.launched.length, 3, 'nothing was started again');
 });
 
 test('a worker that exits with any code is restarted, and the exit is logged as an error', async () => {
-  const stage = await Harness.serving();
-  stage.process(1).end(killed);
-  assert.deepEqual(stage.supervisor.pids, [100]);
-  stage.clock.advance(programLimits.workerRestartMsMin);
-  assert.equal(stage.process(2).worker, 2);
-  stage.process(2).serve();
-  stage.process(2).end(clean);
-  stage.clock.advance(2 * programLimits.workerRestartMsMin);
-  assert.equal(stage.process(3).worker, 2);
-  assert.deepEqual(stage.errors, [
+  const harness = await Harness.serving();
+  harness.process(1).end(killed);
+  assert.deepEqual(harness.supervisor.pids, [100]);
+  harness.clock.advance(programLimits.workerRestartMsMin);
+  assert.equal(harness.process(2).worker, 2);
+  harness.process(2).serve();
+  harness.process(2).end(clean);
+  harness.clock.advance(2 * programLimits.workerRestartMsMin);
+  assert.equal(harness.process(3).worker, 2);
+  assert.deepEqual(harness.errors, [
     'worker 2 was killed by SIGKILL; restarting it in 100 ms',
     'worker 2 exited with code 0; restarting it in 200 ms',
   ]);
-  assert.deepEqual(stage.process(0).asked, [], 'the other one is left alone');
+  assert.deepEqual(harness.process(0).asked, [], 'the other one is left alone');
 });
 
 test('a worker that has left the cluster stays down, and the node exits with its last worker', async () => {
-  const stage = await Harness.serving();
+  const harness = await Harness.serving();
   const gone = { code: 3, signal: null };
-  stage.process(0).end(gone);
-  stage.clock.advance(60_000);
-  assert.deepEqual([stage.launched.length, stage.process(1).asked], [2, []]);
-  stage.process(1).end(gone);
-  assert.deepEqual(await stage.supervisor.exited, [gone, gone]);
+  harness.process(0).end(gone);
+  harness.clock.advance(60_000);
+  assert.deepEqual([harness.launched.length, harness.process(1).asked], [2, []]);
+  harness.process(1).end(gone);
+  assert.deepEqual(await harness.supervisor.exited, [gone, gone]);
 });
 
 test('the backoff grows up to a limit while a worker keeps crashing, and a long run resets it', async () => {
-  const stage = await Harness.serving();
-  stage.process(0).end(killed);
+  const harness = await Harness.serving();
+  harness.process(0).end(killed);
   let pauseMs: number = programLimits.workerRestartMsMin;
   for (let start = 2; start < 20; start++) {
-    stage.clock.advance(pauseMs - 1);
-    assert.equal(stage.launched.length, start, `too early after ${start}`);
-    stage.clock.advance(1);
-    stage.process(start).end({ code: 1, signal: null });
+    harness.clock.advance(pauseMs - 1);
+    assert.equal(harness.launched.length, start, `too early after ${start}`);
+    harness.clock.advance(1);
+    harness.process(start).end({ code: 1, signal: null });
     pauseMs = Math.min(2 * pauseMs, programLimits.workerRestartMsMax);
   }
   assert.equal(pauseMs, programLimits.workerRestartMsMax);
-  stage.clock.advance(pauseMs);
-  stage.process(20).serve();
-  stage.clock.advance(programLimits.workerStableMs);
-  stage.process(20).end(killed);
-  stage.clock.advance(programLimits.workerRestartMsMin);
-  assert.equal(stage.launched.length, 22);
+  harness.clock.advance(pauseMs);
+  harness.process(20).serve();
+  harness.clock.advance(programLimits.workerStableMs);
+  harness.process(20).end(killed);
+  harness.clock.advance(programLimits.workerRestartMsMin);
+  assert.equal(harness.launched.length, 22);
 });
 
 test('stop asks all workers, restarts none, and resolves when all have exited', async () => {
-  const stage = await Harness.serving();
-  stage.process(1).end(killed);
+  const harness = await Harness.serving();
+  harness.process(1).end(killed);
   let ends: readonly WorkerExit[] | undefined;
-  void stage.supervisor.stop().then((all) => (ends = all));
-  stage.clock.advance(60_000);
-  assert.equal(stage.launched.length, 2, 'the one that waited to be started again is not');
-  assert.deepEqual(stage.process(0).asked, ['stop']);
+  void harness.supervisor.stop().then((all) => (ends = all));
+  harness.clock.advance(60_000);
+  assert.equal(harness.launched.length, 2, 'the one that waited to be started again is not');
+  assert.deepEqual(harness.process(0).asked, ['stop']);
   await turn();
   assert.equal(ends, undefined);
-  stage.supervisor.kill();
-  assert.deepEqual(stage.process(0).asked, ['stop', 'kill']);
-  stage.process(0).end(clean);
+  harness.supervisor.kill();
+  assert.deepEqual(harness.process(0).asked, ['stop', 'kill']);
+  harness.process(0).end(clean);
   await turn();
   assert.deepEqual(ends, [clean, killed]);
 });
 
 test('a stop before all workers serve aborts the start', async () => {
-  const stage = new Harness(2);
-  const started = stage.supervisor.start();
-  stage.process(0).serve();
-  const stopped = stage.supervisor.stop();
-  stage.process(0).end(clean);
-  stage.process(1).end(clean);
+  const harness = new Harness(2);
+  const started = harness.supervisor.start();
+  harness.process(0).serve();
+  const stopped = harness.supervisor.stop();
+  harness.process(0).end(clean);
+  harness.process(1).end(clean);
   assert.deepEqual(await started, { kind: 'stopped' });
   assert.deepEqual(await stopped, [clean, clean]);
 });

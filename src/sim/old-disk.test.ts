@@ -54,7 +54,7 @@ class Fixture {
 
 /** Plays on three nodes, N = 3, R = W = 2, that are up. */
 function withFixture(
-  play: (stage: Fixture) => Promise<void>,
+  body: (harness: Fixture) => Promise<void>,
   {
     seed = 5,
     durability = { mode: 'always' },
@@ -84,9 +84,9 @@ function withFixture(
             preallocatedBytes: 0,
           }),
       });
-      const stage = new Fixture(world, cluster);
-      await stage.start(...cluster.nodes);
-      await play(stage);
+      const harness = new Fixture(world, cluster);
+      await harness.start(...cluster.nodes);
+      await body(harness);
     });
   });
 }
@@ -107,37 +107,37 @@ const lossReasonOf = (node: SimNode): unknown => node.store?.status().lossReason
 
 describe('a node that comes back with an old disk', () => {
   test('is noticed at its first contact, serves as a new actor, and does not vouch', () =>
-    withFixture(async (stage) => {
-      const { n2, n3 } = stage;
+    withFixture(async (harness) => {
+      const { n2, n3 } = harness;
       crash(n3);
       const snapshot = n3.snapshotDisk();
-      await stage.start(n3);
-      const before = await stage.put(n3, 'a', 'one');
+      await harness.start(n3);
+      const before = await harness.put(n3, 'a', 'one');
       crash(n2, n3);
       n3.rollBackDisk(snapshot);
-      await stage.start(n3);
+      await harness.start(n3);
       assert.equal(n3.api?.incarnation, 3);
       assert.equal(lossReasonOf(n3), 'rolled-back');
-      assert.equal(stage.world.coverage.read('log node.rolled-back'), 1);
-      await stage.start(n2);
-      const after = await stage.put(n3, 'b', 'two');
+      assert.equal(harness.world.coverage.read('log node.rolled-back'), 1);
+      await harness.start(n2);
+      const after = await harness.put(n3, 'b', 'two');
       assert.notEqual(after.actor, before.actor);
     }));
 
   test('mints no dot twice although its clock was rolled back with the disk', () =>
-    withFixture(async (stage) => {
-      const { world, n3 } = stage;
+    withFixture(async (harness) => {
+      const { world, n3 } = harness;
       crash(n3);
       const snapshot = n3.snapshotDisk();
-      await stage.start(n3);
+      await harness.start(n3);
       const startedMicros = world.scheduler.nowMicros;
       const dots: Dot[] = [];
-      for (let index = 0; index < 40; index++) dots.push(await stage.put(n3, `key ${index}`, 'before'));
+      for (let index = 0; index < 40; index++) dots.push(await harness.put(n3, `key ${index}`, 'before'));
       crash(n3);
       n3.rollBackDisk(snapshot);
       n3.hardware.jump(-Math.ceil((world.scheduler.nowMicros - startedMicros) / 1_000) - 2_000);
-      await stage.start(n3);
-      for (let index = 0; index < 40; index++) dots.push(await stage.put(n3, `key ${index}`, 'after', 1));
+      await harness.start(n3);
+      for (let index = 0; index < 40; index++) dots.push(await harness.put(n3, `key ${index}`, 'after', 1));
       const names = dots.map(({ wallMs, counter, actor }) => `${wallMs}.${counter} ${actor}`);
       assert.equal(new Set(names).size, names.length);
       const actors = new Set(dots.map(({ actor }) => actor));
@@ -145,32 +145,32 @@ describe('a node that comes back with an old disk', () => {
     }));
 
   test('is noticed also by peers that lost power after they had seen its later incarnation', () =>
-    withFixture(async (stage) => {
-      const { n1, n2, n3 } = stage;
+    withFixture(async (harness) => {
+      const { n1, n2, n3 } = harness;
       crash(n3);
       const snapshot = n3.snapshotDisk();
-      await stage.start(n3);
-      stage.cluster.cutPower('lose');
+      await harness.start(n3);
+      harness.cluster.cutPower('lose');
       n3.rollBackDisk(snapshot);
-      await stage.start(n1, n2, n3);
+      await harness.start(n1, n2, n3);
       assert.equal(n3.api?.incarnation, 3);
       assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.notEqual(lossReasonOf(n1), 'rolled-back');
     }));
 
   test('is noticed however often it loses power while it finds out', () =>
-    withFixture(async (stage) => {
-      const { world, n3 } = stage;
+    withFixture(async (harness) => {
+      const { world, n3 } = harness;
       crash(n3);
       const snapshot = n3.snapshotDisk();
-      await stage.start(n3);
+      await harness.start(n3);
       for (let operations = 5; operations <= 60; operations += 5) {
         n3.rollBackDisk(snapshot);
         n3.armCrash(operations, { kind: 'powerLost', unsynced: 'tear' });
-        stage.cluster.start(n3);
+        harness.cluster.start(n3);
         await world.sleep(3 * second);
         n3.disarmCrash();
-        await stage.start(n3);
+        await harness.start(n3);
         assert.equal(lossReasonOf(n3), 'rolled-back', `after ${operations} operations`);
       }
       assert.ok((world.coverage.read('crash.in-midst-of-code') ?? 0) >= 5);
@@ -179,81 +179,81 @@ describe('a node that comes back with an old disk', () => {
 
 describe('a copy of the disk from the most recent incarnation', () => {
   test('is noticed by its log, which is shorter than its peers know it was', () =>
-    withFixture(async (stage) => {
-      const { world, n3 } = stage;
-      const before = await stage.put(n3, 'a', 'one');
+    withFixture(async (harness) => {
+      const { world, n3 } = harness;
+      const before = await harness.put(n3, 'a', 'one');
       const snapshot = n3.snapshotDisk();
-      await stage.put(n3, 'b', 'two');
+      await harness.put(n3, 'b', 'two');
       await world.sleep(2 * heartbeatMicros);
       n3.rollBackDisk(snapshot);
-      await stage.start(n3);
+      await harness.start(n3);
       assert.equal(n3.api?.incarnation, 3, 'after the 2 that it came with');
       assert.equal(lossReasonOf(n3), 'rolled-back');
-      assert.notEqual((await stage.put(n3, 'c', 'three')).actor, before.actor);
+      assert.notEqual((await harness.put(n3, 'c', 'three')).actor, before.actor);
     }));
 
   test('is noticed also by peers that lost power after they learned the length of its log', () =>
-    withFixture(async (stage) => {
-      const { world, n1, n2, n3 } = stage;
+    withFixture(async (harness) => {
+      const { world, n1, n2, n3 } = harness;
       const snapshot = n3.snapshotDisk();
-      await stage.put(n3, 'a', 'one');
+      await harness.put(n3, 'a', 'one');
       await world.sleep(storageLimits.knownPeersSaveIntervalMs * 1_000 + 2 * heartbeatMicros);
-      stage.cluster.cutPower('lose');
+      harness.cluster.cutPower('lose');
       n3.rollBackDisk(snapshot);
-      await stage.start(n1, n2, n3);
+      await harness.start(n1, n2, n3);
       assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.equal(world.coverage.read('log node.rolled-back'), 1, 'n1 and n2 have all that they had');
     }));
 
   test('is noticed after any number of starts without its peers', () =>
-    withFixture(async (stage) => {
-      const { world, n1, n2, n3 } = stage;
+    withFixture(async (harness) => {
+      const { world, n1, n2, n3 } = harness;
       const snapshot = n3.snapshotDisk();
-      await stage.put(n3, 'a', 'one');
+      await harness.put(n3, 'a', 'one');
       await world.sleep(storageLimits.knownPeersSaveIntervalMs * 1_000 + 2 * heartbeatMicros);
       n3.rollBackDisk(snapshot);
       crash(n1, n2);
       for (let round = 0; round < 4; round++) {
-        await stage.start(n3);
+        await harness.start(n3);
         assert.notEqual(lossReasonOf(n3), 'rolled-back');
         crash(n3);
       }
-      await stage.start(n1, n2, n3);
+      await harness.start(n1, n2, n3);
       assert.equal(lossReasonOf(n3), 'rolled-back');
     }));
 
   test('is an ordinary restart when nothing was written since', () =>
-    withFixture(async (stage) => {
-      const { world, n3 } = stage;
-      await stage.put(n3, 'a', 'one');
+    withFixture(async (harness) => {
+      const { world, n3 } = harness;
+      await harness.put(n3, 'a', 'one');
       await world.sleep(4 * heartbeatMicros);
       n3.rollBackDisk(n3.snapshotDisk());
-      await stage.start(n3);
+      await harness.start(n3);
       assert.equal(n3.api?.incarnation, 2);
       assert.equal(world.coverage.read('log node.rolled-back'), 0);
     }));
 
   test('counts against the node only once: its peers forget the position of the former log', () =>
-    withFixture(async (stage) => {
-      const { world, n3 } = stage;
+    withFixture(async (harness) => {
+      const { world, n3 } = harness;
       const snapshot = n3.snapshotDisk();
-      for (let index = 0; index < 30; index++) await stage.put(n3, `key ${index}`, 'one');
+      for (let index = 0; index < 30; index++) await harness.put(n3, `key ${index}`, 'one');
       await world.sleep(2 * heartbeatMicros);
       n3.rollBackDisk(snapshot);
-      await stage.start(n3);
+      await harness.start(n3);
       assert.equal(world.coverage.read('log node.rolled-back'), 1);
       for (let round = 0; round < 5; round++) {
         crash(n3);
-        await stage.start(n3);
+        await harness.start(n3);
       }
       assert.equal(n3.api?.incarnation, 8);
       assert.equal(world.coverage.read('log node.rolled-back'), 1);
       // The disk may be rolled back again, to an older or a newer copy, and that is noticed too.
-      const [again] = [n3.snapshotDisk(), await stage.put(n3, 'b', 'two')];
+      const [again] = [n3.snapshotDisk(), await harness.put(n3, 'b', 'two')];
       await world.sleep(2 * heartbeatMicros);
       for (const [index, copy] of [again, snapshot, again].entries()) {
         n3.rollBackDisk(copy);
-        await stage.start(n3);
+        await harness.start(n3);
         assert.equal(world.coverage.read('log node.rolled-back'), 2 + index);
       }
     }));
@@ -261,8 +261,8 @@ describe('a copy of the disk from the most recent incarnation', () => {
 
 describe('the position that a log had reached', () => {
   test('is never beyond what survives a crash under durability always', () =>
-    withFixture(async (stage) => {
-      const { world, cluster, n3 } = stage;
+    withFixture(async (harness) => {
+      const { world, cluster, n3 } = harness;
       const random = world.random.fork('crashes');
       let isOver = false;
       const write = async (): Promise<void> => {
@@ -281,7 +281,7 @@ describe('the position that a log had reached', () => {
         n3.armCrash(1 + random.below(30), { kind, unsynced: 'tear' });
         await world.sleep(second);
         n3.disarmCrash();
-        await stage.start(n3);
+        await harness.start(n3);
       }
       isOver = true;
       await writing;
@@ -292,17 +292,17 @@ describe('the position that a log had reached', () => {
   for (const durability of [{ mode: 'never' }, { mode: 'interval', intervalMs: 3_600_000 }] as const) {
     test(`is detected as lost after a power loss under ${durability.mode}, but not after a process crash`, () =>
       withFixture(
-        async (stage) => {
-          const { world, n3 } = stage;
-          await stage.put(n3, 'a', 'one');
+        async (harness) => {
+          const { world, n3 } = harness;
+          await harness.put(n3, 'a', 'one');
           await world.sleep(2 * heartbeatMicros);
           n3.crash({ kind: 'killed', unsynced: 'lose' });
-          await stage.start(n3);
+          await harness.start(n3);
           assert.equal(world.coverage.read('log node.rolled-back'), 0);
-          await stage.put(n3, 'b', 'two');
+          await harness.put(n3, 'b', 'two');
           await world.sleep(2 * heartbeatMicros);
           crash(n3);
-          await stage.start(n3);
+          await harness.start(n3);
           assert.equal(world.coverage.read('log node.rolled-back'), 1);
           assert.equal(lossReasonOf(n3), 'rolled-back');
         },
@@ -311,25 +311,25 @@ describe('the position that a log had reached', () => {
   }
 
   test('is detected as lost when the durable end of the log is corrupt, which locally looks like a torn write', () =>
-    withFixture(async (stage) => {
-      const { world, n3 } = stage;
-      for (const key of ['a', 'b', 'c']) await stage.put(n3, key, 'one');
+    withFixture(async (harness) => {
+      const { world, n3 } = harness;
+      for (const key of ['a', 'b', 'c']) await harness.put(n3, key, 'one');
       await world.sleep(2 * heartbeatMicros);
       crash(n3);
       corrupt(n3, 'end');
-      await stage.start(n3);
+      await harness.start(n3);
       assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.equal(world.coverage.read('log node.rolled-back'), 1);
     }));
 
   test('is not lost when corruption in the middle of the log is quarantined, which the node detects itself', () =>
-    withFixture(async (stage) => {
-      const { world, n3 } = stage;
-      for (const key of ['a', 'b', 'c']) await stage.put(n3, key, 'one');
+    withFixture(async (harness) => {
+      const { world, n3 } = harness;
+      for (const key of ['a', 'b', 'c']) await harness.put(n3, key, 'one');
       await world.sleep(2 * heartbeatMicros);
       crash(n3);
       corrupt(n3, 'midst');
-      await stage.start(n3);
+      await harness.start(n3);
       assert.equal(lossReasonOf(n3), 'damaged');
       assert.equal(world.coverage.read('log node.rolled-back'), 0);
     }));
@@ -337,58 +337,58 @@ describe('the position that a log had reached', () => {
 
 describe('a node that comes back with an empty disk', () => {
   test('is noticed, although a first start looks the same', () =>
-    withFixture(async (stage) => {
-      const { n3 } = stage;
-      const before = await stage.put(n3, 'a', 'one');
+    withFixture(async (harness) => {
+      const { n3 } = harness;
+      const before = await harness.put(n3, 'a', 'one');
       crash(n3);
       n3.replaceDisk();
-      await stage.start(n3);
+      await harness.start(n3);
       assert.equal(n3.api?.incarnation, 2);
       assert.equal(lossReasonOf(n3), 'lost');
-      assert.notEqual((await stage.put(n3, 'a', 'two')).actor, before.actor);
+      assert.notEqual((await harness.put(n3, 'a', 'two')).actor, before.actor);
     }));
 
   test('is admitted, one after the other, by peers that know different incarnations of it', () =>
-    withFixture(async (stage) => {
-      const { n1, n2, n3 } = stage;
+    withFixture(async (harness) => {
+      const { n1, n2, n3 } = harness;
       crash(n2);
       for (let start = 0; start < 4; start++) {
         crash(n3);
-        await stage.start(n3);
+        await harness.start(n3);
       }
       crash(n1, n3);
       n3.replaceDisk();
-      await stage.start(n2, n3);
+      await harness.start(n2, n3);
       assert.equal(n3.api?.incarnation, 2, 'after the life that n2 met');
-      await stage.start(n1);
+      await harness.start(n1);
       assert.equal(n3.api?.incarnation, 6, 'after the life that n1 met');
-      assert.equal(stage.world.coverage.read('log node.rolled-back'), 2);
+      assert.equal(harness.world.coverage.read('log node.rolled-back'), 2);
       assert.ok(n3.isServing);
     }));
 });
 
 test('empty disks of new nodes and ordinary restarts do not count as rolled back', () =>
-  withFixture(async (stage) => {
+  withFixture(async (harness) => {
     for (let round = 0; round < 3; round++) {
-      stage.cluster.cutPower('lose');
-      await stage.start(...stage.cluster.nodes);
+      harness.cluster.cutPower('lose');
+      await harness.start(...harness.cluster.nodes);
     }
     assert.deepEqual(
-      stage.cluster.nodes.map((node) => node.api?.incarnation),
+      harness.cluster.nodes.map((node) => node.api?.incarnation),
       [4, 4, 4],
     );
-    assert.equal(stage.world.coverage.read('log node.rolled-back'), 0);
+    assert.equal(harness.world.coverage.read('log node.rolled-back'), 0);
   }));
 
 test('a restarted peer is admitted even while its previous process still seems connected', () =>
-  withFixture(async (stage) => {
-    const { world, n3 } = stage;
+  withFixture(async (harness) => {
+    const { world, n3 } = harness;
     crash(n3);
     const snapshot = n3.snapshotDisk();
-    await stage.start(n3);
+    await harness.start(n3);
     // No peer learns that the machine is down. It is back, with an old disk, before its silence is noticed.
     n3.rollBackDisk(snapshot);
-    stage.cluster.start(n3);
+    harness.cluster.start(n3);
     await world.sleep((2 * limits.peerSilenceMsMax + 2_000) * 1_000);
     assert.equal(n3.isServing, true);
     assert.equal(n3.api?.incarnation, 3);
@@ -401,14 +401,14 @@ describe('an old disk never makes an acknowledged write read as missing', () => 
   }
 });
 
-async function runOldDisk(stage: Fixture): Promise<void> {
-  const { n3 } = stage;
-  const random = stage.world.random.fork('story');
+async function runOldDisk(harness: Fixture): Promise<void> {
+  const { n3 } = harness;
+  const random = harness.world.random.fork('story');
   const acknowledged = new Map<string, string>();
   const write = async (count: number): Promise<void> => {
     for (let index = 0; index < count; index++) {
       const [key, value] = [`key ${random.below(8)}`, `value ${random.below(1_000_000)}`];
-      const outcome = await stage.cluster.nodes[random.below(3)]?.api?.put({
+      const outcome = await harness.cluster.nodes[random.below(3)]?.api?.put({
         key: encode(key),
         value: encode(value),
       });
@@ -427,24 +427,24 @@ async function runOldDisk(stage: Fixture): Promise<void> {
   crash(n3);
   const kind = random.pick(['of an earlier life', 'of its last life', 'empty'] as const);
   let snapshot = kind === 'of an earlier life' ? n3.snapshotDisk() : undefined;
-  await stage.start(n3);
+  await harness.start(n3);
   if (kind === 'of its last life') snapshot = n3.snapshotDisk();
   // Writes that the absent node misses are held only by n3 and the third node.
-  const [absent, present] = random.below(2) === 0 ? [stage.n1, stage.n2] : [stage.n2, stage.n1];
+  const [absent, present] = random.below(2) === 0 ? [harness.n1, harness.n2] : [harness.n2, harness.n1];
   crash(absent);
   await write(20);
-  await stage.world.sleep(2 * heartbeatMicros);
+  await harness.world.sleep(2 * heartbeatMicros);
   if (snapshot === undefined) n3.replaceDisk();
   else n3.rollBackDisk(snapshot);
-  stage.cluster.start(n3);
-  const hasMet = (): boolean => stage.world.coverage.read('log node.rolled-back') > 0 && n3.isServing;
-  assert.ok(await stage.cluster.waitUntil(hasMet, 10 * second));
+  harness.cluster.start(n3);
+  const hasMet = (): boolean => harness.world.coverage.read('log node.rolled-back') > 0 && n3.isServing;
+  assert.ok(await harness.cluster.waitUntil(hasMet, 10 * second));
   // Two nodes that vouch for nothing must not conclude anything.
   crash(present);
-  await stage.start(absent, n3);
+  await harness.start(absent, n3);
   await read(absent, true);
   await read(n3, true);
-  await stage.start(present);
+  await harness.start(present);
   await read(n3, false);
 }
 

@@ -16,11 +16,14 @@ const names = Array.from({ length: 200 }, (_, index) => `key-${index}`);
 interface Fixture {
   readonly world: World;
   readonly healthy: SimNode;
-  readonly rotten: SimNode;
+  readonly victim: SimNode;
 }
 
 /** Plays on three nodes with small segments and 200 keys. Only anti-entropy brings replicas in sync. */
-function withFixture(settings: Partial<NodeConfig>, story: (stage: Fixture) => Promise<void>): Promise<void> {
+function withFixture(
+  settings: Partial<NodeConfig>,
+  story: (harness: Fixture) => Promise<void>,
+): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const cluster = createDefaultCluster(world, {
       config: { partitions: 8, valueBytesMax: 4_096, hintedHandoff: false, scrubMs: 0, ...settings },
@@ -28,14 +31,14 @@ function withFixture(settings: Partial<NodeConfig>, story: (stage: Fixture) => P
     });
     assert.equal(await cluster.startAll(10 * second), true);
     await world.sleep(3 * second);
-    const [healthy, , rotten] = cluster.nodes;
+    const [healthy, , victim] = cluster.nodes;
     const api = healthy?.api;
-    assert.ok(healthy !== undefined && api !== undefined && rotten !== undefined);
+    assert.ok(healthy !== undefined && api !== undefined && victim !== undefined);
     for (const name of names) {
       const outcome = await api.put({ key: bytes(name), value: bytes(`value of ${name}.`), w: 3 });
       assert.equal(outcome.kind, 'stored');
     }
-    await story({ world, healthy, rotten });
+    await story({ world, healthy, victim });
   };
   return inMacrotask(() => {
     runWorld({ seed: 3 }, body);
@@ -64,48 +67,48 @@ async function rawRecord(node: SimNode, name: string): Promise<Buffer> {
 }
 
 describe('a record that is corrupt on one disk', () => {
-  const rotting = ['key-3', 'key-17', 'key-40'];
+  const corruptKeys = ['key-3', 'key-17', 'key-40'];
 
   test('is found by a scrub, quarantined, and repaired from the other replicas byte for byte', () =>
-    withFixture({}, async ({ world, healthy, rotten }) => {
-      assert.equal(flipBits(rotten, rotting), true);
+    withFixture({}, async ({ world, healthy, victim }) => {
+      assert.equal(flipBits(victim, corruptKeys), true);
       const progress: number[] = [];
-      const report = await rotten.api?.operator.scrub(({ records }) => void progress.push(records));
-      assert.equal(report?.corrupt, rotting.length);
+      const report = await victim.api?.operator.scrub(({ records }) => void progress.push(records));
+      assert.equal(report?.corrupt, corruptKeys.length);
       assert.equal(report.records, names.length);
       assert.ok(progress.length > 0);
-      assert.equal(rotten.store?.status().quarantined.length, rotting.length);
+      assert.equal(victim.store?.status().quarantined.length, corruptKeys.length);
       await world.sleep(5 * second);
       for (const name of names) {
-        assert.deepEqual(await rawRecord(rotten, name), await rawRecord(healthy, name), name);
+        assert.deepEqual(await rawRecord(victim, name), await rawRecord(healthy, name), name);
       }
-      const why = await rotten.api?.operator.traceKey(bytes('key-17'));
+      const why = await victim.api?.operator.traceKey(bytes('key-17'));
       assert.equal(why?.isInSync, true);
-      const own = why.nodes.find(({ id }) => id === rotten.id)?.reply?.copy?.arrival;
+      const own = why.nodes.find(({ id }) => id === victim.id)?.reply?.copy?.arrival;
       assert.equal(own?.path, 'anti-entropy');
-      const again = await rotten.api?.operator.scrub();
+      const again = await victim.api?.operator.scrub();
       assert.equal(again?.corrupt, 0);
       const clean = await healthy.api?.operator.scrub();
       assert.equal(clean?.corrupt, 0);
     }));
 
   test('is found and repaired automatically after the scrub period', () =>
-    withFixture({ scrubMs: 20_000 }, async ({ world, healthy, rotten }) => {
-      assert.equal(flipBits(rotten, rotting), true);
+    withFixture({ scrubMs: 20_000 }, async ({ world, healthy, victim }) => {
+      assert.equal(flipBits(victim, corruptKeys), true);
       await world.sleep(45 * second);
-      const { completedCount } = rotten.api?.operator.scrubStatus() ?? {};
+      const { completedCount } = victim.api?.operator.scrubStatus() ?? {};
       assert.ok(completedCount === 1 || completedCount === 2, String(completedCount));
-      assert.equal(rotten.api?.counters()['scrub.corrupt'], rotting.length);
-      for (const name of rotting) {
-        assert.deepEqual(await rawRecord(rotten, name), await rawRecord(healthy, name), name);
+      assert.equal(victim.api?.counters()['scrub.corrupt'], corruptKeys.length);
+      for (const name of corruptKeys) {
+        assert.deepEqual(await rawRecord(victim, name), await rawRecord(healthy, name), name);
       }
     }));
 
   test('stays as it is without scrubs and reads', () =>
-    withFixture({ scrubMs: 0 }, async ({ world, rotten }) => {
-      assert.equal(flipBits(rotten, rotting), true);
+    withFixture({ scrubMs: 0 }, async ({ world, victim }) => {
+      assert.equal(flipBits(victim, corruptKeys), true);
       await world.sleep(45 * second);
-      assert.equal(rotten.api?.counters()['scrub.corrupt'], undefined);
-      assert.equal(rotten.store?.status().quarantined.length, 0);
+      assert.equal(victim.api?.counters()['scrub.corrupt'], undefined);
+      assert.equal(victim.store?.status().quarantined.length, 0);
     }));
 });

@@ -24,7 +24,7 @@ interface Fixture {
 /** Plays a story on a cluster of N = 3, R = W = 2 that is up. */
 function withCluster(
   options: { readonly nodes: number; readonly quorumMode: NodeConfig['quorumMode'] },
-  story: (stage: Fixture) => Promise<void>,
+  story: (harness: Fixture) => Promise<void>,
 ): Promise<void> {
   const { nodes: nodeCount, quorumMode } = options;
   const body = async (world: World): Promise<void> => {

@@ -28,7 +28,7 @@ class SimMember implements TransportMember {
     this.id = id;
     this.#world = world;
     this.#network = network;
-    this.transport = this.#nextLife();
+    this.transport = this.#nextIncarnation();
   }
 
   async restart(
@@ -39,10 +39,10 @@ class SimMember implements TransportMember {
     this.life = next.life;
     this.log = next.log ?? this.log;
     this.admission.refusals.length = 0;
-    this.transport = this.#nextLife();
+    this.transport = this.#nextIncarnation();
   }
 
-  #nextLife(): Transport {
+  #nextIncarnation(): Transport {
     const { id, incarnation, life, log, admission } = this;
     const scope = new ProcessScope(`${id}#${incarnation}`, this.#world.scheduler);
     return this.#network.attach({ self: { id, incarnation, life, log }, scope, admission });

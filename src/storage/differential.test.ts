@@ -118,7 +118,7 @@ const steps = fc.oneof(
       /** Whether the checkpoints are deleted too, so that the log recovers from its segments alone. */
       isBare: fc.integer({ min: 0, max: 2 }).map((draw) => draw === 0),
       // Only merges may be interrupted and repeated: a removal after them would have another result.
-      underWay: fc
+      inFlight: fc
         .array(change, { maxLength: 8 })
         .map((all) => all.filter(({ kind }) => kind !== 'removeHint')),
     }),
@@ -249,9 +249,9 @@ async function take(subject: Subject, step: Step): Promise<unknown> {
       await subject.reopen();
       return contentOf(subject.store);
     case 'crash':
-      for (const each of step.underWay) apply(store, each).catch(() => {});
+      for (const each of step.inFlight) apply(store, each).catch(() => {});
       await subject.crash(step);
-      for (const each of step.underWay) await apply(subject.store, each);
+      for (const each of step.inFlight) await apply(subject.store, each);
       return contentOf(subject.store);
   }
 }
@@ -307,7 +307,7 @@ test('the log store returns the same results as its model, even after crashes at
       const store = new MemoryStore({ partitions: 16 });
       const model = { store, reopen: () => Promise.resolve(), crash: () => Promise.resolve() };
       try {
-        const last: Step = { kind: 'crash', isBare: true, underWay: [] };
+        const last: Step = { kind: 'crash', isBare: true, inFlight: [] };
         for (const step of [...all, last]) {
           const { segments, compactions, lastSnapshotWallMs } = log.store.status();
           seen.segments = Math.max(seen.segments, segments);

@@ -61,7 +61,12 @@ const compactsAndRots: readonly Step[] = [
 ];
 
 /** Flips a bit of the entry of a key, wherever it is in the log. */
-async function rot(harness: LogStoreHarness, store: LogStore, key: number, at: number): Promise<boolean> {
+async function corruptRecord(
+  harness: LogStoreHarness,
+  store: LogStore,
+  key: number,
+  at: number,
+): Promise<boolean> {
   const { key: bytes, token } = createRecord({ key: keys[key] ?? '' });
   const stored = await Promise.resolve(store.get(bytes, token)).catch(() => undefined);
   if (stored === undefined) return false;
@@ -155,7 +160,7 @@ test('the sums hold exactly the readable versions, through rot, crashes and comp
         return store;
       }
       case 'rot':
-        await rot(harness, store, step.key, step.at);
+        await corruptRecord(harness, store, step.key, step.at);
         return store;
       case 'reopen':
         return await harness.reopen();
@@ -203,7 +208,7 @@ test('merging the same version repairs a corrupt record, and restores the sum', 
   const record = createRecord({ key: keys[0] ?? '', value: 'precious' });
   await store.merge(record);
   const before = await wholeRingHash(store);
-  assert.ok(await rot(harness, store, 0, record.bytes.length - 1));
+  assert.ok(await corruptRecord(harness, store, 0, record.bytes.length - 1));
   assert.equal(await check(store), 1);
   assert.equal((await wholeRingHash(store)).count, 0);
   assert.equal((await store.merge(record)).changed, true);
@@ -214,7 +219,7 @@ test('a page of records leaves a corrupt one out, and the sum then shows that it
   const harness = new LogStoreHarness();
   const store = await harness.open();
   await Promise.all(keys.map((key) => store.merge(createRecord({ key, value: 'v'.repeat(100) }))));
-  assert.ok(await rot(harness, store, 3, 1_000));
+  assert.ok(await corruptRecord(harness, store, 3, 1_000));
   assert.equal((await wholeRingHash(store)).count, keys.length, 'no read has met the corruption yet');
   const { records } = await store.readRange(wholeRing, 1_000_000);
   assert.equal(records.length, keys.length - 1);
@@ -230,7 +235,7 @@ test('a scrub finds and quarantines a corrupt record, and merging the same versi
   assert.ok(isNodeId(target));
   await store.putHint(target, createRecord({ key: 'hinted' }));
   const before = await wholeRingHash(store);
-  assert.ok(await rot(harness, store, 3, 1_000));
+  assert.ok(await corruptRecord(harness, store, 3, 1_000));
   const found = await store.scrub({ bytesPerSecond: 1e12 });
   assert.deepEqual([found.records, found.corrupt, found.sumMismatches], [keys.length + 1, 1, 0]);
   assert.equal((await wholeRingHash(store)).count, keys.length - 1);

@@ -253,7 +253,7 @@ class Site {
   }
 }
 
-async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
+async function runInFolder(given: Case, folder: string): Promise<readonly Outcome[]> {
   const password = initialize(folder);
   const ca = join(folder, 'ca.crt');
   Object.assign(process.env, {
@@ -370,7 +370,10 @@ const [, entry, folder] = process.argv;
 if (isInNetworkNamespace() && entry === import.meta.filename && folder !== undefined) {
   exitWithParent();
   const given = JSON.parse(await readFile(join(folder, 'case.json'), 'utf8')) as Case;
-  await writeFile(join(folder, 'outcomes.json'), JSON.stringify(await play(given, join(folder, 'shop'))));
+  await writeFile(
+    join(folder, 'outcomes.json'),
+    JSON.stringify(await runInFolder(given, join(folder, 'shop'))),
+  );
   // The servers and the applications exit when their namespace is destroyed.
   process.exit(0);
 }

@@ -50,7 +50,12 @@ async function keysOf(actor: Actor): Promise<unknown> {
   );
 }
 
-async function stageOf(t: TestContext, { Queue, Worker, FlowProducer }: Library, port: number, actor: Actor) {
+async function startQueueHarness(
+  t: TestContext,
+  { Queue, Worker, FlowProducer }: Library,
+  port: number,
+  actor: Actor,
+) {
   const options = { connection: { host: '127.0.0.1', port }, prefix: actor };
   const queue = new Queue('mails', { ...options, streams: { events: { maxLen: 5_000 } } });
   const worker = new Worker('mails', null, { ...options, autorun: false });
@@ -81,9 +86,9 @@ async function stageOf(t: TestContext, { Queue, Worker, FlowProducer }: Library,
   };
 }
 
-type Stage = Awaited<ReturnType<typeof stageOf>>;
+type Harness = Awaited<ReturnType<typeof startQueueHarness>>;
 
-const steps: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
+const steps: Readonly<Record<string, (harness: Harness) => Promise<unknown>>> = {
   'pause an empty queue': ({ pause }) => pause(),
   'resume an empty queue': ({ resume }) => resume(),
   'fail jobs': async ({ addFailed, addFailedChild, queue }) => {
@@ -106,7 +111,7 @@ const steps: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
   ...Object.fromEntries(
     ['plain', 'lifo', 'urgent', 'child', 'fatal', 'ignored'].map((id) => [
       `retry ${id}`,
-      ({ retry }: Stage) => retry(id),
+      ({ retry }: Harness) => retry(id),
     ]),
   ),
   'pause with waiting jobs': ({ pause }) => pause(),
@@ -125,17 +130,17 @@ for (const [version, library] of [
 ] as const) {
   test(`retry, pause and resume have the effects of BullMQ ${version}`, async (t) => {
     const { redisPort } = await startConsoleHarness(t);
-    const stages = [
-      await stageOf(t, library, redisPort, 'library'),
-      await stageOf(t, library, redisPort, 'console'),
+    const harnesses = [
+      await startQueueHarness(t, library, redisPort, 'library'),
+      await startQueueHarness(t, library, redisPort, 'console'),
     ];
     // The library writes its version once it is connected.
-    for (const { queue } of stages) while ((await queue.getVersion()) === null);
+    for (const { queue } of harnesses) while ((await queue.getVersion()) === null);
     for (const [name, step] of Object.entries(steps)) {
-      for (const stage of stages) await step(stage);
+      for (const harness of harnesses) await step(harness);
       assert.deepEqual(await keysOf('console'), await keysOf('library'), name);
     }
-    for (const { close } of stages) await close();
+    for (const { close } of harnesses) await close();
   });
 }
 

@@ -75,11 +75,11 @@ test('a node that was killed on a disk without a free byte starts, says that it 
   const client = cluster.client('n1');
   let node = await serveNode(cluster, 'n1');
   const { acknowledged } = await writeUntilRefused(client);
-  for (let life = 1; life <= 3; life++) {
+  for (let attempt = 1; attempt <= 3; attempt++) {
     node.child.kill('SIGKILL');
     await node.ended;
     // Another program takes what is left.
-    await writeFile(join(disk, `other-${life}`), Buffer.alloc(8 * 1024 * kibibyte)).catch(() => undefined);
+    await writeFile(join(disk, `other-${attempt}`), Buffer.alloc(8 * 1024 * kibibyte)).catch(() => undefined);
     node = await serveNode(cluster, 'n1');
     for (const [key, value] of acknowledged) await expectRead(client, key, value);
     assert.match(formatStatus(await client.put('more', 'x'.repeat(100 * kibibyte))), /^507 /);

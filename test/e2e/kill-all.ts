@@ -31,7 +31,7 @@ if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds must be a
 
 const cluster = await TemporaryCluster.create({ nodes: 3 });
 try {
-  const total = await playRounds();
+  const total = await runRounds();
   await cluster.remove();
   console.log(`${rounds} rounds, ${total} acknowledged writes, none lost`);
 } catch (error) {
@@ -44,7 +44,7 @@ try {
  * Runs all rounds and returns the number of acknowledged writes. If a write is lost, throws an error naming its key and the cluster's
  * folder.
  */
-async function playRounds(): Promise<number> {
+async function runRounds(): Promise<number> {
   const all = new Map<string, string>();
   await cluster.start();
   await cluster.waitForPeers();

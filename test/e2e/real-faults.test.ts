@@ -26,16 +26,16 @@ const skip =
   (fakeClockLibrary() === undefined && missing('libfaketime'));
 
 test('no guarantee is violated by real faults: a random mix, and each kind separately', { skip }, (context) =>
-  play(context, ['--story', ['mix', ...stories.map(({ name }) => name)].join()]),
+  runFaults(context, ['--story', ['mix', ...stories.map(({ name }) => name)].join()]),
 );
 
 test(
   'no guarantee is violated by a random mix of real faults on five nodes, with sloppy quorums',
   { skip },
-  (context) => play(context, ['--nodes', '5']),
+  (context) => runFaults(context, ['--nodes', '5']),
 );
 
-async function play(context: TestContext, words: readonly string[]): Promise<void> {
+async function runFaults(context: TestContext, words: readonly string[]): Promise<void> {
   const options = [...words, '--seed', String(seed), '--seconds', String(mixSeconds)];
   const child = spawn(process.execPath, [programPath, ...options], { stdio: ['ignore', 'pipe', 'pipe'] });
   // SIGTERM, so that the program removes its namespaces.

@@ -112,7 +112,7 @@ async function run(chosen: readonly Story[]): Promise<number> {
 
 async function tell(story: Story, cluster: FaultCluster): Promise<number> {
   const startedMs = performance.now();
-  cluster.network.countAnew();
+  cluster.network.resetHitPackets();
   const load = new RecordedLoad(cluster, story, new SimRandom(seed).fork('load'));
   const counted = new CountedLoad(cluster, story.name, new SimRandom(seed).fork('counts'));
   const mixed =
@@ -120,12 +120,12 @@ async function tell(story: Story, cluster: FaultCluster): Promise<number> {
       ? new MixedLoad(cluster, story.name, new SimRandom(seed).fork('mixed'))
       : undefined;
   const { operations } = load.history;
-  let playedMs = startedMs;
+  let elapsedMs = startedMs;
   let broken: readonly Violation[];
   try {
-    await story.play(cluster, load);
+    await story.run(cluster, load);
     await Promise.all([load.stop(), counted.stop(), mixed?.stop()]);
-    playedMs = performance.now();
+    elapsedMs = performance.now();
     console.log(`${story.name}: clients have stopped; waiting for hints, then judging`);
     broken = [...(await checkRun(cluster, load)), ...(await counted.judge())];
     if (mixed !== undefined) {
@@ -142,7 +142,7 @@ async function tell(story: Story, cluster: FaultCluster): Promise<number> {
     `${story.name}, seed ${seed}: ${operations.length} operations (${summary(load)}), ${counted.summary}, ` +
       (mixed === undefined ? '' : `${mixed.summary}, `) +
       `${await cluster.network.hitPackets()} packets hit; ` +
-      `${((playedMs - startedMs) / 1000).toFixed(1)} s played, ${((performance.now() - playedMs) / 1000).toFixed(1)} s judged`,
+      `${((elapsedMs - startedMs) / 1000).toFixed(1)} s played, ${((performance.now() - elapsedMs) / 1000).toFixed(1)} s judged`,
   );
   for (const key of new Set(broken.flatMap((each) => each.key ?? []))) {
     for (const line of mixed?.historyOf(key) ?? []) console.log(`${key}: ${line}`);
@@ -180,7 +180,7 @@ function randomMix(): Story {
     title: 'faults of all kinds, drawn from the seed',
     options: { fakeClocks: true, nodes, quorumMode: values.strict ? 'strict' : undefined, formerMain },
     mixesWrites: true,
-    async play(cluster) {
+    async run(cluster) {
       const random = new SimRandom(seed);
       const phase = { seconds: formerMain === undefined ? seconds : seconds / 2, onFault };
       if (formerMain !== undefined) await upgradeUnderFaults(cluster, random.fork('upgrade'), phase);

@@ -26,24 +26,24 @@ after(() => rmSync(folder, { recursive: true }));
 // Both mostly wait.
 describe('the manual', { skip, concurrency: true }, () => {
   test('go live, add, replace and reinstall a machine, restore, rotate certificates, replace the CA, add a user, upgrade', (context) =>
-    play(context, 'machines'));
+    runRunbooks(context, 'machines'));
 
   test(
     'the rendered chart installs, grows to five pods, makes a backup, restores it, and shrinks to three',
     { skip: skip || withoutProgram('helm') },
-    (context) => play(context, 'pods'),
+    (context) => runRunbooks(context, 'pods'),
   );
 });
 
 describe('the runbooks for an upgrade and its rollback', { skip, concurrency: true }, () => {
   for (const release of supportedReleases) {
     test(`work from the package of ${release.commit}`, { skip: withoutRelease(release) }, async (context) =>
-      play(context, 'upgrade', await buildPreviousPackage(release)),
+      runRunbooks(context, 'upgrade', await buildPreviousPackage(release)),
     );
   }
 });
 
-async function play(context: TestContext, where: string, ...others: readonly string[]): Promise<void> {
+async function runRunbooks(context: TestContext, where: string, ...others: readonly string[]): Promise<void> {
   const problem = checkNamespaceSupport();
   if (problem !== undefined) return context.skip(unsupported(problem));
   const build = ['scripts/build/pack-tarball.mjs', folder, '--noCheck'];

@@ -6,7 +6,7 @@ const scenario = 'src/sim/scenarios/atomic-updates.test.ts';
 const contract = 'src/storage/log-store-contract.test.ts';
 const agreement = 'src/replica/consensus/consensus.test.ts';
 const ownersToBe = 'src/replica/consensus/pending-replicas.test.ts';
-const rottenKeys = 'src/replica/consensus/corrupt-keys.test.ts';
+const corruptKeyTests = 'src/replica/consensus/corrupt-keys.test.ts';
 const round = 'src/replica/consensus/round.test.ts';
 const runs = 'src/replica/consensus/fast-path.test.ts';
 const reservedBallots = 'src/storage/write/reserved-ballots.test.ts';
@@ -155,7 +155,7 @@ export const consensusMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'if (!readableTally.isMet() && !promiseTally.isMet()) resolve(undefined);',
     replace: 'if (!readableTally.isMet()) resolve(undefined);',
-    tests: [rottenKeys],
+    tests: [corruptKeyTests],
   },
   {
     name: 'agreement-unreadable-decides-nothing',
@@ -163,7 +163,7 @@ export const consensusMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'readableTally.add(weight, promise !== undefined && promise.isUnreadable !== true);',
     replace: 'readableTally.add(weight, promise !== undefined);',
-    tests: [rottenKeys],
+    tests: [corruptKeyTests],
   },
   {
     name: 'agreement-unreadable-is-not-absent',
@@ -171,7 +171,7 @@ export const consensusMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/decide.ts',
     find: "!(kind === 'put' && kindIfAbsent === 'put')",
     replace: "kind !== 'put'",
-    tests: [rottenKeys],
+    tests: [corruptKeyTests],
   },
   {
     name: 'agreement-unreadable-keeps-attempts',
@@ -179,7 +179,7 @@ export const consensusMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/decide.ts',
     find: "if (isUnreadable === true) return isPlain ? 'never' : 'unknown';",
     replace: "if (isUnreadable === true) return 'never';",
-    tests: [rottenKeys],
+    tests: [corruptKeyTests],
   },
   {
     name: 'quick-changes-in-place-of-their-base',

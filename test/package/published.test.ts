@@ -213,7 +213,7 @@ test('nodes that speak TLS take a restarted peer back without refusing its certi
     return reply.kind === 'answered' && reply.status === 200;
   };
   serve('n0');
-  for (let life = 1; life <= 4; life++) {
+  for (let attempt = 1; attempt <= 4; attempt++) {
     const peer = serve('n1');
     assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), log);
     peer.kill('SIGKILL');

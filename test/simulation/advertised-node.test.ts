@@ -19,7 +19,7 @@ import {
 } from '../support/redis/simulated-redis.ts';
 import { withTwoRegions } from '../support/sim/two-regions.ts';
 
-class Stage {
+class Harness {
   readonly world: World;
   readonly cluster: SimCluster;
   readonly #redis: SimulatedRedis;
@@ -59,9 +59,9 @@ class Stage {
   }
 
   /** Checks that these nodes name `named` throughout that time. */
-  async keep(nodes: readonly SimNode[], forMs: number, named: string | undefined): Promise<void> {
+  async keep(nodes: readonly SimNode[], forMs: number, master: string | undefined): Promise<void> {
     for (let passedMs = 0; passedMs < forMs; passedMs += 100) {
-      assert.deepEqual(this.answersOf(nodes), [named], `after ${passedMs} ms`);
+      assert.deepEqual(this.answersOf(nodes), [master], `after ${passedMs} ms`);
       await this.world.sleep(100_000);
     }
   }
@@ -79,15 +79,18 @@ type Options = NonNullable<Parameters<typeof createDefaultCluster>[1]> & {
   readonly members?: readonly Member[];
 };
 
-async function play(options: Options, story: (stage: Stage, named: NodeId) => Promise<void>): Promise<void> {
+async function withCluster(
+  options: Options,
+  story: (harness: Harness, master: NodeId) => Promise<void>,
+): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const cluster = createDefaultCluster(world, options);
     if (options.members !== undefined) cluster.changeMembers(options.members);
     assert.ok(await cluster.startAll(60e6));
-    const stage = new Stage(world, cluster);
-    await stage.agree(cluster.nodes, 200);
+    const harness = new Harness(world, cluster);
+    await harness.agree(cluster.nodes, 200);
     await world.sleep(2e6);
-    await story(stage, await stage.agree(cluster.nodes, 0));
+    await story(harness, await harness.agree(cluster.nodes, 0));
   };
   await inMacrotask(() => runWorld({ seed: 1 }, body));
 }
@@ -96,40 +99,40 @@ const idsOf = (nodes: readonly SimNode[]): readonly NodeId[] => nodes.map(({ id 
 
 for (const nodes of [3, 5, 9, 30]) {
   test(`${nodes} nodes name the same healthy node after a kill, a freeze, a partition and a stop`, async () => {
-    await play({ nodeCount: nodes }, async (stage, first) => {
-      const { cluster } = stage;
-      const witness = cluster.nodes.at(-1);
-      const events = await stage.follow(witness);
+    await withCluster({ nodeCount: nodes }, async (harness, first) => {
+      const { cluster } = harness;
+      const observer = cluster.nodes.at(-1);
+      const events = await harness.follow(observer);
       const expected: string[] = [];
-      let named = first;
+      let master = first;
       /** The former master is not chosen again when it returns. */
-      const failOver = async (withinMs: number, mend: (former: SimNode) => unknown): Promise<void> => {
-        const former = named;
-        named = await stage.agree(stage.others(former), withinMs, former);
-        expected.push(`mymaster ${former} 1 ${named} 1`);
-        assert.equal(await stage.connect(stage.node(named)).call(`INCR failovers`), expected.length);
-        await mend(stage.node(former));
-        assert.equal(await stage.agree(cluster.nodes, 10_000, former), named);
-        await stage.keep(cluster.nodes, 1_500, named);
+      const failOver = async (withinMs: number, recover: (former: SimNode) => unknown): Promise<void> => {
+        const former = master;
+        master = await harness.agree(harness.others(former), withinMs, former);
+        expected.push(`mymaster ${former} 1 ${master} 1`);
+        assert.equal(await harness.connect(harness.node(master)).call(`INCR failovers`), expected.length);
+        await recover(harness.node(former));
+        assert.equal(await harness.agree(cluster.nodes, 10_000, former), master);
+        await harness.keep(cluster.nodes, 1_500, master);
       };
-      stage.node(named).crash({ kind: 'killed', unsynced: 'lose' });
+      harness.node(master).crash({ kind: 'killed', unsynced: 'lose' });
       await failOver(200, (former) => cluster.start(former));
 
-      stage.node(named).scope?.pause();
+      harness.node(master).scope?.pause();
       await failOver(3_000, (former) => former.scope?.resume());
 
-      cluster.network.partition([named], idsOf(stage.others(named)));
+      cluster.network.partition([master], idsOf(harness.others(master)));
       await failOver(3_000, async (former) => {
-        await stage.world.sleep(1e6);
-        await stage.keep([former], 500, undefined);
+        await harness.world.sleep(1e6);
+        await harness.keep([former], 500, undefined);
         cluster.network.heal();
       });
 
-      const leaving = stage.node(named);
-      const ownEvents = await stage.follow(leaving);
+      const leaving = harness.node(master);
+      const ownEvents = await harness.follow(leaving);
       const stopped = leaving.stop();
       assert.ok(await cluster.waitUntil(() => leaving.api?.readiness().ready !== true, 200_000, 100));
-      assert.ok(!stage.answersOf(stage.others(named)).includes(named), 'it hands over while it serves');
+      assert.ok(!harness.answersOf(harness.others(master)).includes(master), 'it hands over while it serves');
       await stopped;
       await failOver(0, (former) => cluster.start(former));
       assert.deepEqual(ownEvents(), expected.slice(-1));
@@ -139,41 +142,41 @@ for (const nodes of [3, 5, 9, 30]) {
 }
 
 test('one broken link moves no client, and both its ends agree', async () => {
-  await play({ nodeCount: 5 }, async (stage, named) => {
-    stage.cluster.network.partition([named], idsOf(stage.others(named).slice(0, 1)));
-    await stage.keep(stage.cluster.nodes, 10_000, named);
+  await withCluster({ nodeCount: 5 }, async (harness, master) => {
+    harness.cluster.network.partition([master], idsOf(harness.others(master).slice(0, 1)));
+    await harness.keep(harness.cluster.nodes, 10_000, master);
   });
 });
 
 test('a minority names no node, and moves no client when it returns', async () => {
-  await play({ nodeCount: 5 }, async (stage, named) => {
-    const minority = stage.others(named).slice(0, 2);
-    const majority = stage.others(...idsOf(minority));
-    stage.cluster.network.partition(idsOf(minority), idsOf(majority));
-    await stage.keep(majority, 4_000, named);
-    await stage.keep(minority, 1_000, undefined);
-    stage.cluster.network.heal();
-    await stage.keep(majority, 8_000, named);
-    assert.equal(await stage.agree(stage.cluster.nodes, 0), named);
+  await withCluster({ nodeCount: 5 }, async (harness, master) => {
+    const minority = harness.others(master).slice(0, 2);
+    const majority = harness.others(...idsOf(minority));
+    harness.cluster.network.partition(idsOf(minority), idsOf(majority));
+    await harness.keep(majority, 4_000, master);
+    await harness.keep(minority, 1_000, undefined);
+    harness.cluster.network.heal();
+    await harness.keep(majority, 8_000, master);
+    assert.equal(await harness.agree(harness.cluster.nodes, 0), master);
   });
 });
 
 test('a node that has lost its quorum is not named, even by a node that reaches it', async () => {
-  await play({ nodeCount: 5 }, async (stage, named) => {
-    stage.cluster.network.partition([named], idsOf(stage.others(named).slice(1)));
-    const next = await stage.agree(stage.cluster.nodes, 4_000, named);
-    await stage.keep(stage.cluster.nodes, 5_000, next);
+  await withCluster({ nodeCount: 5 }, async (harness, master) => {
+    harness.cluster.network.partition([master], idsOf(harness.others(master).slice(1)));
+    const next = await harness.agree(harness.cluster.nodes, 4_000, master);
+    await harness.keep(harness.cluster.nodes, 5_000, next);
   });
 });
 
 test('a node is still named when two of nine are down, and so none is ready', async () => {
-  await play({ nodeCount: 9 }, async (stage, named) => {
-    const { owners } = stage.node(named).api?.placementOf(Buffer.from('key')) ?? assert.fail();
-    const lost = owners.filter((id) => id !== named).slice(0, 2);
-    for (const id of lost) stage.node(id).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.keep(stage.others(...lost), 3_000, named);
-    assert.equal(stage.node(named).api?.readiness().ready, false);
-    for (const { api } of stage.others(...lost)) assert.equal(api?.master.unhealthyReason(), undefined);
+  await withCluster({ nodeCount: 9 }, async (harness, master) => {
+    const { owners } = harness.node(master).api?.placementOf(Buffer.from('key')) ?? assert.fail();
+    const lost = owners.filter((id) => id !== master).slice(0, 2);
+    for (const id of lost) harness.node(id).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.keep(harness.others(...lost), 3_000, master);
+    assert.equal(harness.node(master).api?.readiness().ready, false);
+    for (const { api } of harness.others(...lost)) assert.equal(api?.master.unhealthyReason(), undefined);
   });
 });
 
@@ -181,23 +184,23 @@ test('a node without a quorum disconnects its clients, but only where Sentinel i
   const body = async (world: World): Promise<void> => {
     const cluster = createDefaultCluster(world);
     assert.ok(await cluster.startAll(60e6));
-    const stage = new Stage(world, cluster);
+    const harness = new Harness(world, cluster);
     const hungUp = new Set<string>();
     const connect = (name: string): SimulatedRedisClient => {
-      const client = stage.connect(stage.node('n1'));
+      const client = harness.connect(harness.node('n1'));
       client.session.hangUp = () => hungUp.add(name);
       return client;
     };
     const cutOff = async (forMicros: number): Promise<void> => {
       cluster.network.heal();
       await world.sleep(10e6);
-      cluster.network.partition([stage.node('n1').id], idsOf(stage.others('n1')));
+      cluster.network.partition([harness.node('n1').id], idsOf(harness.others('n1')));
       await world.sleep(forMicros);
     };
     connect('writer');
     await cutOff(4e6);
     assert.deepEqual([...hungUp], []);
-    await stage.connect(stage.node('n2')).call('SENTINEL MASTERS');
+    await harness.connect(harness.node('n2')).call('SENTINEL MASTERS');
     await connect('subscriber').call('SUBSCRIBE +switch-master');
     await cutOff(2.5e6);
     assert.deepEqual([...hungUp], ['writer']);
@@ -212,19 +215,20 @@ test('a node without a quorum disconnects its clients, but only where Sentinel i
 
 for (const nodes of [3, 9]) {
   test(`forced failovers move the master through all ${nodes} nodes, and each former master disconnects its clients once`, async () => {
-    await play({ nodeCount: nodes }, async (stage, first) => {
-      const naming = stage.node('n2').api?.master ?? assert.fail();
+    await withCluster({ nodeCount: nodes }, async (harness, first) => {
+      const tracker = harness.node('n2').api?.master ?? assert.fail();
       const hungUp: string[] = [];
-      for (const node of stage.cluster.nodes) stage.connect(node).session.hangUp = () => hungUp.push(node.id);
+      for (const node of harness.cluster.nodes)
+        harness.connect(node).session.hangUp = () => hungUp.push(node.id);
       const former: NodeId[] = [];
-      let named = first;
+      let master = first;
       while (former.length < nodes) {
-        const { term } = naming;
-        assert.deepEqual([naming.failOver(), naming.failOver()], ['started', 'in-progress']);
-        former.push(named);
-        named = await stage.agree(stage.cluster.nodes, 200, named);
-        await stage.keep(stage.cluster.nodes, 1_500, named);
-        assert.ok(naming.term > term);
+        const { term } = tracker;
+        assert.deepEqual([tracker.failOver(), tracker.failOver()], ['started', 'in-progress']);
+        former.push(master);
+        master = await harness.agree(harness.cluster.nodes, 200, master);
+        await harness.keep(harness.cluster.nodes, 1_500, master);
+        assert.ok(tracker.term > term);
         assert.deepEqual(hungUp, former);
       }
       assert.equal(new Set(former).size, nodes);
@@ -233,29 +237,29 @@ for (const nodes of [3, 9]) {
 }
 
 test('a forced failover skips unhealthy nodes, and is refused without a quorum', async () => {
-  await play({ nodeCount: 3 }, async (stage, named) => {
-    const naming = stage.node(named).api?.master ?? assert.fail();
-    const [lost, other] = stage.others(named);
+  await withCluster({ nodeCount: 3 }, async (harness, master) => {
+    const tracker = harness.node(master).api?.master ?? assert.fail();
+    const [lost, other] = harness.others(master);
     lost?.crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(1e6);
-    assert.deepEqual(naming.healthyNodes, [named, other?.id]);
-    assert.equal(naming.failOver(), 'started');
-    assert.equal(await stage.agree(stage.others(lost?.id ?? ''), 200, named), other?.id);
+    await harness.world.sleep(1e6);
+    assert.deepEqual(tracker.healthyNodes, [master, other?.id]);
+    assert.equal(tracker.failOver(), 'started');
+    assert.equal(await harness.agree(harness.others(lost?.id ?? ''), 200, master), other?.id);
     other?.crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(1e6);
-    assert.equal(naming.failOver(), 'no-successor');
+    await harness.world.sleep(1e6);
+    assert.equal(tracker.failOver(), 'no-successor');
   });
 });
 
 test('the term keeps rising across a restart of the whole cluster', async () => {
-  await play({ nodeCount: 3 }, async (stage) => {
-    const { cluster } = stage;
-    stage.node('n1').api?.master.failOver();
-    const before = stage.node('n1').api?.master.term ?? assert.fail();
+  await withCluster({ nodeCount: 3 }, async (harness) => {
+    const { cluster } = harness;
+    harness.node('n1').api?.master.failOver();
+    const before = harness.node('n1').api?.master.term ?? assert.fail();
     for (const node of cluster.nodes) node.crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(2e6);
+    await harness.world.sleep(2e6);
     assert.ok(await cluster.startAll(60e6));
-    await stage.agree(cluster.nodes, 1_000);
+    await harness.agree(cluster.nodes, 1_000);
     for (const { api } of cluster.nodes) assert.ok((api?.master.term ?? 0) > before);
   });
 });
@@ -264,62 +268,65 @@ test('a follower node that alone has lost its link to the home region is not nam
   withTwoRegions({}, async (regions) => {
     const { world, eu, us } = regions;
     await regions.join();
-    const stage = new Stage(world, us);
-    const named = await stage.agree(us.nodes, 1_000);
+    const harness = new Harness(world, us);
+    const master = await harness.agree(us.nodes, 1_000);
     // A node serves forwarded Redis commands once it has a Redis frontend.
-    for (const node of eu.nodes) stage.connect(node);
+    for (const node of eu.nodes) harness.connect(node);
     let hangUps = 0;
-    for (const node of us.nodes) stage.connect(node).session.hangUp = () => hangUps++;
+    for (const node of us.nodes) harness.connect(node).session.hangUp = () => hangUps++;
     regions.partition();
-    await stage.keep(us.nodes, 15_000, named);
+    await harness.keep(us.nodes, 15_000, master);
     regions.heal();
-    await stage.keep(us.nodes, 15_000, named);
+    await harness.keep(us.nodes, 15_000, master);
     assert.equal(hangUps, 0);
 
-    eu.network.partition([named], idsOf(eu.nodes));
-    const next = await stage.agree(us.nodes, 7_000, named);
-    await stage.keep(us.nodes, 3_000, next);
-    assert.match(stage.node(named).api?.master.unhealthyReason() ?? '', /home region/);
+    eu.network.partition([master], idsOf(eu.nodes));
+    const next = await harness.agree(us.nodes, 7_000, master);
+    await harness.keep(us.nodes, 3_000, next);
+    assert.match(harness.node(master).api?.master.unhealthyReason() ?? '', /home region/);
     assert.ok(hangUps > 0);
-    assert.equal(await stage.connect(stage.node(next)).call('INCR counter'), 1);
+    assert.equal(await harness.connect(harness.node(next)).call('INCR counter'), 1);
     regions.heal();
-    await regions.until(() => stage.node(next).api?.master.healthyNodes.length === 3);
-    assert.equal(await stage.agree(us.nodes, 0), next);
+    await regions.until(() => harness.node(next).api?.master.healthyNodes.length === 3);
+    assert.equal(await harness.agree(us.nodes, 0), next);
   }));
 
 test('workers name a node whose workers are all healthy, if there is one', async () => {
   const members = ['a', 'b', 'c'].flatMap((node) =>
     [node, `${node}-2`].map((id) => ({ id: id as NodeId, node: node as NodeId, zone: node, weight: 1 })),
   );
-  await play({ names: members.map(({ id }) => id), members }, async (stage, first) => {
+  await withCluster({ names: members.map(({ id }) => id), members }, async (harness, first) => {
     assert.match(first, /^[abc]$/);
-    stage.node(`${first}-2`).scope?.pause();
-    const second = await stage.agree(stage.others(`${first}-2`), 3_000, first);
-    stage.node(`${first}-2`).scope?.resume();
-    assert.equal(await stage.agree(stage.cluster.nodes, 1_000), second);
-    await Promise.all([second, `${second}-2`].map((id) => stage.node(id).stop()));
-    assert.match(await stage.agree(stage.others(second, `${second}-2`), 0, second), /^[abc]$/);
+    harness.node(`${first}-2`).scope?.pause();
+    const second = await harness.agree(harness.others(`${first}-2`), 3_000, first);
+    harness.node(`${first}-2`).scope?.resume();
+    assert.equal(await harness.agree(harness.cluster.nodes, 1_000), second);
+    await Promise.all([second, `${second}-2`].map((id) => harness.node(id).stop()));
+    assert.match(await harness.agree(harness.others(second, `${second}-2`), 0, second), /^[abc]$/);
   });
 });
 
 test('below level 5 nothing new is sent, and all name the first node that is up', async () => {
-  await play({ nodeCount: 5, config: { foundingLevel: 4, upgrade: 'manual' } }, async (stage, named) => {
-    const { cluster } = stage;
-    assert.equal(named, 'n1');
-    assert.equal(stage.node('n2').api?.master.failOver(), 'level-too-low');
-    const events = await stage.follow(stage.node('n1'));
-    const newFields: readonly (keyof NodeStatus | keyof Ping)[] = ['masterView', 'suspects'];
-    cluster.network.beforeSend = (_, frame) =>
-      assert.doesNotMatch(JSON.stringify(decodeMessage(frame, murmur3)), new RegExp(newFields.join('|')));
-    await stage.node('n1').stop();
-    assert.deepEqual(events(), ['mymaster n1 1 n2 1']);
-    assert.equal(await stage.agree(stage.others('n1'), 200, 'n1'), 'n2');
-    cluster.start(stage.node('n1'));
-    assert.equal(await stage.agree(cluster.nodes, 5_000, 'n2'), 'n1');
-    cluster.network.beforeSend = undefined;
-    await stage.world.sleep(1e6);
-    const upgraded = stage.node('n3').api?.members.upgrade();
-    await stage.keep(cluster.nodes, 3_000, 'n1');
-    assert.equal((await upgraded)?.level, latestLevel);
-  });
+  await withCluster(
+    { nodeCount: 5, config: { foundingLevel: 4, upgrade: 'manual' } },
+    async (harness, master) => {
+      const { cluster } = harness;
+      assert.equal(master, 'n1');
+      assert.equal(harness.node('n2').api?.master.failOver(), 'level-too-low');
+      const events = await harness.follow(harness.node('n1'));
+      const newFields: readonly (keyof NodeStatus | keyof Ping)[] = ['masterView', 'suspects'];
+      cluster.network.beforeSend = (_, frame) =>
+        assert.doesNotMatch(JSON.stringify(decodeMessage(frame, murmur3)), new RegExp(newFields.join('|')));
+      await harness.node('n1').stop();
+      assert.deepEqual(events(), ['mymaster n1 1 n2 1']);
+      assert.equal(await harness.agree(harness.others('n1'), 200, 'n1'), 'n2');
+      cluster.start(harness.node('n1'));
+      assert.equal(await harness.agree(cluster.nodes, 5_000, 'n2'), 'n1');
+      cluster.network.beforeSend = undefined;
+      await harness.world.sleep(1e6);
+      const upgraded = harness.node('n3').api?.members.upgrade();
+      await harness.keep(cluster.nodes, 3_000, 'n1');
+      assert.equal((await upgraded)?.level, latestLevel);
+    },
+  );
 });

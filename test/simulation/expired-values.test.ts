@@ -42,7 +42,7 @@ interface Outage {
 }
 
 /** Starts a cluster, runs `before`, kills the last node, and runs `story`. */
-function playOutage(
+function withOutage(
   options: Partial<SharedConfig> & {
     readonly nodes?: number;
     readonly seed?: number;
@@ -104,7 +104,7 @@ function largeHash(key: string): string {
 }
 
 test('disk use levels off during an outage, without an operator', () =>
-  playOutage({ nodes: 5 }, async ({ ask, wait, logBytes, survivors }) => {
+  withOutage({ nodes: 5 }, async ({ ask, wait, logBytes, survivors }) => {
     for (let at = 0; at < 300; at++) assert.equal(await ask(`SET s${at} ${value} EX 10`), 'OK');
     const written = logBytes();
     await wait(50);
@@ -119,7 +119,7 @@ test('disk use levels off during an outage, without an operator', () =>
 test('plain, atomic, sibling, grouped and large values are dropped, in records and hints, and stay gone', () => {
   const keys = ['plain', 'atomic', 'cart/1', '{user}a', 'large'];
   const before = keys.map((key) => `SET ${key} replaced`);
-  return playOutage(
+  return withOutage(
     { siblings: [{ prefix: 'cart/', redis: 'newest' }], groups: ['{}'], before },
     async (outage) => {
       const { ask, wait, compact, logBytes, cluster } = outage;
@@ -150,7 +150,7 @@ test('plain, atomic, sibling, grouped and large values are dropped, in records a
 });
 
 test('a stub has the Merkle hash of the whole version, so anti-entropy has nothing to do', () =>
-  playOutage({}, async ({ ask, wait, compact, survivors: [one, other] }) => {
+  withOutage({}, async ({ ask, wait, compact, survivors: [one, other] }) => {
     await ask(`SET k ${value} EX 1`);
     await wait(10);
     await compact(one);
@@ -166,7 +166,7 @@ test('a stub has the Merkle hash of the whole version, so anti-entropy has nothi
 for (const repair of ['read repair', 'anti-entropy', 'hints'] as const) {
   test(`a stub that arrives by ${repair} replaces the older value of a returning replica`, () => {
     const config = { antiEntropy: repair === 'anti-entropy', hintedHandoff: repair === 'hints' };
-    return playOutage({ ...config, before: ['SET k old'] }, async (outage) => {
+    return withOutage({ ...config, before: ['SET k old'] }, async (outage) => {
       const { ask, wait, compact, cluster, absent } = outage;
       await ask(`SET k ${value} EX 1`);
       await wait(10);
@@ -190,7 +190,7 @@ for (const repair of ['read repair', 'anti-entropy', 'hints'] as const) {
 }
 
 test('a replica that is rebuilt from stubs below the floor stores them as they are', () =>
-  playOutage({ siblings: [{ prefix: 'cart/', redis: 'newest' }] }, async (outage) => {
+  withOutage({ siblings: [{ prefix: 'cart/', redis: 'newest' }] }, async (outage) => {
     const { ask, wait, compact, absent, recover } = outage;
     await recover();
     for (const key of ['plain', 'cart/1']) await ask(`SET ${key} ${value} EX 15`);
@@ -206,7 +206,7 @@ test('a replica that is rebuilt from stubs below the floor stores them as they a
   }));
 
 test('merging a backup with a stub neither restores the older value of another replica nor writes an empty one', () =>
-  playOutage({ before: ['SET k old'] }, async ({ ask, wait, compact, world, cluster, absent, recover }) => {
+  withOutage({ before: ['SET k old'] }, async ({ ask, wait, compact, world, cluster, absent, recover }) => {
     await ask(`SET k ${value} EX 1`);
     await ask(`SET lasting ${value}`);
     await wait(10);
@@ -225,7 +225,7 @@ test('merging a backup with a stub neither restores the older value of another r
   }));
 
 test('a value is kept until it is well past its expiry', () =>
-  playOutage({}, async ({ ask, wait, compact, survivors: [one] }) => {
+  withOutage({}, async ({ ask, wait, compact, survivors: [one] }) => {
     await ask(`SET k ${value} EX 1`);
     await wait(4);
     await compact();
@@ -234,7 +234,7 @@ test('a value is kept until it is well past its expiry', () =>
 
 for (const nodes of [3, 5]) {
   test(`one fast clock of ${nodes} drops no live value, not even when its node is cut off or restarts`, () =>
-    playOutage({ nodes }, async ({ ask, wait, compact, cluster, survivors, recover }) => {
+    withOutage({ nodes }, async ({ ask, wait, compact, cluster, survivors, recover }) => {
       const [, fast] = survivors;
       for (let at = 0; at < 10; at++) await ask(`SET k${at} ${value} EX 600`);
       await ask(largeHash('large'));
@@ -265,7 +265,7 @@ for (const nodes of [3, 5]) {
 }
 
 test('if all clocks are set back, a dropped value is absent for reads and updates, and never empty', () =>
-  playOutage({}, async ({ ask, wait, compact, cluster, recover }) => {
+  withOutage({}, async ({ ask, wait, compact, cluster, recover }) => {
     for (const key of ['read', 'rewritten', 'appended']) await ask(`SET ${key} ${value} EX 1`);
     await wait(60);
     await compact();
@@ -293,7 +293,7 @@ test('a round rewrites a stub as a tombstone, even if the clocks have been set b
 });
 
 test('a stub that is replayed from a hint wins over the value that Paxos rewrote meanwhile', () =>
-  playOutage({ nodes: 5 }, async ({ ask, wait, compact, cluster, survivors, recover }) => {
+  withOutage({ nodes: 5 }, async ({ ask, wait, compact, cluster, survivors, recover }) => {
     const [coordinator, fallback] = survivors;
     const ownersOf = (key: string): readonly string[] =>
       coordinator.api?.placementOf(bytes(key)).owners ?? [];
@@ -322,7 +322,7 @@ test('a stub that is replayed from a hint wins over the value that Paxos rewrote
   }));
 
 test('below the new compatibility level, values are kept whole', () =>
-  playOutage({ foundingLevel: featureLevels.strippedValues - 1, upgrade: 'manual' }, async (outage) => {
+  withOutage({ foundingLevel: featureLevels.strippedValues - 1, upgrade: 'manual' }, async (outage) => {
     await outage.ask(`SET k ${value} EX 1`);
     await outage.wait(20);
     await outage.compact();
@@ -331,7 +331,7 @@ test('below the new compatibility level, values are kept whole', () =>
 
 for (const seed of [1, 2, 3, 4]) {
   test(`under crashes, a lost disk and a wrong clock, keys read as a model says, seed ${seed}`, () =>
-    playOutage({ nodes: 5, seed, quorumMode: 'strict' }, async (outage) => {
+    withOutage({ nodes: 5, seed, quorumMode: 'strict' }, async (outage) => {
       const { ask, wait, cluster, survivors } = outage;
       const random = outage.world.random.fork('story');
       const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);

@@ -83,8 +83,8 @@ for (const nodes of [3, 9]) {
   test(`on ${nodes} nodes, expiry events read only keys with a TTL, and after a gap only recently written ones`, () => {
     const { aroundStore: wrapStore, take } = countScanned();
     const timing = { floorMs: 2_000, floorLagMs: 6_000 };
-    return withSimCluster({ nodes, groups: ['{}', 'bull:'], timing, wrapStore }, async (stage) => {
-      const { node, machine, world, cluster } = stage;
+    return withSimCluster({ nodes, groups: ['{}', 'bull:'], timing, wrapStore }, async (harness) => {
+      const { node, machine, world, cluster } = harness;
       const expire = (number: number, keys: readonly string[], afterMs: number): Promise<unknown> => {
         const expiresAtMs = Math.round(node(number).wallNow() + afterMs);
         return Promise.all(
@@ -160,20 +160,20 @@ test('KEYS and SCAN with a literal first segment read only its keys, in any data
 });
 
 test('writes of one client that wait too long for their group are refused, and counted', () =>
-  withSimCluster({ groups: ['{}'], valueBytesMax: 1_024 }, async (stage) => {
-    for (const number of [2, 3]) stage.slowDown(number, 400);
+  withSimCluster({ groups: ['{}'], valueBytesMax: 1_024 }, async (harness) => {
+    for (const number of [2, 3]) harness.slowDown(number, 400);
     const client = { isDisconnected: false };
-    const put = (key: string) => stage.node(1).put({ key: bytes(key), value: someValue, client });
+    const put = (key: string) => harness.node(1).put({ key: bytes(key), value: someValue, client });
     let outcomes: Awaited<ReturnType<typeof put>>[] = [];
-    const tookMs = await stage.timeMs(async () => {
+    const tookMs = await harness.timeMs(async () => {
       outcomes = await Promise.all(
         named(200, (number) => (number < 199 ? '{busy}:key' : '{busy}:last')).map(put),
       );
     });
     const refused = outcomes.filter((outcome) => outcome.kind === 'refused' && outcome.code === 'OVERLOADED');
     assert.ok(tookMs < limits.queueWaitMsMax + 2_000 && refused.length > 0, `${tookMs} ms`);
-    assert.equal(stage.node(1).counters()['key-queue.timeouts'], refused.length);
-    assert.equal((await stage.node(1).get({ key: bytes('{busy}:last') })).kind, 'missing');
+    assert.equal(harness.node(1).counters()['key-queue.timeouts'], refused.length);
+    assert.equal((await harness.node(1).get({ key: bytes('{busy}:last') })).kind, 'missing');
   }));
 
 async function keysUnder(node: NodeApi, prefix: string): Promise<string[]> {

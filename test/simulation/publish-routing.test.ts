@@ -7,7 +7,7 @@ import { second } from '../support/replica/sim-harness.ts';
 import { withCountedCluster, type CountedCluster } from '../support/sim/counted-cluster.ts';
 
 /** Plays a story once the first node knows that no other has a subscriber. */
-function play(nodes: number, story: (counted: CountedCluster) => Promise<void>): Promise<void> {
+function withCluster(nodes: number, story: (counted: CountedCluster) => Promise<void>): Promise<void> {
   return withCountedCluster({ nodes, roundTripMs: 20 }, async (counted) => {
     assert.equal(await counted.connect().call('PUBLISH news first'), 0);
     await counted.world.sleep(second / 10);
@@ -17,7 +17,7 @@ function play(nodes: number, story: (counted: CountedCluster) => Promise<void>):
 
 for (const nodes of [3, 9]) {
   test(`among ${nodes} nodes a message goes only to those with a subscriber of its channel`, () =>
-    play(nodes, async (counted) => {
+    withCluster(nodes, async (counted) => {
       const [publisher, subscriber] = [counted.connect(), counted.connect(counted.cluster.nodes[2])];
       const messagesOf = (command: string, deliveries: number): Promise<number> =>
         counted.countMessages(async () => assert.equal(await publisher.call(command), deliveries));
@@ -39,7 +39,7 @@ for (const [subscribe, publish] of [
   ['PSUBSCRIBE', 'PUBLISH'],
 ]) {
   test(`${subscribe} is effective on every node from its confirmation on, also if messages between nodes are lost`, () =>
-    play(5, async (counted) => {
+    withCluster(5, async (counted) => {
       const { network, nodes } = counted.cluster;
       const [publisher, subscriber] = [counted.connect(), counted.connect(nodes[3])];
       const pushed = collectPushes(subscriber);
@@ -59,7 +59,7 @@ for (const [subscribe, publish] of [
 }
 
 test('a subscription does not wait long for a paused publisher, which then sends to all', () =>
-  play(5, async (counted) => {
+  withCluster(5, async (counted) => {
     const [paused, other] = counted.cluster.nodes;
     const [publisher, subscriber] = [counted.connect(paused), counted.connect(other)];
     const pushed = collectPushes(subscriber);
@@ -75,7 +75,7 @@ test('a subscription does not wait long for a paused publisher, which then sends
   }));
 
 test('a node that has restarted gets messages for its new subscribers', () =>
-  play(3, async (counted) => {
+  withCluster(3, async (counted) => {
     const { cluster, world } = counted;
     const restarted = cluster.nodes[1] ?? assert.fail();
     await restarted.stop();

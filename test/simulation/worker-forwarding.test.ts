@@ -20,13 +20,13 @@ interface Pair extends Workers {
   readonly client: SimulatedRedisClient;
 }
 
-function withPair(key: string, story: (stage: Pair) => Promise<void>): Promise<void> {
-  return withWorkers(2, {}, async (stage) => {
-    const { owners } = stage.node(1).placementOf(bytes(key));
-    const replica = stage.workers.find(({ id }) => owners.includes(id));
-    const other = stage.workers.find((worker) => worker !== replica);
+function withPair(key: string, story: (harness: Pair) => Promise<void>): Promise<void> {
+  return withWorkers(2, {}, async (harness) => {
+    const { owners } = harness.node(1).placementOf(bytes(key));
+    const replica = harness.workers.find(({ id }) => owners.includes(id));
+    const other = harness.workers.find((worker) => worker !== replica);
     assert.ok(replica !== undefined && other !== undefined);
-    await story({ ...stage, replica, other, client: stage.connect(other) });
+    await story({ ...harness, replica, other, client: harness.connect(other) });
   });
 }
 
@@ -208,11 +208,11 @@ test('an update is never resent if its worker dies, and the next one runs locall
   }));
 
 test('a frozen worker is given up, and does not run the update when it resumes', () =>
-  withPair('k', async (stage) => {
-    const { client, replica, world } = stage;
+  withPair('k', async (harness) => {
+    const { client, replica, world } = harness;
     assert.equal(await client.call('INCR k'), 1);
     replica.scope?.pause();
-    const tookMs = await stage.timeMs(async () =>
+    const tookMs = await harness.timeMs(async () =>
       assert.match(String(await client.call('INCR k')), /UNKNOWN /),
     );
     assert.ok(tookMs < 5_000, `${tookMs} ms`);

@@ -7,11 +7,11 @@ import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts
 
 /** Sends `INCR`s through 64 connections to all workers of one node. The round trip takes 0.4 ms, and an fsync 1 ms. */
 async function increment(
-  stage: Workers,
+  harness: Workers,
   total: number,
   keyOf: (at: number) => string,
 ): Promise<{ perSecond: number; prepares: number }> {
-  const { world, cluster, workers, connect, count } = stage;
+  const { world, cluster, workers, connect, count } = harness;
   cluster.network.conditions = { ...cluster.network.conditions, delayMicrosMin: 180, delayMicrosMax: 220 };
   for (const node of cluster.nodes)
     node.diskLatency = { operationMicrosMax: 1, syncMicrosMin: 900, syncMicrosMax: 1_100 };
@@ -22,7 +22,7 @@ async function increment(
     await world.sleep(1 + world.random.below(1_000));
     while (sent < total) assert.equal(typeof (await client.call(`INCR ${keyOf(sent++)}`)), 'number');
   };
-  const tookMs = await stage.timeMs(() =>
+  const tookMs = await harness.timeMs(() =>
     Promise.all(Array.from({ length: 64 }, (_, number) => run(number))),
   );
   return { perSecond: (1_000 * total) / tookMs, prepares: count('agreement.rounds') - before };
@@ -32,11 +32,11 @@ test('with 8 workers, few updates need a prepare phase, and a hot counter keeps 
   const total = 2_000;
   const rates: number[] = [];
   for (const workers of [1, 8]) {
-    await withWorkers(workers, {}, async (stage) => {
-      const { prepares } = await increment(stage, total, (at) => `count:${(at * 7) % 1_000}`);
+    await withWorkers(workers, {}, async (harness) => {
+      const { prepares } = await increment(harness, total, (at) => `count:${(at * 7) % 1_000}`);
       assert.ok(prepares <= 0.05 * total, `${prepares} prepare phases`);
-      const { perSecond } = await increment(stage, total, () => 'hot');
-      assert.equal(await stage.connect(stage.machine(1)).call('GET hot'), String(total));
+      const { perSecond } = await increment(harness, total, () => 'hot');
+      assert.equal(await harness.connect(harness.machine(1)).call('GET hot'), String(total));
       t.diagnostic(
         `${workers} workers: ${prepares} prepare phases in ${total} updates; hot counter ${Math.round(perSecond)}/s`,
       );

@@ -56,21 +56,21 @@ for (const name of stories) {
   const file = path.join(folder, name);
   const text = readFileSync(file, 'utf8');
   test(text.slice(2, text.indexOf('\n')), async (context) => {
-    const played = await playRedisStory(context, text);
-    if (isUpdate) writeFileSync(file, played);
+    const actual = await runRedisStory(context, text);
+    if (isUpdate) writeFileSync(file, actual);
     else
-      assert.equal(played, text, `${name} tells something else now; run this file with --update to see what`);
+      assert.equal(actual, text, `${name} tells something else now; run this file with --update to see what`);
   });
 }
 
 test('stories exist, and a story whose recorded output is wrong fails', async (context) => {
   assert.ok(stories.length >= 8);
-  const played = await playRedisStory(context, '# a\nPING\n    +PANG\n');
-  assert.equal(played, '# a\nPING\n    +PONG\n');
+  const actual = await runRedisStory(context, '# a\nPING\n    +PANG\n');
+  assert.equal(actual, '# a\nPING\n    +PONG\n');
 });
 
 /** Plays a story, and returns its text with the actual replies. */
-async function playRedisStory(test: TestContext, text: string): Promise<string> {
+async function runRedisStory(test: TestContext, text: string): Promise<string> {
   const harness = await startRedisHarness(test, {
     siblings: [
       { prefix: 'cart/', redis: 'refuse' },
@@ -82,12 +82,12 @@ async function playRedisStory(test: TestContext, text: string): Promise<string> 
   const lines = parseStory(text);
   const outputs: string[][] = [];
   for (const { kind, text: line } of lines) {
-    if (kind === 'command') outputs.push(await play(harness, client, line));
+    if (kind === 'command') outputs.push(await runLine(harness, client, line));
   }
   return renderStory(lines, outputs);
 }
 
-async function play(harness: RedisHarness, client: RawRedisClient, line: string): Promise<string[]> {
+async function runLine(harness: RedisHarness, client: RawRedisClient, line: string): Promise<string[]> {
   const { node } = harness;
   const clock = /^clock \+(\d+)s$/.exec(line)?.[1];
   if (clock !== undefined) {
@@ -119,8 +119,8 @@ async function play(harness: RedisHarness, client: RawRedisClient, line: string)
       node.updateOverride = undefined;
       return [];
   }
-  if (line.includes('@next')) return await playNext(harness, client, line);
-  if (line.startsWith('raw ')) return await playRaw(harness, line.slice(4));
+  if (line.includes('@next')) return await runNext(harness, client, line);
+  if (line.startsWith('raw ')) return await runRaw(harness, line.slice(4));
   const requests = line.startsWith('> ') ? line.slice(2).split(' | ') : [line];
   client.send(Buffer.concat(requests.map((request) => multibulk(...argsOf(request)))));
   const replies = await client.replies(requests.length);
@@ -130,13 +130,13 @@ async function play(harness: RedisHarness, client: RawRedisClient, line: string)
 }
 
 /** Replaces `@next` by the cursor of the last scan. */
-async function playNext(harness: RedisHarness, client: RawRedisClient, line: string): Promise<string[]> {
+async function runNext(harness: RedisHarness, client: RawRedisClient, line: string): Promise<string[]> {
   const cursor = lastCursors.get(client) ?? '0';
-  return await play(harness, client, line.replace('@next', cursor));
+  return await runLine(harness, client, line.replace('@next', cursor));
 }
 
 /** Uses a new connection, because the server closes it after most of these requests. */
-async function playRaw(harness: RedisHarness, quoted: string): Promise<string[]> {
+async function runRaw(harness: RedisHarness, quoted: string): Promise<string[]> {
   const client = await harness.connect();
   const [bytes = Buffer.alloc(0)] = argsOf(quoted);
   client.send(bytes);

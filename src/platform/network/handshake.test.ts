@@ -307,11 +307,12 @@ describe('a node that does not belong here is refused, and both ends report why'
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
       const known = { incarnation: 6, life: 0xfedcba98 };
       const knowing = { checkIncarnation: () => ({ code, known }) };
-      const lives = /presents incarnation 5 \(id 00000032\), but n. has seen incarnation 6 \(id fedcba98\)/;
+      const bothIncarnations =
+        /presents incarnation 5 \(id 00000032\), but n. has seen incarnation 6 \(id fedcba98\)/;
       const byAcceptor = runHandshake(context(hello(n1)), context(hello(n2), knowing));
-      assertRefused(byAcceptor, 'acceptor', code, lives);
+      assertRefused(byAcceptor, 'acceptor', code, bothIncarnations);
       const byDialler = runHandshake(context(hello(n1), knowing), context(hello(n2)), 1);
-      assertRefused(byDialler, 'dialler', code, lives);
+      assertRefused(byDialler, 'dialler', code, bothIncarnations);
       for (const told of [byAcceptor[0].outcome, byDialler[1].outcome]) {
         assert.ok(told?.kind === 'refused-by-peer');
         assert.deepEqual(told.refusal.known, known);

@@ -19,15 +19,15 @@ async function found({ node }: SimHarness): Promise<number> {
 }
 
 test('a size that would empty a cache is applied only when it is requested twice', () =>
-  withSimCluster({ caches: [] }, async (stage) => {
-    await fill(stage);
-    const { caches } = stage.node(1);
+  withSimCluster({ caches: [] }, async (harness) => {
+    await fill(harness);
+    const { caches } = harness.node(1);
     assert.ok(caches !== undefined);
     const typo = [{ prefix: 'cache:', bytes: 2 }];
     const refused =
       /the keys under "cache:" take about (5\d|6\d)(\.\d)? kB, and nearly all would be evicted with a size limit of 2 bytes/;
     await assert.rejects(caches.set(typo), refused);
-    await stage.world.sleep(70 * second);
+    await harness.world.sleep(70 * second);
     await assert.rejects(caches.set(typo), refused, 'that is another day');
     for (const limit of [
       { prefix: 'other:', bytes: 2 },
@@ -36,17 +36,17 @@ test('a size that would empty a cache is applied only when it is requested twice
       await caches.set([limit]);
     }
     await assert.rejects(caches.set(typo), refused, 'something else was set meanwhile');
-    await stage.world.sleep(20 * second);
-    assert.equal(await found(stage), keys.length);
+    await harness.world.sleep(20 * second);
+    assert.equal(await found(harness), keys.length);
     await caches.set(typo);
-    await stage.world.sleep(20 * second);
-    assert.equal(await found(stage), keys.length / 2);
+    await harness.world.sleep(20 * second);
+    assert.equal(await found(harness), keys.length / 2);
   }));
 
 test('a nodes file with a size that would empty an existing cache is refused', () =>
-  withSimCluster({}, async (stage) => {
-    const { cluster } = stage;
-    await fill(stage);
+  withSimCluster({}, async (harness) => {
+    const { cluster } = harness;
+    await fill(harness);
     const members = cluster.nodes.map(({ id }) => ({ id, weight: 1, zone: '' }));
     const restartWith = (size: number): Promise<boolean> => {
       cluster.cutPower('lose');
@@ -56,6 +56,6 @@ test('a nodes file with a size that would empty an existing cache is refused', (
     assert.equal(await restartWith(2), false);
     assert.match(cluster.failedStarts.join(), /the keys under "cache:" take about/);
     assert.equal(await restartWith(2_000_000), true);
-    await stage.world.sleep(2 * second);
-    assert.equal(await found(stage), keys.length);
+    await harness.world.sleep(2 * second);
+    assert.equal(await found(harness), keys.length);
   }));

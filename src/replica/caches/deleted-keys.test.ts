@@ -49,33 +49,33 @@ async function evict(nodes: readonly SimNode[], agoMs = 0): Promise<void> {
 
 for (const nodes of [3, 5, 9]) {
   test(`a renewal beside a delete never revives the key, on ${nodes} nodes`, () =>
-    withSimCluster({ nodes, ...withCache }, async (stage) => {
+    withSimCluster({ nodes, ...withCache }, async (harness) => {
       const keys = Array.from({ length: 40 }, (_, at) => bytes(`cache:${at}`));
-      for (const key of keys) await stage.node(1).put({ key, value: bytes('old') });
-      await stage.world.sleep(10 * second);
+      for (const key of keys) await harness.node(1).put({ key, value: bytes('old') });
+      await harness.world.sleep(10 * second);
       for (const [at, key] of keys.entries()) {
-        (await used(stage.machine(1), key))();
-        await stage.world.sleep(at * 100);
-        const deleted = await stage
+        (await used(harness.machine(1), key))();
+        await harness.world.sleep(at * 100);
+        const deleted = await harness
           .node(2)
           .update({ key, decide: () => ({ mutation: { kind: 'delete' }, result: 0 }) });
         assert.equal(deleted.kind, 'done');
       }
-      await stage.world.sleep(5 * second);
-      for (const key of keys) assert.equal(readText(await stage.node(3).get({ key })), 'missing');
+      await harness.world.sleep(5 * second);
+      for (const key of keys) assert.equal(readText(await harness.node(3).get({ key })), 'missing');
     }));
 }
 
 test('a renewal loses to a delete that only hints hold', () =>
-  withSimCluster({ nodes: 5, ...withCache }, async (stage) => {
-    const key = new SplitReplicas(stage, 'cache:a');
+  withSimCluster({ nodes: 5, ...withCache }, async (harness) => {
+    const key = new SplitReplicas(harness, 'cache:a');
     const [a] = key.replicas;
     await key.write(a, 'old');
     await key.split(key.replicas);
     await key.write(key.other(0), undefined);
-    await stage.world.sleep(20 * second);
+    await harness.world.sleep(20 * second);
     (await used(a, key.key))();
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     // The delete is older than the cutoff, and the renewal is not.
     await evict(key.replicas, 10_000);
     assert.equal(readText(await apiOf(a).get({ key: key.key })), 'old');
@@ -83,8 +83,8 @@ test('a renewal loses to a delete that only hints hold', () =>
   }));
 
 test('a read does not show an evicted value from hints', () =>
-  withSimCluster({ nodes: 5, ...withCache }, async (stage) => {
-    const key = new SplitReplicas(stage, 'cache:a');
+  withSimCluster({ nodes: 5, ...withCache }, async (harness) => {
+    const key = new SplitReplicas(harness, 'cache:a');
     await key.split(key.replicas);
     await key.write(key.other(0), 'hinted');
     const read = async (): Promise<string | undefined> =>
@@ -95,14 +95,14 @@ test('a read does not show an evicted value from hints', () =>
   }));
 
 test('a hinted value does not return after the delete that followed it was evicted', () =>
-  withSimCluster({ nodes: 5, ...withCache }, async (stage) => {
-    const key = new SplitReplicas(stage, 'cache:a');
+  withSimCluster({ nodes: 5, ...withCache }, async (harness) => {
+    const key = new SplitReplicas(harness, 'cache:a');
     const [a] = key.replicas;
     await key.split(key.replicas);
     await key.write(key.other(0), 'hinted');
     await key.update(a, () => ({ kind: 'delete' }));
     await evict(key.replicas);
-    await stage.world.sleep(3 * second);
+    await harness.world.sleep(3 * second);
     await key.rewrite(a);
     assert.equal(await key.healAndRead(), 'missing');
   }));
@@ -112,14 +112,14 @@ for (const [path, needsLatestTimestamp] of [
   ['a prepare', true],
 ] as const) {
   test(`a replica that missed a delete and its eviction does not revive the value by ${path}`, () =>
-    withSimCluster({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (stage) => {
-      const key = new SplitReplicas(stage, 'cache:a');
+    withSimCluster({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (harness) => {
+      const key = new SplitReplicas(harness, 'cache:a');
       const [a, b, c] = key.replicas;
       await key.update(a, set('old'));
       await key.split([c]);
       await key.update(a, () => ({ kind: 'delete' }));
       await evict([a, b]);
-      await stage.world.sleep(3 * second);
+      await harness.world.sleep(3 * second);
       // Otherwise its trimmer would learn the cutoff within a second.
       await c.cacheTrimmer?.stop();
       await key.split([b]);
@@ -134,8 +134,8 @@ for (const [path, needsLatestTimestamp] of [
 
 for (const first of ['read', 'update', 'recovery'] as const) {
   test(`an intent that a replica has kept does not revive a value that was deleted and evicted: ${first}`, () =>
-    withSimCluster({ ...withCache, hintedHandoff: false }, async (stage) => {
-      const key = new SplitReplicas(stage, 'cache:a');
+    withSimCluster({ ...withCache, hintedHandoff: false }, async (harness) => {
+      const key = new SplitReplicas(harness, 'cache:a');
       const [a, b, c] = key.replicas;
       await key.update(a, set('old'));
       await key.split([c]);
@@ -143,13 +143,13 @@ for (const first of ['read', 'update', 'recovery'] as const) {
       const dot = { wallMs: apiOf(a).wallNow(), counter: 0, actor: 'n1.gone' };
       const intent = { ledger: ledgerKey('n1', 0), before, after: undefined };
       await c.store?.merge(encodeIntent({ key: key.key, token: murmurHash(key.key), dot }, intent, crc32));
-      await stage.world.sleep(second);
+      await harness.world.sleep(second);
       await key.update(a, () => ({ kind: 'delete' }));
       await evict([a, b]);
       await c.cacheTrimmer?.stop();
-      await stage.world.sleep(3 * second);
-      stage.cluster.network.heal();
-      while (!apiOf(c).readiness().ready) await stage.world.sleep(1_000);
+      await harness.world.sleep(3 * second);
+      harness.cluster.network.heal();
+      while (!apiOf(c).readiness().ready) await harness.world.sleep(1_000);
       if (first === 'read') assert.notEqual(readText(await apiOf(c).get({ key: key.key })), 'old');
       if (first === 'update') await key.update(c, (held) => (assert.equal(held, undefined), set('new')()));
       assert.equal(await key.healAndRead(), first === 'update' ? 'new' : 'missing');
@@ -158,15 +158,15 @@ for (const first of ['read', 'update', 'recovery'] as const) {
 
 for (const isKnown of [true, false]) {
   test(`a transaction that reads an evicted key lets no older hinted value in, ${isKnown ? 'with' : 'without'} the cutoff at its node`, () =>
-    withSimCluster({ nodes: 5, ...withCache, antiEntropy: false }, async (stage) => {
-      const key = new SplitReplicas(stage, 'cache:a');
+    withSimCluster({ nodes: 5, ...withCache, antiEntropy: false }, async (harness) => {
+      const key = new SplitReplicas(harness, 'cache:a');
       const [a, b, c] = key.replicas;
       const owners = (name: Uint8Array): string => apiOf(a).placementOf(name).owners.join();
       const names = Array.from({ length: 500 }, (_, at) => bytes(`other:${at}`));
       const other = names.find((name) => owners(name) === owners(key.key)) ?? assert.fail();
       await key.split(key.replicas);
       await key.write(key.other(0), 'hinted');
-      for (const node of stage.nodes) await node.cacheTrimmer?.stop();
+      for (const node of harness.nodes) await node.cacheTrimmer?.stop();
       await evict([a]);
       await key.split([a, b], [c]);
       const outcome = await apiOf(isKnown ? a : b).updateKeys({
@@ -175,7 +175,7 @@ for (const isKnown of [true, false]) {
         decide: (held) => ({ mutations: [{ key: other, mutation: set('new')() }], result: held(key.key) }),
       });
       assert.equal(outcome.kind, 'done');
-      await stage.world.sleep(second);
+      await harness.world.sleep(second);
       // The hint is replayed to the replicas that don't know the cutoff.
       await key.split([a]);
       assert.equal(await key.healAndRead(), 'missing');
@@ -183,11 +183,11 @@ for (const isKnown of [true, false]) {
 }
 
 test('the hint of a delete stays while only one replica has evicted the renewal that hides it', () =>
-  withSimCluster({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (stage) => {
-    const key = new SplitReplicas(stage, 'cache:a');
+  withSimCluster({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (harness) => {
+    const key = new SplitReplicas(harness, 'cache:a');
     const [a, b, c] = key.replicas;
     await key.write(a, 'old');
-    for (const node of stage.nodes) await node.cacheTrimmer?.stop();
+    for (const node of harness.nodes) await node.cacheTrimmer?.stop();
     await key.split([c]);
     await key.write(c, undefined, { w: 1 });
     await key.rewrite(a);
@@ -200,16 +200,16 @@ test('the hint of a delete stays while only one replica has evicted the renewal 
 
 for (const groups of [[], ['restored:']]) {
   test(`an import does not undo a delete that came after its read, with ${groups.length} groups`, () =>
-    withSimCluster({ nodes: 5, groups }, async (stage) => {
-      const key = new SplitReplicas(stage, 'restored:a');
-      const node = stage.node(1);
+    withSimCluster({ nodes: 5, groups }, async (harness) => {
+      const key = new SplitReplicas(harness, 'restored:a');
+      const node = harness.node(1);
       await key.write(key.replicas[0], 'old');
       const read = await node.get({ key: key.key });
       assert.ok(read.kind === 'found');
       const { dot } = read.version;
-      await stage.world.sleep(10 * second);
+      await harness.world.sleep(10 * second);
       await key.update(key.replicas[1], () => ({ kind: 'delete' }));
-      await key.write(stage.machine(1), 'imported', {
+      await key.write(harness.machine(1), 'imported', {
         originalVersion: { ...dot, wallMs: dot.wallMs + 1 },
         context: dot,
       });
@@ -218,15 +218,15 @@ for (const groups of [[], ['restored:']]) {
 }
 
 test('an import replaces an older value that was only rewritten since', () =>
-  withSimCluster({ nodes: 5 }, async (stage) => {
-    const key = new SplitReplicas(stage);
+  withSimCluster({ nodes: 5 }, async (harness) => {
+    const key = new SplitReplicas(harness);
     await key.write(key.replicas[0], 'old');
-    const read = await stage.node(1).get({ key: key.key });
+    const read = await harness.node(1).get({ key: key.key });
     assert.ok(read.kind === 'found');
     const { dot } = read.version;
-    await stage.world.sleep(10 * second);
+    await harness.world.sleep(10 * second);
     await key.rewrite(key.replicas[1]);
-    await key.write(stage.machine(1), 'imported', {
+    await key.write(harness.machine(1), 'imported', {
       originalVersion: { ...dot, wallMs: dot.wallMs + 1 },
       context: dot,
     });

@@ -9,18 +9,18 @@ import { LruRenewer } from './lru-renewer.ts';
 const key = bytes('cache:a');
 
 test('a renewal loses to a write that its reader did not see', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     const first = await node.put({ key, value: bytes('old') });
     assert.equal(first.kind, 'stored');
-    await stage.world.sleep(60 * second);
+    await harness.world.sleep(60 * second);
     const used = new LruRenewer({
       node: {
         isSaturated: false,
         groupOf: () => undefined,
         // Another client writes after the read.
         update: async (request) => {
-          await stage.node(2).put({ key, value: bytes('new') });
+          await harness.node(2).put({ key, value: bytes('new') });
           return await node.update(request);
         },
       },
@@ -28,8 +28,8 @@ test('a renewal loses to a write that its reader did not see', () =>
       observer: silentObserver,
     });
     used.onAccess(keyBytes(key), first.dot);
-    await stage.world.sleep(second);
-    for (const number of [1, 2, 3]) assert.equal(readText(await stage.node(number).get({ key })), 'new');
+    await harness.world.sleep(second);
+    for (const number of [1, 2, 3]) assert.equal(readText(await harness.node(number).get({ key })), 'new');
   }));
 
 test('a key counts as used when an update only reads it, and when an atomic read does', () =>

@@ -46,27 +46,27 @@ async function valueAt(node: NodeApi): Promise<string | undefined> {
 }
 
 /** The promises that still stand on any node. */
-async function countPromises(stage: SimHarness): Promise<number> {
+async function countPromises(harness: SimHarness): Promise<number> {
   const promises = await Promise.all(
-    stage.cluster.nodes.map(async ({ store }) => (await store?.storedPromises(100)) ?? []),
+    harness.cluster.nodes.map(async ({ store }) => (await store?.storedPromises(100)) ?? []),
   );
   return promises.flat().length;
 }
 
 test('concurrent increments through all nodes are all counted, and each gets a distinct result', () =>
-  withSimCluster({}, async (stage) => {
+  withSimCluster({}, async (harness) => {
     const outcomes = await Promise.all(
-      Array.from({ length: 60 }, (_, index) => increment(stage.node((index % 3) + 1))),
+      Array.from({ length: 60 }, (_, index) => increment(harness.node((index % 3) + 1))),
     );
     const answers = outcomes.map((outcome) => (outcome.kind === 'done' ? outcome.result : outcome.kind));
     assert.deepEqual(new Set(answers), new Set(Array.from({ length: 60 }, (_, index) => index + 1)));
-    assert.equal(await valueAt(stage.node(2)), '60');
-    await stage.world.sleep(second);
-    assert.equal(await countPromises(stage), 0);
+    assert.equal(await valueAt(harness.node(2)), '60');
+    await harness.world.sleep(second);
+    assert.equal(await countPromises(harness), 0);
   }));
 
 test('few updates of a large value share a round, and none is lost or applied twice', () =>
-  withSimCluster({}, async (stage) => {
+  withSimCluster({}, async (harness) => {
     let [last, inRound, most] = [0, 0, 0];
     const append = (node: NodeApi): Promise<UpdateOutcome<number>> => {
       const decide = (held: CurrentValue | undefined): Decision<number> => {
@@ -80,9 +80,9 @@ test('few updates of a large value share a round, and none is lost or applied tw
       };
       return node.update({ key, decide, timeoutMs: 60_000 });
     };
-    assert.equal((await append(stage.node(1))).kind, 'done');
+    assert.equal((await append(harness.node(1))).kind, 'done');
     const outcomes = await Promise.all(
-      Array.from({ length: 120 }, (_, index) => append(stage.node((index % 2) + 1))),
+      Array.from({ length: 120 }, (_, index) => append(harness.node((index % 2) + 1))),
     );
     const answers = outcomes.map((outcome) => (outcome.kind === 'done' ? outcome.result : outcome.kind));
     assert.deepEqual(new Set(answers), new Set(Array.from({ length: 120 }, (_, index) => index + 2)));
@@ -90,41 +90,41 @@ test('few updates of a large value share a round, and none is lost or applied tw
   }));
 
 test('an attempt to take a held lock causes no write', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     const timestampOf = async (): Promise<string> => {
       const outcome = await node.get({ key });
       return outcome.kind === 'found' ? JSON.stringify(outcome.version.dot) : outcome.kind;
     };
     for (let count = 0; count < 9; count++) await increment(node);
     const timestamp = await timestampOf();
-    for (const number of [1, 2, 3]) await setIfAbsent(stage.node(number), 'taken');
+    for (const number of [1, 2, 3]) await setIfAbsent(harness.node(number), 'taken');
     assert.equal(await timestampOf(), timestamp);
   }));
 
 test('exactly one concurrent set-if-absent wins, and a plain write is ordered before or after it', () =>
-  withSimCluster({}, async (stage) => {
+  withSimCluster({}, async (harness) => {
     const outcomes = await Promise.all(
-      Array.from({ length: 9 }, (_, index) => setIfAbsent(stage.node((index % 3) + 1), String(index))),
+      Array.from({ length: 9 }, (_, index) => setIfAbsent(harness.node((index % 3) + 1), String(index))),
     );
     const winners = outcomes.flatMap((outcome, index) =>
       outcome.kind === 'done' && outcome.result ? [String(index)] : [],
     );
     assert.equal(winners.length, 1);
-    assert.equal(await valueAt(stage.node(1)), winners[0]);
-    const written = await stage.node(3).put({ key, value: bytes('7') });
+    assert.equal(await valueAt(harness.node(1)), winners[0]);
+    const written = await harness.node(3).put({ key, value: bytes('7') });
     assert.equal(written.kind, 'stored');
-    const outcome = await increment(stage.node(2));
+    const outcome = await increment(harness.node(2));
     assert.equal(outcome.kind === 'done' && outcome.result, 8);
-    assert.equal((await stage.node(1).delete({ key })).kind, 'stored');
-    assert.equal(await valueAt(stage.node(2)), undefined);
-    assert.equal((await setIfAbsent(stage.node(3), 'again')).kind, 'done');
-    assert.equal(await valueAt(stage.node(1)), 'again');
+    assert.equal((await harness.node(1).delete({ key })).kind, 'stored');
+    assert.equal(await valueAt(harness.node(2)), undefined);
+    assert.equal((await setIfAbsent(harness.node(3), 'again')).kind, 'done');
+    assert.equal(await valueAt(harness.node(1)), 'again');
   }));
 
 test('each client gets a version that identifies its value, whatever else was in its batch', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     const isStill = async (dot: Dot | undefined): Promise<boolean> => {
       const decide = (held: CurrentValue | undefined): Decision<boolean> => {
         const result = dot !== undefined && held?.isVersion(dot) === true;
@@ -153,14 +153,14 @@ test('each client gets a version that identifies its value, whatever else was in
   }));
 
 test('updates work with one node down; with two down they are refused, and the error names those nodes', () =>
-  withSimCluster({}, async (stage) => {
-    await increment(stage.node(1));
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    const counted = await increment(stage.node(2));
+  withSimCluster({}, async (harness) => {
+    await increment(harness.node(1));
+    harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    const counted = await increment(harness.node(2));
     assert.equal(counted.kind === 'done' && counted.result, 2);
-    stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(4 * second);
-    const alone = await increment(stage.node(1));
+    harness.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(4 * second);
+    const alone = await increment(harness.node(1));
     assert.equal(alone.kind, 'refused');
     assert.match(
       alone.kind === 'refused' ? alone.message : '',
@@ -169,11 +169,11 @@ test('updates work with one node down; with two down they are refused, and the e
   }));
 
 test('a version that may never be chosen is not returned by one read and missing in the next', () =>
-  withSimCluster({ antiEntropy: false }, async (stage) => {
-    await increment(stage.node(1));
-    await stage.world.sleep(second);
+  withSimCluster({ antiEntropy: false }, async (harness) => {
+    await increment(harness.node(1));
+    await harness.world.sleep(second);
     // One coordinator wrote only to the third replica. Then another prepared the key at the other two.
-    const wallMs = stage.node(1).wallNow();
+    const wallMs = harness.node(1).wallNow();
     const history = { ancestors: [], isComplete: false, isRewrite: false };
     const passedOver = {
       key,
@@ -181,47 +181,47 @@ test('a version that may never be chosen is not returned by one read and missing
       dot: { wallMs, counter: 0, actor: 'n1.x' },
       history,
     };
-    await stage.machine(3).store?.mergeRun(encodeRun([encodeRecord(passedOver, crc32, murmur3)]));
+    await harness.machine(3).store?.mergeRun(encodeRun([encodeRecord(passedOver, crc32, murmur3)]));
     const prepare = encodeRecord(
       { key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } },
       crc32,
       murmur3,
     );
-    for (const number of [1, 2]) await stage.machine(number).store?.prepare([prepare]);
-    const shown = await valueAt(stage.node(3));
-    for (const number of [1, 2, 3, 1, 2]) assert.equal(await valueAt(stage.node(number)), shown);
+    for (const number of [1, 2]) await harness.machine(number).store?.prepare([prepare]);
+    const shown = await valueAt(harness.node(3));
+    for (const number of [1, 2, 3, 1, 2]) assert.equal(await valueAt(harness.node(number)), shown);
   }));
 
 test('a replica that has lost its disk does not vote until it is rebuilt', () =>
-  withSimCluster({}, async (stage) => {
-    await increment(stage.node(1));
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    stage.machine(3).replaceDisk();
-    await stage.machine(3).start();
-    stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
-    assert.notEqual((await increment(stage.node(1))).kind, 'done');
-    await stage.machine(2).start();
-    await stage.world.sleep(20 * second);
-    const counted = await increment(stage.node(3));
+  withSimCluster({}, async (harness) => {
+    await increment(harness.node(1));
+    harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    harness.machine(3).replaceDisk();
+    await harness.machine(3).start();
+    harness.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
+    assert.notEqual((await increment(harness.node(1))).kind, 'done');
+    await harness.machine(2).start();
+    await harness.world.sleep(20 * second);
+    const counted = await increment(harness.node(3));
     assert.ok(counted.kind === 'done' && counted.result >= 2);
   }));
 
 test('a promise whose proposer has crashed is cleared', () =>
-  withSimCluster({}, async (stage) => {
-    await increment(stage.node(1));
+  withSimCluster({}, async (harness) => {
+    await increment(harness.node(1));
     // By then the third replica has the version too, which clears its promise.
-    await stage.world.sleep(second);
-    const wallMs = stage.node(1).wallNow();
+    await harness.world.sleep(second);
+    const wallMs = harness.node(1).wallNow();
     const prepare = encodeRecord(
       { key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } },
       crc32,
       murmur3,
     );
-    await stage.machine(2).store?.prepare([prepare]);
-    assert.equal(await countPromises(stage), 1);
-    await stage.world.sleep(20 * second);
-    assert.equal(await countPromises(stage), 0);
-    assert.equal(await valueAt(stage.node(2)), '1');
+    await harness.machine(2).store?.prepare([prepare]);
+    assert.equal(await countPromises(harness), 1);
+    await harness.world.sleep(20 * second);
+    assert.equal(await countPromises(harness), 0);
+    assert.equal(await valueAt(harness.node(2)), '1');
   }));
 
 /** How many updates a node has made on the fast path. */
@@ -250,35 +250,35 @@ test('a replica updates its key on the fast path, even after updates by other no
   }));
 
 test('updates continue during a membership change, and use the fast path again afterwards', () =>
-  withSimCluster({}, async (stage) => {
-    const { members } = stage.node(1);
-    for (let count = 0; count < 3; count++) await increment(stage.node(1));
+  withSimCluster({}, async (harness) => {
+    const { members } = harness.node(1);
+    for (let count = 0; count < 3; count++) await increment(harness.node(1));
     const { version } = members.record;
     await members.join([newMember(4)]);
     assert.ok(members.record.version > version);
-    await increment(stage.node(1));
-    await stage.world.sleep(3 * second);
-    const before = fastPathAt(stage.node(1));
-    for (let count = 0; count < 3; count++) await increment(stage.node(1));
-    assert.ok(fastPathAt(stage.node(1)) >= before);
-    assert.equal(await valueAt(stage.node(2)), '7');
+    await increment(harness.node(1));
+    await harness.world.sleep(3 * second);
+    const before = fastPathAt(harness.node(1));
+    for (let count = 0; count < 3; count++) await increment(harness.node(1));
+    assert.ok(fastPathAt(harness.node(1)) >= before);
+    assert.equal(await valueAt(harness.node(2)), '7');
   }));
 
 test('a replica that falls silent while it grants leases delays the other nodes once, and briefly', () =>
-  withSimCluster({}, async (stage) => {
-    const { world, cluster } = stage;
+  withSimCluster({}, async (harness) => {
+    const { world, cluster } = harness;
     const [keeper] = getPreferenceList(cluster.placement, murmurHash(key)).replicaIds;
-    const others = [1, 2, 3].filter((number) => stage.machine(number).id !== keeper);
+    const others = [1, 2, 3].filter((number) => harness.machine(number).id !== keeper);
     const slow: number[] = [];
     let isOver = false;
     const work = async (node: NodeApi): Promise<void> => {
       while (!isOver) {
-        const tookMs = await stage.timeMs(() => increment(node));
+        const tookMs = await harness.timeMs(() => increment(node));
         if (tookMs > 300) slow.push(tookMs);
         await world.sleep(second / 20);
       }
     };
-    const working = others.map((number) => work(stage.node(number)));
+    const working = others.map((number) => work(harness.node(number)));
     await world.sleep(second / 2);
     cluster.nodes.find(({ id }) => id === keeper)?.scope?.pause();
     await world.sleep(3 * second);

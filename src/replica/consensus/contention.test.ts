@@ -21,12 +21,12 @@ const hits = bytes('hits');
 
 /** Increments one counter from a client at each of these nodes. Resolves to the errors, and to the longest history that was stored. */
 async function increment(
-  stage: SimHarness,
+  harness: SimHarness,
   numbers: readonly number[],
 ): Promise<{ errors: unknown[]; ancestors: number }> {
-  const { world } = stage;
+  const { world } = harness;
   const redis = new SimulatedRedis(world);
-  const clients = numbers.flatMap((number) => redis.connect(stage.machine(number)) ?? []);
+  const clients = numbers.flatMap((number) => redis.connect(harness.machine(number)) ?? []);
   for (const client of clients) await client.call('INCR hits');
   await world.sleep(2 * second);
   const result = { errors: [] as unknown[], ancestors: 0 };
@@ -35,7 +35,7 @@ async function increment(
       await world.sleep(1 + world.random.below(200));
       const reply = await client.call('INCR hits');
       if (typeof reply !== 'number') result.errors.push(reply);
-      const stored = await stage.machine(1).store?.get(hits, murmurHash(hits));
+      const stored = await harness.machine(1).store?.get(hits, murmurHash(hits));
       result.ancestors = Math.max(result.ancestors, stored?.history?.ancestors.length ?? 0);
     }
   });
@@ -45,34 +45,34 @@ async function increment(
 
 test('increments of a hot counter through all nodes never end unknown', async () => {
   for (let seed = 1; seed <= 30; seed++) {
-    await withSimCluster({ seed }, async (stage) => {
-      assert.deepEqual((await increment(stage, [1, 2, 3, 1, 2, 3])).errors, [], `seed ${seed}`);
+    await withSimCluster({ seed }, async (harness) => {
+      assert.deepEqual((await increment(harness, [1, 2, 3, 1, 2, 3])).errors, [], `seed ${seed}`);
     });
   }
 });
 
 test('a history grows only while several nodes contend for the key', () =>
-  withSimCluster({}, async (stage) => {
-    assert.equal((await increment(stage, [1, 1, 1])).ancestors, ancestorsMax);
-    assert.ok((await increment(stage, [1, 2, 3])).ancestors > ancestorsMax);
-    await stage.world.sleep(2 * second);
-    assert.equal((await increment(stage, [2, 2])).ancestors, ancestorsMax);
+  withSimCluster({}, async (harness) => {
+    assert.equal((await increment(harness, [1, 1, 1])).ancestors, ancestorsMax);
+    assert.ok((await increment(harness, [1, 2, 3])).ancestors > ancestorsMax);
+    await harness.world.sleep(2 * second);
+    assert.equal((await increment(harness, [2, 2])).ancestors, ancestorsMax);
   }));
 
 test('no history grows while a member may run an earlier release', () =>
-  withSimCluster({ foundingLevel: featureLevels.longHistories - 1, upgrade: 'manual' }, async (stage) => {
-    assert.equal((await increment(stage, [1, 2, 3])).ancestors, ancestorsMax);
+  withSimCluster({ foundingLevel: featureLevels.longHistories - 1, upgrade: 'manual' }, async (harness) => {
+    assert.equal((await increment(harness, [1, 2, 3])).ancestors, ancestorsMax);
   }));
 
 test('a transaction succeeds while nodes that hold none of its keys are down', () =>
-  withSimCluster({ nodes: 12, partitions: 1_024 }, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({ nodes: 12, partitions: 1_024 }, async (harness) => {
+    const node = harness.node(1);
     const down = node
       .placementOf(ledgerKey('n1', 0))
       .owners.filter((id) => id !== 'n1')
       .slice(0, 2);
-    for (const machine of stage.nodes) if (down.includes(machine.id)) kill(machine);
-    await stage.world.sleep(10 * second);
+    for (const machine of harness.nodes) if (down.includes(machine.id)) kill(machine);
+    await harness.world.sleep(10 * second);
     const keys = Array.from({ length: 60 }, (_, at) => keyOf(at)).filter(
       (key) => !node.placementOf(key).owners.some((id) => down.includes(id)),
     );

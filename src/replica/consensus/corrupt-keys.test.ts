@@ -32,9 +32,13 @@ async function valueAt(node: NodeApi): Promise<string> {
 }
 
 /** A value that two of three replicas have, and that is corrupted on both. The third replica has the previous value. */
-async function corruptBoth({ world, cluster, node, machine }: SimHarness, isAgreed: boolean): Promise<void> {
+async function corruptBoth(
+  { world, cluster, node, machine }: SimHarness,
+  isUnderConsensus: boolean,
+): Promise<void> {
   const put = async (value: string): Promise<void> => {
-    if (isAgreed) assert.equal(await change(node(1), () => ({ kind: 'put', value: bytes(value) })), 'done');
+    if (isUnderConsensus)
+      assert.equal(await change(node(1), () => ({ kind: 'put', value: bytes(value) })), 'done');
     else assert.equal((await node(1).put({ key, value: bytes(value) })).kind, 'stored');
   };
   await put('older');
@@ -49,24 +53,24 @@ async function corruptBoth({ world, cluster, node, machine }: SimHarness, isAgre
 }
 
 describe('a value that no majority of the replicas can read', () => {
-  for (const isAgreed of [true, false]) {
-    test(`can't be incremented, but can be overwritten (${isAgreed ? 'consensus' : 'plain'} before)`, () =>
-      withSimCluster({ hintedHandoff: false }, async (stage) => {
-        await corruptBoth(stage, isAgreed);
-        assert.equal(await change(stage.node(3), append), 'RECORD_CORRUPT');
-        assert.equal((await stage.node(3).put({ key, value: bytes('again') })).kind, 'stored');
-        assert.equal(await change(stage.node(2), append), 'done');
-        assert.equal(await valueAt(stage.node(1)), 'again+');
+  for (const isUnderConsensus of [true, false]) {
+    test(`can't be incremented, but can be overwritten (${isUnderConsensus ? 'consensus' : 'plain'} before)`, () =>
+      withSimCluster({ hintedHandoff: false }, async (harness) => {
+        await corruptBoth(harness, isUnderConsensus);
+        assert.equal(await change(harness.node(3), append), 'RECORD_CORRUPT');
+        assert.equal((await harness.node(3).put({ key, value: bytes('again') })).kind, 'stored');
+        assert.equal(await change(harness.node(2), append), 'done');
+        assert.equal(await valueAt(harness.node(1)), 'again+');
       }));
   }
 
   test('can be deleted', () =>
-    withSimCluster({ hintedHandoff: false }, async (stage) => {
-      await corruptBoth(stage, true);
-      assert.equal((await stage.node(1).delete({ key })).kind, 'stored');
-      assert.equal(await valueAt(stage.node(2)), 'missing');
-      assert.equal(await change(stage.node(3), append), 'done');
-      assert.equal(await valueAt(stage.node(3)), '+');
+    withSimCluster({ hintedHandoff: false }, async (harness) => {
+      await corruptBoth(harness, true);
+      assert.equal((await harness.node(1).delete({ key })).kind, 'stored');
+      assert.equal(await valueAt(harness.node(2)), 'missing');
+      assert.equal(await change(harness.node(3), append), 'done');
+      assert.equal(await valueAt(harness.node(3)), '+');
     }));
 
   test('allows only blind writes on a single node', () =>

@@ -45,19 +45,19 @@ async function begin({ node, world }: SimHarness): Promise<void> {
 }
 
 test('an update that no other replica accepts leaves only a promise at its coordinator, and no copy', () =>
-  withSimCluster({ timing: { requestTimeoutMs: 500 } }, async (stage) => {
-    const { node, machine, cluster, world } = stage;
-    await begin(stage);
+  withSimCluster({ timing: { requestTimeoutMs: 500 } }, async (harness) => {
+    const { node, machine, cluster, world } = harness;
+    await begin(harness);
     cluster.network.partition([machine(1).id], [machine(2).id, machine(3).id]);
     const lost = increment(node(1));
     await world.sleep(second / 4);
-    assert.deepEqual(await storedOn(stage), ['3', '3', '3']);
+    assert.deepEqual(await storedOn(harness), ['3', '3', '3']);
     assert.notEqual((await lost).kind, 'done');
     assert.equal((await machine(1).store?.storedPromises(10))?.length, 1);
     assert.equal((await increment(node(2))).kind, 'done');
     cluster.network.heal();
     await world.sleep(5 * second);
-    assert.deepEqual(await storedOn(stage), ['4', '4', '4']);
+    assert.deepEqual(await storedOn(harness), ['4', '4', '4']);
     assert.deepEqual(await machine(1).store?.storedPromises(10), []);
   }));
 
@@ -75,45 +75,45 @@ test('an update without a reply is looked up, and not applied twice', () => {
           },
         }),
     },
-    async (stage) => {
-      await begin(stage);
+    async (harness) => {
+      await begin(harness);
       delayMs = 3_000;
-      const outcome = await increment(stage.node(1));
+      const outcome = await increment(harness.node(1));
       delayMs = 0;
       assert.equal(outcome.kind === 'done' && outcome.result, 4);
-      assert.equal(readText(await stage.node(2).get({ key })), '4');
+      assert.equal(readText(await harness.node(2).get({ key })), '4');
     },
   );
 });
 
 test('a replica that has missed some updates accepts the next one over its older version', () =>
-  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
-    const { node, machine, cluster, world } = stage;
-    await begin(stage);
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (harness) => {
+    const { node, machine, cluster, world } = harness;
+    await begin(harness);
     cluster.network.partition([machine(3).id], [machine(1).id, machine(2).id]);
     for (const _ of [1, 2, 3]) assert.equal((await increment(node(1))).kind, 'done');
-    assert.deepEqual(await storedOn(stage), ['6', '6', '3']);
+    assert.deepEqual(await storedOn(harness), ['6', '6', '3']);
     cluster.network.heal();
     await world.sleep(5 * second);
     const before = node(1).counters()['agreement.quick'] ?? 0;
     assert.equal((await increment(node(1))).kind, 'done');
     await world.sleep(second / 10);
-    assert.deepEqual(await storedOn(stage), ['7', '7', '7']);
+    assert.deepEqual(await storedOn(harness), ['7', '7', '7']);
     assert.equal(node(1).counters()['agreement.quick'], before + 1);
   }));
 
 test('nodes that contend for a key take leases, under which their updates use the fast path', () =>
-  withSimCluster({}, async (stage) => {
-    await begin(stage);
+  withSimCluster({}, async (harness) => {
+    await begin(harness);
     const counted = (event: string): number =>
-      [1, 2, 3].reduce((sum, number) => sum + (stage.node(number).counters()[event] ?? 0), 0);
+      [1, 2, 3].reduce((sum, number) => sum + (harness.node(number).counters()[event] ?? 0), 0);
     const [rounds, quick] = [counted('agreement.rounds'), counted('agreement.quick')];
     const client = async (number: number): Promise<void> => {
       for (let count = 0; count < 50; count++)
-        assert.equal((await increment(stage.node(number))).kind, 'done');
+        assert.equal((await increment(harness.node(number))).kind, 'done');
     };
     await Promise.all([1, 2, 3, 1, 2, 3].map(client));
-    assert.equal(readText(await stage.node(2).get({ key })), '303');
+    assert.equal(readText(await harness.node(2).get({ key })), '303');
     assert.ok(counted('agreement.quick') - quick > 200, `${counted('agreement.quick') - quick}`);
     assert.ok(counted('agreement.rounds') - rounds < 50, `${counted('agreement.rounds') - rounds}`);
   }));
@@ -134,11 +134,11 @@ test('a change function that takes several ticks still uses the fast path', () =
   }));
 
 test('after a crash a node refuses ballots below its lost promises, unless it had made no updates', () =>
-  withSimCluster({}, async (stage) => {
-    const { machine, cluster, world } = stage;
-    await begin(stage);
-    await increment(stage.node(1));
-    const boundMs = stage.node(1).wallNow();
+  withSimCluster({}, async (harness) => {
+    const { machine, cluster, world } = harness;
+    await begin(harness);
+    await increment(harness.node(1));
+    const boundMs = harness.node(1).wallNow();
     kill(machine(1));
     kill(machine(2));
     for (const number of [1, 2]) cluster.start(machine(number));
@@ -157,16 +157,16 @@ test('after a crash a node refuses ballots below its lost promises, unless it ha
   }));
 
 test('a plain write that a crashed proposer has missed keeps its version', () =>
-  withSimCluster({}, async (stage) => {
-    const { machine, cluster, world } = stage;
-    await begin(stage);
-    await increment(stage.node(1));
+  withSimCluster({}, async (harness) => {
+    const { machine, cluster, world } = harness;
+    await begin(harness);
+    await increment(harness.node(1));
     kill(machine(1));
     const plain = keyOf(2);
-    const written = await stage.node(2).put({ key: plain, value: bytes('plain') });
+    const written = await harness.node(2).put({ key: plain, value: bytes('plain') });
     cluster.start(machine(1));
     await world.sleep(60 * second);
-    for (const { store } of stage.nodes) {
+    for (const { store } of harness.nodes) {
       const record = await store?.get(plain, murmurHash(plain));
       assert.deepEqual(
         [record?.version.dot, record?.isConsensus],
@@ -205,15 +205,15 @@ test('the first update of a key is promised on disk before it is sent, and later
 });
 
 test('a condition is confirmed even if its read must clear the promise of another node', () =>
-  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
-    const { node, machine, cluster, timeMs } = stage;
-    await begin(stage);
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (harness) => {
+    const { node, machine, cluster, timeMs } = harness;
+    await begin(harness);
     cluster.network.partition([machine(1).id], [machine(2).id, machine(3).id]);
     await increment(node(2));
     kill(machine(3));
     await machine(1).store?.prepare([createRecord({ key, wallMs: node(1).wallNow() + 1, actor: 'n3.gone' })]);
     cluster.network.heal();
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     const tookMs = await timeMs(async () => {
       const outcome = await node(1).update({
         key,

@@ -26,7 +26,7 @@ class Change implements QueuedUpdate {
   }
 }
 
-class Played {
+class Harness {
   readonly clock = new ManualClock();
   readonly batches: Batch<Change>[] = [];
   readonly queues = new KeyQueues<Change>(this.clock, (batch) => this.batches.push(batch));
@@ -59,114 +59,114 @@ function textOf(batch: Batch<Change> | undefined): string {
 }
 
 test('updates with a common record form one batch, and other updates run separately', () => {
-  const played = new Played();
-  played.add('a', 'c', 'b', 'ab', 'a', 'de');
-  assert.deepEqual(played.look(), ['a b ab a', 'c', 'de']);
-  played.add('ab', 'b', 'bf', 'gh');
-  assert.deepEqual(played.look(), ['gh']);
-  played.finish(0);
-  assert.deepEqual(played.look(), ['ab b bf']);
-  for (const at of played.batches.keys()) played.finish(at);
+  const harness = new Harness();
+  harness.add('a', 'c', 'b', 'ab', 'a', 'de');
+  assert.deepEqual(harness.look(), ['a b ab a', 'c', 'de']);
+  harness.add('ab', 'b', 'bf', 'gh');
+  assert.deepEqual(harness.look(), ['gh']);
+  harness.finish(0);
+  assert.deepEqual(harness.look(), ['ab b bf']);
+  for (const at of harness.batches.keys()) harness.finish(at);
   assert.deepEqual(
-    [played.look(replicaLimits.keyLeaseMsMax), played.queues.isIdle, played.clock.timers],
+    [harness.look(replicaLimits.keyLeaseMsMax), harness.queues.isIdle, harness.clock.timers],
     [[], true, 0],
   );
 });
 
 test('an update that waits for two records starts before later updates', () => {
-  const played = new Played();
-  played.add('a', 'b');
-  assert.deepEqual(played.look(), ['a', 'b']);
-  played.add('ab', 'a', 'b');
-  played.finish(0);
-  assert.deepEqual(played.look(), []);
-  played.finish(1);
-  assert.deepEqual(played.look(), ['ab b a']);
+  const harness = new Harness();
+  harness.add('a', 'b');
+  assert.deepEqual(harness.look(), ['a', 'b']);
+  harness.add('ab', 'a', 'b');
+  harness.finish(0);
+  assert.deepEqual(harness.look(), []);
+  harness.finish(1);
+  assert.deepEqual(harness.look(), ['ab b a']);
 });
 
 test('updates without an outcome stay at the head of their queues', () => {
-  const played = new Played();
-  played.add('ab', 'b');
-  played.look();
-  played.add('bc');
-  played.batches[0]?.finish();
-  assert.deepEqual(played.look(), ['ab b bc']);
+  const harness = new Harness();
+  harness.add('ab', 'b');
+  harness.look();
+  harness.add('bc');
+  harness.batches[0]?.finish();
+  assert.deepEqual(harness.look(), ['ab b bc']);
 });
 
 test('later updates join a batch if they need no other records and no prepare of their own', () => {
-  const played = new Played();
-  played.add('ab');
-  played.look();
-  played.add('bc', 'a', 'ab', 'a!');
-  assert.equal(played.batches[0]?.addQueued(), true);
-  assert.equal(textOf(played.batches[0]), 'ab a ab');
-  played.finish(0);
-  assert.deepEqual(played.look().toSorted(), ['a!', 'bc']);
-  assert.equal(played.batches[0]?.addQueued(), false);
+  const harness = new Harness();
+  harness.add('ab');
+  harness.look();
+  harness.add('bc', 'a', 'ab', 'a!');
+  assert.equal(harness.batches[0]?.addQueued(), true);
+  assert.equal(textOf(harness.batches[0]), 'ab a ab');
+  harness.finish(0);
+  assert.deepEqual(harness.look().toSorted(), ['a!', 'bc']);
+  assert.equal(harness.batches[0]?.addQueued(), false);
 });
 
 test('a plain write does not join a batch ahead of an earlier write that needs a prepare', () => {
-  const played = new Played();
-  played.add('a');
-  played.look();
-  played.add('a=', 'a!', 'a=', 'a');
-  played.batches[0]?.addQueued();
-  assert.equal(textOf(played.batches[0]), 'a a= a');
-  played.finish(0);
-  assert.deepEqual(played.look(), ['a! a=']);
+  const harness = new Harness();
+  harness.add('a');
+  harness.look();
+  harness.add('a=', 'a!', 'a=', 'a');
+  harness.batches[0]?.addQueued();
+  assert.equal(textOf(harness.batches[0]), 'a a= a');
+  harness.finish(0);
+  assert.deepEqual(harness.look(), ['a! a=']);
 });
 
 test('a solitary update shares its round only with updates of its one record', () => {
-  const played = new Played();
-  played.add('a', 'a!', 'ab', 'cd', 'c!');
-  assert.deepEqual(played.look(), ['a a!', 'cd']);
-  played.finish(0);
-  played.finish(1);
-  assert.deepEqual(played.look(), ['ab', 'c!']);
+  const harness = new Harness();
+  harness.add('a', 'a!', 'ab', 'cd', 'c!');
+  assert.deepEqual(harness.look(), ['a a!', 'cd']);
+  harness.finish(0);
+  harness.finish(1);
+  assert.deepEqual(harness.look(), ['ab', 'c!']);
 });
 
 test('a round takes a limited number of updates', () => {
-  const played = new Played();
-  played.add(...Array.from({ length: replicaLimits.updatesPerRound + 1 }, () => 'a'));
-  played.look();
-  played.finish(0);
-  assert.deepEqual(played.look(), ['a']);
+  const harness = new Harness();
+  harness.add(...Array.from({ length: replicaLimits.updatesPerRound + 1 }, () => 'a'));
+  harness.look();
+  harness.finish(0);
+  assert.deepEqual(harness.look(), ['a']);
 });
 
 test('a record whose round stalls blocks other records only briefly', () => {
-  const played = new Played();
-  played.add('a', 'cd');
-  played.look();
-  played.add('ab', 'b', 'd');
-  assert.deepEqual(played.look(), []);
-  assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax).toSorted(), ['b', 'd']);
-  for (const at of [0, 1, 2, 3]) played.finish(at);
-  assert.deepEqual(played.look(), ['ab']);
+  const harness = new Harness();
+  harness.add('a', 'cd');
+  harness.look();
+  harness.add('ab', 'b', 'd');
+  assert.deepEqual(harness.look(), []);
+  assert.deepEqual(harness.look(replicaLimits.keyLeaseMsMax).toSorted(), ['b', 'd']);
+  for (const at of [0, 1, 2, 3]) harness.finish(at);
+  assert.deepEqual(harness.look(), ['ab']);
 });
 
 test('a slow change function keeps its records locked, and extends the timeouts of queued updates', () => {
-  const played = new Played();
-  played.add('ab');
-  played.look();
-  const [behind] = played.add('b');
-  played.look(replicaLimits.keyLeaseMsMax - 1);
-  played.batches[0]?.onSlow();
-  assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax - 1), []);
-  played.batches[0]?.onRoundDone();
+  const harness = new Harness();
+  harness.add('ab');
+  harness.look();
+  const [behind] = harness.add('b');
+  harness.look(replicaLimits.keyLeaseMsMax - 1);
+  harness.batches[0]?.onSlow();
+  assert.deepEqual(harness.look(replicaLimits.keyLeaseMsMax - 1), []);
+  harness.batches[0]?.onRoundDone();
   assert.deepEqual(behind?.renewed, ['slow-queue', 'fast-queue']);
 });
 
 test('an update that times out leaves no queue behind', () => {
-  const played = new Played();
-  played.add('a');
-  played.look();
-  for (const change of played.add('ab')) change.isSettled = true;
-  played.finish(0);
-  assert.deepEqual([played.look(replicaLimits.keyLeaseMsMax), played.queues.isIdle], [[], true]);
+  const harness = new Harness();
+  harness.add('a');
+  harness.look();
+  for (const change of harness.add('ab')) change.isSettled = true;
+  harness.finish(0);
+  assert.deepEqual([harness.look(replicaLimits.keyLeaseMsMax), harness.queues.isIdle], [[], true]);
 });
 
 test('an update of many records is queued, blocked and started in linear time', () => {
-  const played = new Played();
+  const harness = new Harness();
   const letters = Array.from({ length: 2 * replicaLimits.recordsPerBatch }, (_, index) =>
     String.fromCharCode(0x100 + index),
   );
@@ -181,10 +181,10 @@ test('an update of many records is queued, blocked and started in linear time', 
     Object.defineProperty(record, 'name', { get });
   }
   const last = letters.slice(-1);
-  played.add(...last);
-  played.queues.add(wide);
-  assert.deepEqual(played.look(), last, 'a batch does not grow beyond its limit');
-  assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax), []);
-  played.finish(0);
-  assert.deepEqual(played.look(), [wide.name]);
+  harness.add(...last);
+  harness.queues.add(wide);
+  assert.deepEqual(harness.look(), last, 'a batch does not grow beyond its limit');
+  assert.deepEqual(harness.look(replicaLimits.keyLeaseMsMax), []);
+  harness.finish(0);
+  assert.deepEqual(harness.look(), [wide.name]);
 });

@@ -21,17 +21,17 @@ test('the cluster record changes immediately, even while a replica fails to clea
           ? prepares.map(() => new StoreError('OVERLOADED', 'not now'))
           : await store.prepare(prepares),
     });
-  return withSimCluster({ wrapStore }, async (stage) => {
-    const { node, nodes } = stage;
+  return withSimCluster({ wrapStore }, async (harness) => {
+    const { node, nodes } = harness;
     const key = keyOf(1);
     const owner = [1, 2, 3].find((number) => node(1).placementOf(key).owners[0] === id(number)) ?? 0;
     const dot = { wallMs: node(1).wallNow(), counter: 0, actor: 'n9.gone' };
     const prepare = encodeRecord({ key, dot }, crc32, murmur3);
     for (const { store } of nodes) await store?.prepare([prepare]);
     isRefusing = true;
-    await until(stage, () => node(owner).counters()['agreement.claims-abandoned'] === 1);
+    await until(harness, () => node(owner).counters()['agreement.claims-abandoned'] === 1);
     const { members } = node(owner);
-    const tookMs = await stage.timeMs(() => members.wish(new Map([[id(2), { weight: 2 }]])));
+    const tookMs = await harness.timeMs(() => members.wish(new Map([[id(2), { weight: 2 }]])));
     assert.ok(tookMs < 500, `${tookMs} ms`);
   });
 });

@@ -22,15 +22,15 @@ import { blockingAfterMs } from './blocking-keys.ts';
 const fields = Array.from({ length: 200 }, (_, at) => `field${at} ${'v'.repeat(100)}`).join(' ');
 
 async function withoutThird(
-  stage: SimHarness,
+  harness: SimHarness,
   write: (ask: (command: string) => Promise<unknown>) => Promise<void>,
 ): Promise<void> {
-  kill(stage.machine(3));
-  await stage.world.sleep(5 * second);
-  const client = new SimulatedRedis(stage.world).connect(stage.machine(1)) ?? assert.fail();
+  kill(harness.machine(3));
+  await harness.world.sleep(5 * second);
+  const client = new SimulatedRedis(harness.world).connect(harness.machine(1)) ?? assert.fail();
   await write((command) => client.call(command));
-  assert.ok(stage.node(1).hints().count > 0);
-  await stage.cluster.startAll(10 * second);
+  assert.ok(harness.node(1).hints().count > 0);
+  await harness.cluster.startAll(10 * second);
 }
 
 function hasNoHints({ cluster }: SimHarness, withinMs: number): Promise<boolean> {
@@ -41,16 +41,16 @@ function hasNoHints({ cluster }: SimHarness, withinMs: number): Promise<boolean>
 }
 
 test('the hint of a large collection that the cache has evicted is dropped at once', () =>
-  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 100_000 }] }, async (stage) => {
-    await withoutThird(stage, async (ask) => {
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 100_000 }] }, async (harness) => {
+    await withoutThird(harness, async (ask) => {
       await ask(`HSET cache:page ${fields}`);
       for (let at = 0; at < 60; at++) {
-        await stage.world.sleep(second / 2);
+        await harness.world.sleep(second / 2);
         await ask(`SET cache:filler${at} ${'x'.repeat(5_000)}`);
       }
       assert.deepEqual(await ask('KEYS cache:page'), []);
     });
-    assert.ok(await hasNoHints(stage, blockingAfterMs / 2));
+    assert.ok(await hasNoHints(harness, blockingAfterMs / 2));
   }));
 
 test('the hint of a consensus version whose pages no node can supply is dropped in the end', async () => {
@@ -60,31 +60,31 @@ test('the hint of a consensus version whose pages no node can supply is dropped 
     store.pages.get = (tree, name) => (arePagesLost ? undefined : get(tree, name));
     return store;
   };
-  await withSimCluster({ wrapStore }, async (stage) => {
-    await withoutThird(stage, async (ask) => {
+  await withSimCluster({ wrapStore }, async (harness) => {
+    await withoutThird(harness, async (ask) => {
       await ask(`HSET page ${fields}`);
-      await stage.world.sleep(second);
+      await harness.world.sleep(second);
       arePagesLost = true;
     });
-    assert.ok(await hasNoHints(stage, 3 * blockingAfterMs));
-    await stage.world.sleep(blockingAfterMs * 1_000);
-    const [blocking] = stage.node(3).floor().blockingKeys;
+    assert.ok(await hasNoHints(harness, 3 * blockingAfterMs));
+    await harness.world.sleep(blockingAfterMs * 1_000);
+    const [blocking] = harness.node(3).floor().blockingKeys;
     assert.deepEqual([blocking?.kind, blocking?.key], ['repair', bytes('page')]);
   });
 });
 
 test('status names the key of a hint that its target keeps refusing, and a remedy', () =>
-  withSimCluster({}, async (stage) => {
-    const { disk } = stage.machine(3);
+  withSimCluster({}, async (harness) => {
+    const { disk } = harness.machine(3);
     const endFault = disk.failNext({
       operation: 'write',
       pathIncludes: 'log/',
       times: Infinity,
       code: 'DISK_FULL',
     });
-    await stage.node(1).put({ key: bytes('cart/7'), value: someValue });
-    await stage.world.sleep(3 * blockingAfterMs * 1_000);
-    const floor = floorSchema.parse(tombstoneFloorJson(stage.node(1).floor()));
+    await harness.node(1).put({ key: bytes('cart/7'), value: someValue });
+    await harness.world.sleep(3 * blockingAfterMs * 1_000);
+    const floor = floorSchema.parse(tombstoneFloorJson(harness.node(1).floor()));
     assert.match(
       repairWarnings('n1', undefined, floor).join('\n'),
       /n1: a hint of key "cart\/7" could not be delivered to n3 for \d+s \(DISK_FULL\), which holds back the tombstone floor/,
@@ -98,8 +98,8 @@ test('status names the key of a hint that its target keeps refusing, and a remed
       'Add disk space on n3, or repair its disk, so that it can store key "cart/7".',
     ]);
     endFault();
-    assert.ok(await hasNoHints(stage, 60_000));
-    assert.deepEqual(stage.node(1).floor().blockingKeys, []);
+    assert.ok(await hasNoHints(harness, 60_000));
+    assert.deepEqual(harness.node(1).floor().blockingKeys, []);
   }));
 
 test('status names a key of a batch of hints that its target never answers, and a remedy', async () => {
@@ -110,14 +110,14 @@ test('status names a key of a batch of hints that its target never answers, and 
     isNextStoreStalled
       ? withOverrides(store, { mergeRun: (...args) => stalled.then(() => store.mergeRun(...args)) })
       : store;
-  await withSimCluster({ wrapStore }, async (stage) => {
-    await withoutThird(stage, async (ask) => {
+  await withSimCluster({ wrapStore }, async (harness) => {
+    await withoutThird(harness, async (ask) => {
       await ask('SET visits 1');
-      await stage.world.sleep(second);
+      await harness.world.sleep(second);
       isNextStoreStalled = true;
     });
-    await stage.world.sleep(4 * blockingAfterMs * 1_000);
-    const floor = floorSchema.parse(tombstoneFloorJson(stage.node(1).floor()));
+    await harness.world.sleep(4 * blockingAfterMs * 1_000);
+    const floor = floorSchema.parse(tombstoneFloorJson(harness.node(1).floor()));
     assert.match(
       repairWarnings('n1', undefined, floor).join('\n'),
       /a hint of key "visits" could not be delivered to n3 for \d+s \(REQUEST_TIMEOUT\)/,
@@ -129,7 +129,7 @@ test('status names a key of a batch of hints that its target never answers, and 
     );
     assert.match(advice ?? '', /^Check the log, disk and network of n3.*key "visits"/);
     endStall();
-    assert.ok(await hasNoHints(stage, 60_000));
-    assert.deepEqual(stage.node(1).floor().blockingKeys, []);
+    assert.ok(await hasNoHints(harness, 60_000));
+    assert.deepEqual(harness.node(1).floor().blockingKeys, []);
   });
 });

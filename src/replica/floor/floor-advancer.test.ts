@@ -53,161 +53,161 @@ function reasonsOf(node: NodeApi): Set<string> {
 
 describe('a tombstone', () => {
   test('is purged by all replicas once it is below the floor, and the key stays deleted', () =>
-    withSimCluster({ timing }, async (stage) => {
-      await writeAll(stage.node(1));
-      await deleteAll(stage.node(2));
-      assert.equal(storedKeys(stage), 3 * keys, 'tombstones, for now');
-      await stage.world.sleep(8 * second);
-      assert.equal(storedKeys(stage), 0);
-      await assertAllMissing(stage.node(3));
-      assert.ok(stage.node(1).floor().collectedKeys >= keys);
-      assert.equal(stage.node(1).floor().straysRefused, 0);
-      await writeAll(stage.node(1));
-      assert.equal(storedKeys(stage), 3 * keys, 'the keys can be written again');
+    withSimCluster({ timing }, async (harness) => {
+      await writeAll(harness.node(1));
+      await deleteAll(harness.node(2));
+      assert.equal(storedKeys(harness), 3 * keys, 'tombstones, for now');
+      await harness.world.sleep(8 * second);
+      assert.equal(storedKeys(harness), 0);
+      await assertAllMissing(harness.node(3));
+      assert.ok(harness.node(1).floor().collectedKeys >= keys);
+      assert.equal(harness.node(1).floor().straysRefused, 0);
+      await writeAll(harness.node(1));
+      assert.equal(storedKeys(harness), 3 * keys, 'the keys can be written again');
     }));
 
   test('is purged without touching live values', () =>
-    withSimCluster({ timing }, async (stage) => {
-      await writeAll(stage.node(1));
-      await stage.node(2).delete({ key: keyOf(0), w: 3 });
-      await stage.world.sleep(10 * second);
-      assert.equal(storedKeys(stage), 3 * (keys - 1));
-      assert.equal((await stage.node(2).get({ key: keyOf(1) })).kind, 'found');
+    withSimCluster({ timing }, async (harness) => {
+      await writeAll(harness.node(1));
+      await harness.node(2).delete({ key: keyOf(0), w: 3 });
+      await harness.world.sleep(10 * second);
+      assert.equal(storedKeys(harness), 3 * (keys - 1));
+      assert.equal((await harness.node(2).get({ key: keyOf(1) })).kind, 'found');
     }));
 
   test('is kept while a node is down, however long, and the operator is told why', () =>
-    withSimCluster({ timing }, async (stage) => {
-      await writeAll(stage.node(1));
-      stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-      await deleteAll(stage.node(2), 2);
-      await stage.world.sleep(100 * second);
+    withSimCluster({ timing }, async (harness) => {
+      await writeAll(harness.node(1));
+      harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+      await deleteAll(harness.node(2), 2);
+      await harness.world.sleep(100 * second);
       for (const number of [1, 2]) {
-        assert.ok(stage.machine(number).store?.status().keys === keys, 'all tombstones are kept');
-        for (const { leader, reason } of stage.node(number).floor().partitions) {
+        assert.ok(harness.machine(number).store?.status().keys === keys, 'all tombstones are kept');
+        for (const { leader, reason } of harness.node(number).floor().partitions) {
           const isTold = leader === `n${number}` || leader === 'n3';
           assert.equal(reason, isTold ? 'blocked by n3: down 1 min' : '', `of a partition led by ${leader}`);
         }
       }
-      await stage.cluster.startAll(10 * second);
-      await stage.world.sleep(second);
+      await harness.cluster.startAll(10 * second);
+      await harness.world.sleep(second);
       // While the floor rises, a tombstone may be purged between a read's digest and its record.
-      await assertNoneFound(stage.node(3));
-      await stage.world.sleep(20 * second);
-      assert.equal(storedKeys(stage), 0);
-      await assertAllMissing(stage.node(3));
-      assert.deepEqual([...reasonsOf(stage.node(1))], ['']);
+      await assertNoneFound(harness.node(3));
+      await harness.world.sleep(20 * second);
+      assert.equal(storedKeys(harness), 0);
+      await assertAllMissing(harness.node(3));
+      assert.deepEqual([...reasonsOf(harness.node(1))], ['']);
     }));
 
   test('is kept while the clocks are set back, and the operator is told why', () =>
-    withSimCluster({ timing }, async (stage) => {
-      await stage.world.sleep(8 * second);
-      for (const { hardware } of stage.nodes) hardware.jump(-3_600_000);
-      await stage.world.sleep(8 * second);
-      const reasons = [...reasonsOf(stage.node(1))].join();
+    withSimCluster({ timing }, async (harness) => {
+      await harness.world.sleep(8 * second);
+      for (const { hardware } of harness.nodes) hardware.jump(-3_600_000);
+      await harness.world.sleep(8 * second);
+      const reasons = [...reasonsOf(harness.node(1))].join();
       assert.match(reasons, /held back by the clock of n\d, which is behind.*wait (59 min|60 min|1 h)/);
     }));
 
   test('raises no warning once the last member of a new cluster has started', () =>
-    withSimCluster({ timing: { ...timing, floorMs: 60 * second } }, async (stage) => {
-      stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-      await stage.world.sleep(70 * second);
-      assert.match([...reasonsOf(stage.node(1))].join(), /blocked by n3/);
-      await stage.cluster.startAll(10 * second);
-      await stage.world.sleep(5 * second);
-      for (const number of [1, 2]) assert.deepEqual([...reasonsOf(stage.node(number))], ['']);
+    withSimCluster({ timing: { ...timing, floorMs: 60 * second } }, async (harness) => {
+      harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+      await harness.world.sleep(70 * second);
+      assert.match([...reasonsOf(harness.node(1))].join(), /blocked by n3/);
+      await harness.cluster.startAll(10 * second);
+      await harness.world.sleep(5 * second);
+      for (const number of [1, 2]) assert.deepEqual([...reasonsOf(harness.node(number))], ['']);
     }));
 
   test('keeps its key deleted even if a node returns with an older disk', () =>
-    withSimCluster({ timing }, async (stage) => {
-      await writeAll(stage.node(1));
-      await stage.world.sleep(second);
-      const old = stage.machine(3).snapshotDisk();
-      stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-      await stage.cluster.startAll(10 * second);
-      await stage.world.sleep(second);
-      await deleteAll(stage.node(2));
+    withSimCluster({ timing }, async (harness) => {
+      await writeAll(harness.node(1));
+      await harness.world.sleep(second);
+      const old = harness.machine(3).snapshotDisk();
+      harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+      await harness.cluster.startAll(10 * second);
+      await harness.world.sleep(second);
+      await deleteAll(harness.node(2));
       const kept = keyOf(1_000);
-      await stage.node(2).put({ key: kept, value: someValue, w: 3 });
-      await stage.world.sleep(10 * second);
-      assert.equal(storedKeys(stage), 3, 'one value, and no tombstone');
-      stage.machine(3).rollBackDisk(old);
-      await stage.cluster.startAll(10 * second);
+      await harness.node(2).put({ key: kept, value: someValue, w: 3 });
+      await harness.world.sleep(10 * second);
+      assert.equal(storedKeys(harness), 3, 'one value, and no tombstone');
+      harness.machine(3).rollBackDisk(old);
+      await harness.cluster.startAll(10 * second);
       for (let attempt = 0; attempt < 20; attempt++) {
         for (const number of [1, 2, 3]) {
-          if (stage.machine(number).isServing) await assertNoneFound(stage.node(number));
+          if (harness.machine(number).isServing) await assertNoneFound(harness.node(number));
         }
-        await stage.world.sleep(second / 2);
+        await harness.world.sleep(second / 2);
       }
-      await assertAllMissing(stage.node(3));
-      assert.equal(storedKeys(stage), 3, 'and the old values are dropped');
+      await assertAllMissing(harness.node(3));
+      assert.equal(storedKeys(harness), 3, 'and the old values are dropped');
       assert.ok(
-        (await stage.node(3).local.get(kept)) !== undefined,
+        (await harness.node(3).local.get(kept)) !== undefined,
         'what lies below the floor is fetched again',
       );
-      assert.equal(stage.node(3).floor().straysDropped, keys);
+      assert.equal(harness.node(3).floor().straysDropped, keys);
     }));
 
   test('is kept while a hint for it is pending', () =>
-    withSimCluster({ nodes: 4, timing }, async (stage) => {
-      const [owner = 'n1'] = stage.node(1).placementOf(keyOf(0)).owners;
+    withSimCluster({ nodes: 4, timing }, async (harness) => {
+      const [owner = 'n1'] = harness.node(1).placementOf(keyOf(0)).owners;
       const down = Number(owner.slice(1));
       const up = [1, 2, 3, 4].filter((number) => number !== down);
-      await stage.node(1).put({ key: keyOf(0), value: someValue, w: 3 });
-      stage.machine(down).crash({ kind: 'killed', unsynced: 'lose' });
-      await stage.world.sleep(3 * second);
-      await stage.node(up[0] ?? 1).delete({ key: keyOf(0) });
-      await stage.world.sleep(5 * second);
-      const hinted = up.find((number) => stage.node(number).hints().count > 0) ?? 1;
-      const oldest = await stage.machine(hinted).store?.oldestHint();
+      await harness.node(1).put({ key: keyOf(0), value: someValue, w: 3 });
+      harness.machine(down).crash({ kind: 'killed', unsynced: 'lose' });
+      await harness.world.sleep(3 * second);
+      await harness.node(up[0] ?? 1).delete({ key: keyOf(0) });
+      await harness.world.sleep(5 * second);
+      const hinted = up.find((number) => harness.node(number).hints().count > 0) ?? 1;
+      const oldest = await harness.machine(hinted).store?.oldestHint();
       assert.equal(oldest?.target, owner);
-      await stage.cluster.startAll(10 * second);
-      await stage.world.sleep(20 * second);
-      assert.equal(storedKeys(stage), 0);
+      await harness.cluster.startAll(10 * second);
+      await harness.world.sleep(20 * second);
+      assert.equal(storedKeys(harness), 0);
       for (const number of [1, 2, 3, 4])
-        assert.equal((await stage.node(number).get({ key: keyOf(0) })).kind, 'missing');
+        assert.equal((await harness.node(number).get({ key: keyOf(0) })).kind, 'missing');
     }));
 });
 
 describe('a replica', () => {
   test('that missed a floor raises it when it compares with a replica that has it', () =>
-    withSimCluster({ timing: { ...timing, floorMs: 3_600_000 } }, async (stage) => {
-      await writeAll(stage.node(1));
-      await deleteAll(stage.node(2));
-      const floorMs = stage.node(1).floor().closedTimestampMs + Date.UTC(2100, 0);
-      const floors = stage
+    withSimCluster({ timing: { ...timing, floorMs: 3_600_000 } }, async (harness) => {
+      await writeAll(harness.node(1));
+      await deleteAll(harness.node(2));
+      const floorMs = harness.node(1).floor().closedTimestampMs + Date.UTC(2100, 0);
+      const floors = harness
         .node(1)
         .floor()
         .partitions.map(({ partition }) => ({ partition, floorMs }));
-      for (const number of [1, 2]) await stage.machine(number).store?.raiseFloors(floors);
-      assert.equal(stage.machine(3).store?.status().keys, keys);
-      await stage.world.sleep(5 * second);
-      assert.equal(stage.machine(3).store?.status().keys, 0);
-      assert.equal(stage.machine(3).store?.status().floorMinMs, floorMs);
+      for (const number of [1, 2]) await harness.machine(number).store?.raiseFloors(floors);
+      assert.equal(harness.machine(3).store?.status().keys, keys);
+      await harness.world.sleep(5 * second);
+      assert.equal(harness.machine(3).store?.status().keys, 0);
+      assert.equal(harness.machine(3).store?.status().floorMinMs, floorMs);
     }));
 
   test('that refuses a version as stale makes a read treat it as absent', () =>
-    withSimCluster({ timing: { ...timing, floorMs: 3_600_000 }, antiEntropy: false }, async (stage) => {
+    withSimCluster({ timing: { ...timing, floorMs: 3_600_000 }, antiEntropy: false }, async (harness) => {
       const wallMs = Date.UTC(2020, 0);
       const fields = { key: keyOf(0), value: someValue, wallMs, counter: 0, writerId: 'n2', deleted: false };
-      await stage.node(3).local.put(fields);
-      const floors = stage
+      await harness.node(3).local.put(fields);
+      const floors = harness
         .node(1)
         .floor()
         .partitions.map(({ partition }) => ({ partition, floorMs: wallMs }));
-      for (const number of [1, 2]) await stage.machine(number).store?.raiseFloors(floors);
+      for (const number of [1, 2]) await harness.machine(number).store?.raiseFloors(floors);
       for (let attempt = 0; attempt < 10; attempt++) {
         for (const number of [1, 2, 3]) {
-          assert.equal((await stage.node(number).get({ key: keyOf(0) })).kind, 'missing');
+          assert.equal((await harness.node(number).get({ key: keyOf(0) })).kind, 'missing');
         }
       }
-      const refused = [1, 2].map((number) => stage.node(number).floor().straysRefused);
+      const refused = [1, 2].map((number) => harness.node(number).floor().straysRefused);
       assert.ok(Math.max(...refused) > 0, 'some read met the old version');
     }));
 
   test('refuses a new hint at or below its closed timestamp', () =>
-    withSimCluster({ timing }, async (stage) => {
-      await stage.world.sleep(6 * second);
-      const { closedTimestampMs } = stage.node(1).floor();
+    withSimCluster({ timing }, async (harness) => {
+      await harness.world.sleep(6 * second);
+      const { closedTimestampMs } = harness.node(1).floor();
       assert.ok(closedTimestampMs > 0);
       const fields = {
         key: keyOf(3),
@@ -217,8 +217,8 @@ describe('a replica', () => {
         writerId: 'n2',
         deleted: false,
       };
-      await assert.rejects(stage.node(1).local.put(fields, 'n3'), /accepts only timestamps above/);
-      assert.equal(stage.node(1).floor().lateWritesRefused, 1);
+      await assert.rejects(harness.node(1).local.put(fields, 'n3'), /accepts only timestamps above/);
+      assert.equal(harness.node(1).floor().lateWritesRefused, 1);
     }));
 });
 

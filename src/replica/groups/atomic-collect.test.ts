@@ -65,10 +65,10 @@ for (const [title, counters, valueBytes] of [
   ['key groups of several pages', keys.map((_, index) => bytes(`{${index}}count`)), 5_000],
 ] as const) {
   test(`a read of eight busy ${title} sees one moment, declared or not, and writes no quiet key`, () =>
-    withSimCluster({ nodes: 5, groups: ['{}'] }, async (stage) => {
-      const { node } = stage;
+    withSimCluster({ nodes: 5, groups: ['{}'] }, async (harness) => {
+      const { node } = harness;
       await node(1).put({ key: quietKey, value: bytes('1') });
-      delayMessages(stage.cluster, 2_000);
+      delayMessages(harness.cluster, 2_000);
       const writers = [0, 2, 4, 6].map(
         (at) => () => increment(node(1), counters.slice(at, at + 2), valueBytes),
       );
@@ -90,9 +90,9 @@ for (const [title, busyKeys, isUnderConsensus] of [
   ['several keys with constant plain writes are read by a round at last', keys.slice(0, 3), true],
 ] as const) {
   test(title, () =>
-    withSimCluster({}, async (stage) => {
-      const { node } = stage;
-      delayMessages(stage.cluster, 25_000);
+    withSimCluster({}, async (harness) => {
+      const { node } = harness;
+      delayMessages(harness.cluster, 25_000);
       let count = 0;
       const writers = [...busyKeys, ...busyKeys].map(
         (key) => () => node(1).put({ key, value: bytes(String(++count)) }),

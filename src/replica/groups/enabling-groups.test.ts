@@ -41,39 +41,39 @@ async function askAtLast<Outcome extends { readonly kind: string }>(
 }
 
 /** One client of n3 reads the first key, and others write the rest, which all nodes have to show afterwards. */
-async function findAtLast(stage: SimHarness, keys: readonly string[]): Promise<void> {
+async function findAtLast(harness: SimHarness, keys: readonly string[]): Promise<void> {
   const [first = '', ...others] = keys;
   const [read, together, page, ...written] = await Promise.all([
-    askAtLast(stage, (api) => api.get({ key: bytes(first) })),
-    askAtLast(stage, (api) => api.readSnapshot({ key: bytes(first) })),
-    askAtLast(stage, (api) => api.scan({ from: { high: 0, low: 0 }, limit: 100 })),
-    ...others.map((key) => askAtLast(stage, (api) => api.put({ key: bytes(key), value: bytes('new') }))),
+    askAtLast(harness, (api) => api.get({ key: bytes(first) })),
+    askAtLast(harness, (api) => api.readSnapshot({ key: bytes(first) })),
+    askAtLast(harness, (api) => api.scan({ from: { high: 0, low: 0 }, limit: 100 })),
+    ...others.map((key) => askAtLast(harness, (api) => api.put({ key: bytes(key), value: bytes('new') }))),
   ]);
   assert.equal(readText(read), 'old');
   assert.ok(together.kind === 'read' && page.kind === 'page');
   const held = await withPages(together.pages, () => together.stored(bytes(first))?.value);
   assert.deepEqual(held?.result, bytes('old'));
   const live = page.entries.filter(
-    ({ fingerprint }) => !readsAsDeleted(fingerprint, stage.node(3).wallNow()),
+    ({ fingerprint }) => !readsAsDeleted(fingerprint, harness.node(3).wallNow()),
   );
   const listed = new Set(live.map(({ key }) => new TextDecoder().decode(key)));
   assert.deepEqual(listed, new Set(keys));
   assert.deepEqual(new Set(written.map(({ kind }) => kind)), new Set(['stored']));
-  await stage.world.sleep(second);
+  await harness.world.sleep(second);
   for (const at of [1, 2, 3]) {
-    const found = await Promise.all(keys.map((key) => stage.node(at).get({ key: bytes(key) })));
+    const found = await Promise.all(keys.map((key) => harness.node(at).get({ key: bytes(key) })));
     assert.deepEqual(found.map(readText), ['old', ...others.map(() => 'new')], `at n${at}`);
   }
 }
 
 test('a node with an emptied disk puts waiting writes into the groups of the cluster', () =>
-  withSimCluster({ groups: ['{}'] }, async (stage) => {
-    const { node, machine } = stage;
+  withSimCluster({ groups: ['{}'] }, async (harness) => {
+    const { node, machine } = harness;
     const keys = Array.from({ length: 8 }, (_, at) => `{shop}${at}`);
     for (const key of keys) await node(1).put({ key: bytes(key), value: bytes('old') });
     machine(3).replaceDisk();
     void machine(3).start();
-    await findAtLast(stage, keys);
+    await findAtLast(harness, keys);
   }));
 
 for (const [what, stop, goOn] of [
@@ -89,17 +89,17 @@ for (const [what, stop, goOn] of [
   ],
 ] as const) {
   test(`a node that ${what} as a group was configured finds its keys there`, () =>
-    withSimCluster({ groups: ['{}'] }, async (stage) => {
-      const { node, world } = stage;
+    withSimCluster({ groups: ['{}'] }, async (harness) => {
+      const { node, world } = harness;
       const keys = Array.from({ length: 8 }, (_, at) => `a:${at}`);
       for (const key of keys) await node(1).put({ key: bytes(key), value: bytes('before') });
-      stop(stage);
+      stop(harness);
       await world.sleep(3 * second);
       await node(1).members.set({ groups: ['{}', 'a:'] });
       for (const key of keys) await node(1).put({ key: bytes(key), value: bytes('old') });
-      const asking = findAtLast(stage, keys);
+      const asking = findAtLast(harness, keys);
       await world.sleep(second / 10);
-      goOn(stage);
+      goOn(harness);
       await asking;
     }));
 }
@@ -176,8 +176,8 @@ async function putBoth(node: NodeApi, value: string): Promise<UpdateOutcome<unde
 }
 
 test('a new cluster has its groups from the first write on, also while a founding node has never started', () =>
-  withSimCluster({ groups: ['{}'], foundingLevel: undefined, started: 0 }, async (stage) => {
-    const { cluster, machine, node, world } = stage;
+  withSimCluster({ groups: ['{}'], foundingLevel: undefined, started: 0 }, async (harness) => {
+    const { cluster, machine, node, world } = harness;
     const start = (number: number): Promise<boolean> => cluster.startAll(10 * second, [machine(number)]);
     assert.ok(await start(1));
     await world.sleep(3 * second);
@@ -189,8 +189,8 @@ test('a new cluster has its groups from the first write on, also while a foundin
     const isReady = (): boolean => [1, 2].every((at) => node(at).readiness().ready);
     const becomesReady = cluster.waitUntil(isReady, second);
     const [one, other] = await Promise.all([
-      askAtLast(stage, (api) => putBoth(api, 'one'), 1),
-      askAtLast(stage, (api) => putBoth(api, 'other'), 2),
+      askAtLast(harness, (api) => putBoth(api, 'one'), 1),
+      askAtLast(harness, (api) => putBoth(api, 'other'), 2),
     ]);
     assert.deepEqual([one.kind, other.kind, await becomesReady], ['done', 'done', true]);
     assert.deepEqual(node(1).members.settings.wholeGroups, [], 'the third may have keys of another time');

@@ -71,11 +71,11 @@ test('a page of 20 reads one tree page per level, among a thousand or a million 
 });
 
 test('a page is one snapshot and one quorum read through each of five nodes, also while transactions run and a replica dies', () =>
-  withSimCluster({ nodes: 5, groups: ['{}'] }, async (stage) => {
-    const { world, nodes } = stage;
+  withSimCluster({ nodes: 5, groups: ['{}'] }, async (harness) => {
+    const { world, nodes } = harness;
     // The groups finish migrating.
     await world.sleep(15 * second);
-    const { owners } = stage.node(1).placementOf(bytes('{ada}'));
+    const { owners } = harness.node(1).placementOf(bytes('{ada}'));
     const victim = nodes.find(({ id }) => id === owners[0]);
     const apis = nodes.flatMap((node) => (node === victim ? [] : (node.api ?? [])));
     const write = async (keys: readonly Uint8Array[], round: number): Promise<string | undefined> => {
@@ -86,7 +86,7 @@ test('a page is one snapshot and one quorum read through each of five nodes, als
     const keys = Array.from({ length: 1_000 }, (_, index) => orderKey(index));
     assert.equal(await write(keys, 0), 'done');
     const readsBefore = world.coverage.read('gets.answered');
-    for (const number of [1, 2, 3, 4, 5]) await readNewest(stage.node(number));
+    for (const number of [1, 2, 3, 4, 5]) await readNewest(harness.node(number));
     assert.equal(world.coverage.read('gets.answered') - readsBefore, 5);
     let [acknowledged, isWriting] = [0, true];
     const readers = apis.map(async (api) => {
@@ -108,13 +108,13 @@ test('a page is one snapshot and one quorum read through each of five nodes, als
   }));
 
 test('a group is refused while it migrates, and not while another group does', () =>
-  withSimCluster({}, async (stage) => {
-    await stage.node(1).put({ key: orderKey(1), value: someValue });
-    await stage.node(1).members.set({ groups: ['{}'] });
-    await stage.world.sleep(second);
-    await assert.rejects(readNewest(stage.node(1)), { code: 'NOT_READY' });
-    await stage.world.sleep(30 * second);
-    await stage.node(1).members.set({ groups: ['{}', 'jobs/'] });
-    await stage.world.sleep(second);
-    assert.equal((await readNewest(stage.node(1))).entries.length, 1);
+  withSimCluster({}, async (harness) => {
+    await harness.node(1).put({ key: orderKey(1), value: someValue });
+    await harness.node(1).members.set({ groups: ['{}'] });
+    await harness.world.sleep(second);
+    await assert.rejects(readNewest(harness.node(1)), { code: 'NOT_READY' });
+    await harness.world.sleep(30 * second);
+    await harness.node(1).members.set({ groups: ['{}', 'jobs/'] });
+    await harness.world.sleep(second);
+    assert.equal((await readNewest(harness.node(1))).entries.length, 1);
   }));

@@ -40,20 +40,20 @@ async function listCarts(
 }
 
 test('a scan finds a tagged key by its prefix, and reads no group on whose version the replicas agree', () =>
-  withSimCluster({ nodes: 5, groups: ['{}'] }, async (stage) => {
-    await write(stage.node(1), [
+  withSimCluster({ nodes: 5, groups: ['{}'] }, async (harness) => {
+    await write(harness.node(1), [
       'cart/1',
       'cart/{7}',
       ...Array.from({ length: 250 }, (_, tag) => `{${tag}}state`),
     ]);
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     for (const number of [1, 4])
-      assert.deepEqual(await listCarts(stage, number), { names: ['cart/1', 'cart/{7}'], reads: 0 });
+      assert.deepEqual(await listCarts(harness, number), { names: ['cart/1', 'cart/{7}'], reads: 0 });
   }));
 
 test('a group is read from a majority if one of the two live replicas is stale', () =>
-  withSimCluster({ groups: ['{}'], antiEntropy: false, hintedHandoff: false }, async (stage) => {
-    const { node, machine, cluster, world } = stage;
+  withSimCluster({ groups: ['{}'], antiEntropy: false, hintedHandoff: false }, async (harness) => {
+    const { node, machine, cluster, world } = harness;
     await write(node(1), ['{7}state', '{8}state', 'cart/{8}', '{9}state']);
     await world.sleep(second);
     kill(machine(3));
@@ -63,12 +63,12 @@ test('a group is read from a majority if one of the two live replicas is stale',
     await world.sleep(2 * second);
     kill(machine(1));
     await world.sleep(2 * second);
-    assert.deepEqual(await listCarts(stage, 3), { names: ['cart/{7}'], reads: 2 });
+    assert.deepEqual(await listCarts(harness, 3), { names: ['cart/{7}'], reads: 2 });
   }));
 
 test('a group is not skipped while its replicas agree on a write intent', () =>
-  withSimCluster({ groups: ['{}'] }, async (stage) => {
-    const { node, nodes, world } = stage;
+  withSimCluster({ groups: ['{}'] }, async (harness) => {
+    const { node, nodes, world } = harness;
     await write(node(1), ['cart/{7}']);
     await world.sleep(second);
     const before = (await node(1).local.get(bytes('{7}'))) ?? assert.fail();
@@ -77,5 +77,5 @@ test('a group is not skipped while its replicas agree on a write intent', () =>
     const intent = encodeIntent({ key: before.key, token: before.token, dot }, images, crc32);
     for (const { store } of nodes) await store?.merge(intent);
     assert.equal((await node(2).local.get(before.key))?.isIntent, true);
-    assert.deepEqual((await listCarts(stage, 2)).names, ['cart/{7}']);
+    assert.deepEqual((await listCarts(harness, 2)).names, ['cart/{7}']);
   }));

@@ -80,21 +80,21 @@ async function keysAt(node: NodeApi, limit: number): Promise<string[]> {
 }
 
 /** During a migration, groups also have tombstones. */
-function playedAfterMigration(story: (stage: SimHarness) => Promise<void>): () => Promise<void> {
-  return played(async (stage) => {
-    const isWhole = (at: number): boolean => stage.node(at).members.settings.wholeGroups.length > 0;
-    assert.ok(await stage.cluster.waitUntil(() => [1, 2, 3].every(isWhole), 60 * second));
-    await story(stage);
+function clusterTestAfterMigration(story: (harness: SimHarness) => Promise<void>): () => Promise<void> {
+  return clusterTest(async (harness) => {
+    const isWhole = (at: number): boolean => harness.node(at).members.settings.wholeGroups.length > 0;
+    assert.ok(await harness.cluster.waitUntil(() => [1, 2, 3].every(isWhole), 60 * second));
+    await story(harness);
   });
 }
 
-function played(story: (stage: SimHarness) => Promise<void>): () => Promise<void> {
+function clusterTest(story: (harness: SimHarness) => Promise<void>): () => Promise<void> {
   return () => withSimCluster({ groups }, story);
 }
 
 test(
   'a key of a group is written, read and deleted like any other, through any node',
-  played(async ({ node }) => {
+  clusterTest(async ({ node }) => {
     const dot = await put(node(1), '{shop}:stock', '7');
     const read = await node(2).get({ key: bytes('{shop}:stock') });
     assert.ok(read.kind === 'found');
@@ -118,7 +118,7 @@ test(
 
 test(
   'several keys change atomically, and a read sees all of the update or none',
-  played(async ({ node }) => {
+  clusterTest(async ({ node }) => {
     await put(node(1), '{bank}ada', '100');
     const moves = Array.from({ length: 30 }, (_, number) =>
       move(node(1 + (number % 3)), '{bank}ada', '{bank}bob', 10),
@@ -159,7 +159,7 @@ test('a read that fetches pages from peers continues during a membership change'
 
 test(
   'the last of the pipelined writes of a client wins, and each has its own version',
-  played(async ({ node }) => {
+  clusterTest(async ({ node }) => {
     const client = { isDisconnected: false };
     const outcomes: WriteOutcome[] = await new Promise((resolve) => {
       const got: WriteOutcome[] = [];
@@ -189,7 +189,7 @@ test(
 
 test(
   'a client may send any number of writes at once',
-  played(async ({ node }) => {
+  clusterTest(async ({ node }) => {
     const count = 5_000;
     const client = { isDisconnected: false };
     const outcomes: WriteOutcome[] = await new Promise((resolve) => {
@@ -220,8 +220,8 @@ async function enableGroups({ node, cluster }: SimHarness): Promise<void> {
 }
 
 test('keys from before their group was configured stay available, and are migrated', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, cluster, machine } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, cluster, machine } = harness;
     const names = ['{shop}', '{shop}a', '{shop}b', '{shop}c', '{shop}d', 'bull:1', 'plain'];
     for (const name of names) await put(node(1), name, `old ${name}`);
     const long = BTree.of(
@@ -234,7 +234,7 @@ test('keys from before their group was configured stay available, and are migrat
     );
     const mutation = { kind: 'put-trees', trees: [long], contentType: 'list' } as const;
     await node(1).update({ key: bytes('{shop}long'), decide: () => ({ mutation, result: 0 }) });
-    await enableGroups(stage);
+    await enableGroups(harness);
     assert.equal(await textAt(node(2), '{shop}a'), 'old {shop}a');
     await put(node(3), '{shop}b', 'new');
     assert.equal((await node(1).delete({ key: bytes('{shop}b') })).kind, 'stored');
@@ -271,8 +271,8 @@ test('keys from before their group was configured stay available, and are migrat
   }));
 
 test('a collection that exceeds one update is still migrated into its group', () =>
-  withSimCluster({}, async (stage) => {
-    const { node } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node } = harness;
     const key = bytes('{shop}log');
     const items = Array.from({ length: 12_000 }, (_, number) => `${number} ${'x'.repeat(40)}`);
     for (let start = 0; start < items.length; start += 4_000) {
@@ -289,7 +289,7 @@ test('a collection that exceeds one update is still migrated into its group', ()
       });
       assert.equal(outcome.kind, 'done');
     }
-    await enableGroups(stage);
+    await enableGroups(harness);
     const [read] = await Promise.all([node(2).get({ key }), node(3).get({ key }), node(1).get({ key })]);
     assert.equal(read.kind, 'found');
     const pages = node(2).pagesOf(read);
@@ -301,8 +301,8 @@ test('a collection that exceeds one update is still migrated into its group', ()
   }));
 
 test('updates in flight while their keys join a group are applied once', () =>
-  withSimCluster({ seed: 3 }, async (stage) => {
-    const { node, world } = stage;
+  withSimCluster({ seed: 3 }, async (harness) => {
+    const { node, world } = harness;
     const increment = (
       at: number,
       key: string,
@@ -344,7 +344,7 @@ test('updates in flight while their keys join a group are applied once', () =>
     };
     const working = keys.flatMap((key) => [1, 2, 3].map((at) => work(at, key)));
     await world.sleep(second / 10);
-    await enableGroups(stage);
+    await enableGroups(harness);
     await world.sleep(second / 5);
     isOver = true;
     await Promise.all(working);
@@ -358,7 +358,7 @@ test('updates in flight while their keys join a group are applied once', () =>
 
 test(
   'an update of a large list in a group writes few pages, and a rename keeps its pages',
-  played(async ({ node }) => {
+  clusterTest(async ({ node }) => {
     const item = (number: number) => ({
       key: new Uint8Array(0),
       value: bytes(`item ${number}`),
@@ -400,7 +400,7 @@ test(
 
 test(
   'keys of a group expire individually, and the group expires with the last key',
-  played(async ({ node, world, machine, cluster }) => {
+  clusterTest(async ({ node, world, machine, cluster }) => {
     const isWhole = (): boolean => node(1).members.settings.wholeGroups.length === groups.length;
     assert.ok(await cluster.waitUntil(isWhole, 60 * second));
     const expiresAtMs = node(1).wallNow() + 1_000;
@@ -420,10 +420,10 @@ test(
 );
 
 test('at level 4, a group expires with its last key, and no older value reappears, while the migration is still running', () =>
-  withSimCluster({ foundingLevel: 4, upgrade: 'manual' }, async (stage) => {
-    const { node, world, machine } = stage;
+  withSimCluster({ foundingLevel: 4, upgrade: 'manual' }, async (harness) => {
+    const { node, world, machine } = harness;
     await put(node(1), '{a}1', 'old');
-    await enableGroups(stage);
+    await enableGroups(harness);
     const expiresAtMs = node(1).wallNow() + 1_000;
     for (const key of ['{a}1', '{a}2'])
       assert.equal((await node(2).put({ key: bytes(key), value: bytes('new'), expiresAtMs })).kind, 'stored');
@@ -437,7 +437,7 @@ test('at level 4, a group expires with its last key, and no older value reappear
 
 test(
   'a scan lists each key once, even if a group is larger than a page',
-  played(async ({ node }) => {
+  clusterTest(async ({ node }) => {
     const names = [
       ...Array.from({ length: 12 }, (_, number) => `plain ${number}`),
       ...Array.from({ length: 25 }, (_, number) => `{long}${number}`),
@@ -451,7 +451,7 @@ test(
 
 test(
   'a scan that starts at some key of each group skips empty groups',
-  playedAfterMigration(async ({ node }) => {
+  clusterTestAfterMigration(async ({ node }) => {
     for (const name of ['{a}1', '{b}1']) await put(node(1), name, 'x');
     await node(1).delete({ key: bytes('{a}1') });
     const asked: number[] = [];
@@ -464,7 +464,7 @@ test(
 
 test(
   'a scan that only counts gets one entry for a large group',
-  playedAfterMigration(async ({ node }) => {
+  clusterTestAfterMigration(async ({ node }) => {
     for (const name of ['{a}1', '{a}2', '{a}3', '{b}1']) await put(node(1), name, 'x');
     const page = await node(2).scan({ from: { high: 0, low: 0 }, limit: 100, summarizesGroupsAbove: 2 });
     assert.ok(page.kind === 'page');

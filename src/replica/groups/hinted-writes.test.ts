@@ -23,10 +23,10 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { toPutMutation, type Mutation } from '../requests/api/update-request.ts';
 
-type Story = (key: SplitReplicas, stage: SimHarness) => Promise<void>;
+type Story = (key: SplitReplicas, harness: SimHarness) => Promise<void>;
 
-function play(story: Story, options: SimHarnessOptions = {}): Promise<void> {
-  return withSimCluster({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
+function withCluster(story: Story, options: SimHarnessOptions = {}): Promise<void> {
+  return withSimCluster({ nodes: 5, ...options }, (harness) => story(new SplitReplicas(harness), harness));
 }
 
 /** The first of these keys whose replicas have a quorum without the hint holders. */
@@ -63,7 +63,7 @@ async function textAt(node: SimNode, key: string): Promise<string | undefined> {
 
 describe('a hinted write of a key that has joined a group since', () => {
   test('reaches the group', () =>
-    play(async (key) => {
+    withCluster(async (key) => {
       const [a] = key.replicas;
       await key.write(a, 'old');
       await hintThenGroup(key, 'new');
@@ -72,7 +72,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     }));
 
   test('deletes the moved value', () =>
-    play(async (key) => {
+    withCluster(async (key) => {
       const [a] = key.replicas;
       await key.write(a, 'old');
       await hintThenGroup(key, undefined);
@@ -81,7 +81,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     }));
 
   test('wins over a moved value that was rewritten after it', () =>
-    play(async (key) => {
+    withCluster(async (key) => {
       const [a] = key.replicas;
       await key.write(a, 'old');
       await key.split(key.others);
@@ -96,7 +96,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     }));
 
   test('wins over a moved value that was rewritten after it, and then renewed as in a cache', () =>
-    play(async (key) => {
+    withCluster(async (key) => {
       const [a] = key.replicas;
       await key.write(a, 'old');
       await key.split(key.others);
@@ -113,7 +113,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     const options = { foundingLevel: level, upgrade: 'manual' } as const;
     for (const neighbours of [0, 1]) {
       test(`wins over a moved value that has expired in a group with ${neighbours} other keys, at level ${level}`, () =>
-        play(async (key, { world }) => {
+        withCluster(async (key, { world }) => {
           const [a] = key.replicas;
           await key.write(a, 'old', { expiresAtMs: apiOf(a).wallNow() + 30_000 });
           await hintThenGroup(key, 'new');
@@ -126,7 +126,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     }
 
     test(`does not undo the delete of a key that was created in the group, at level ${level}`, () =>
-      play(async (key) => {
+      withCluster(async (key) => {
         const [a] = key.replicas;
         await hintThenGroup(key, 'new');
         await key.update(a, set('later'));
@@ -136,7 +136,7 @@ describe('a hinted write of a key that has joined a group since', () => {
 
     for (const later of ['later', undefined]) {
       test(`loses to a ${later === undefined ? 'delete' : 'write'} in the group, at level ${level}`, () =>
-        play(async (key) => {
+        withCluster(async (key) => {
           const [a] = key.replicas;
           await key.write(a, 'old');
           await hintThenGroup(key, 'new');
@@ -146,7 +146,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     }
 
     test(`does not resurface when the key is deleted in the group, at level ${level}`, () =>
-      play(async (key, { cluster }) => {
+      withCluster(async (key, { cluster }) => {
         const [a] = key.replicas;
         await hintThenGroup(key, 'new');
         await key.update(a, set('later'));
@@ -158,7 +158,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       }, options));
 
     test(`does not undo the delete of an absent key in the group, at level ${level}`, () =>
-      play(async (key) => {
+      withCluster(async (key) => {
         await hintThenGroup(key, 'new');
         await key.write(key.replicas[0], undefined);
         assert.equal(await key.healAndRead(), 'missing');
@@ -171,7 +171,7 @@ describe('a hinted write of a key that has joined a group since', () => {
   ];
   for (const [name, mutation] of failing) {
     test(`wins over a later ${name} that misses its quorum`, () =>
-      play(async (key, { cluster }) => {
+      withCluster(async (key, { cluster }) => {
         const [a, b, c] = key.replicas;
         await hintThenGroup(key, 'new');
         let runs = 0;
@@ -191,7 +191,7 @@ describe('a hinted write of a key that has joined a group since', () => {
   }
 
   test('loses to a later delete, although it was issued after an earlier write in the group', () =>
-    play(async (key) => {
+    withCluster(async (key) => {
       const [a] = key.replicas;
       await key.split(key.others);
       await defineGroup(key);
@@ -202,7 +202,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     }));
 
   test('loses to a later write that has expired', () =>
-    play(async (key, { world }) => {
+    withCluster(async (key, { world }) => {
       const [a] = key.replicas;
       await hintThenGroup(key, 'new');
       await key.write(a, 'later', { expiresAtMs: apiOf(a).wallNow() + 1_000 });
@@ -211,7 +211,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     }));
 
   test('leaves no copy for scans to list if it loses', () =>
-    play(async (key, { cluster }) => {
+    withCluster(async (key, { cluster }) => {
       const [a] = key.replicas;
       await hintThenGroup(key, 'new');
       await key.write(a, undefined);
@@ -234,7 +234,7 @@ for (const [what, name] of [
       for (const value of [undefined, 'new']) {
         const result = value === undefined ? 'delete wins over' : 'value loses to';
         test(`a hinted ${result} expiry updates ${when} the group is defined`, () =>
-          play(async (key) => {
+          withCluster(async (key) => {
             const [a, b] = key.replicas;
             await key.write(a, 'old');
             await key.split(key.others);
@@ -250,7 +250,7 @@ for (const [what, name] of [
     }
 
     test('a hinted delete loses once the value is written again', () =>
-      play(async (key) => {
+      withCluster(async (key) => {
         const [a] = key.replicas;
         await key.write(a, 'old');
         await hintThenGroup(key, undefined, name);
@@ -264,7 +264,7 @@ describe('a hinted write of the key with the name of a new group', () => {
   for (const old of [undefined, 'old']) {
     for (const other of ['write', 'delete']) {
       test(`wins over ${old === undefined ? 'no' : 'a rewritten'} value, despite a ${other} of another key`, () =>
-        play(async (key) => {
+        withCluster(async (key) => {
           const [a] = key.replicas;
           const neighbour = neighbourOf(key);
           if (old !== undefined) await key.write(a, old);
@@ -281,7 +281,7 @@ describe('a hinted write of the key with the name of a new group', () => {
 
   for (const when of ['before', 'after'] as const) {
     test(`loses to a delete ${when} the group is defined`, () =>
-      play(async (key) => {
+      withCluster(async (key) => {
         const [a] = key.replicas;
         await key.split(key.others);
         await key.write(key.other(0), 'new');
@@ -294,7 +294,7 @@ describe('a hinted write of the key with the name of a new group', () => {
   }
 
   test('does not replace the group if a replica that was cut off stores it', () =>
-    play(async (key) => {
+    withCluster(async (key) => {
       const [a, b, c] = key.replicas;
       const cutOff = [c, key.other(0)];
       await key.split(cutOff);
@@ -309,7 +309,7 @@ describe('a hinted write of the key with the name of a new group', () => {
 
   for (const first of ['the group', 'the write']) {
     test(`does not replace the group at a rebuilt replica that fetches ${first} first`, () =>
-      play(async (key, { cluster, world }) => {
+      withCluster(async (key, { cluster, world }) => {
         const [a, b, c] = key.replicas;
         await key.split([c, key.other(0)]);
         await defineGroup(key, 'session', [c, key.other(0)]);
@@ -339,7 +339,7 @@ describe('a hinted write of the key with the name of a new group', () => {
   }
 
   test('is not the base of a fast-path update at a replica that lacks the group', () =>
-    play(
+    withCluster(
       async (key) => {
         const [a, , c] = key.replicas;
         await defineGroup(key, 'session', []);
@@ -356,7 +356,7 @@ describe('a hinted write of the key with the name of a new group', () => {
 });
 
 test('once the migration is complete, a group without live keys is deleted', () =>
-  play(async (key, { cluster, world }) => {
+  withCluster(async (key, { cluster, world }) => {
     const [a] = key.replicas;
     const neighbour = neighbourOf(key);
     await hintThenGroup(key, 'new', 'session');

@@ -22,25 +22,25 @@ const killed = { kind: 'killed', unsynced: 'lose' } as const;
 const powerLost = { kind: 'powerLost', unsynced: 'lose' } as const;
 
 /** Starts the current plan, and returns while the new owners are still fetching. */
-async function begin(stage: SimHarness, through = 1): Promise<void> {
-  const { members } = stage.node(through);
+async function begin(harness: SimHarness, through = 1): Promise<void> {
+  const { members } = harness.node(through);
   const record = await members.apply({ version: members.plan().version, acceptLoss: false });
   assert.ok(record.next !== undefined, 'it is under way');
 }
 
-async function untilMoved(stage: SimHarness, through = 1): Promise<void> {
-  await until(stage, () => stage.node(through).members.record.next === undefined);
+async function untilMoved(harness: SimHarness, through = 1): Promise<void> {
+  await until(harness, () => harness.node(through).members.record.next === undefined);
 }
 
 /** Starts a node, and waits until it can serve every key. */
-async function restart(stage: SimHarness, number: number): Promise<void> {
-  const machine = stage.machine(number);
-  stage.cluster.start(machine);
-  await until(stage, () => machine.api?.readiness().ready === true);
+async function restart(harness: SimHarness, number: number): Promise<void> {
+  const machine = harness.machine(number);
+  harness.cluster.start(machine);
+  await until(harness, () => machine.api?.readiness().ready === true);
 }
 
-function copiesIn(stage: SimHarness): number {
-  return Object.values(countKeysByNode(stage)).reduce((sum, held) => sum + held, 0);
+function copiesIn(harness: SimHarness): number {
+  return Object.values(countKeysByNode(harness)).reduce((sum, held) => sum + held, 0);
 }
 
 function membersOf({ members }: ClusterRecord): readonly string[] {
@@ -48,247 +48,249 @@ function membersOf({ members }: ClusterRecord): readonly string[] {
 }
 
 /** All nodes serve one version of the record, and it has these members. */
-async function assertOneCluster(stage: SimHarness, members: readonly string[]): Promise<void> {
+async function assertOneCluster(harness: SimHarness, members: readonly string[]): Promise<void> {
   const records = (): readonly (ClusterRecord | undefined)[] =>
-    stage.cluster.nodes.map(({ api }) => api?.members.record);
-  await until(stage, () => new Set(records().map((record) => record?.version)).size === 1);
+    harness.cluster.nodes.map(({ api }) => api?.members.record);
+  await until(harness, () => new Set(records().map((record) => record?.version)).size === 1);
   for (const record of records()) assert.deepEqual(record && membersOf(record), members);
 }
 
 // scylladb/scylladb#14823
 test('a partition that is given away and regained brings back nothing from the old log', () =>
-  withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 5_000 } }, async (stage) => {
-    await apply(stage);
-    await until(stage, () => copiesIn(stage) === 3 * keys);
+  withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 5_000 } }, async (harness) => {
+    await apply(harness);
+    await until(harness, () => copiesIn(harness) === 3 * keys);
     for (let index = 0; index < keys; index++) {
-      const { kind } = await stage.node(4).delete({ key: keyOf(index) });
+      const { kind } = await harness.node(4).delete({ key: keyOf(index) });
       assert.equal(kind, 'stored');
     }
-    await until(stage, () => copiesIn(stage) === 0);
-    await stage.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
-    await apply(stage);
-    await until(stage, () => !stage.machine(4).isRunning);
-    stage.cluster.removeMachine(id(4));
-    stage.cluster.cutPower('lose');
-    assert.ok(await stage.cluster.startAll(10 * second));
-    await stage.world.sleep(10 * second);
-    assert.equal(copiesIn(stage), 0);
+    await until(harness, () => copiesIn(harness) === 0);
+    await harness.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
+    await apply(harness);
+    await until(harness, () => !harness.machine(4).isRunning);
+    harness.cluster.removeMachine(id(4));
+    harness.cluster.cutPower('lose');
+    assert.ok(await harness.cluster.startAll(10 * second));
+    await harness.world.sleep(10 * second);
+    assert.equal(copiesIn(harness), 0);
     for (let index = 0; index < keys; index++) {
-      assert.equal((await stage.node(1).get({ key: keyOf(index) })).kind, 'missing');
+      assert.equal((await harness.node(1).get({ key: keyOf(index) })).kind, 'missing');
     }
   }));
 
 // scylladb/scylladb#18850
 test('a node whose first attempt to join failed joins with the next one', () =>
-  withPopulatedCluster({}, async (stage) => {
-    for (const number of [2, 3]) stage.machine(number).crash(killed);
+  withPopulatedCluster({}, async (harness) => {
+    for (const number of [2, 3]) harness.machine(number).crash(killed);
     await assert.rejects(
-      stage.node(1).members.join([newMember(4)]),
+      harness.node(1).members.join([newMember(4)]),
       (error) => errorCodeOf(error) === 'NO_MAJORITY',
     );
-    for (const number of [2, 3]) await restart(stage, number);
-    await join(stage, 4);
-    await begin(stage);
+    for (const number of [2, 3]) await restart(harness, number);
+    await join(harness, 4);
+    await begin(harness);
     // The join fails again, this time during the fetch, and the node loses its disk.
-    stage.machine(4).replaceDisk();
-    await stage.node(1).members.cancel();
-    await restart(stage, 4);
-    await stage.world.sleep(second);
-    await apply(stage);
-    await assertOneCluster(stage, ['n1', 'n2', 'n3', 'n4']);
-    await assertAllFound(stage, [1, 4]);
+    harness.machine(4).replaceDisk();
+    await harness.node(1).members.cancel();
+    await restart(harness, 4);
+    await harness.world.sleep(second);
+    await apply(harness);
+    await assertOneCluster(harness, ['n1', 'n2', 'n3', 'n4']);
+    await assertAllFound(harness, [1, 4]);
   }));
 
 // scylladb/scylladb#17380
 test('a healthy node whose removal is cancelled remains a member', () =>
-  withPopulatedCluster({ nodes: 4 }, async (stage) => {
-    const { network } = stage.cluster;
+  withPopulatedCluster({ nodes: 4 }, async (harness) => {
+    const { network } = harness.cluster;
     network.partition([id(4)], [1, 2, 3].map(id));
-    await stage.world.sleep(10 * second);
-    const { members } = stage.node(1);
+    await harness.world.sleep(10 * second);
+    const { members } = harness.node(1);
     const { owners } = members.record;
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
-    await begin(stage);
+    await begin(harness);
     await members.cancel();
     network.heal();
-    await stage.world.sleep(30 * second);
-    assert.ok(stage.machine(4).isServing);
-    await assertOneCluster(stage, ['n1', 'n2', 'n3', 'n4']);
-    assert.deepEqual(stage.node(4).members.record.owners, owners);
-    await assertAllFound(stage, [1, 4]);
+    await harness.world.sleep(30 * second);
+    assert.ok(harness.machine(4).isServing);
+    await assertOneCluster(harness, ['n1', 'n2', 'n3', 'n4']);
+    assert.deepEqual(harness.node(4).members.record.owners, owners);
+    await assertAllFound(harness, [1, 4]);
   }));
 
 // scylladb/scylladb#3818
 test('a joining node that restarts does not conflict with itself, and continues fetching', () =>
-  withJoinedNode({}, async (stage) => {
-    await begin(stage);
+  withJoinedNode({}, async (harness) => {
+    await begin(harness);
     for (const manner of [killed, powerLost]) {
-      stage.machine(4).crash(manner);
-      await restart(stage, 4);
+      harness.machine(4).crash(manner);
+      await restart(harness, 4);
     }
-    assert.ok(stage.node(1).members.record.next !== undefined, 'it is under way still');
-    await untilMoved(stage);
-    await assertAllFound(stage, [1, 4]);
+    assert.ok(harness.node(1).members.record.next !== undefined, 'it is under way still');
+    await untilMoved(harness);
+    await assertAllFound(harness, [1, 4]);
   }));
 
 // basho/riak_core#208
 test('a joining node may leave before it has everything', () =>
-  withJoinedNode({}, async (stage) => {
-    await begin(stage);
-    const { members } = stage.node(4);
+  withJoinedNode({}, async (harness) => {
+    await begin(harness);
+    const { members } = harness.node(4);
     const leave = new Map([[id(4), { go: 'leave' as const }]]);
     await assert.rejects(members.wish(leave), /wait until it is done, or cancel it/);
     await members.cancel();
     await members.wish(leave);
     await members.apply({ version: members.plan().version, acceptLoss: false });
-    await until(stage, () => !stage.machine(4).isRunning);
-    stage.cluster.removeMachine(id(4));
-    await assertOneCluster(stage, ['n1', 'n2', 'n3']);
-    assert.deepEqual(countKeysByNode(stage), { n1: keys, n2: keys, n3: keys });
+    await until(harness, () => !harness.machine(4).isRunning);
+    harness.cluster.removeMachine(id(4));
+    await assertOneCluster(harness, ['n1', 'n2', 'n3']);
+    assert.deepEqual(countKeysByNode(harness), { n1: keys, n2: keys, n3: keys });
   }));
 
 // basho/riak_core#996
 test('a node that asks to join during a move waits, and the move continues', () =>
-  withJoinedNode({}, async (stage) => {
-    await begin(stage);
+  withJoinedNode({}, async (harness) => {
+    await begin(harness);
     await assert.rejects(
-      stage.node(2).members.join([newMember(5)]),
+      harness.node(2).members.join([newMember(5)]),
       (error) => errorCodeOf(error) === 'CONDITION_FAILED',
     );
-    await untilMoved(stage);
-    await join(stage, 5);
-    await apply(stage);
-    await assertAllFound(stage, [1, 5]);
+    await untilMoved(harness);
+    await join(harness, 5);
+    await apply(harness);
+    await assertAllFound(harness, [1, 5]);
   }));
 
 // k8ssandra/k8ssandra#732
 test('nodes that join at the same time get different partitions', () =>
-  withPopulatedCluster({}, async (stage) => {
-    await Promise.all([join(stage, 4, 1), join(stage, 5, 2)]);
-    await apply(stage, 3);
-    const { owners } = stage.node(3).members.record;
+  withPopulatedCluster({}, async (harness) => {
+    await Promise.all([join(harness, 4, 1), join(harness, 5, 2)]);
+    await apply(harness, 3);
+    const { owners } = harness.node(3).members.record;
     for (const owning of owners) assert.equal(new Set(owning).size, 3);
     const shares = [1, 2, 3, 4, 5].map((number) => countOwnedPartitions(owners, id(number)));
     assert.ok(Math.max(...shares) - Math.min(...shares) <= 1, shares.join());
-    await assertAllFound(stage, [4, 5]);
+    await assertAllFound(harness, [4, 5]);
   }));
 
 // scylladb/scylladb#11355
 test('a node that leaves under a new address is no member under the old one', () =>
-  withSimCluster({}, async (stage) => {
+  withSimCluster({}, async (harness) => {
     const at = (address: string) => ({ ...newMember(4), address });
-    const { members } = stage.node(1);
-    stage.cluster.start(stage.cluster.addJoinedMember(newMember(4), await members.join([at('old:9001')])));
-    await until(stage, () => stage.machine(4).isServing);
-    await stage.world.sleep(second);
-    await apply(stage);
-    stage.machine(4).crash(killed);
-    await stage.world.sleep(4 * second);
+    const { members } = harness.node(1);
+    harness.cluster.start(
+      harness.cluster.addJoinedMember(newMember(4), await members.join([at('old:9001')])),
+    );
+    await until(harness, () => harness.machine(4).isServing);
+    await harness.world.sleep(second);
+    await apply(harness);
+    harness.machine(4).crash(killed);
+    await harness.world.sleep(4 * second);
     await members.join([at('new:9001')]);
     assert.deepEqual(
       members.record.members.map(({ address }) => address),
       ['', '', '', 'new:9001'],
     );
-    await restart(stage, 4);
+    await restart(harness, 4);
     await members.wish(new Map([[id(4), { go: 'leave' }]]));
-    await apply(stage);
-    await until(stage, () => !stage.machine(4).isRunning);
-    stage.cluster.removeMachine(id(4));
-    await assertOneCluster(stage, ['n1', 'n2', 'n3']);
+    await apply(harness);
+    await until(harness, () => !harness.machine(4).isRunning);
+    harness.cluster.removeMachine(id(4));
+    await assertOneCluster(harness, ['n1', 'n2', 'n3']);
   }));
 
 // Deuxfleurs/garage#841
 test('a node that missed many changes continues under the newest record', () =>
-  withPopulatedCluster({}, async (stage) => {
-    stage.machine(3).crash(killed);
+  withPopulatedCluster({}, async (harness) => {
+    harness.machine(3).crash(killed);
     for (const number of [4, 5]) {
-      await join(stage, number);
-      await apply(stage);
+      await join(harness, number);
+      await apply(harness);
     }
-    const { version } = stage.node(1).members.record;
+    const { version } = harness.node(1).members.record;
     assert.equal(version, 7);
-    await restart(stage, 3);
-    await assertOneCluster(stage, ['n1', 'n2', 'n3', 'n4', 'n5']);
-    assert.equal(stage.node(3).members.record.version, version);
+    await restart(harness, 3);
+    await assertOneCluster(harness, ['n1', 'n2', 'n3', 'n4', 'n5']);
+    assert.equal(harness.node(3).members.record.version, version);
     // Node 3 has never met two of the members.
-    await until(stage, () => stage.node(3).readiness().ready);
-    await assertAllFound(stage, [3]);
+    await until(harness, () => harness.node(3).readiness().ready);
+    await assertAllFound(harness, [3]);
     // Node 3 hands over the records that it no longer owns.
-    await until(stage, () => copiesIn(stage) === 3 * keys);
+    await until(harness, () => copiesIn(harness) === 3 * keys);
   }));
 
 // saturnism/akka-kubernetes-example#2
 test('the first founder that restarts, with its disk or an empty one, founds no second cluster', () =>
-  withJoinedNode({}, async (stage) => {
-    await apply(stage);
+  withJoinedNode({}, async (harness) => {
+    await apply(harness);
     for (const isEmpty of [false, true]) {
-      if (isEmpty) stage.machine(1).replaceDisk();
-      else stage.machine(1).crash(powerLost);
-      await restart(stage, 1);
-      await assertOneCluster(stage, ['n1', 'n2', 'n3', 'n4']);
-      await assertAllFound(stage, [1]);
+      if (isEmpty) harness.machine(1).replaceDisk();
+      else harness.machine(1).crash(powerLost);
+      await restart(harness, 1);
+      await assertOneCluster(harness, ['n1', 'n2', 'n3', 'n4']);
+      await assertAllFound(harness, [1]);
     }
   }));
 
 // etcd-io/etcd#6114
 test('a mistyped new member has no vote, and can be removed', () =>
-  withSimCluster({}, async (stage) => {
-    const { members } = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const { members } = harness.node(1);
     for (const mistyped of [8, 9]) await members.join([newMember(mistyped)]);
-    stage.machine(3).crash(killed);
-    await stage.world.sleep(4 * second);
+    harness.machine(3).crash(killed);
+    await harness.world.sleep(4 * second);
     await members.wish(new Map([8, 9].map((mistyped) => [id(mistyped), { go: 'remove' }])));
     await members.apply({ version: members.plan().version, acceptLoss: false });
-    await restart(stage, 3);
-    await assertOneCluster(stage, ['n1', 'n2', 'n3']);
+    await restart(harness, 3);
+    await assertOneCluster(harness, ['n1', 'n2', 'n3']);
   }));
 
 // hashicorp/consul#4879
 test('a dead node is replaced by one of the same name', () =>
-  withPopulatedCluster({ nodes: 4 }, async (stage) => {
-    stage.machine(4).crash(powerLost);
-    stage.cluster.removeMachine(id(4));
-    await stage.world.sleep(4 * second);
-    const { members } = stage.node(1);
+  withPopulatedCluster({ nodes: 4 }, async (harness) => {
+    harness.machine(4).crash(powerLost);
+    harness.cluster.removeMachine(id(4));
+    await harness.world.sleep(4 * second);
+    const { members } = harness.node(1);
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
-    await apply(stage);
-    await join(stage, 4);
-    await apply(stage);
-    await assertOneCluster(stage, ['n1', 'n2', 'n3', 'n4']);
-    await assertAllFound(stage, [1, 4]);
+    await apply(harness);
+    await join(harness, 4);
+    await apply(harness);
+    await assertOneCluster(harness, ['n1', 'n2', 'n3', 'n4']);
+    await assertAllFound(harness, [1, 4]);
   }));
 
 // rajsinghtech/garage-operator#249
 test('a node that lost its disk has a vote again before the next one dies', () =>
-  withSimCluster({}, async (stage) => {
-    await join(stage, 4);
-    await apply(stage);
+  withSimCluster({}, async (harness) => {
+    await join(harness, 4);
+    await apply(harness);
     for (const number of [1, 2]) {
-      stage.machine(number).replaceDisk();
-      await restart(stage, number);
-      await stage.world.sleep(30 * second);
+      harness.machine(number).replaceDisk();
+      await restart(harness, number);
+      await harness.world.sleep(30 * second);
     }
-    stage.machine(4).crash(powerLost);
-    stage.cluster.removeMachine(id(4));
-    await stage.world.sleep(4 * second);
-    const { members } = stage.node(3);
+    harness.machine(4).crash(powerLost);
+    harness.cluster.removeMachine(id(4));
+    await harness.world.sleep(4 * second);
+    const { members } = harness.node(3);
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
-    await apply(stage, 3);
-    await assertOneCluster(stage, ['n1', 'n2', 'n3']);
+    await apply(harness, 3);
+    await assertOneCluster(harness, ['n1', 'n2', 'n3']);
   }));
 
 // CorfuDB/CorfuDB#1708
 test('former owners delete nothing that a new owner lacks, across restarts and with one node down', () =>
-  withJoinedNode({}, async (stage) => {
-    await apply(stage);
-    stage.cluster.cutPower('lose');
-    for (const number of [1, 2, 3]) stage.cluster.start(stage.machine(number));
-    await until(stage, () =>
-      [1, 2, 3].every((number) => stage.machine(number).api?.readiness().ready === true),
+  withJoinedNode({}, async (harness) => {
+    await apply(harness);
+    harness.cluster.cutPower('lose');
+    for (const number of [1, 2, 3]) harness.cluster.start(harness.machine(number));
+    await until(harness, () =>
+      [1, 2, 3].every((number) => harness.machine(number).api?.readiness().ready === true),
     );
-    await stage.world.sleep(30 * second);
-    await assertAllFound(stage, [1, 2, 3]);
-    await restart(stage, 4);
-    await until(stage, () => copiesIn(stage) === 3 * keys);
-    await assertAllFound(stage, [4]);
+    await harness.world.sleep(30 * second);
+    await assertAllFound(harness, [1, 2, 3]);
+    await restart(harness, 4);
+    await until(harness, () => copiesIn(harness) === 3 * keys);
+    await assertAllFound(harness, [4]);
   }));

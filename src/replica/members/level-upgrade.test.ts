@@ -21,38 +21,38 @@ function heads({ cluster }: SimHarness): string[] {
   });
 }
 
-function allHave(stage: SimHarness, head: string): () => boolean {
-  return () => heads(stage).every((each) => each === head);
+function allHave(harness: SimHarness, head: string): () => boolean {
+  return () => heads(harness).every((each) => each === head);
 }
 
 test('after a rise of the level alone, the nodes file can still change the members', () =>
-  withSimCluster({ foundingLevel: firstLevel }, async (stage) => {
-    const { cluster } = stage;
-    await until(stage, allHave(stage, `2 at level ${latestLevel}`));
-    await writeAll(stage, 1);
+  withSimCluster({ foundingLevel: firstLevel }, async (harness) => {
+    const { cluster } = harness;
+    await until(harness, allHave(harness, `2 at level ${latestLevel}`));
+    await writeAll(harness, 1);
     await Promise.all(cluster.nodes.map((node) => node.stop()));
     cluster.changeMembers([1, 2, 3, 4].map(newMember));
     assert.equal(await cluster.startAll(10 * second), true);
-    await until(stage, () => stage.node(4).readiness().read && heads(stage).length === 4);
-    await until(stage, allHave(stage, `2 at level ${latestLevel}`));
-    assert.equal(stage.node(4).members.record.members.length, 4);
-    await stage.world.sleep(30 * second);
-    await assertAllFound(stage, [1, 2, 3, 4]);
-    await join(stage, 5);
-    await until(stage, allHave(stage, `3 at level ${latestLevel}`));
+    await until(harness, () => harness.node(4).readiness().read && heads(harness).length === 4);
+    await until(harness, allHave(harness, `2 at level ${latestLevel}`));
+    assert.equal(harness.node(4).members.record.members.length, 4);
+    await harness.world.sleep(30 * second);
+    await assertAllFound(harness, [1, 2, 3, 4]);
+    await join(harness, 5);
+    await until(harness, allHave(harness, `3 at level ${latestLevel}`));
   }));
 
 test('a node that was down, or has lost its disk, learns that the level has risen', () =>
-  withSimCluster({ foundingLevel: firstLevel }, async (stage) => {
-    const { cluster } = stage;
-    await until(stage, allHave(stage, `2 at level ${latestLevel}`));
-    await writeAll(stage, 1);
-    stage.machine(3).replaceDisk();
-    cluster.start(stage.machine(3));
-    await until(stage, () => heads(stage).length === 3);
-    await until(stage, allHave(stage, `2 at level ${latestLevel}`));
+  withSimCluster({ foundingLevel: firstLevel }, async (harness) => {
+    const { cluster } = harness;
+    await until(harness, allHave(harness, `2 at level ${latestLevel}`));
+    await writeAll(harness, 1);
+    harness.machine(3).replaceDisk();
+    cluster.start(harness.machine(3));
+    await until(harness, () => heads(harness).length === 3);
+    await until(harness, allHave(harness, `2 at level ${latestLevel}`));
     // With an empty disk, the node needs both other replicas for a read.
-    await until(stage, () => stage.node(3).readiness().read);
-    await assertAllFound(stage, [1, 2, 3]);
-    assert.equal(stage.node(1).members.record.members[2]?.id, id(3));
+    await until(harness, () => harness.node(3).readiness().read);
+    await assertAllFound(harness, [1, 2, 3]);
+    assert.equal(harness.node(1).members.record.members[2]?.id, id(3));
   }));

@@ -32,117 +32,117 @@ import {
 } from '../../../test/support/replica/sim-harness.ts';
 
 test('a node joins, gets its share with all records, and leaves again', () =>
-  withJoinedNode({}, async (stage) => {
-    assert.equal(stage.node(1).members.record.version, 2);
-    await assertAllFound(stage, [1, 4]);
-    await apply(stage, 2);
-    await assertAllFound(stage, [1, 2, 3, 4]);
-    await stage.world.sleep(30 * second);
-    const held = countKeysByNode(stage);
+  withJoinedNode({}, async (harness) => {
+    assert.equal(harness.node(1).members.record.version, 2);
+    await assertAllFound(harness, [1, 4]);
+    await apply(harness, 2);
+    await assertAllFound(harness, [1, 2, 3, 4]);
+    await harness.world.sleep(30 * second);
+    const held = countKeysByNode(harness);
     assert.equal(
       Object.values(held).reduce((sum, count) => sum + count, 0),
       3 * keys,
       JSON.stringify(held),
     );
     assert.ok((held['n4'] ?? 0) > 0);
-    await stage.node(3).members.wish(new Map([[id(4), { go: 'leave' }]]));
-    await apply(stage, 3);
-    await until(stage, () => stage.node(1).members.record.members.length === 3);
-    await assertAllFound(stage, [1, 2, 3]);
-    assert.deepEqual(countKeysByNode(stage), { n1: keys, n2: keys, n3: keys });
-    await until(stage, () => !stage.machine(4).isRunning);
+    await harness.node(3).members.wish(new Map([[id(4), { go: 'leave' }]]));
+    await apply(harness, 3);
+    await until(harness, () => harness.node(1).members.record.members.length === 3);
+    await assertAllFound(harness, [1, 2, 3]);
+    assert.deepEqual(countKeysByNode(harness), { n1: keys, n2: keys, n3: keys });
+    await until(harness, () => !harness.machine(4).isRunning);
     await assert.rejects(
-      stage.machine(4).start(),
+      harness.machine(4).start(),
       /no longer a member of the cluster.* empty data directory/,
     );
   }));
 
 test('a member that may leave at any moment acknowledges no write by a hint', () =>
-  withJoinedNode({}, async (stage) => {
-    const leaving = stage.node(4);
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(3 * second);
+  withJoinedNode({}, async (harness) => {
+    const leaving = harness.node(4);
+    harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(3 * second);
     // This hint keeps the member in the cluster.
     await leaving.put({ key: keyOf(0), value: someValue });
-    await stage.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
-    await stage.world.sleep(3 * second);
-    stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(3 * second);
-    for (const node of [leaving, stage.node(1)])
+    await harness.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
+    await harness.world.sleep(3 * second);
+    harness.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(3 * second);
+    for (const node of [leaving, harness.node(1)])
       assert.equal((await node.put({ key: keyOf(1), value: someValue })).kind, 'unknown');
     assert.equal(leaving.hints().count, 1);
   }));
 
 test('a plan that is out of date is refused, and without a majority nothing changes', () =>
-  withSimCluster({}, async (stage) => {
-    await join(stage, 4);
-    const { members } = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    await join(harness, 4);
+    const { members } = harness.node(1);
     const { version } = members.plan();
-    await stage.node(2).members.wish(new Map([[id(2), { weight: 2 }]]));
+    await harness.node(2).members.wish(new Map([[id(2), { weight: 2 }]]));
     await assert.rejects(
       members.apply({ version, acceptLoss: false }),
       (error) => errorCodeOf(error) === 'CONDITION_FAILED',
     );
-    for (const number of [2, 3]) stage.machine(number).crash({ kind: 'killed', unsynced: 'lose' });
+    for (const number of [2, 3]) harness.machine(number).crash({ kind: 'killed', unsynced: 'lose' });
     await assert.rejects(members.cancel(), (error) => errorCodeOf(error) === 'NO_MAJORITY');
   }));
 
 test('a change that would leave the members without a majority waits for those that are down', () =>
-  withSimCluster({}, async (stage) => {
-    await join(stage, 4);
-    await apply(stage);
-    stage.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(4 * second);
-    const { members } = stage.node(2);
+  withSimCluster({}, async (harness) => {
+    await join(harness, 4);
+    await apply(harness);
+    harness.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(4 * second);
+    const { members } = harness.node(2);
     await members.wish(new Map([3, 4].map((number) => [id(number), { go: 'leave' }])));
     const change = (): Promise<unknown> =>
       members.apply({ version: members.plan().version, acceptLoss: false });
     await assert.rejects(change(), /voting members \(n1, n2\) would have no majority without n1/);
-    stage.cluster.start(stage.machine(1));
-    await stage.world.sleep(4 * second);
+    harness.cluster.start(harness.machine(1));
+    await harness.world.sleep(4 * second);
     await change();
-    await until(stage, () => members.record.members.length === 2);
+    await until(harness, () => members.record.members.length === 2);
   }));
 
 test('a rebalance does not finish before the new owners have a majority', () =>
-  withJoinedNode({}, async (stage) => {
-    const { members } = stage.node(2);
+  withJoinedNode({}, async (harness) => {
+    const { members } = harness.node(2);
     // n4 fetches everything from n2 and n3, and n1 lacks nothing.
     await members.wish(new Map([2, 3].map((number) => [id(number), { go: 'leave' }])));
     await members.apply({ version: members.plan().version, acceptLoss: false });
-    stage.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(30 * second);
+    harness.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(30 * second);
     assert.ok(members.record.next !== undefined, 'it is under way');
-    stage.cluster.start(stage.machine(1));
-    await until(stage, () => stage.node(4).members.record.members.length === 2);
-    await assertAllFound(stage, [1, 4]);
+    harness.cluster.start(harness.machine(1));
+    await until(harness, () => harness.node(4).members.record.members.length === 2);
+    await assertAllFound(harness, [1, 4]);
   }));
 
 test('a node that has left joins again under its name with an empty disk', () =>
-  withPopulatedCluster({}, async (stage) => {
+  withPopulatedCluster({}, async (harness) => {
     for (const round of [1, 2]) {
-      await join(stage, 4);
-      await apply(stage);
-      await assertAllFound(stage, [4]);
-      await stage.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
-      await apply(stage);
-      await until(stage, () => stage.node(1).members.record.members.length === 3);
-      stage.machine(4).crash({ kind: 'killed', unsynced: 'lose' });
-      stage.cluster.removeMachine(id(4));
-      assert.deepEqual(countKeysByNode(stage), { n1: keys, n2: keys, n3: keys }, `round ${round}`);
+      await join(harness, 4);
+      await apply(harness);
+      await assertAllFound(harness, [4]);
+      await harness.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
+      await apply(harness);
+      await until(harness, () => harness.node(1).members.record.members.length === 3);
+      harness.machine(4).crash({ kind: 'killed', unsynced: 'lose' });
+      harness.cluster.removeMachine(id(4));
+      assert.deepEqual(countKeysByNode(harness), { n1: keys, n2: keys, n3: keys }, `round ${round}`);
     }
   }));
 
 test('a member that never started gets no partitions', () =>
-  withSimCluster({}, async (stage) => {
-    const { members } = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const { members } = harness.node(1);
     await members.join([newMember(4)]);
     const change = (): Promise<unknown> =>
       members.apply({ version: members.plan().version, acceptLoss: false });
     await assert.rejects(change(), /assigns partitions to unreachable nodes \(n4\)/);
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
     await change();
-    await until(stage, () => members.record.members.length === 3);
+    await until(harness, () => members.record.members.length === 3);
   }));
 
 /** How long a store takes to merge, and how many merges it has begun and finished. */
@@ -171,53 +171,53 @@ function noting(merges: Map<Store | undefined, Merging>): (store: Store, clock: 
 
 test('a write in flight during a placement change is stored first, and sent again', () => {
   const merges = new Map<Store | undefined, Merging>();
-  return withSimCluster({ wrapStore: noting(merges) }, async (stage) => {
-    const nodes = [1, 2, 3].flatMap((number) => merges.get(stage.machine(number).store) ?? []);
+  return withSimCluster({ wrapStore: noting(merges) }, async (harness) => {
+    const nodes = [1, 2, 3].flatMap((number) => merges.get(harness.machine(number).store) ?? []);
     // n2 has acknowledged the write when the owners change, and n1 itself does so later.
     for (const [index, node] of nodes.entries()) node.ms = index === 1 ? 0 : 150;
     const stamps: Dot[] = [];
     const onDotAssigned = (dot: Dot): void => void stamps.push(dot);
-    const writing = stage.node(1).put({ key: keyOf(1), value: someValue, onDotAssigned });
-    await stage.world.sleep(second / 100);
+    const writing = harness.node(1).put({ key: keyOf(1), value: someValue, onDotAssigned });
+    await harness.world.sleep(second / 100);
     assert.deepEqual(
       nodes.map(({ begun, finished }) => begun - finished),
       [1, 0, 1],
     );
-    const joining = stage.node(2).members.join([newMember(4)]);
+    const joining = harness.node(2).members.join([newMember(4)]);
     const early = new Set<number>();
     const haveMoved = (): boolean => {
-      const moved = [1, 2, 3].filter((number) => stage.node(number).members.record.version === 2);
+      const moved = [1, 2, 3].filter((number) => harness.node(number).members.record.version === 2);
       for (const number of moved) if (nodes[number - 1]?.finished === 0) early.add(number);
       return moved.length === 3;
     };
-    await until(stage, haveMoved);
+    await until(harness, haveMoved);
     assert.deepEqual(early, new Set(), 'each stores what it has let in before it serves the next version');
     await joining;
     const outcome = await writing;
     assert.ok(outcome.kind === 'stored');
-    assert.equal(stage.node(1).counters()['requests.repeated'], 1);
+    assert.equal(harness.node(1).counters()['requests.repeated'], 1);
     // A second timestamp would let it win over a write that came in between.
     assert.deepEqual(stamps, [outcome.dot], 'the write took effect once');
-    const found = await stage.node(3).get({ key: keyOf(1) });
+    const found = await harness.node(3).get({ key: keyOf(1) });
     assert.deepEqual(found.kind === 'found' && found.version.dot, outcome.dot);
   });
 });
 
 test('after most members are permanently lost, the rest continue with the data that they have', () =>
-  withPopulatedCluster({ nodes: 5 }, async (stage) => {
-    const { members } = stage.node(4);
+  withPopulatedCluster({ nodes: 5 }, async (harness) => {
+    const { members } = harness.node(4);
     const lost = [1, 2, 3].map(id);
     await assert.rejects(members.forceRemove(lost), /still reachable: n1, n2, n3/);
-    for (const number of [1, 2, 3]) stage.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
-    await stage.world.sleep(4 * second);
+    for (const number of [1, 2, 3]) harness.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
+    await harness.world.sleep(4 * second);
     const wish = members.wish(new Map([[id(4), { weight: 2 }]]));
     await assert.rejects(wish, (error) => errorCodeOf(error) === 'NO_MAJORITY');
     await members.forceRemove(lost);
-    await stage.world.sleep(30 * second);
-    assert.deepEqual([stage.node(5).members.record, members.record.members.length], [members.record, 2]);
-    assert.equal(stage.node(5).readiness().ready, true);
+    await harness.world.sleep(30 * second);
+    assert.deepEqual([harness.node(5).members.record, members.record.members.length], [members.record, 2]);
+    assert.equal(harness.node(5).readiness().ready, true);
     const found = await Promise.all(
-      Array.from({ length: keys }, (_, index) => stage.node(5).get({ key: keyOf(index) })),
+      Array.from({ length: keys }, (_, index) => harness.node(5).get({ key: keyOf(index) })),
     );
     // One of the ten replica sets has lost all three of its replicas.
     const kept = found.filter(({ kind }) => kind === 'found').length;
@@ -226,55 +226,55 @@ test('after most members are permanently lost, the rest continue with the data t
       `${kept} of ${keys} are left`,
     );
     // A lost member that is running after all is informed, and exits.
-    stage.cluster.start(stage.machine(1));
-    await until(stage, () => stage.machine(1).isServing);
-    await until(stage, () => !stage.machine(1).isRunning);
+    harness.cluster.start(harness.machine(1));
+    await until(harness, () => harness.machine(1).isServing);
+    await until(harness, () => !harness.machine(1).isRunning);
     await assert.rejects(
-      stage.machine(1).start(),
+      harness.machine(1).start(),
       /no longer a member .* it was removed while it was cut off, according to n[45]/,
     );
   }));
 
 test('dead members are removed, unless writes may be lost with them', () =>
-  withPopulatedCluster({ nodes: 5 }, async (stage) => {
-    for (const number of [4, 5]) stage.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
-    const { members } = stage.node(1);
+  withPopulatedCluster({ nodes: 5 }, async (harness) => {
+    for (const number of [4, 5]) harness.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
+    const { members } = harness.node(1);
     const remove = new Map([4, 5].map((number) => [id(number), { go: 'remove' as const }]));
     await assert.rejects(members.wish(remove), /n4 is alive/);
-    await stage.world.sleep(4 * second);
+    await harness.world.sleep(4 * second);
     await members.wish(remove);
     const { version } = members.plan();
     await assert.rejects(members.apply({ version, acceptLoss: false }), /writes may be lost in partitions/);
-    await apply(stage, 1, true);
+    await apply(harness, 1, true);
     assert.equal(members.record.members.length, 3);
-    await assertAllFound(stage, [1, 2, 3]);
+    await assertAllFound(harness, [1, 2, 3]);
   }));
 
 test('a node that was removed while it was cut off learns that on its return, and exits', () =>
-  withPopulatedCluster({}, async (stage) => {
-    const { network } = stage.cluster;
+  withPopulatedCluster({}, async (harness) => {
+    const { network } = harness.cluster;
     network.partition([id(3)], [id(1), id(2)]);
-    await stage.world.sleep(10 * second);
-    await stage.node(1).members.wish(new Map([[id(3), { go: 'remove' }]]));
-    await apply(stage);
-    await until(stage, () => stage.node(1).members.record.members.length === 2);
-    assert.ok(stage.machine(3).isServing);
+    await harness.world.sleep(10 * second);
+    await harness.node(1).members.wish(new Map([[id(3), { go: 'remove' }]]));
+    await apply(harness);
+    await until(harness, () => harness.node(1).members.record.members.length === 2);
+    assert.ok(harness.machine(3).isServing);
     network.heal();
-    await until(stage, () => !stage.machine(3).isRunning);
+    await until(harness, () => !harness.machine(3).isRunning);
     await assert.rejects(
-      stage.machine(3).start(),
+      harness.machine(3).start(),
       /n3 is no longer a member .* it was removed while it was cut off/,
     );
   }));
 
 test('nodes that join at the same moment all get in, however slow the members are', () =>
-  withSimCluster({}, async (stage) => {
-    for (const number of [1, 2, 3]) stage.slowDown(number, 150);
+  withSimCluster({}, async (harness) => {
+    for (const number of [1, 2, 3]) harness.slowDown(number, 150);
     const joining = Array.from({ length: 15 }, async (_, index) => {
-      await stage.node((index % 3) + 1).members.join([newMember(10 + index)]);
+      await harness.node((index % 3) + 1).members.join([newMember(10 + index)]);
     });
     await Promise.all(joining);
-    assert.equal(stage.node(1).members.record.members.length, 18);
+    assert.equal(harness.node(1).members.record.members.length, 18);
   }));
 
 test('a failure to save the vouched partitions stops neither a membership change nor a node', () => {
@@ -285,187 +285,187 @@ test('a failure to save the vouched partitions stops neither a membership change
         refusals++ < 8 ? Promise.reject(new StoreError('DISK_FULL', 'no space left')) : store.clearLoss(),
     });
   const options = { nodes: 1, quorum: { n: 1, r: 1, w: 1 }, wrapStore: refusing };
-  return withSimCluster(options, async (stage) => {
-    await join(stage, 2);
-    assert.ok(refusals > 1 && stage.machine(1).isServing);
-    assert.deepEqual(stage.cluster.failedStarts, []);
-    await until(stage, () => stage.machine(1).store?.status().lossReason === false);
+  return withSimCluster(options, async (harness) => {
+    await join(harness, 2);
+    assert.ok(refusals > 1 && harness.machine(1).isServing);
+    assert.deepEqual(harness.cluster.failedStarts, []);
+    await until(harness, () => harness.machine(1).store?.status().lossReason === false);
   });
 });
 
 /** Nodes 4 and 5 are cut off, and acknowledge writes among themselves. The others remove them. */
-async function removeCutOff(stage: SimHarness): Promise<void> {
-  const { network } = stage.cluster;
+async function removeCutOff(harness: SimHarness): Promise<void> {
+  const { network } = harness.cluster;
   network.partition([4, 5].map(id), [1, 2, 3].map(id));
-  await stage.world.sleep(4 * second);
-  await writeAll(stage, 4);
-  await stage.node(1).members.wish(new Map([4, 5].map((number) => [id(number), { go: 'remove' }])));
-  await assert.rejects(apply(stage), /writes may be lost in partitions/);
-  await apply(stage, 1, true);
-  assert.equal(stage.node(1).members.record.members.length, 3);
+  await harness.world.sleep(4 * second);
+  await writeAll(harness, 4);
+  await harness.node(1).members.wish(new Map([4, 5].map((number) => [id(number), { go: 'remove' }])));
+  await assert.rejects(apply(harness), /writes may be lost in partitions/);
+  await apply(harness, 1, true);
+  assert.equal(harness.node(1).members.record.members.length, 3);
 }
 
-function copiesIn(stage: SimHarness, numbers: readonly number[]): number {
-  return numbers.reduce((sum, number) => sum + (stage.machine(number).store?.status().keys ?? 0), 0);
+function copiesIn(harness: SimHarness, numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + (harness.machine(number).store?.status().keys ?? 0), 0);
 }
 
 const fastFloors = { floorMs: 1_000, floorLagMs: 5_000 };
 
 test('writes that removed members acknowledged while they were cut off are handed over when they return', () =>
-  withSimCluster({ nodes: 5, timing: fastFloors }, async (stage) => {
-    await removeCutOff(stage);
-    await stage.world.sleep(60 * second);
-    assert.equal((await stage.node(1).get({ key: keyOf(0) })).kind, 'missing');
-    stage.cluster.network.heal();
-    await until(stage, () => [4, 5].every((number) => !stage.machine(number).isRunning));
-    await assertAllFound(stage, [1, 2, 3]);
-    assert.deepEqual(countKeysByNode(stage), { n1: keys, n2: keys, n3: keys });
-    assert.equal(stage.node(1).members.record.removed, undefined);
-    await assert.rejects(stage.machine(4).start(), /was removed while it was cut off, and has handed over/);
+  withSimCluster({ nodes: 5, timing: fastFloors }, async (harness) => {
+    await removeCutOff(harness);
+    await harness.world.sleep(60 * second);
+    assert.equal((await harness.node(1).get({ key: keyOf(0) })).kind, 'missing');
+    harness.cluster.network.heal();
+    await until(harness, () => [4, 5].every((number) => !harness.machine(number).isRunning));
+    await assertAllFound(harness, [1, 2, 3]);
+    assert.deepEqual(countKeysByNode(harness), { n1: keys, n2: keys, n3: keys });
+    assert.equal(harness.node(1).members.record.removed, undefined);
+    await assert.rejects(harness.machine(4).start(), /was removed while it was cut off, and has handed over/);
   }));
 
 /** Node 3 is cut off, and is removed although some writes exist only there. */
-async function removeOnlyReplica(stage: SimHarness): Promise<void> {
-  stage.cluster.network.partition([id(3)], [1, 2].map(id));
-  await stage.world.sleep(4 * second);
-  await stage.node(1).members.wish(new Map([[id(3), { go: 'remove' }]]));
-  await apply(stage, 1, true);
-  await stage.world.sleep(10 * second);
+async function removeOnlyReplica(harness: SimHarness): Promise<void> {
+  harness.cluster.network.partition([id(3)], [1, 2].map(id));
+  await harness.world.sleep(4 * second);
+  await harness.node(1).members.wish(new Map([[id(3), { go: 'remove' }]]));
+  await apply(harness, 1, true);
+  await harness.world.sleep(10 * second);
 }
 
 const oneReplica = { quorum: { n: 1, r: 1, w: 1 }, timing: fastFloors };
 
 test('a removed member hands over old data, even if none of its replicas is left', () =>
-  withSimCluster(oneReplica, async (stage) => {
-    await writeAll(stage, 1);
-    await stage.world.sleep(20 * second);
-    await removeOnlyReplica(stage);
-    assert.ok(copiesIn(stage, [1, 2]) < keys);
-    stage.cluster.network.heal();
-    await until(stage, () => !stage.machine(3).isRunning);
-    await assertAllFound(stage, [1, 2]);
+  withSimCluster(oneReplica, async (harness) => {
+    await writeAll(harness, 1);
+    await harness.world.sleep(20 * second);
+    await removeOnlyReplica(harness);
+    assert.ok(copiesIn(harness, [1, 2]) < keys);
+    harness.cluster.network.heal();
+    await until(harness, () => !harness.machine(3).isRunning);
+    await assertAllFound(harness, [1, 2]);
   }));
 
 test('a removed member with an old disk exits, and creates no versions of the record', () =>
-  withSimCluster(oneReplica, async (stage) => {
-    await writeAll(stage, 1);
-    const old = stage.machine(3).snapshotDisk();
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.cluster.startAll(10 * second);
-    await stage.world.sleep(2 * second);
-    await removeOnlyReplica(stage);
-    const { version } = stage.node(1).members.record;
-    stage.machine(3).rollBackDisk(old);
-    stage.cluster.start(stage.machine(3));
-    stage.cluster.network.heal();
-    await until(stage, () => !stage.machine(3).isRunning);
+  withSimCluster(oneReplica, async (harness) => {
+    await writeAll(harness, 1);
+    const old = harness.machine(3).snapshotDisk();
+    harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.cluster.startAll(10 * second);
+    await harness.world.sleep(2 * second);
+    await removeOnlyReplica(harness);
+    const { version } = harness.node(1).members.record;
+    harness.machine(3).rollBackDisk(old);
+    harness.cluster.start(harness.machine(3));
+    harness.cluster.network.heal();
+    await until(harness, () => !harness.machine(3).isRunning);
     // A new version of the record shows that the members no longer wait for the removed member.
-    assert.equal(stage.node(1).members.record.version, version + 1);
+    assert.equal(harness.node(1).members.record.version, version + 1);
   }));
 
 test('a delete on the remaining members wins over what a removed member brings, however late', () =>
-  withPopulatedCluster({ nodes: 5, timing: fastFloors }, async (stage) => {
-    await removeCutOff(stage);
+  withPopulatedCluster({ nodes: 5, timing: fastFloors }, async (harness) => {
+    await removeCutOff(harness);
     for (let index = 0; index < keys; index++) {
-      assert.equal((await stage.node(2).delete({ key: keyOf(index) })).kind, 'stored');
+      assert.equal((await harness.node(2).delete({ key: keyOf(index) })).kind, 'stored');
     }
-    await stage.world.sleep(60 * second);
-    stage.cluster.network.heal();
-    await until(stage, () => [4, 5].every((number) => !stage.machine(number).isRunning));
-    await until(stage, () => Object.values(countKeysByNode(stage)).every((held) => held === 0));
-    assert.equal((await stage.node(3).get({ key: keyOf(0) })).kind, 'missing');
+    await harness.world.sleep(60 * second);
+    harness.cluster.network.heal();
+    await until(harness, () => [4, 5].every((number) => !harness.machine(number).isRunning));
+    await until(harness, () => Object.values(countKeysByNode(harness)).every((held) => held === 0));
+    assert.equal((await harness.node(3).get({ key: keyOf(0) })).kind, 'missing');
   }));
 
 test('a removed member is awaited for a while, or until it is removed again, and deletes are kept until then', () =>
-  withSimCluster({ nodes: 5, timing: { ...fastFloors, awaitRemovedMs: 40_000 } }, async (stage) => {
-    await removeCutOff(stage);
-    const { members } = stage.node(1);
+  withSimCluster({ nodes: 5, timing: { ...fastFloors, awaitRemovedMs: 40_000 } }, async (harness) => {
+    await removeCutOff(harness);
+    const { members } = harness.node(1);
     const awaited = (): readonly string[] => (members.record.removed ?? []).map((member) => member.id);
-    const floorMs = (): number | undefined => stage.machine(1).store?.status().floorMinMs;
+    const floorMs = (): number | undefined => harness.machine(1).store?.status().floorMinMs;
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
     assert.deepEqual(awaited(), ['n5']);
     const before = floorMs();
-    await stage.world.sleep(20 * second);
+    await harness.world.sleep(20 * second);
     assert.equal(floorMs(), before);
-    await until(stage, () => awaited().length === 0);
-    await until(stage, () => floorMs() !== before);
-    stage.cluster.network.heal();
-    await until(stage, () => [4, 5].every((number) => !stage.machine(number).isRunning));
-    assert.equal((await stage.node(1).get({ key: keyOf(0) })).kind, 'missing', 'it came too late');
+    await until(harness, () => awaited().length === 0);
+    await until(harness, () => floorMs() !== before);
+    harness.cluster.network.heal();
+    await until(harness, () => [4, 5].every((number) => !harness.machine(number).isRunning));
+    assert.equal((await harness.node(1).get({ key: keyOf(0) })).kind, 'missing', 'it came too late');
   }));
 
 test('new owners keep the old records that one former owner cannot read for a while', () =>
-  withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 3_000 } }, async (stage) => {
-    await join(stage, 5);
+  withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 3_000 } }, async (harness) => {
+    await join(harness, 5);
     // The tombstone floors pass the records.
-    await stage.world.sleep(12 * second);
-    await stage.node(3).members.wish(new Map([1, 2].map((number) => [id(number), { go: 'leave' }])));
-    const { disk, store } = stage.machine(3);
+    await harness.world.sleep(12 * second);
+    await harness.node(3).members.wish(new Map([1, 2].map((number) => [id(number), { go: 'leave' }])));
+    const { disk, store } = harness.machine(3);
     const cancel = disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
-    const applied = apply(stage, 3);
+    const applied = apply(harness, 3);
     // Anti-entropy soon replaces the unreadable records, so they must be found unreadable again and again.
     for (let pass = 0; pass < 100; pass++) {
       await store?.scrub({ bytesPerSecond: 1e12 });
-      await stage.world.sleep(second / 50);
+      await harness.world.sleep(second / 50);
     }
     cancel();
     await applied;
-    await assertAllFound(stage, [4, 5]);
-    for (const number of [4, 5]) assert.equal(countKeysByNode(stage)[id(number)], keys);
+    await assertAllFound(harness, [4, 5]);
+    for (const number of [4, 5]) assert.equal(countKeysByNode(harness)[id(number)], keys);
   }));
 
 for (const seconds of [0.3, 40]) {
   test(`a sole replica that leaves hands over the records that it cannot read for ${seconds} s`, () =>
     withJoinedNode(
       { quorum: { n: 1, r: 1, w: 1 }, timing: { floorMs: 1_000, floorLagMs: 3_000 } },
-      async (stage) => {
-        await stage.world.sleep(12 * second);
-        await stage.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
-        const { disk, store } = stage.machine(1);
+      async (harness) => {
+        await harness.world.sleep(12 * second);
+        await harness.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
+        const { disk, store } = harness.machine(1);
         const cancel = disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
         await store?.scrub({ bytesPerSecond: 1e12 });
-        const applied = apply(stage, 3);
-        await stage.world.sleep(seconds * second);
+        const applied = apply(harness, 3);
+        await harness.world.sleep(seconds * second);
         cancel();
         await applied;
-        await assertAllFound(stage, [4]);
+        await assertAllFound(harness, [4]);
       },
     ));
 }
 
 test('a node whose disk stays unreadable can leave', () =>
-  withJoinedNode({}, async (stage) => {
-    await stage.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
-    const { disk, store } = stage.machine(1);
+  withJoinedNode({}, async (harness) => {
+    await harness.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
+    const { disk, store } = harness.machine(1);
     disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
     await store?.scrub({ bytesPerSecond: 1e12 });
-    await apply(stage, 3);
-    await assertAllFound(stage, [4]);
+    await apply(harness, 3);
+    await assertAllFound(harness, [4]);
   }));
 
 test('a sole replica leaves although one of its records fails its checksum', () =>
-  withJoinedNode({ quorum: { n: 1, r: 1, w: 1 } }, async (stage) => {
+  withJoinedNode({ quorum: { n: 1, r: 1, w: 1 } }, async (harness) => {
     const candidates = Array.from({ length: keys }, (_, index) => keyOf(keys + index));
-    const key = candidates.find((each) => stage.node(1).placementOf(each).owners[0] === id(1));
-    await stage.node(1).put({ key: key ?? assert.fail(), value: bytes('the only copy') });
-    await corruptValue(stage.machine(1), 'the only copy');
-    await stage.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
-    await apply(stage, 3);
-    await assertAllFound(stage, [4]);
+    const key = candidates.find((each) => harness.node(1).placementOf(each).owners[0] === id(1));
+    await harness.node(1).put({ key: key ?? assert.fail(), value: bytes('the only copy') });
+    await corruptValue(harness.machine(1), 'the only copy');
+    await harness.node(3).members.wish(new Map([[id(1), { go: 'leave' }]]));
+    await apply(harness, 3);
+    await assertAllFound(harness, [4]);
   }));
 
 test('a rebuilding replica does not say "not found" while the only other copy is unreadable', () =>
-  withSimCluster({ hintedHandoff: false }, async (stage) => {
-    const [n1, n2, n3] = [stage.machine(1), stage.machine(2), stage.machine(3)];
+  withSimCluster({ hintedHandoff: false }, async (harness) => {
+    const [n1, n2, n3] = [harness.machine(1), harness.machine(2), harness.machine(3)];
     n3.crash({ kind: 'killed', unsynced: 'lose' });
-    assert.equal((await stage.node(1).put({ key: keyOf(0), value: someValue })).kind, 'stored');
+    assert.equal((await harness.node(1).put({ key: keyOf(0), value: someValue })).kind, 'stored');
     const cancel = n1.disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
     await n1.store?.scrub({ bytesPerSecond: 1e12 });
     n2.replaceDisk();
-    await stage.cluster.startAll(10 * second);
-    await stage.world.sleep(20 * second);
-    assert.equal((await stage.node(2).get({ key: keyOf(0) })).kind, 'unavailable');
+    await harness.cluster.startAll(10 * second);
+    await harness.world.sleep(20 * second);
+    assert.equal((await harness.node(2).get({ key: keyOf(0) })).kind, 'unavailable');
     cancel();
-    await until(stage, () => Object.values(countKeysByNode(stage)).every((count) => count === 1));
-    assert.equal((await stage.node(2).get({ key: keyOf(0) })).kind, 'found');
+    await until(harness, () => Object.values(countKeysByNode(harness)).every((count) => count === 1));
+    assert.equal((await harness.node(2).get({ key: keyOf(0) })).kind, 'found');
   }));

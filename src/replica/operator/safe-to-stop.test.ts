@@ -41,10 +41,10 @@ async function writeSteadily({ cluster, world }: SimHarness, isOver: () => boole
 
 test('a rolling restart under steady writes loses no write and refuses none', () =>
   // With a sloppy quorum a read may miss a write that is still in a hint.
-  withSimCluster({ nodes: 4, quorumMode: 'strict' }, async (stage) => {
-    const { cluster, world } = stage;
+  withSimCluster({ nodes: 4, quorumMode: 'strict' }, async (harness) => {
+    const { cluster, world } = harness;
     let isOver = false;
-    const writing = writeSteadily(stage, () => isOver);
+    const writing = writeSteadily(harness, () => isOver);
     for (const machine of cluster.nodes) {
       let waits = 0;
       for (; (await machine.api?.operator.checkSafeToStop())?.isSafe !== true; waits++) {

@@ -87,16 +87,16 @@ async function disk(
 }
 
 test('an owner that was away gets the pages that it missed, and only those', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, machine, cluster, world } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, machine, cluster, world } = harness;
     for (const first of [0, 1_000]) await append(node(1), numbersFrom(first, 1_000));
-    const { pages } = await disk(stage, 3);
+    const { pages } = await disk(harness, 3);
     assert.ok(pages > 150);
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     for (let count = 0; count < 20; count++) await append(node(2), [count]);
     cluster.start(machine(3));
     await world.sleep(8 * second);
-    assert.equal((await disk(stage, 3)).torn, 0);
+    assert.equal((await disk(harness, 3)).torn, 0);
     assert.ok((node(3).counters()['pages.fetched'] ?? 0) < 60);
     assert.equal(await lengthAt(node(3)), 2_020);
   }));
@@ -141,57 +141,57 @@ test('a node that owns nothing of a list reads and changes it', () =>
   }));
 
 test('dead pages are deleted, including those of a deleted list', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, world } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, world } = harness;
     await append(node(1), numbersFrom(0, 200));
-    const before = await disk(stage, 2);
+    const before = await disk(harness, 2);
     for (let count = 0; count < 100; count++) await append(node(1), [count]);
     await world.sleep(25 * second);
     for (const number of [1, 2, 3]) {
-      const after = await disk(stage, number);
+      const after = await disk(harness, number);
       assert.deepEqual([after.torn, after.wasteful], [0, 0]);
       assert.ok(after.pages < 3 * before.pages);
     }
     await node(2).delete({ key });
     await world.sleep(25 * second);
-    for (const number of [1, 2, 3]) assert.equal((await disk(stage, number)).pages, 0);
+    for (const number of [1, 2, 3]) assert.equal((await disk(harness, number)).pages, 0);
   }));
 
 test('a node whose disk is lost gets whole lists before it vouches again', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, machine, cluster, world } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, machine, cluster, world } = harness;
     await append(node(1), numbersFrom(0, 1_000));
     machine(2).replaceDisk();
     cluster.start(machine(2));
-    const vouches = (): boolean => machine(2).store?.status().lossReason === false;
-    assert.ok(await cluster.waitUntil(vouches, 60 * second));
-    assert.equal((await disk(stage, 2)).torn, 0);
+    const isAuthoritative = (): boolean => machine(2).store?.status().lossReason === false;
+    assert.ok(await cluster.waitUntil(isAuthoritative, 60 * second));
+    assert.equal((await disk(harness, 2)).torn, 0);
     await world.sleep(second);
     assert.equal(await lengthAt(node(2)), 1_000);
   }));
 
 test('a pending owner has whole lists before the rebalance finishes, while updates continue', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, world } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, world } = harness;
     await append(node(1), numbersFrom(0, 1_000));
     // An owner that takes a change of a list fetches the pages that it lacks, so one list rests.
     await append(node(1), numbersFrom(0, 1_000), new TextEncoder().encode('old log'));
-    await join(stage, 4);
+    await join(harness, 4);
     const { members } = node(1);
     await members.wish(new Map([[node(2).id, { go: 'leave' }]]));
     let isMoved = false;
-    const moving = apply(stage).then(() => (isMoved = true));
+    const moving = apply(harness).then(() => (isMoved = true));
     for (let count = 0; !isMoved; count++) {
       await append(node(1), [count]);
       await world.sleep(second / 20);
     }
     await moving;
-    for (const number of [1, 3, 4]) assert.equal((await disk(stage, number)).torn, 0);
+    for (const number of [1, 3, 4]) assert.equal((await disk(harness, number)).torn, 0);
   }));
 
 test('a removed node that comes back hands over whole lists that all others lack', () =>
-  withSimCluster({ quorum: { n: 1, r: 1, w: 1 } }, async (stage) => {
-    const { node, machine, cluster, world } = stage;
+  withSimCluster({ quorum: { n: 1, r: 1, w: 1 } }, async (harness) => {
+    const { node, machine, cluster, world } = harness;
     const names = numbersFrom(0, 100).map((number) => new TextEncoder().encode(`log ${number}`));
     const own = names.find((name) => node(1).placementOf(name).owners.includes(id(3)));
     assert.ok(own !== undefined);
@@ -199,9 +199,9 @@ test('a removed node that comes back hands over whole lists that all others lack
     cluster.network.partition([id(3)], [id(1), id(2)]);
     await world.sleep(4 * second);
     await node(1).members.wish(new Map([[id(3), { go: 'remove' }]]));
-    await apply(stage, 1, true);
+    await apply(harness, 1, true);
     cluster.network.heal();
-    await until(stage, () => !machine(3).isRunning);
+    await until(harness, () => !machine(3).isRunning);
     assert.equal(await lengthAt(node(1), own), 500);
   }));
 
@@ -213,18 +213,18 @@ test('a list is read through an owner that still fetches what it missed', () => 
     };
     return withOverrides(store, { pages: pagesWith(store.pages, get) });
   };
-  return withSimCluster({ wrapStore: slowly }, async (stage) => {
-    const { node, machine, cluster, world } = stage;
+  return withSimCluster({ wrapStore: slowly }, async (harness) => {
+    const { node, machine, cluster, world } = harness;
     await append(node(1), [0]);
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await append(node(1), numbersFrom(0, 700));
     cluster.start(machine(3));
-    await until(stage, () => machine(3).isServing);
+    await until(harness, () => machine(3).isServing);
     // It has reached both others by then.
     await world.sleep(second / 10);
     const reads = numbersFrom(0, 60).map(async (number) => {
       await world.sleep((number * second) / 100);
-      return await stage.timeMs(async () => assert.equal((await node(3).get({ key })).kind, 'found'));
+      return await harness.timeMs(async () => assert.equal((await node(3).get({ key })).kind, 'found'));
     });
     assert.ok(Math.max(...(await Promise.all(reads))) < 100);
   });

@@ -12,9 +12,9 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Listens at a node, and returns the list that collects its notifications. */
-async function listen(stage: SimHarness, node: number): Promise<string[]> {
+async function listen(harness: SimHarness, node: number): Promise<string[]> {
   const heard: string[] = [];
-  await stage.node(node).messages.keyNotifications.listen({
+  await harness.node(node).messages.keyNotifications.listen({
     onChange: (key, expiresAtMs) => heard.push(`${decoder.decode(key)} ${expiresAtMs ?? 'deleted'}`),
     onGap: () => heard.push('gap'),
   });
@@ -22,11 +22,11 @@ async function listen(stage: SimHarness, node: number): Promise<string[]> {
 }
 
 test('a node is notified of each change at any node, for single keys and for keys in groups', () =>
-  withSimCluster({}, async (stage) => {
-    const heard = await listen(stage, 1);
+  withSimCluster({}, async (harness) => {
+    const heard = await listen(harness, 1);
     const value = encoder.encode('1');
     for (const number of [1, 2, 3]) {
-      const node = stage.node(number);
+      const node = harness.node(number);
       await node.put({ key: encoder.encode(`put ${number}`), value, expiresAtMs: 9_000_000_000_000 });
       await node.delete({ key: encoder.encode(`put ${number}`) });
       const key = encoder.encode(`change ${number}`);
@@ -37,7 +37,7 @@ test('a node is notified of each change at any node, for single keys and for key
         decide: () => ({ mutations: [{ key, mutation: { kind: 'delete' } }], result: 1 }),
       });
     }
-    await stage.world.sleep(second / 10);
+    await harness.world.sleep(second / 10);
     const expected = [1, 2, 3].flatMap((number) => [
       `put ${number} 9000000000000`,
       `put ${number} deleted`,
@@ -45,51 +45,51 @@ test('a node is notified of each change at any node, for single keys and for key
       `change ${number} deleted`,
     ]);
     assert.deepEqual(heard, expected);
-    await stage.world.sleep(30 * second);
+    await harness.world.sleep(30 * second);
     assert.deepEqual(heard, expected);
   }));
 
 test('a node detects that it may have missed notifications: a peer was down, or it stalled itself', () =>
-  withSimCluster({}, async (stage) => {
-    const heard = await listen(stage, 1);
-    await stage.world.sleep(10 * second);
+  withSimCluster({}, async (harness) => {
+    const heard = await listen(harness, 1);
+    await harness.world.sleep(10 * second);
     assert.deepEqual(heard, []);
-    const [one, two, three] = [1, 2, 3].map((number) => stage.machine(number));
+    const [one, two, three] = [1, 2, 3].map((number) => harness.machine(number));
     assert.ok(one !== undefined && two !== undefined && three !== undefined);
     const gaps = (): number => heard.splice(0).filter((text) => text === 'gap').length;
     two.crash({ kind: 'killed', unsynced: 'lose' });
     await two.start();
-    await stage.world.sleep(5 * second);
+    await harness.world.sleep(5 * second);
     assert.ok(gaps() > 0);
-    stage.cluster.network.partition([one.id], [two.id, three.id]);
-    await stage.world.sleep(5 * second);
+    harness.cluster.network.partition([one.id], [two.id, three.id]);
+    await harness.world.sleep(5 * second);
     assert.ok(gaps() > 0);
-    stage.cluster.network.heal();
-    await stage.world.sleep(5 * second);
+    harness.cluster.network.heal();
+    await harness.world.sleep(5 * second);
     assert.ok(gaps() > 0);
     one.scope?.pause();
-    await stage.world.sleep(20 * second);
+    await harness.world.sleep(20 * second);
     one.scope?.resume();
-    await stage.world.sleep(5 * second);
+    await harness.world.sleep(5 * second);
     assert.ok(gaps() > 0);
-    await stage.world.sleep(20 * second);
+    await harness.world.sleep(20 * second);
     assert.equal(gaps(), 0);
   }));
 
 test('records from another region cause notifications, and the record of a group causes a gap', () =>
-  withSimCluster({}, async (stage) => {
+  withSimCluster({}, async (harness) => {
     const key = encoder.encode('far');
-    await stage.node(2).put({ key, value: encoder.encode('1') });
-    const record = await stage.node(2).local.get(key);
+    await harness.node(2).put({ key, value: encoder.encode('1') });
+    const record = await harness.node(2).local.get(key);
     assert.ok(record !== undefined);
-    const heard = await listen(stage, 1);
-    await stage.world.sleep(2 * second);
-    const { keyNotifications } = stage.node(2).messages;
+    const heard = await listen(harness, 1);
+    await harness.world.sleep(2 * second);
+    const { keyNotifications } = harness.node(2).messages;
     keyNotifications.onRemoteRecords([record], () => false);
-    await stage.world.sleep(second / 10);
+    await harness.world.sleep(second / 10);
     assert.deepEqual(heard, ['far 0']);
     keyNotifications.onRemoteRecords([record], () => true);
-    await stage.world.sleep(second / 10);
+    await harness.world.sleep(second / 10);
     assert.deepEqual(heard, ['far 0', 'gap']);
   }));
 

@@ -12,13 +12,13 @@ const decoder = new TextDecoder();
 
 /** Subscribes at a node, and returns the list in which its messages arrive. */
 function listen(
-  stage: SimHarness,
+  harness: SimHarness,
   node: number,
   name: string,
   kind: SubscriptionKind = 'channels',
 ): string[] {
   const heard: string[] = [];
-  stage.node(node).messages.subscribe(kind, encoder.encode(name), {
+  harness.node(node).messages.subscribe(kind, encoder.encode(name), {
     receive: ({ channel, content }, pattern) => {
       const by = pattern === undefined ? '' : `${decoder.decode(pattern)} `;
       heard.push(`${by}${decoder.decode(channel)}: ${decoder.decode(content)}`);
@@ -27,21 +27,21 @@ function listen(
   return heard;
 }
 
-function publish(stage: SimHarness, node: number, content: string, isSharded = false): Promise<number> {
+function publish(harness: SimHarness, node: number, content: string, isSharded = false): Promise<number> {
   const message = { channel: encoder.encode('news'), content: encoder.encode(content), isSharded };
-  return stage.node(node).messages.publish(message);
+  return harness.node(node).messages.publish(message);
 }
 
 const numbers = (count: number): string[] =>
   Array.from({ length: count }, (_, index) => `news: ${index + 1}`);
 
 test('a message reaches all subscriptions at all nodes once, and its publisher learns how many', () =>
-  withSimCluster({}, async (stage) => {
-    const [here, there] = [listen(stage, 1, 'news'), listen(stage, 2, 'news')];
-    const [byPattern, shard] = [listen(stage, 3, 'n*s', 'patterns'), listen(stage, 3, 'news', 'shards')];
-    listen(stage, 3, 'new');
-    assert.equal(await publish(stage, 1, 'a'), 3);
-    assert.equal(await publish(stage, 2, 'b', true), 1);
+  withSimCluster({}, async (harness) => {
+    const [here, there] = [listen(harness, 1, 'news'), listen(harness, 2, 'news')];
+    const [byPattern, shard] = [listen(harness, 3, 'n*s', 'patterns'), listen(harness, 3, 'news', 'shards')];
+    listen(harness, 3, 'new');
+    assert.equal(await publish(harness, 1, 'a'), 3);
+    assert.equal(await publish(harness, 2, 'b', true), 1);
     assert.deepEqual(here, ['news: a']);
     assert.deepEqual(there, ['news: a']);
     assert.deepEqual(byPattern, ['n*s news: a']);
@@ -49,69 +49,69 @@ test('a message reaches all subscriptions at all nodes once, and its publisher l
   }));
 
 test('messages keep their order although small ones overtake a large one in transit', () =>
-  withSimCluster({}, async (stage) => {
-    const heard = listen(stage, 2, 'news');
-    const { network } = stage.cluster;
-    const [from, to] = [stage.machine(1).id, stage.machine(2).id];
+  withSimCluster({}, async (harness) => {
+    const heard = listen(harness, 2, 'news');
+    const { network } = harness.cluster;
+    const [from, to] = [harness.machine(1).id, harness.machine(2).id];
     network.setLink(from, to, { ...healthyLink, reorderPerMillion: 500_000, duplicatePerMillion: 300_000 });
-    const counts = await Promise.all(numbers(200).map((text) => publish(stage, 1, text.slice(6))));
-    await stage.world.sleep(second);
+    const counts = await Promise.all(numbers(200).map((text) => publish(harness, 1, text.slice(6))));
+    await harness.world.sleep(second);
     assert.deepEqual(heard, numbers(200));
     assert.deepEqual(new Set(counts), new Set([1]));
   }));
 
 test('a lost message holds up the others for some seconds at most', () =>
-  withSimCluster({}, async (stage) => {
-    const heard = listen(stage, 2, 'news');
-    const { network } = stage.cluster;
-    const [from, to] = [stage.machine(1).id, stage.machine(2).id];
-    await publish(stage, 1, '1');
+  withSimCluster({}, async (harness) => {
+    const heard = listen(harness, 2, 'news');
+    const { network } = harness.cluster;
+    const [from, to] = [harness.machine(1).id, harness.machine(2).id];
+    await publish(harness, 1, '1');
     network.setLink(from, to, { ...healthyLink, lossPerMillion: 1_000_000 });
-    await publish(stage, 1, '2');
+    await publish(harness, 1, '2');
     network.setLink(from, to, undefined);
-    await publish(stage, 1, '3');
+    await publish(harness, 1, '3');
     assert.deepEqual(heard, ['news: 1']);
-    await stage.world.sleep(6 * second);
+    await harness.world.sleep(6 * second);
     assert.deepEqual(heard, ['news: 1', 'news: 3']);
   }));
 
 test('pub/sub continues during a rebalance, and after a node returns', () =>
-  withSimCluster({}, async (stage) => {
-    const heard = listen(stage, 2, 'news');
-    await join(stage, 4);
+  withSimCluster({}, async (harness) => {
+    const heard = listen(harness, 2, 'news');
+    await join(harness, 4);
     let isDone = false;
     const publishing = (async (): Promise<number> => {
       let count = 0;
       while (!isDone) {
-        await publish(stage, 1, String(++count));
-        await stage.world.sleep(10_000);
+        await publish(harness, 1, String(++count));
+        await harness.world.sleep(10_000);
       }
       return count;
     })();
-    await apply(stage, 2);
+    await apply(harness, 2);
     isDone = true;
     assert.deepEqual(heard, numbers(await publishing));
 
-    stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
-    assert.equal(await publish(stage, 1, 'to nobody'), 0);
-    await stage.machine(2).start();
-    await stage.world.sleep(2 * second);
-    const again = listen(stage, 2, 'news');
-    assert.equal(await publish(stage, 3, 'back'), 1);
+    harness.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
+    assert.equal(await publish(harness, 1, 'to nobody'), 0);
+    await harness.machine(2).start();
+    await harness.world.sleep(2 * second);
+    const again = listen(harness, 2, 'news');
+    assert.equal(await publish(harness, 3, 'back'), 1);
     assert.deepEqual(again, ['news: back']);
   }));
 
 test('a stalled node keeps no publisher waiting, and catches up in order', () =>
-  withSimCluster({}, async (stage) => {
-    const heard = listen(stage, 2, 'news');
-    const { scope } = stage.machine(2);
+  withSimCluster({}, async (harness) => {
+    const heard = listen(harness, 2, 'news');
+    const { scope } = harness.machine(2);
     assert.ok(scope !== undefined);
     scope.pause();
-    const ms = await stage.timeMs(async () => {
-      for (let count = 1; count <= 20; count++) await publish(stage, 1, String(count));
+    const ms = await harness.timeMs(async () => {
+      for (let count = 1; count <= 20; count++) await publish(harness, 1, String(count));
     });
     assert.ok(ms < 1_000, `took ${ms} ms`);
     scope.resume();
-    await stage.world.sleep(2 * second);
+    await harness.world.sleep(2 * second);
     assert.deepEqual(heard, numbers(20));
   }));

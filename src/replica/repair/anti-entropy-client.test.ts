@@ -19,7 +19,7 @@ const n2 = 'n2' as NodeId;
 /** An exchange whose peer gives these answers; undefined is silence. */
 function createClient(
   answer: CallResult | undefined,
-  options: { isSameLife?: () => boolean; signal?: AbortSignal } = {},
+  options: { isSameIncarnation?: () => boolean; signal?: AbortSignal } = {},
 ): { readonly exchange: AntiEntropyClient; readonly asked: AntiEntropyRequest['kind'][] } {
   const asked: AntiEntropyRequest['kind'][] = [];
   const exchange = new AntiEntropyClient({
@@ -31,7 +31,7 @@ function createClient(
       },
     },
     timeoutMs: 100,
-    isSameIncarnation: options.isSameLife ?? (() => true),
+    isSameIncarnation: options.isSameIncarnation ?? (() => true),
     signal: options.signal ?? new AbortController().signal,
   });
   return { exchange, asked };
@@ -136,7 +136,10 @@ test('a refusal keeps its error code, and a timeout is retryable', async () => {
 });
 
 test('a peer that has restarted is asked nothing more, since it may hold less', async () => {
-  const { exchange, asked } = createClient({ kind: 'range-sums', hashes: [] }, { isSameLife: () => false });
+  const { exchange, asked } = createClient(
+    { kind: 'range-sums', hashes: [] },
+    { isSameIncarnation: () => false },
+  );
   await assert.rejects(exchange.fetchRangeHashes([], undefined), { code: 'NOT_READY' });
   assert.deepEqual(asked, []);
 });

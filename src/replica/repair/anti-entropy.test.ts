@@ -24,7 +24,10 @@ import {
 } from '../../../test/support/replica/sim-harness.ts';
 
 /** Plays a story on an idle cluster without hints. */
-function play(options: SimHarnessOptions, story: (stage: SimHarness) => Promise<void>): Promise<void> {
+function withCluster(
+  options: SimHarnessOptions,
+  story: (harness: SimHarness) => Promise<void>,
+): Promise<void> {
   return withSimCluster({ seed: 7, valueBytesMax: 1024 * 1024, hintedHandoff: false, ...options }, story);
 }
 
@@ -56,8 +59,8 @@ const counter = (nodes: readonly SimNode[], name: string): number =>
 
 describe('replicas converge without hints and without reads', () => {
   test('writes and deletes that a node missed reach it within three seconds of its return', () =>
-    play({}, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({}, async (harness) => {
+      const { world, cluster, nodes } = harness;
       await writeAll(nodes[0], keysNamed(60), 'old');
       kill(nodes[2]);
       await world.sleep(2 * second);
@@ -65,7 +68,7 @@ describe('replicas converge without hints and without reads', () => {
       for (const key of keysNamed(10)) await apiOf(nodes[1]).delete({ key: bytes(key) });
       assert.equal(counter(nodes, 'hints.written'), 0);
       assert.equal(await cluster.startAll(10 * second), true);
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 3 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 3 * second), true);
       const held = await Promise.all(
         ['key-5', 'key-20', 'key-50'].map((key) => apiOf(nodes[2]).local.get(bytes(key))),
       );
@@ -75,8 +78,8 @@ describe('replicas converge without hints and without reads', () => {
     }));
 
   test('no other node compares while a returning node catches up', () =>
-    play({}, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({}, async (harness) => {
+      const { world, cluster, nodes } = harness;
       const [first, second_, last] = nodes;
       kill(last);
       await world.sleep(2 * second);
@@ -84,15 +87,15 @@ describe('replicas converge without hints and without reads', () => {
       await world.sleep(2 * second);
       const rounds = counter(nodes.slice(0, 2), 'anti-entropy.rounds');
       assert.equal(await cluster.startAll(10 * second), true);
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 3 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 3 * second), true);
       await world.sleep(5 * second);
       assert.equal(counter(nodes.slice(0, 2), 'anti-entropy.rounds'), rounds);
       assert.equal(counter([second_], 'anti-entropy.errors'), 0);
     }));
 
   test('no node compares with an empty disk while it is being filled, even for a long time', () =>
-    play({}, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({}, async (harness) => {
+      const { world, cluster, nodes } = harness;
       const [first, second_, empty] = nodes;
       const all = keysNamed(6_000);
       for (let from = 0; from < all.length; from += 500) {
@@ -115,25 +118,25 @@ describe('replicas converge without hints and without reads', () => {
       const rounds = counter([first, second_], 'anti-entropy.rounds');
       const startedMicros = world.scheduler.nowMicros;
       assert.equal(await cluster.startAll(10 * second), true);
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 60 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 60 * second), true);
       assert.ok(world.scheduler.nowMicros - startedMicros > 4 * second, 'it took several intervals');
       assert.equal(counter([first, second_], 'anti-entropy.rounds'), rounds);
     }));
 
   test('a lost write is repaired while all nodes stay up', () =>
-    play({}, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({}, async (harness) => {
+      const { world, cluster, nodes } = harness;
       const [first, , last] = nodes;
       cluster.network.setLink(first.id, last.id, { ...healthyLink, lossPerMillion: 1_000_000 });
       await writeAll(first, ['a'], 'new');
       cluster.network.setLink(first.id, last.id, undefined);
       await world.sleep(second);
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 5 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 5 * second), true);
     }));
 
   test('both sides of a network partition end up with the writes of the other side', () =>
-    play({ nodes: 5, partitions: 16 }, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({ nodes: 5, partitions: 16 }, async (harness) => {
+      const { world, cluster, nodes } = harness;
       const ids = nodes.map(({ id }) => id);
       cluster.network.partition(ids.slice(0, 2), ids.slice(2));
       await world.sleep(5 * second);
@@ -141,12 +144,12 @@ describe('replicas converge without hints and without reads', () => {
         await apiOf(nodes[index % 5]).put({ key: bytes(key), value: bytes(`from ${index % 5}`) });
       }
       cluster.network.heal();
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 20 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 20 * second), true);
     }));
 
   test('they converge despite lost, duplicated and reordered messages, and crashes', () =>
-    play({ timing: { requestTimeoutMs: 300 } }, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({ timing: { requestTimeoutMs: 300 } }, async (harness) => {
+      const { world, cluster, nodes } = harness;
       cluster.network.conditions = {
         ...healthyLink,
         lossPerMillion: 100_000,
@@ -165,12 +168,12 @@ describe('replicas converge without hints and without reads', () => {
         await world.sleep(0.05 * second);
       }
       // A tenth of all messages is lost, so sessions fail, and back off longer after each failure.
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 60 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 60 * second), true);
     }));
 
   test('a corrupt record is restored from the other replicas', () =>
-    play({}, async (stage) => {
-      const { cluster, nodes } = stage;
+    withCluster({}, async (harness) => {
+      const { cluster, nodes } = harness;
       await writeAll(nodes[0], keysNamed(20), 'v');
       const [, second_] = nodes;
       kill(second_);
@@ -182,7 +185,7 @@ describe('replicas converge without hints and without reads', () => {
       assert.equal(await cluster.startAll(10 * second), true);
       assert.equal(causeOf(second_), 'damaged');
       assert.equal(
-        await cluster.waitUntil(() => areInSync(stage) && causeOf(second_) === false, 20 * second),
+        await cluster.waitUntil(() => areInSync(harness) && causeOf(second_) === false, 20 * second),
         true,
       );
       kill(second_);
@@ -193,8 +196,8 @@ describe('replicas converge without hints and without reads', () => {
 
 describe('a node that lost its disk does not vouch until it is filled again', () => {
   test('an empty disk is filled, and never answers "not found" before', () =>
-    play({ valueBytesMax: 1024 }, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({ valueBytesMax: 1024 }, async (harness) => {
+      const { world, cluster, nodes } = harness;
       await writeAll(nodes[0], keysNamed(200), 'v');
       await world.sleep(second);
       kill(nodes[2]);
@@ -219,14 +222,14 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
       assert.equal((await apiOf(empty).local.keys({ limit: 1_000 })).entries.length, 200);
       assert.equal(await cluster.startAll(10 * second), true);
       assert.equal(
-        await cluster.waitUntil(() => causeOf(empty) === false && areInSync(stage), 10 * second),
+        await cluster.waitUntil(() => causeOf(empty) === false && areInSync(harness), 10 * second),
         true,
       );
       assert.equal((await get(empty, 'never written')).kind, 'missing');
     }));
 
   test('writes of the last second are fetched too before the node vouches', () =>
-    play({ timing: { requestTimeoutMs: 200 } }, async ({ cluster, nodes }) => {
+    withCluster({ timing: { requestTimeoutMs: 200 } }, async ({ cluster, nodes }) => {
       const [first, , last] = nodes;
       await writeAll(first, keysNamed(20), 'v');
       kill(last);
@@ -237,19 +240,19 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
     }));
 
   test('a new cluster serves as soon as W of its nodes have connected', () =>
-    play({}, async ({ nodes }) => {
+    withCluster({}, async ({ nodes }) => {
       assert.deepEqual(nodes.map(causeOf), [false, false, false]);
       assert.equal((await get(nodes[0], 'nothing')).kind, 'missing');
     }));
 
   test('a single node serves immediately', () =>
-    play({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async ({ nodes }) => {
+    withCluster({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async ({ nodes }) => {
       assert.equal(causeOf(nodes[0]), false);
       assert.equal((await get(nodes[0], 'nothing')).kind, 'missing');
     }));
 
   test('without anti-entropy a first start has nothing to wait for', () =>
-    play({ antiEntropy: false }, async ({ nodes, world }) => {
+    withCluster({ antiEntropy: false }, async ({ nodes, world }) => {
       assert.deepEqual(nodes.map(causeOf), [false, false, false]);
       assert.equal((await get(nodes[0], 'nothing')).kind, 'missing');
       await world.sleep(5 * second);
@@ -259,7 +262,7 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
 
 describe('the cost of anti-entropy', () => {
   test('an idle cluster sends only heartbeats', () =>
-    play({}, async ({ world, cluster, nodes }) => {
+    withCluster({}, async ({ world, cluster, nodes }) => {
       await writeAll(nodes[0], keysNamed(50), 'v');
       await world.sleep(5 * second);
       const rounds = counter(nodes, 'anti-entropy.rounds');
@@ -273,7 +276,7 @@ describe('the cost of anti-entropy', () => {
     }));
 
   test('under steady writes it does not fetch writes in flight', () =>
-    play({}, async ({ world, nodes }) => {
+    withCluster({}, async ({ world, nodes }) => {
       const before = counter(nodes, 'anti-entropy.fetched');
       let unequal = 0;
       let lacking = 0;
@@ -299,8 +302,8 @@ describe('the cost of anti-entropy', () => {
     }));
 
   test('one record that differs among many costs a few kilobytes', () =>
-    play({ partitions: 64 }, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({ partitions: 64 }, async (harness) => {
+      const { world, cluster, nodes } = harness;
       const [first, , last] = nodes;
       await writeAll(first, keysNamed(1_500), 'v');
       await world.sleep(5 * second);
@@ -309,7 +312,7 @@ describe('the cost of anti-entropy', () => {
       const fields = { value: bytes('new'), counter: 0, writerId: 'n1', deleted: false };
       const wallMs = first.hardware.wallMs() - 2_000;
       await apiOf(last).local.put({ key: bytes('key-7'), ...fields, wallMs: wallMs + 1_000 });
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 5 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 5 * second), true);
       const after = counter(nodes, 'anti-entropy.received-bytes') + counter(nodes, 'anti-entropy.sent-bytes');
       assert.ok(after - before < 24_000, `${after - before} bytes`);
       assert.equal(
@@ -321,7 +324,7 @@ describe('the cost of anti-entropy', () => {
 
 describe('sessions that fail', () => {
   test('a node stops immediately during a session with a silent peer', () =>
-    play({}, async ({ world, cluster, nodes }) => {
+    withCluster({}, async ({ world, cluster, nodes }) => {
       const [first, , last] = nodes;
       await writeAll(first, keysNamed(20), 'v');
       kill(last);
@@ -337,8 +340,8 @@ describe('sessions that fail', () => {
     }));
 
   test('while one peer fails, another is asked', () =>
-    play({}, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({}, async (harness) => {
+      const { world, cluster, nodes } = harness;
       const [first, , last] = nodes;
       kill(last);
       await world.sleep(2 * second);
@@ -351,7 +354,7 @@ describe('sessions that fail', () => {
     }));
 
   test('a peer that cannot be compared counts as lacking versions', () =>
-    play({ nodes: 2, quorum: { n: 2, r: 1, w: 1 } }, async ({ cluster, nodes }) => {
+    withCluster({ nodes: 2, quorum: { n: 2, r: 1, w: 1 } }, async ({ cluster, nodes }) => {
       const [first, last] = nodes;
       const lossy = { ...healthyLink, lossPerMillion: 800_000 };
       cluster.network.setLink(first.id, last.id, lossy);
@@ -366,7 +369,7 @@ describe('sessions that fail', () => {
     }));
 
   test('versions from the far future are refused, and a node that lacks them does not vouch', () =>
-    play({}, async ({ world, cluster, nodes }) => {
+    withCluster({}, async ({ world, cluster, nodes }) => {
       const [first, , last] = nodes;
       kill(last);
       const wallMs = first.hardware.wallMs() + 3_600_000;
@@ -392,15 +395,15 @@ describe('sessions that fail', () => {
 
 describe("the operator's view and requests", () => {
   test('a repair syncs nodes with anti-entropy off, and reports its records in both directions', () =>
-    play({ antiEntropy: false }, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({ antiEntropy: false }, async (harness) => {
+      const { world, cluster, nodes } = harness;
       const [first, second_, last] = nodes;
       kill(last);
       await world.sleep(2 * second);
       await writeAll(first, keysNamed(30), 'v');
       assert.equal(await cluster.startAll(10 * second), true);
       await world.sleep(5 * second);
-      assert.equal(areInSync(stage), false);
+      assert.equal(areInSync(harness), false);
       // Once from the node that lacks everything, and once from a node that lacks nothing: each repair syncs both ends.
       const progress: number[] = [];
       const pulled = await apiOf(last).operator.repair({
@@ -415,7 +418,7 @@ describe("the operator's view and requests", () => {
         30,
       );
       assert.ok(progress.length > 1);
-      assert.equal(areInSync(stage), true);
+      assert.equal(areInSync(harness), true);
       const { partition } = apiOf(first).placementOf(bytes('key-3'));
       const again = await apiOf(first).operator.repair({ partitions: [partition] });
       assert.deepEqual(
@@ -428,7 +431,7 @@ describe("the operator's view and requests", () => {
     }));
 
   test('a repair names the unreachable peer', () =>
-    play({}, async ({ world, nodes }) => {
+    withCluster({}, async ({ world, nodes }) => {
       kill(nodes[1]);
       await world.sleep(3 * second);
       const { peers } = await apiOf(nodes[0]).operator.repair({});
@@ -442,8 +445,8 @@ describe("the operator's view and requests", () => {
     }));
 
   test('both a lagging node and the one ahead show the difference, and later that they are equal', () =>
-    play({ antiEntropy: false }, async (stage) => {
-      const { world, cluster, nodes } = stage;
+    withCluster({ antiEntropy: false }, async (harness) => {
+      const { world, cluster, nodes } = harness;
       const [first, , last] = nodes;
       kill(last);
       await world.sleep(2 * second);

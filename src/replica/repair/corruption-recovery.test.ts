@@ -40,11 +40,11 @@ interface Story extends SimHarness {
   readonly n3: SimNode;
 }
 
-function play(story: (stage: Story) => Promise<void>): Promise<void> {
+function withCluster(story: (harness: Story) => Promise<void>): Promise<void> {
   const options = { seed: 3, partitions, valueBytesMax: 4_096, hintedHandoff: false, scrubMs: 0 };
-  return withSimCluster(options, async (stage) => {
-    const [n1, n2, n3] = [stage.machine(1), stage.machine(2), stage.machine(3)];
-    await story({ ...stage, n1, n2, n3 });
+  return withSimCluster(options, async (harness) => {
+    const [n1, n2, n3] = [harness.machine(1), harness.machine(2), harness.machine(3)];
+    await story({ ...harness, n1, n2, n3 });
   });
 }
 
@@ -76,15 +76,15 @@ async function corruptOnlyCopy({ cluster, world, n1, n2, n3 }: Story): Promise<v
 
 describe('a corrupt version that was never acknowledged and has no other copy', () => {
   test('is replaced by the older version of the other replicas, and does not come back', () =>
-    play(async (stage) => {
-      const { world, cluster, n1 } = stage;
+    withCluster(async (harness) => {
+      const { world, cluster, n1 } = harness;
       assert.equal(await put(n1, 'everywhere', 3), 'stored');
-      await corruptOnlyCopy(stage);
+      await corruptOnlyCopy(harness);
       await world.sleep(20 * second);
       assert.equal(replacedAt(n1), 0, 'nobody can be asked');
       cluster.network.heal();
       assert.equal(
-        await cluster.waitUntil(() => replacedAt(n1) === 1 && areInSync(stage), 30 * second),
+        await cluster.waitUntil(() => replacedAt(n1) === 1 && areInSync(harness), 30 * second),
         true,
       );
       assert.equal(await valueAt(n1), 'everywhere');
@@ -94,17 +94,17 @@ describe('a corrupt version that was never acknowledged and has no other copy', 
       assert.equal(await cluster.startAll(10 * second), true);
       await world.sleep(5 * second);
       assert.equal(await valueAt(n1), 'everywhere');
-      assert.equal(areInSync(stage), true);
+      assert.equal(areInSync(harness), true);
     }));
 
   test('is dropped if no other replica has a version of its key', () =>
-    play(async (stage) => {
-      const { cluster, n1 } = stage;
-      await corruptOnlyCopy(stage);
+    withCluster(async (harness) => {
+      const { cluster, n1 } = harness;
+      await corruptOnlyCopy(harness);
       cluster.network.heal();
       assert.equal(await cluster.waitUntil(() => replacedAt(n1) === 1, 30 * second), true);
       assert.equal(await valueAt(n1), undefined);
-      assert.equal(areInSync(stage), true);
+      assert.equal(areInSync(harness), true);
       assert.deepEqual(await n1.store?.listVersions({ first: murmurHash(key), last: murmurHash(key) }, 5), {
         versions: [],
         next: undefined,
@@ -114,8 +114,8 @@ describe('a corrupt version that was never acknowledged and has no other copy', 
 
 describe('a version that may have been acknowledged', () => {
   test('stays corrupt while the only other holder is down, and is repaired when that returns', () =>
-    play(async (stage) => {
-      const { world, cluster, n1, n2, n3 } = stage;
+    withCluster(async (harness) => {
+      const { world, cluster, n1, n2, n3 } = harness;
       assert.equal(await put(n1, 'older', 3), 'stored');
       cluster.network.partition([n1.id, n2.id], [n3.id]);
       await world.sleep(3 * second);
@@ -127,14 +127,14 @@ describe('a version that may have been acknowledged', () => {
       assert.equal(replacedAt(n1), 0);
       assert.equal(await valueAt(n1), 'unreadable');
       cluster.network.heal();
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 30 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 30 * second), true);
       assert.equal(await valueAt(n1), 'acknowledged');
       assert.equal(replacedAt(n1), 0);
     }));
 
   test('stays corrupt on both of its holders, until the key is written again', () =>
-    play(async (stage) => {
-      const { world, cluster, n1, n2, n3 } = stage;
+    withCluster(async (harness) => {
+      const { world, cluster, n1, n2, n3 } = harness;
       assert.equal(await put(n1, 'older', 3), 'stored');
       cluster.network.partition([n1.id, n2.id], [n3.id]);
       await world.sleep(3 * second);
@@ -159,7 +159,7 @@ describe('a version that may have been acknowledged', () => {
         assert.deepEqual(unreadableAt(node), [['the key', 'no other replica has an intact copy']]);
       }
       assert.equal(await put(n3, 'written again', 3), 'stored');
-      assert.equal(await cluster.waitUntil(() => areInSync(stage), 30 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 30 * second), true);
       await world.sleep(10 * second);
       assert.deepEqual([unreadableAt(n1), unreadableAt(n2)], [[], []]);
     }));
@@ -167,7 +167,7 @@ describe('a version that may have been acknowledged', () => {
 
 describe('an inquiry', () => {
   const older = createRecord({ key: 'k', value: 'older', wallMs: 1_500 });
-  const rotten = createRecord({ key: 'k', value: 'rotten', wallMs: 1_600 });
+  const corruptRecord = createRecord({ key: 'k', value: 'rotten', wallMs: 1_600 });
   const sum = new RunningHash();
   sum.add({ token: older.token, wallMs: 1_500, counter: 0, checksum: older.version.checksum });
 
@@ -182,11 +182,11 @@ describe('an inquiry', () => {
   /** One node with a corrupt record. Its peers report older versions and return `records`. */
   async function inquire(
     says: { readonly sum: RangeHash; readonly records: readonly StoredRecord[] },
-    story: (stage: Asked) => Promise<void>,
+    story: (harness: Asked) => Promise<void>,
   ): Promise<void> {
     const harness = new LogStoreHarness();
-    await (await harness.open()).merge(rotten);
-    const store = await harness.corrupt(rotten);
+    await (await harness.open()).merge(corruptRecord);
+    const store = await harness.corrupt(corruptRecord);
     assert.equal((await store.scrub({ bytesPerSecond: 1e12 })).corrupt, 1);
     const config = createConfig({ n: 3, r: 2, w: 2 });
     const clock = new ManualClock();
@@ -216,7 +216,8 @@ describe('an inquiry', () => {
       for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
     };
     const heldMs = async (): Promise<number | undefined> =>
-      (await Promise.resolve(store.get(rotten.key, rotten.token)).catch(() => rotten))?.version.dot.wallMs;
+      (await Promise.resolve(store.get(corruptRecord.key, corruptRecord.token)).catch(() => corruptRecord))
+        ?.version.dot.wallMs;
     inquiry.task.start();
     await settle();
     await story({ clock, asked, heldMs, settle });
@@ -263,7 +264,7 @@ describe('a version that is corrupt here', () => {
     newest: { wallMs: 0, counter: 0 },
     hash: { high: 0, low: 0, count: 0 },
   };
-  const doubtful: TokenSummary = { ...nothing, isAuthoritative: false };
+  const notAuthoritative: TokenSummary = { ...nothing, isAuthoritative: false };
 
   test('is dropped when all other replicas hold only older versions', () => {
     assert.equal(canDropCorrupt(damaged, [holding(99), holding(100, 4)], quorum), true);
@@ -279,7 +280,7 @@ describe('a version that is corrupt here', () => {
   });
 
   test('stays when too few of the other replicas vouch', () => {
-    assert.equal(canDropCorrupt(damaged, [nothing, doubtful], quorum), false);
+    assert.equal(canDropCorrupt(damaged, [nothing, notAuthoritative], quorum), false);
     assert.equal(canDropCorrupt(damaged, [holding(99, 0, false), nothing], quorum), false);
   });
 
@@ -289,8 +290,8 @@ describe('a version that is corrupt here', () => {
   });
 
   test('needs one vouching replica where W = N, and always stays where W = 1', () => {
-    assert.equal(canDropCorrupt(damaged, [nothing, doubtful], { n: 3, w: 3 }), true);
-    assert.equal(canDropCorrupt(damaged, [doubtful, doubtful], { n: 3, w: 3 }), false);
+    assert.equal(canDropCorrupt(damaged, [nothing, notAuthoritative], { n: 3, w: 3 }), true);
+    assert.equal(canDropCorrupt(damaged, [notAuthoritative, notAuthoritative], { n: 3, w: 3 }), false);
     assert.equal(canDropCorrupt(damaged, [nothing, nothing], { n: 3, w: 1 }), false);
     assert.equal(canDropCorrupt(damaged, [], { n: 1, w: 1 }), false);
   });
@@ -305,7 +306,7 @@ describe('a version that is corrupt here', () => {
     const owner = fc.record({
       /** Whether this replica stored the version. `vouches` is false if its disk has lost or corrupted records since. */
       took: fc.boolean(),
-      vouches: fc.boolean(),
+      isAuthoritative: fc.boolean(),
       newestMs: fc.integer({ min: 0, max: 99 }),
     });
     fc.assert(
@@ -316,8 +317,8 @@ describe('a version that is corrupt here', () => {
           const n = Math.max(w, 5);
           const others = all.slice(0, n - 1);
           const holders = 1 + others.filter(({ took }) => took).length;
-          const testimonies = others.map(({ took, vouches, newestMs }) =>
-            holding(took ? 100 : newestMs, 5, vouches),
+          const testimonies = others.map(({ took, isAuthoritative, newestMs }) =>
+            holding(took ? 100 : newestMs, 5, isAuthoritative),
           );
           if (holders >= w) assert.equal(canDropCorrupt(damaged, testimonies, { n, w }), false);
         },

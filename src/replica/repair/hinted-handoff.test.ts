@@ -39,47 +39,56 @@ async function startThird({ cluster, machine }: SimHarness): Promise<void> {
 }
 
 test('51 writes that a replica missed reach it within two seconds of its return', () =>
-  withSimCluster({}, async (stage) => {
-    await writeWithoutThird(stage, 51);
-    await startThird(stage);
-    await stage.world.sleep(2 * second);
-    assert.equal(await storedOnThird(stage, 51), 51);
-    const { count, delivered } = stage.node(1).hints();
+  withSimCluster({}, async (harness) => {
+    await writeWithoutThird(harness, 51);
+    await startThird(harness);
+    await harness.world.sleep(2 * second);
+    assert.equal(await storedOnThird(harness, 51), 51);
+    const { count, delivered } = harness.node(1).hints();
     assert.deepEqual({ count, delivered }, { count: 0, delivered: 51 });
   }));
 
 test('hints are sent in batches', () =>
-  withSimCluster({}, async (stage) => {
-    await writeWithoutThird(stage, 600);
-    await startThird(stage);
-    const { network } = stage.cluster;
+  withSimCluster({}, async (harness) => {
+    await writeWithoutThird(harness, 600);
+    await startThird(harness);
+    const { network } = harness.cluster;
     const framesBefore = network.framesSent;
-    assert.equal(await stage.cluster.waitUntil(() => stage.node(1).hints().count === 0, 5 * second), true);
-    assert.equal(await storedOnThird(stage, 600), 600);
+    assert.equal(
+      await harness.cluster.waitUntil(() => harness.node(1).hints().count === 0, 5 * second),
+      true,
+    );
+    assert.equal(await storedOnThird(harness, 600), 600);
     const frames = network.framesSent - framesBefore;
     assert.ok(frames < 150, `${frames} frames, heartbeats included`);
   }));
 
 test('a holder that dies in the middle of a handover later delivers the remaining hints', () =>
-  withSimCluster({}, async (stage) => {
-    await writeWithoutThird(stage, 1_000);
-    await startThird(stage);
-    const isUnderWay = (): boolean => stage.node(1).hints().delivered > 0;
-    assert.equal(await stage.cluster.waitUntil(isUnderWay, 5 * second), true);
-    stage.machine(1).crash({ kind: 'powerLost', unsynced: 'lose' });
-    assert.ok((await storedOnThird(stage, 1_000)) < 1_000);
-    assert.equal(await stage.cluster.startAll(5 * second), true);
-    assert.equal(await stage.cluster.waitUntil(() => stage.node(1).hints().count === 0, 15 * second), true);
-    assert.equal(await storedOnThird(stage, 1_000), 1_000);
+  withSimCluster({}, async (harness) => {
+    await writeWithoutThird(harness, 1_000);
+    await startThird(harness);
+    const hasStarted = (): boolean => harness.node(1).hints().delivered > 0;
+    assert.equal(await harness.cluster.waitUntil(hasStarted, 5 * second), true);
+    harness.machine(1).crash({ kind: 'powerLost', unsynced: 'lose' });
+    assert.ok((await storedOnThird(harness, 1_000)) < 1_000);
+    assert.equal(await harness.cluster.startAll(5 * second), true);
+    assert.equal(
+      await harness.cluster.waitUntil(() => harness.node(1).hints().count === 0, 15 * second),
+      true,
+    );
+    assert.equal(await storedOnThird(harness, 1_000), 1_000);
   }));
 
 test('a slow target gets smaller batches', () =>
-  withSimCluster({}, async (stage) => {
-    await writeWithoutThird(stage, 300);
-    stage.slowDown(3, 400);
-    await startThird(stage);
-    assert.equal(await stage.cluster.waitUntil(() => stage.node(1).hints().count < 300, 5 * second), true);
-    const { cluster, node } = stage;
+  withSimCluster({}, async (harness) => {
+    await writeWithoutThird(harness, 300);
+    harness.slowDown(3, 400);
+    await startThird(harness);
+    assert.equal(
+      await harness.cluster.waitUntil(() => harness.node(1).hints().count < 300, 5 * second),
+      true,
+    );
+    const { cluster, node } = harness;
     let before = node(1).hints().count;
     let largestAtOnce = 0;
     while (before > 0) {
@@ -89,33 +98,33 @@ test('a slow target gets smaller batches', () =>
       largestAtOnce = Math.max(largestAtOnce, leftBefore - before);
     }
     assert.ok(largestAtOnce <= replicaLimits.hintReplayBatchStart, String(largestAtOnce));
-    assert.equal(await storedOnThird(stage, 300), 300);
+    assert.equal(await storedOnThird(harness, 300), 300);
   }));
 
 test('a hint that its target refuses stays, although others of its batch are delivered', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, machine, world } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, machine, world } = harness;
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(second);
     await node(1).put({ key: keyOf(0), value });
     const dot = { wallMs: node(1).wallNow() + 60_000, counter: 0, actor: 'n1.aaaaaa' };
     const ahead = encodeRecord({ key: keyOf(1), value, dot }, crc32, murmur3);
     await machine(1).store?.putHint(machine(3).id, ahead);
-    await startThird(stage);
+    await startThird(harness);
     await world.sleep(3 * second);
-    assert.equal(await storedOnThird(stage, 2), 1);
+    assert.equal(await storedOnThird(harness, 2), 1);
     assert.equal(node(1).hints().count, 1);
     await world.sleep(60 * second);
-    assert.equal(await stage.cluster.waitUntil(() => node(1).hints().count === 0, 15 * second), true);
-    assert.equal(await storedOnThird(stage, 2), 2);
+    assert.equal(await harness.cluster.waitUntil(() => node(1).hints().count === 0, 15 * second), true);
+    assert.equal(await storedOnThird(harness, 2), 2);
   }));
 
 test('only the newest version of a key is kept as a hint', () =>
-  withSimCluster({}, async (stage) => {
-    await writeWithoutThird(stage, 1);
-    for (let write = 0; write < 10; write++) await stage.node(1).put({ key: keyOf(0), value });
-    await stage.world.sleep(second / 10);
-    const { count, written } = stage.node(1).hints();
+  withSimCluster({}, async (harness) => {
+    await writeWithoutThird(harness, 1);
+    for (let write = 0; write < 10; write++) await harness.node(1).put({ key: keyOf(0), value });
+    await harness.world.sleep(second / 10);
+    const { count, written } = harness.node(1).hints();
     assert.deepEqual({ count, written }, { count: 1, written: 11 });
   }));
 

@@ -152,8 +152,8 @@ test('a replica testifies to its readable versions, but not where it may have lo
     (await ask(healing.trees)).map(({ isAuthoritative }) => isAuthoritative),
     [false, false],
   );
-  const rotten = await harness.corrupt(record);
-  assert.equal((await rotten.scrub({ bytesPerSecond: 1e12 })).corrupt, 1);
+  const corruptRecord = await harness.corrupt(record);
+  assert.equal((await corruptRecord.scrub({ bytesPerSecond: 1e12 })).corrupt, 1);
   const after = await ask(trees);
   assert.deepEqual(
     [after[at]?.isAuthoritative, after[at]?.newest.wallMs, after[at]?.hash.count],

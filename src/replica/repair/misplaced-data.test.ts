@@ -29,8 +29,8 @@ interface Harness {
  * A cluster of five. Unless told otherwise, one node's store holds ten records of a
  * partition that it does not own.
  */
-function play(
-  story: (stage: Harness) => Promise<void>,
+function withCluster(
+  story: (harness: Harness) => Promise<void>,
   put: (stranger: SimNode, record: StoredRecord) => Promise<unknown> | undefined = ({ store }, record) =>
     store?.merge(record),
 ): Promise<void> {
@@ -68,7 +68,7 @@ async function storedOn(node: SimNode, records: readonly StoredRecord[]): Promis
 const misplacedStatusOf = (node: SimNode) => node.api?.antiEntropy().misplaced;
 
 test('misplaced records go to all their replicas, and only then are deleted here', () =>
-  play(async ({ world, cluster, stranger, records, owners }) => {
+  withCluster(async ({ world, cluster, stranger, records, owners }) => {
     assert.equal(misplacedStatusOf(stranger)?.foreignRecords, 10);
     const isGone = (): boolean => stranger.store?.status().keys === 0;
     assert.equal(await cluster.waitUntil(isGone, 30 * second), true);
@@ -88,7 +88,7 @@ test('misplaced records go to all their replicas, and only then are deleted here
   }));
 
 test('nothing is deleted while one replica is down, and the reason is shown', () =>
-  play(async ({ world, cluster, stranger, records, owners }) => {
+  withCluster(async ({ world, cluster, stranger, records, owners }) => {
     owners[2]?.crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(40 * second);
     assert.equal(await storedOn(stranger, records), 10);
@@ -102,7 +102,7 @@ test('nothing is deleted while one replica is down, and the reason is shown', ()
   }));
 
 test('a deleted record is on every replica by then, even on one that stalls', () =>
-  play(async ({ world, stranger, owners }) => {
+  withCluster(async ({ world, stranger, owners }) => {
     const [slow] = owners;
     assert.ok(slow !== undefined);
     const countOf = (node: SimNode): number => node.store?.partitionHash(partition).count ?? 0;
@@ -129,7 +129,7 @@ async function keepStrandedHints(stranger: SimNode, record: StoredRecord): Promi
 }
 
 test('hints for nodes that do not own the key go to all its replicas, and only then are deleted here', () =>
-  play(async ({ cluster, stranger, records, owners }) => {
+  withCluster(async ({ cluster, stranger, records, owners }) => {
     assert.equal(stranger.api?.hints().count, 10);
     assert.equal(await cluster.waitUntil(() => stranger.api?.hints().count === 0, 30 * second), true);
     for (const owner of owners) assert.equal(await storedOn(owner, records), 10);
@@ -137,7 +137,7 @@ test('hints for nodes that do not own the key go to all its replicas, and only t
   }, keepStrandedHints));
 
 test('a replica that is down gets readdressed hints when it returns, and the others immediately', () =>
-  play(async ({ world, cluster, stranger, records, owners }) => {
+  withCluster(async ({ world, cluster, stranger, records, owners }) => {
     const [first, other, away] = owners;
     assert.ok(first !== undefined && other !== undefined && away !== undefined);
     away.crash({ kind: 'killed', unsynced: 'lose' });

@@ -32,17 +32,17 @@ test('an owner that missed a delete gets the tombstone by being read', () =>
   }));
 
 test('a read does not wait for the repair of an owner that no quorum needs', () =>
-  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
-    const { cluster, world, node, machine } = stage;
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (harness) => {
+    const { cluster, world, node, machine } = harness;
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(second);
     await node(1).put({ key, value: someValue });
     assert.equal(await cluster.startAll(10 * second), true);
     await world.sleep(3 * second);
-    stage.slowDown(3, 1_000);
+    harness.slowDown(3, 1_000);
     let slowestMs = 0;
     for (let read = 0; read < readsUntilAllAreQueried; read++) {
-      slowestMs = Math.max(slowestMs, await stage.timeMs(() => node(1).get({ key })));
+      slowestMs = Math.max(slowestMs, await harness.timeMs(() => node(1).get({ key })));
     }
     assert.ok(slowestMs < 100, `${slowestMs} ms`);
     await world.sleep(5 * second);

@@ -30,10 +30,10 @@ test('a replica that is being rebuilt takes a later plain version over a consens
 
 for (const [obstacle, put] of Object.entries(obstacles)) {
   test(`two restarted founders that hold ${obstacle} vote again, although a third has a plain version`, () =>
-    withSimCluster({ nodes: 5 }, async (stage) => {
-      const replicas = new SplitReplicas(stage);
+    withSimCluster({ nodes: 5 }, async (harness) => {
+      const replicas = new SplitReplicas(harness);
       const [a, b, c] = replicas.replicas;
-      const nowMs = stage.node(1).wallNow();
+      const nowMs = harness.node(1).wallNow();
       const versionAt: VersionAt = (laterMs, isAgreed = false) => {
         const dot = { wallMs: nowMs + laterMs, counter: 0, actor: 'n9.gone' };
         const history = isAgreed ? nextHistory(undefined) : undefined;
@@ -51,9 +51,9 @@ for (const [obstacle, put] of Object.entries(obstacles)) {
       }
       await c.store?.merge(versionAt(10));
       // Both must meet the third replica first. Otherwise two empty disks count as a new cluster, and they vote at once.
-      stage.cluster.network.partition([a.id], [b.id]);
-      for (const node of [a, b]) stage.cluster.start(node);
-      await stage.world.sleep(2 * second);
+      harness.cluster.network.partition([a.id], [b.id]);
+      for (const node of [a, b]) harness.cluster.start(node);
+      await harness.world.sleep(2 * second);
       await replicas.healAndRead();
       await replicas.update(a, set('new'));
       assert.equal(await replicas.healAndRead(), 'new');

@@ -19,11 +19,11 @@ import { murmurHash } from '../../core/ring/token.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 
-function play(
+function withCluster(
   options: SimHarnessOptions,
-  story: (key: SplitReplicas, stage: SimHarness) => Promise<void>,
+  story: (key: SplitReplicas, harness: SimHarness) => Promise<void>,
 ): Promise<void> {
-  return withSimCluster({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
+  return withSimCluster({ nodes: 5, ...options }, (harness) => story(new SplitReplicas(harness), harness));
 }
 
 function plainWrite({ key }: SplitReplicas, wallMs: number): StoredRecord {
@@ -44,7 +44,7 @@ for (const [name, options] of [
   describe(`a write that only hints acknowledged, on ${name},`, () => {
     for (const value of ['new', undefined]) {
       test(`wins over an earlier atomic update and its later rewrites: ${value ?? 'a delete'}`, () =>
-        play(options, async (key) => {
+        withCluster(options, async (key) => {
           const [a] = key.replicas;
           await key.update(a, set('old'));
           await key.split(key.replicas);
@@ -55,7 +55,7 @@ for (const [name, options] of [
     }
 
     test('wins over the rewrite of an absent key', () =>
-      play(options, async (key) => {
+      withCluster(options, async (key) => {
         await key.split(key.replicas);
         await key.write(key.other(0), 'new');
         await key.rewrite(key.replicas[0]);
@@ -63,7 +63,7 @@ for (const [name, options] of [
       }));
 
     test('loses to a later atomic update', () =>
-      play(options, async (key) => {
+      withCluster(options, async (key) => {
         await key.split(key.replicas);
         await key.write(key.other(0), 'hinted');
         await key.update(key.replicas[0], set('later'));
@@ -74,7 +74,7 @@ for (const [name, options] of [
 }
 
 test('of two hinted writes the later one wins, although the earlier one was adopted after it was made', () =>
-  play({ nodes: 7 }, async (key) => {
+  withCluster({ nodes: 7 }, async (key) => {
     const [early, late] = [key.others.slice(0, 2), key.others.slice(2)];
     await key.update(key.replicas[0], set('old'));
     await key.split(early, late);
@@ -86,7 +86,7 @@ test('of two hinted writes the later one wins, although the earlier one was adop
   }));
 
 test('a hinted write takes effect once, however many holders replay it', () =>
-  play({}, async (key) => {
+  withCluster({}, async (key) => {
     const [a] = key.replicas;
     await key.update(a, set('old'));
     await key.split(key.replicas);
@@ -100,7 +100,7 @@ test('a hinted write takes effect once, however many holders replay it', () =>
   }));
 
 test('an adopted write keeps the version under which it was acknowledged', () =>
-  play({}, async (key) => {
+  withCluster({}, async (key) => {
     await key.update(key.replicas[0], set('old'));
     await key.split(key.replicas);
     const written = await apiOf(key.other(0)).put({ key: key.key, value: bytes('new') });
@@ -111,7 +111,7 @@ test('an adopted write keeps the version under which it was acknowledged', () =>
   }));
 
 test('a hint stays while only one replica has its write', () =>
-  play({}, async (key) => {
+  withCluster({}, async (key) => {
     const [a, b, c] = key.replicas;
     await key.write(a, 'old');
     await key.split(key.replicas);
@@ -126,7 +126,7 @@ test('a hint stays while only one replica has its write', () =>
 
 for (const hintedHandoff of [true, false]) {
   test(`a write at w=1 at a cut-off replica survives a rewrite and a restart, with hintedHandoff ${hintedHandoff}`, () =>
-    play({ nodes: 3, quorumMode: 'strict', hintedHandoff }, async (key, { cluster }) => {
+    withCluster({ nodes: 3, quorumMode: 'strict', hintedHandoff }, async (key, { cluster }) => {
       const [a, , c] = key.replicas;
       await key.split([c]);
       await key.update(a, set('old'));
@@ -139,18 +139,20 @@ for (const hintedHandoff of [true, false]) {
 }
 
 test('the hint of a write at w=1 is dropped once a quorum has the write', () =>
-  play({ nodes: 3 }, async (key, stage) => {
-    for (const number of [2, 3]) stage.slowDown(number, 80);
-    const tookMs = await stage.timeMs(() => stage.node(1).put({ key: key.key, value: bytes('new'), w: 1 }));
+  withCluster({ nodes: 3 }, async (key, harness) => {
+    for (const number of [2, 3]) harness.slowDown(number, 80);
+    const tookMs = await harness.timeMs(() =>
+      harness.node(1).put({ key: key.key, value: bytes('new'), w: 1 }),
+    );
     assert.ok(tookMs < 40, `${tookMs} ms`);
-    assert.equal(stage.node(1).hints().count, 1);
-    await stage.world.sleep(second / 5);
-    const { count, cancelled } = stage.node(1).hints();
+    assert.equal(harness.node(1).hints().count, 1);
+    await harness.world.sleep(second / 5);
+    const { count, cancelled } = harness.node(1).hints();
     assert.deepEqual({ count, cancelled }, { count: 0, cancelled: 1 });
   }));
 
 test('a write at one replica and one fallback survives the loss of the fallbackâ€™s disk', () =>
-  play({}, async (key, { cluster }) => {
+  withCluster({}, async (key, { cluster }) => {
     const [a, , c] = key.replicas;
     const holder = key.other(0);
     await key.write(a, 'old');
@@ -164,7 +166,7 @@ test('a write at one replica and one fallback survives the loss of the fallbackâ
   }));
 
 test('with one replica down, writes that the other two take get one hint each', () =>
-  play({}, async (key) => {
+  withCluster({}, async (key) => {
     const [a, b] = key.replicas;
     await key.split([b]);
     for (let count = 0; count < 20; count++) await key.write(a, `value ${count}`);
@@ -174,7 +176,7 @@ test('with one replica down, writes that the other two take get one hint each', 
   }));
 
 test('a replica that has lost its disk does not settle a replayed write', () =>
-  play({}, async (key, { cluster }) => {
+  withCluster({}, async (key, { cluster }) => {
     const [a, b, c] = key.replicas;
     await key.write(a, 'old');
     await key.split([a, b], [c]);
@@ -192,7 +194,7 @@ test('a replica that has lost its disk does not settle a replayed write', () =>
   }));
 
 test('the hint of a rewrite does not replace the hint of a write that it lacks', () =>
-  play({ nodes: 3, antiEntropy: false }, async (key) => {
+  withCluster({ nodes: 3, antiEntropy: false }, async (key) => {
     const [a, , c] = key.replicas;
     await key.update(a, set('old'));
     const store = a.store ?? assert.fail();
@@ -209,11 +211,11 @@ test('the hint of a rewrite does not replace the hint of a write that it lacks',
   }));
 
 test('a hinted write survives when its target is no replica of the key any more', () =>
-  play({}, async (key, stage) => {
+  withCluster({}, async (key, harness) => {
     const [a] = key.replicas;
     await key.update(a, set('old'));
     await key.other(0).store?.putHint(key.other(1).id, plainWrite(key, apiOf(a).wallNow()));
-    await stage.world.sleep(second / 10);
+    await harness.world.sleep(second / 10);
     await key.rewrite(a);
     assert.equal(await key.healAndRead(), 'new');
   }));
@@ -231,13 +233,13 @@ describe('beside a sliding expiry', () => {
     };
 
   test('a hinted delete wins', () =>
-    play(
+    withCluster(
       {},
       story(undefined, async (key) => assert.equal(await key.healAndRead(), 'missing')),
     ));
 
   test('a hinted delete loses once the value is written again', () =>
-    play(
+    withCluster(
       {},
       story(undefined, async (key) => {
         await key.update(key.replicas[0], set('old'));
@@ -247,7 +249,7 @@ describe('beside a sliding expiry', () => {
     ));
 
   test('a hinted value loses', () =>
-    play(
+    withCluster(
       {},
       story('new', async (key) => assert.equal(await key.healAndRead(), 'old')),
     ));

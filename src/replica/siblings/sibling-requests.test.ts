@@ -11,16 +11,16 @@ const reason =
   /^this key would have 2 siblings totalling \d+ bytes, but the limits are 16383 siblings and \d+ bytes: read the siblings, /;
 
 /** Writes without reading, which leaves one more sibling. */
-async function write(stage: SimHarness, bytes: number): Promise<SiblingWriteOutcome> {
-  const outcome = await stage.node(1).siblings.write({ key, value: new Uint8Array(bytes) });
+async function write(harness: SimHarness, bytes: number): Promise<SiblingWriteOutcome> {
+  const outcome = await harness.node(1).siblings.write({ key, value: new Uint8Array(bytes) });
   assert.ok(outcome !== undefined);
   return outcome;
 }
 
 test('a write that makes the siblings of a key too large is refused with the reason', async () => {
-  await withSimCluster({ siblings }, async (stage) => {
-    assert.equal((await write(stage, 20_000)).kind, 'stored');
-    const refused = await write(stage, 20_000);
+  await withSimCluster({ siblings }, async (harness) => {
+    assert.equal((await write(harness, 20_000)).kind, 'stored');
+    const refused = await write(harness, 20_000);
     assert.ok(refused.kind === 'refused');
     assert.equal(refused.code, 'LIMIT_EXCEEDED');
     assert.match(refused.message, reason);
@@ -28,24 +28,24 @@ test('a write that makes the siblings of a key too large is refused with the rea
 });
 
 test('if a replica may still get an oversized sibling write, its outcome is unknown, with the reason', async () => {
-  await withSimCluster({ siblings }, async (stage) => {
-    assert.equal((await write(stage, 20_000)).kind, 'stored');
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(5_000_000);
-    const outcome = await write(stage, 20_000);
+  await withSimCluster({ siblings }, async (harness) => {
+    assert.equal((await write(harness, 20_000)).kind, 'stored');
+    harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(5_000_000);
+    const outcome = await write(harness, 20_000);
     assert.ok(outcome.kind === 'unknown');
     assert.match(outcome.message.split('it may still take effect. ')[1] ?? '', reason);
   });
 });
 
 test('the ETag of a single-value read of siblings deletes nothing silently, and replaces no sibling', async () => {
-  await withSimCluster({ siblings }, async (stage) => {
-    const node = stage.node(1);
+  await withSimCluster({ siblings }, async (harness) => {
+    const node = harness.node(1);
     const readSizes = async (): Promise<number[]> => {
       const outcome = await node.siblings.read({ key });
       return outcome.kind === 'found' ? outcome.siblings.map(({ value }) => value.length) : [];
     };
-    for (const bytes of [1, 2]) await write(stage, bytes);
+    for (const bytes of [1, 2]) await write(harness, bytes);
     // A node reads like this until it has learned that siblings are enabled.
     const read = await node.get({ key });
     assert.ok(read.kind === 'found');

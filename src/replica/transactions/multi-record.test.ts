@@ -66,8 +66,8 @@ async function transactionsIn({ node }: SimHarness, number: number): Promise<num
 }
 
 test('concurrent transfers through all nodes never lose or duplicate an amount', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, world } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, world } = harness;
     let isOver = false;
     const watch = async (): Promise<void> => {
       while (!isOver) {
@@ -86,7 +86,7 @@ test('concurrent transfers through all nodes never lose or duplicate an amount',
     await Promise.all(watching);
     assert.deepEqual(await amountsAt(node(2)), [amountAtFirst, amountAtFirst, amountAtFirst]);
     await world.sleep(5 * second);
-    assert.equal(await transactionsIn(stage, 1), 0);
+    assert.equal(await transactionsIn(harness, 1), 0);
   }));
 
 test('nodes that contend for the same keys take leases, and few of their transactions abort', () =>
@@ -102,8 +102,8 @@ test('nodes that contend for the same keys take leases, and few of their transac
   }));
 
 /** A stage on which the replicas of ledgers take this long to promise, and n1 to read its own copy. */
-function playWithSlowLedgers(
-  story: (stage: SimHarness, slow: (ms: number) => void) => Promise<void>,
+function withSlowLedgers(
+  story: (harness: SimHarness, slow: (ms: number) => void) => Promise<void>,
 ): Promise<void> {
   let delayMs = 0;
   let stores = 0;
@@ -121,13 +121,13 @@ function playWithSlowLedgers(
       },
     });
   };
-  return withSimCluster({ wrapStore, timing: { requestTimeoutMs: 2_000 } }, (stage) =>
-    story(stage, (ms) => (delayMs = ms)),
+  return withSimCluster({ wrapStore, timing: { requestTimeoutMs: 2_000 } }, (harness) =>
+    story(harness, (ms) => (delayMs = ms)),
   );
 }
 
 test('a transaction that other nodes have aborted has no effect, and is retried on their result', () =>
-  playWithSlowLedgers(async ({ node, world }, slow) => {
+  withSlowLedgers(async ({ node, world }, slow) => {
     const [from = bytes(''), to = bytes('')] = keys;
     slow(600);
     const moving = move(node(1), from, to, 10);
@@ -144,7 +144,7 @@ test('a transaction that other nodes have aborted has no effect, and is retried 
   }));
 
 test('a key that a transaction only reads stays unchanged until the transaction commits or aborts', () =>
-  playWithSlowLedgers(async ({ node, world }, slow) => {
+  withSlowLedgers(async ({ node, world }, slow) => {
     const [from = bytes(''), to = bytes('')] = keys;
     const set = (at: NodeApi, key: Uint8Array, value: number): Promise<UpdateOutcome<undefined>> =>
       at.update({ key, decide: () => ({ mutation: put(key, value).mutation, result: undefined }) });
@@ -165,8 +165,8 @@ test('a key that a transaction only reads stays unchanged until the transaction 
   }));
 
 test('a transaction does not commit once its promises are older than a request timeout', () =>
-  playWithSlowLedgers(async (stage, slow) => {
-    const { node, world } = stage;
+  withSlowLedgers(async (harness, slow) => {
+    const { node, world } = harness;
     const [from = bytes(''), to = bytes('')] = keys;
     slow(2_500);
     assert.notEqual((await move(node(1), from, to)).kind, 'done');
@@ -176,8 +176,8 @@ test('a transaction does not commit once its promises are older than a request t
   }));
 
 test('a committed transaction survives an immediate crash of its node, and its record is removed after the restart', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, world, cluster, machine } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, world, cluster, machine } = harness;
     const [from = bytes(''), to = bytes('')] = keys;
     assert.equal((await move(node(1), from, to)).kind, 'done');
     kill(machine(1));
@@ -187,19 +187,19 @@ test('a committed transaction survives an immediate crash of its node, and its r
     await world.sleep(5 * second);
     assert.equal((await move(node(1), from, to)).kind, 'done');
     await world.sleep(10 * second);
-    assert.equal(await transactionsIn(stage, 1), 0);
+    assert.equal(await transactionsIn(harness, 1), 0);
     assert.deepEqual((await amountsAt(node(3))).slice(0, 2), [amountAtFirst - 2, amountAtFirst + 2]);
   }));
 
-const faults: Readonly<Record<string, (stage: SimHarness) => void>> = {
+const faults: Readonly<Record<string, (harness: SimHarness) => void>> = {
   dies: ({ machine }) => kill(machine(3)),
   'stands still': ({ machine }) => machine(3).scope?.pause(),
   'is cut off': ({ cluster, nodes: [n1, n2, n3] }) => cluster.network.partition([n3.id], [n1.id, n2.id]),
 };
 for (const [trouble, begin] of Object.entries(faults)) {
   test(`a node that ${trouble} during several transactions delays later ones for less than half a second in all`, () =>
-    playWithSlowLedgers(async (stage, slow) => {
-      const { node, world, timeMs } = stage;
+    withSlowLedgers(async (harness, slow) => {
+      const { node, world, timeMs } = harness;
       const pairs = Array.from(
         { length: 4 },
         (_, pair) => [bytes(`from ${pair}`), bytes(`to ${pair}`)] as const,
@@ -207,7 +207,7 @@ for (const [trouble, begin] of Object.entries(faults)) {
       slow(600);
       for (const [from, to] of pairs) void move(node(3), from, to);
       await world.sleep(second / 10);
-      begin(stage);
+      begin(harness);
       slow(0);
       const tookMs = await timeMs(async () => {
         for (const [index, [from, to]] of pairs.entries())
@@ -241,7 +241,7 @@ test('a retry finds its transaction, and a refused key leaves the other keys unc
   }));
 
 test('a key that a pending transaction creates is not listed before the commit', () =>
-  playWithSlowLedgers(async ({ node, world }, slow) => {
+  withSlowLedgers(async ({ node, world }, slow) => {
     const [from = bytes(''), to = bytes('')] = keys;
     slow(600);
     const moving = move(node(1), from, to);
@@ -291,8 +291,8 @@ test('uncontended transactions use the fast path, and so does the resolution of 
   }));
 
 test('two nodes that contend for keys never wait for the reply of a third node that is cut off', () =>
-  withSimCluster({ seed: 6 }, async (stage) => {
-    const { node, world, timeMs } = stage;
+  withSimCluster({ seed: 6 }, async (harness) => {
+    const { node, world, timeMs } = harness;
     const random = world.random.fork('keys');
     const anyKey = (side: string): Uint8Array => bytes(`${side} ${random.below(50)}`);
     let [isOver, slowestMs] = [false, 0];
@@ -307,7 +307,7 @@ test('two nodes that contend for keys never wait for the reply of a third node t
     };
     const clients = Array.from({ length: 24 }, (_, index) => moveAgain(1 + (index % 3)));
     await world.sleep(second / 5);
-    faults['is cut off']?.(stage);
+    faults['is cut off']?.(harness);
     await world.sleep(second);
     isOver = true;
     await Promise.all(clients);

@@ -54,10 +54,10 @@ for (const [isCommitted, value] of [
   [false, 'old'],
 ] as const) {
   test(`${isCommitted ? 'a committed' : 'an uncommitted'} transaction reads the same at all its keys, and replicas resolve it`, () =>
-    withSimCluster({}, async (stage) => {
-      await leaveTransaction(stage, isCommitted);
-      const { node, nodes, world } = stage;
-      assert.deepEqual(await valuesAt(stage, 2), [value, value]);
+    withSimCluster({}, async (harness) => {
+      await leaveTransaction(harness, isCommitted);
+      const { node, nodes, world } = harness;
+      assert.deepEqual(await valuesAt(harness, 2), [value, value]);
       const { nodes: traced, isInSync } = await node(1).operator.traceKey(keys[0]);
       const lengths = traced.map(({ reply }) => reply?.copy?.valueBytes);
       assert.deepEqual([lengths, isInSync], [[3, 3, 3], true], 'operators see no open version either');
@@ -69,14 +69,14 @@ for (const [isCommitted, value] of [
         }),
       });
       assert.equal(outcome.kind, 'done');
-      assert.deepEqual(await valuesAt(stage, 1), [`${value}er`, value]);
+      assert.deepEqual(await valuesAt(harness, 1), [`${value}er`, value]);
       await world.sleep(120 * second);
       const held = await Promise.all(
         nodes.map(async ({ store }) => (await store?.storedPromises(9))?.length),
       );
       assert.deepEqual(held, [0, 0, 0]);
       const met = node(1).counters()['steps.met'];
-      assert.deepEqual(await valuesAt(stage, 1), [`${value}er`, value]);
+      assert.deepEqual(await valuesAt(harness, 1), [`${value}er`, value]);
       assert.equal(node(1).counters()['steps.met'], met, 'nothing is open any more');
     }));
 }
@@ -91,8 +91,8 @@ for (const isAborted of [false, true])
           return await store.get(key, token);
         },
       });
-    return withSimCluster({ wrapStore }, async ({ node, nodes, ...stage }) => {
-      const left = await leaveTransaction({ node, nodes, ...stage }, true);
+    return withSimCluster({ wrapStore }, async ({ node, nodes, ...harness }) => {
+      const left = await leaveTransaction({ node, nodes, ...harness }, true);
       const dot = { wallMs: node(1).wallNow() + 2, counter: 0, actor: 'n9.gone' };
       const history = { ancestors: [], isComplete: false, isRewrite: false };
       // A slow node records an abort for a transaction that it no longer finds.

@@ -12,7 +12,7 @@ import { runWorld } from './simulation.ts';
 import { TraceLog } from './trace-log.ts';
 import type { World } from './world.ts';
 
-async function playPaced(text: string, seed: number): Promise<{ text: string; traceHash: string }> {
+async function runPaced(text: string, seed: number): Promise<{ text: string; traceHash: string }> {
   const run = new InteractiveRun({ seed, nextMacrotask: turn, traceLog: new TraceLog(() => undefined) });
   const cluster = new StoryCluster(run.world);
   const lines = parseStory(text);
@@ -27,14 +27,14 @@ async function playPaced(text: string, seed: number): Promise<{ text: string; tr
 for (const name of ['partition', 'power-loss', 'write-back']) {
   test(`${name}.story has the same history with a viewer as without`, async () => {
     const text = readFileSync(new URL(`../stories/${name}.story`, import.meta.url), 'utf8');
-    assert.deepEqual(await playPaced(text, 7), await inMacrotask(() => runStory(text, 7)));
+    assert.deepEqual(await runPaced(text, 7), await inMacrotask(() => runStory(text, 7)));
   });
 }
 
 test('one long sleep and several short sleeps give the same history', async () => {
   const cluster = 'cluster 3 n=3 r=2 w=2\nkill n2\n';
-  const { traceHash } = await playPaced(`${cluster}sleep 100ms\nsleep 100ms\nsleep 300ms\nput n1 a b\n`, 1);
-  assert.equal((await playPaced(`${cluster}sleep 500ms\nput n1 a b\n`, 1)).traceHash, traceHash);
+  const { traceHash } = await runPaced(`${cluster}sleep 100ms\nsleep 100ms\nsleep 300ms\nput n1 a b\n`, 1);
+  assert.equal((await runPaced(`${cluster}sleep 500ms\nput n1 a b\n`, 1)).traceHash, traceHash);
 });
 
 test("the next step starts after all effects of the previous step's last event, with or without a viewer", async () => {

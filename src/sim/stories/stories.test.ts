@@ -21,9 +21,9 @@ for (const name of stories) {
   const text = readFileSync(file, 'utf8');
   const title = text.slice(2, text.indexOf('\n'));
   test(title, async () => {
-    const { text: played } = await inMacrotask(() => runStory(text));
-    if (isUpdate) writeFileSync(file, played);
-    else assert.equal(played, text, `${name} tells something else now; npm run stories:update shows what`);
+    const { text: actual } = await inMacrotask(() => runStory(text));
+    if (isUpdate) writeFileSync(file, actual);
+    else assert.equal(actual, text, `${name} tells something else now; npm run stories:update shows what`);
   });
 }
 

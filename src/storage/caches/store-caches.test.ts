@@ -182,9 +182,9 @@ test('a new cache finds all its existing keys, and reads no key with another fir
 test('a key that was unreadable when its cache was set is evicted once it can be read', async (t) => {
   const opened = await CachingStore.open(t);
   await opened.store.merge(old);
-  const mend = opened.disk.failNext({ operation: 'read', pathIncludes: '.seg', times: 1_000 });
+  const clearFaults = opened.disk.failNext({ operation: 'read', pathIncludes: '.seg', times: 1_000 });
   await opened.caches.raiseCutoffs([{ prefix: 'cache:', cutMs: 2_000 }]);
-  mend();
+  clearFaults();
   await opened.store.scrub({ bytesPerSecond: 1e9 });
   await opened.caches.measure([], everywhere);
   assert.equal(opened.store.status().keys, 0);

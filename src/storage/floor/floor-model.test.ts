@@ -52,7 +52,7 @@ const draft = fc.record({
     { weight: 3, arbitrary: fc.constant({ kind: 'tombstone' as const }) },
     {
       weight: 1,
-      arbitrary: fc.integer({ min: 1, max: 40 }).map((livesMs) => ({ kind: 'expiring' as const, livesMs })),
+      arbitrary: fc.integer({ min: 1, max: 40 }).map((ttlMs) => ({ kind: 'expiring' as const, ttlMs })),
     },
   ),
 });
@@ -74,7 +74,7 @@ class Model {
   readonly forgotten: StoredRecord[] = [];
   nowMs = 1_000;
   floorMs = 0;
-  isDoubted = false;
+  isRebuilding = false;
 
   record({ key, agoMs, content }: Draft): StoredRecord {
     this.nowMs += 3;
@@ -85,7 +85,7 @@ class Model {
       tombstone: content.kind === 'tombstone',
       // A unique value, so that the test can look for it on the disk.
       value: content.kind === 'value' ? `${this.nowMs} `.padEnd(content.bytes, 'v') : '',
-      expiresAtMs: content.kind === 'expiring' ? wallMs + content.livesMs : 0,
+      expiresAtMs: content.kind === 'expiring' ? wallMs + content.ttlMs : 0,
     });
   }
 
@@ -96,7 +96,7 @@ class Model {
     if (this.floorMs > 0 && isBelowFloor(record.version, this.floorMs)) {
       const isToForget = isCollectable(record.version, this.floorMs);
       if (isToForget && stored === undefined) return 'unchanged';
-      if (isToForget || !this.isDoubted) return 'STALE_VERSION';
+      if (isToForget || !this.isRebuilding) return 'STALE_VERSION';
     }
     this.stored.set(keyText(record.key), record);
     return 'changed';
@@ -139,7 +139,7 @@ async function assertAsModelled(store: Store, model: Model): Promise<void> {
 
 const target = 'n2' as NodeId;
 
-class Life {
+class ModelRun {
   readonly #harness: LogStoreHarness;
   readonly #model = new Model();
   /** Deletes files that only speed up a start. */
@@ -170,7 +170,7 @@ class Life {
     switch (step.kind) {
       case 'merge': {
         const record = model.record(step.draft);
-        if (model.isDoubted && model.hasForgottenNewer(record)) return;
+        if (model.isRebuilding && model.hasForgottenNewer(record)) return;
         const result = this.#store
           .merge(record)
           .then(({ changed }) => (changed ? 'changed' : 'unchanged'), errorCodeOf);
@@ -186,9 +186,9 @@ class Life {
         break;
       }
       case 'doubt':
-        model.isDoubted = !model.isDoubted;
+        model.isRebuilding = !model.isRebuilding;
         for (let partition = 0; partition < partitions; partition++) {
-          this.#store.setAuthoritative(partition, !model.isDoubted);
+          this.#store.setAuthoritative(partition, !model.isRebuilding);
         }
         break;
       case 'hint': {
@@ -220,7 +220,7 @@ class Life {
 
   async #started(store: Store): Promise<void> {
     this.#store = store;
-    this.#model.isDoubted = false;
+    this.#model.isRebuilding = false;
     // Waits for the sweep of expired values that follows a start.
     await store.raiseFloors([]);
     assert.deepEqual(store.status().quarantined, []);
@@ -229,10 +229,10 @@ class Life {
 
 async function check(options: {
   readonly numRuns: number;
-  readonly live: (steps: readonly Step[]) => Promise<void>;
+  readonly runSteps: (steps: readonly Step[]) => Promise<void>;
 }): Promise<void> {
   const steps = fc.array(step, { minLength: 5, maxLength: 90, size: 'max' });
-  await fc.assert(fc.asyncProperty(steps, options.live), {
+  await fc.assert(fc.asyncProperty(steps, options.runSteps), {
     numRuns: options.numRuns,
     ...(requestedRuns === undefined ? { seed: 1 } : {}),
     interruptAfterTimeLimit: 60_000 + options.numRuns * 1_000,
@@ -242,11 +242,11 @@ async function check(options: {
 
 test('a store never brings back a forgotten version, and finally removes it from the disk', async () => {
   const seen = { segments: 0, compactions: 0, collected: 0 };
-  const live = async (steps: readonly Step[]): Promise<void> => {
+  const runSteps = async (steps: readonly Step[]): Promise<void> => {
     const harness = new LogStoreHarness(small);
     const store = await harness.open();
     const { disk } = harness;
-    const life = new Life(harness, store, {
+    const modelRun = new ModelRun(harness, store, {
       loseCheckpoints: async () => {
         disk.crash();
         for (const folder of [snapshotDirectory, logDirectory]) {
@@ -265,21 +265,21 @@ test('a store never brings back a forgotten version, and finally removes it from
     });
     try {
       for (const each of steps) {
-        await life.take(each);
-        const status = life.store.status();
+        await modelRun.take(each);
+        const status = modelRun.store.status();
         seen.segments = Math.max(seen.segments, status.segments);
         seen.compactions = Math.max(seen.compactions, status.compactions);
         seen.collected = Math.max(seen.collected, status.collectedBytes);
       }
       // After any history, a start from the segments alone ends in the same state.
-      await life.take({ kind: 'loseCheckpoints' });
-      await life.take({ kind: 'compact' });
-      await life.take({ kind: 'loseCheckpoints' });
+      await modelRun.take({ kind: 'loseCheckpoints' });
+      await modelRun.take({ kind: 'compact' });
+      await modelRun.take({ kind: 'loseCheckpoints' });
     } finally {
       await harness.dispose();
     }
   };
-  await check({ numRuns: runs, live });
+  await check({ numRuns: runs, runSteps });
   assert.ok(seen.segments > 2, 'some life goes through several segments');
   assert.ok(seen.compactions > 0, 'some life compacts by itself');
   assert.ok(seen.collected > 0, 'in some life forgotten entries wait in the log');

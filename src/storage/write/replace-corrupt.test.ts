@@ -39,17 +39,19 @@ test('another key of the same token stays, and each gets its own record', async 
   const store = await harness.open();
   const [left, right] = collidingKeys(2);
   assert.ok(left !== undefined && right !== undefined);
-  const rotten = createRecord({ key: left, value: 'rotten', wallMs: 1_600 });
+  const corruptRecord = createRecord({ key: left, value: 'rotten', wallMs: 1_600 });
   const intact = createRecord({ key: right, value: 'intact', wallMs: 1_600 });
-  await store.merge(rotten);
+  await store.merge(corruptRecord);
   await store.merge(intact);
-  await harness.corrupt(rotten);
-  await assert.rejects(Promise.resolve(store.get(rotten.key, rotten.token)), { code: 'RECORD_CORRUPT' });
+  await harness.corrupt(corruptRecord);
+  await assert.rejects(Promise.resolve(store.get(corruptRecord.key, corruptRecord.token)), {
+    code: 'RECORD_CORRUPT',
+  });
   const [corrupt] = await store.listCorrupt(wholeRing, 1);
   assert.ok(corrupt !== undefined);
   const theirs = [left, right].map((key) => createRecord({ key, value: 'older', wallMs: 1_500 }));
   assert.equal(await store.replaceCorrupt(corrupt, theirs), true);
-  assert.equal((await store.get(rotten.key, rotten.token))?.version.dot.wallMs, 1_500);
+  assert.equal((await store.get(corruptRecord.key, corruptRecord.token))?.version.dot.wallMs, 1_500);
   assert.equal((await store.get(intact.key, intact.token))?.version.dot.wallMs, 1_600);
 });
 

@@ -49,7 +49,7 @@ const localSchema = z.discriminatedUnion('found', [
 /** Clears all faults, reads all keys, and returns every violated guarantee. The load must have stopped. */
 export async function checkRun(cluster: FaultCluster, load: RecordedLoad): Promise<readonly Violation[]> {
   const { history } = load;
-  await cluster.mend();
+  await cluster.clearFaults();
   // Wait one request timeout, so that every write to an unresponsive replica has stored its hint.
   await sleep(timing.requestTimeoutMs);
   const isDrained = async (): Promise<boolean> => (await hintsOf(cluster)).length === 0;

@@ -219,7 +219,7 @@ export class FaultCluster extends TemporaryCluster {
   }
 
   /** Clears all faults except clock offsets, and resolves once the nodes are connected to each other. */
-  async mend(): Promise<void> {
+  async clearFaults(): Promise<void> {
     await this.network.heal();
     for (const id of this.ids) this.limitDisk(id, undefined);
     for (const id of this.ids) this.resume(id);

@@ -96,7 +96,7 @@ export class FaultNetwork {
     return this.#hitPackets;
   }
 
-  countAnew(): void {
+  resetHitPackets(): void {
     this.#hitPackets = 0;
   }
 

@@ -21,7 +21,7 @@ export interface Story {
   readonly mixesWrites?: boolean;
   /** The guarantees that this story is expected to violate, to prove that the checkers detect such violations. */
   readonly breaks?: readonly string[];
-  play(cluster: FaultCluster, load: RecordedLoad): Promise<void>;
+  run(cluster: FaultCluster, load: RecordedLoad): Promise<void>;
 }
 
 const warmUpMs = 300;
@@ -31,7 +31,7 @@ const minuteMs = 60_000;
 const partition: Story = {
   name: 'partition',
   title: 'a partition leaves the majority at work and the node that is alone refusing, and heals',
-  async play(cluster, load) {
+  async run(cluster, load) {
     await sleep(warmUpMs);
     await cluster.network.isolate('n3');
     const since = load.mark;
@@ -55,7 +55,7 @@ const partition: Story = {
 const oneWay: Story = {
   name: 'one-way',
   title: 'a link that loses 30 % one way, and then everything, stops no client',
-  async play(cluster, load) {
+  async run(cluster, load) {
     await sleep(warmUpMs);
     const since = load.mark;
     await cluster.network.hurt('n1', 'n2', { kind: 'loss', percent: 30 });
@@ -74,7 +74,7 @@ const oneWay: Story = {
 const pause: Story = {
   name: 'pause',
   title: 'an owner that is stopped for longer than peers wait gets what it missed by hints',
-  async play(cluster, load) {
+  async run(cluster, load) {
     await sleep(warmUpMs);
     cluster.pause('n2');
     const since = load.mark;
@@ -92,7 +92,7 @@ const pause: Story = {
 const resets: Story = {
   name: 'resets',
   title: 'connections that are reset in mid-frame come back, and nothing is lost',
-  async play(cluster, load) {
+  async run(cluster, load) {
     const since = load.mark;
     for (let round = 0; round < 3; round++) {
       await sleep(warmUpMs);
@@ -111,7 +111,7 @@ const clocks: Story = {
   name: 'clocks',
   title: 'a clock that is set far off is outvoted, and clocks that were all wrong hold nobody up',
   options: { fakeClocks: true },
-  async play(cluster, load) {
+  async run(cluster, load) {
     await sleep(warmUpMs);
     for (const offsetMs of [300, -60 * minuteMs, 10 * minuteMs]) {
       cluster.setClock('n3', offsetMs);
@@ -135,7 +135,7 @@ const weakQuorum: Story = {
   title: 'quorums that need not meet break what strict ones promise, and the checkers see it',
   quorum: 1,
   breaks: ['reads-never-go-back', 'keys-are-registers'],
-  async play(cluster, load) {
+  async run(cluster, load) {
     await sleep(warmUpMs);
     await cluster.network.isolate('n3');
     const since = load.mark;

@@ -110,7 +110,7 @@ class Run {
     });
   }
 
-  async play(strike: () => Promise<void>): Promise<void> {
+  async runWithFault(strike: () => Promise<void>): Promise<void> {
     for (const node of this.#cluster.nodes) this.#work(node);
     const adding = this.#start('add', this.#cluster.nodes);
     const add = (job: number): unknown => adding.stdin?.write(`${job}\n`);
@@ -225,7 +225,7 @@ async function tryLibrary(name: string): Promise<void> {
   await using cluster = await startCluster({ settings: { groups: ['{}', 'bull:', 'rq:'] } });
   const run = new Run(name, cluster);
   try {
-    await run.play(() => strike(cluster, run));
+    await run.runWithFault(() => strike(cluster, run));
     const waitMsMax = waitMsMaxOf(name);
     await waitUntil(() => run.isDone(), { timeoutMs: 2 * waitMsMax, intervalMs: 1_000 });
     const problems = ofMessages.has(name)

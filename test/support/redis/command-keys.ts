@@ -61,7 +61,7 @@ export class CommandKeys {
   }
 
   /** Sends each request, and fails at the first unexpected reply. */
-  play(exchanges: readonly Exchange[]): void {
+  assertReplies(exchanges: readonly Exchange[]): void {
     for (const [request, reply] of exchanges) {
       assert.deepEqual(parseReply(this.run(splitArgs(request))), reply, request);
     }

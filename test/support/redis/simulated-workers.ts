@@ -17,16 +17,16 @@ export interface Workers extends SimHarness {
 export function withWorkers(
   workers: number,
   options: SimHarnessOptions,
-  body: (stage: Workers) => Promise<void>,
+  body: (harness: Workers) => Promise<void>,
 ): Promise<void> {
-  return withSimCluster({ nodes: 3 * workers, workers, groups: ['{}'], ...options }, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
+  return withSimCluster({ nodes: 3 * workers, workers, groups: ['{}'], ...options }, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
     const connect = (worker: SimNode): SimulatedRedisClient =>
       redis.connect(worker) ?? assert.fail('the worker is down');
-    const own = stage.nodes.slice(0, workers);
+    const own = harness.nodes.slice(0, workers);
     for (const worker of own) connect(worker);
     const count = (name: string): number =>
-      stage.nodes.reduce((sum, { api }) => sum + (api?.counters()[name] ?? 0), 0);
-    await body({ ...stage, workers: own, connect, count });
+      harness.nodes.reduce((sum, { api }) => sum + (api?.counters()[name] ?? 0), 0);
+    await body({ ...harness, workers: own, connect, count });
   });
 }

@@ -48,8 +48,8 @@ export async function runMixedVersionSeeds(
 ): Promise<void> {
   const { planOf, firstSeed = 1, seeds = 1 } = options;
   let missing = [`starts.level-${otherRelease.level}`, ...options.paths];
-  for (let played = 0; played < seeds + (missing.length > 0 ? extraSeedsMax : 0); played++) {
-    const seed = firstSeed + played;
+  for (let runCount = 0; runCount < seeds + (missing.length > 0 ? extraSeedsMax : 0); runCount++) {
+    const seed = firstSeed + runCount;
     const plan = planOf(seed);
     const { violations, coverage } = await inMacrotask(() => runSeed(seed, { plan, otherRelease }));
     assert.deepEqual(violations, [], `seed ${seed} of ${plan.scenario}, beside level ${otherRelease.level}`);

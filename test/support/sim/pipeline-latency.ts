@@ -16,7 +16,7 @@ const clientDelayMicros = 100;
 /** How much R or F is lengthened to count it. The step is small, so that it changes no race. */
 const stepMicros = 20;
 
-interface Stage {
+interface Harness {
   readonly world: World;
   /** Sends the commands in one write, and resolves to the time until the last reply. */
   readonly timeMicros: (commands: readonly string[]) => Promise<number>;
@@ -26,7 +26,7 @@ export interface LatencyCase {
   /** Creates the keys. */
   readonly setUp: readonly string[];
   /** Resolves to the latency in microseconds. */
-  readonly measure: (stage: Stage) => Promise<number>;
+  readonly measure: (harness: Harness) => Promise<number>;
 }
 
 const increment = (index: number): string => `redis.call('INCR',KEYS[${index}])`;
@@ -100,7 +100,7 @@ function pipeline(commands: readonly string[], setUp = commands): LatencyCase {
 }
 
 /** Sends 500 scripts on 100 pairs of keys as a Poisson process, without waiting for replies. */
-async function measureOpenLoop({ world, timeMicros }: Stage): Promise<number> {
+async function measureOpenLoop({ world, timeMicros }: Harness): Promise<number> {
   const random = world.random.fork('arrivals');
   const calls: Promise<number>[] = [];
   for (const script of Array.from({ length: 5 }, () => repeat(100, twoKeyScript)).flat()) {
@@ -130,7 +130,7 @@ async function simulate(
     await world.sleep(8e6);
     const redis = new SimRedis(world, { drawDelayMicros: () => clientDelayMicros });
     const clients = cluster.nodes.map((node) => redis.connect(node) ?? assert.fail());
-    const timeMicros: Stage['timeMicros'] = async (commands) => {
+    const timeMicros: Harness['timeMicros'] = async (commands) => {
       const startMicros = world.scheduler.nowMicros;
       await send(clients[0] ?? assert.fail(), commands);
       return world.scheduler.nowMicros - startMicros;

@@ -26,8 +26,8 @@ export async function coverRarePaths(
   const coverage = new Coverage();
   let missing = options.paths;
   let acknowledged = 0;
-  const isEnough = (played: number): boolean =>
-    played >= seedsMin && (missing.length === 0 || played >= seedsMax);
+  const isEnough = (runCount: number): boolean =>
+    runCount >= seedsMin && (missing.length === 0 || runCount >= seedsMax);
   for (let seed = firstSeed; !isEnough(seed - firstSeed); seed++) {
     const result = await inMacrotask(() => runSeed(seed, { plan }));
     assert.deepEqual(result.violations, [], `seed ${seed}`);

@@ -240,8 +240,8 @@ test('a write with an unknown outcome lists its attempts, and a retry with them 
   }
   assert.equal((await request('GET', '/kv/a')).status, 404, 'nothing was done twice');
   node.unacknowledgedAttempts.length = 0;
-  const anew = await request('POST', '/kv/n?add=1', { headers: { 'X-Retry-Of': '"5-1-n2.x"' } });
-  assert.equal(anew.body.toString(), '42');
+  const reapplied = await request('POST', '/kv/n?add=1', { headers: { 'X-Retry-Of': '"5-1-n2.x"' } });
+  assert.equal(reapplied.body.toString(), '42');
 });
 
 test('an outcome that can no longer be determined lists no attempts', async (t) => {

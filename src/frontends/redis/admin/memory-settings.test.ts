@@ -6,21 +6,21 @@ import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 
-function clientsOf(stage: SimHarness): readonly ((request: string) => Promise<unknown>)[] {
-  const redis = new SimulatedRedis(stage.world);
+function clientsOf(harness: SimHarness): readonly ((request: string) => Promise<unknown>)[] {
+  const redis = new SimulatedRedis(harness.world);
   return [1, 2].map((number) => {
-    const client = redis.connect(stage.machine(number));
+    const client = redis.connect(harness.machine(number));
     assert.ok(client !== undefined);
     return (request) => client.call(request);
   });
 }
 
 test('a size and a policy together limit the whole cluster, and resetting either removes the limit', () =>
-  withSimCluster({ caches: [] }, async (stage) => {
-    const [ask, askOther] = clientsOf(stage);
+  withSimCluster({ caches: [] }, async (harness) => {
+    const [ask, askOther] = clientsOf(harness);
     assert.ok(ask !== undefined && askOther !== undefined);
     const isTold = async (bytes: number, policy: string): Promise<void> => {
-      await stage.world.sleep(3 * second);
+      await harness.world.sleep(3 * second);
       const settings = ['maxmemory', String(bytes), 'maxmemory-policy', policy];
       assert.deepEqual(await askOther('CONFIG GET maxmemory*'), settings);
       const info = String(await askOther('INFO memory'));
@@ -41,25 +41,25 @@ test('a size and a policy together limit the whole cluster, and resetting either
   }));
 
 test('evicted keys are counted, and used_memory is the size of the cache', () =>
-  withSimCluster({ caches: [{ prefix: '', bytes: 20_000 }] }, async (stage) => {
-    const [ask] = clientsOf(stage);
+  withSimCluster({ caches: [{ prefix: '', bytes: 20_000 }] }, async (harness) => {
+    const [ask] = clientsOf(harness);
     assert.ok(ask !== undefined);
     const used = async (): Promise<number> =>
       Number(/used_memory:(\d+)/.exec(String(await ask('INFO memory')))?.[1]);
     for (let key = 0; key < 40; key++) await ask(`SET key${key} ${'x'.repeat(1_000)}`);
-    await stage.world.sleep(3 * second);
+    await harness.world.sleep(3 * second);
     assert.ok((await used()) > 40_000);
-    await stage.world.sleep(20 * second);
+    await harness.world.sleep(20 * second);
     assert.ok((await used()) <= 20_000);
     const [, gone] = /evicted_keys:(\d+)/.exec(String(await ask('INFO stats'))) ?? [];
     assert.ok(Number(gone) >= 20);
   }));
 
 test('an invalid size or policy is refused, and so is a global limit while prefix caches exist', () =>
-  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
-    const [ask] = clientsOf(stage);
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (harness) => {
+    const [ask] = clientsOf(harness);
     assert.ok(ask !== undefined);
-    await stage.world.sleep(2 * second);
+    await harness.world.sleep(2 * second);
     for (const [size, policy] of [
       ['much', 'allkeys-lru'],
       ['-1', 'allkeys-lru'],

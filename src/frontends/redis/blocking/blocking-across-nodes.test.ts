@@ -20,11 +20,11 @@ import type { SwarmPlan } from '../../../sim/plans/swarm-plan.ts';
 
 /** Clients of the stage's nodes, by their numbers. */
 function clientsOf(
-  stage: SimHarness,
+  harness: SimHarness,
 ): (node: number) => { call: (request: string) => Promise<unknown>; close: () => void } {
-  const redis = new SimulatedRedis(stage.world);
+  const redis = new SimulatedRedis(harness.world);
   return (node) => {
-    const client = redis.connect(stage.machine(node));
+    const client = redis.connect(harness.machine(node));
     assert.ok(client !== undefined);
     return client;
   };
@@ -32,17 +32,17 @@ function clientsOf(
 
 /** How long a blocked call takes from now, and its reply. */
 async function timed(
-  stage: SimHarness,
+  harness: SimHarness,
   waiting: Promise<unknown>,
 ): Promise<{ readonly reply: unknown; readonly ms: number }> {
-  const startMicros = stage.world.scheduler.nowMicros;
+  const startMicros = harness.world.scheduler.nowMicros;
   const reply = await waiting;
-  return { reply, ms: (stage.world.scheduler.nowMicros - startMicros) / 1_000 };
+  return { reply, ms: (harness.world.scheduler.nowMicros - startMicros) / 1_000 };
 }
 
 test('a push through any node wakes a client that is blocked at any node, also while another node is down', () =>
-  withSimCluster({ nodes: 5 }, async (stage) => {
-    const connect = clientsOf(stage);
+  withSimCluster({ nodes: 5 }, async (harness) => {
+    const connect = clientsOf(harness);
     for (const [at, from] of [
       [1, 1],
       [1, 2],
@@ -51,31 +51,31 @@ test('a push through any node wakes a client that is blocked at any node, also w
       [2, 4],
     ] as const) {
       const waiting = connect(at).call('BLPOP jobs 0');
-      await stage.world.sleep(3 * second);
+      await harness.world.sleep(3 * second);
       assert.equal(await connect(from).call(`RPUSH jobs ${at}${from}`), 1);
-      const { reply, ms } = await timed(stage, waiting);
+      const { reply, ms } = await timed(harness, waiting);
       assert.deepEqual(reply, ['jobs', `${at}${from}`]);
       assert.ok(ms < 50, `${ms} ms`);
     }
     const waiting = connect(1).call('BLPOP jobs 0');
-    await stage.world.sleep(second);
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(second);
+    harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     assert.equal(await connect(2).call('RPUSH jobs last'), 1);
-    const { reply, ms } = await timed(stage, waiting);
+    const { reply, ms } = await timed(harness, waiting);
     assert.deepEqual(reply, ['jobs', 'last']);
     assert.ok(ms < 2_000, `${ms} ms`);
   }));
 
 test('a blocked client keeps waiting while a majority is down, and gets an error only at its timeout', () =>
-  withSimCluster({}, async (stage) => {
-    const connect = clientsOf(stage);
+  withSimCluster({}, async (harness) => {
+    const connect = clientsOf(harness);
     const [forEver, brief] = [connect(1).call('BLPOP jobs 0'), connect(1).call('BLPOP jobs 2')];
-    await stage.world.sleep(second);
-    for (const node of [2, 3]) stage.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(second);
+    for (const node of [2, 3]) harness.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
     assert.match(String(await brief), /^-NOQUORUM /);
-    await stage.world.sleep(30 * second);
-    for (const node of [2, 3]) await stage.machine(node).start();
-    await stage.world.sleep(3 * second);
+    await harness.world.sleep(30 * second);
+    for (const node of [2, 3]) await harness.machine(node).start();
+    await harness.world.sleep(3 * second);
     assert.equal(await connect(3).call('RPUSH jobs 1'), 1);
     assert.deepEqual(await forEver, ['jobs', '1']);
   }));
@@ -184,8 +184,8 @@ test('no job is done twice, left behind or lost, whatever happens to nodes and b
 });
 
 test('the lists of a blocking pop are read concurrently, and tried in order', () =>
-  withSimCluster({ nodes: 5 }, async (stage) => {
-    const connect = clientsOf(stage);
+  withSimCluster({ nodes: 5 }, async (harness) => {
+    const connect = clientsOf(harness);
     const [client, rival] = [connect(1), connect(1)];
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
     await client.call('SET string 1');
@@ -199,8 +199,8 @@ test('the lists of a blocking pop are read concurrently, and tried in order', ()
         ]);
       }
     }
-    stage.slowDown(1, 20);
-    const { reply, ms } = await timed(stage, client.call('BLPOP a b c d e f string 0'));
+    harness.slowDown(1, 20);
+    const { reply, ms } = await timed(harness, client.call('BLPOP a b c d e f string 0'));
     assert.match(JSON.stringify(reply), /WRONGTYPE/);
     assert.ok(ms < 70, `${ms} ms`);
   }));

@@ -6,13 +6,13 @@ import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.t
 import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('a node that stalls or is cut off while it pops an element for a client delivers that element afterwards', () =>
-  withSimCluster({}, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
+  withSimCluster({}, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
     const ask = (number: number, request: string): Promise<unknown> | undefined =>
-      redis.connect(stage.machine(number))?.call(request);
-    const { network, nodes } = stage.cluster;
+      redis.connect(harness.machine(number))?.call(request);
+    const { network, nodes } = harness.cluster;
     const others = nodes.slice(1).map(({ id }) => id);
-    const { id, scope } = stage.machine(1);
+    const { id, scope } = harness.machine(1);
     const faults = [
       [() => scope?.pause(), () => scope?.resume()],
       [() => network.partition([id], others), () => network.heal()],
@@ -21,14 +21,14 @@ test('a node that stalls or is cut off while it pops an element for a client del
     for (let micros = 1_750; micros <= 2_750; micros += 250) {
       for (const [begin, end] of faults) {
         const waiting = ask(1, 'BLPOP jobs 0');
-        await stage.world.sleep(second / 10);
+        await harness.world.sleep(second / 10);
         assert.equal(await ask(2, `RPUSH jobs ${micros}`), 1);
-        await stage.world.sleep(micros);
+        await harness.world.sleep(micros);
         begin();
-        await stage.world.sleep(3 * second);
+        await harness.world.sleep(3 * second);
         end();
         assert.deepEqual(await waiting, ['jobs', String(micros)]);
-        await stage.world.sleep(second);
+        await harness.world.sleep(second);
       }
     }
   }));

@@ -21,16 +21,16 @@ const keys = Array.from({ length: 60 }, (_, index) => `k${index}`).toSorted();
 
 /** The applications of one host. */
 class Host {
-  readonly stage: SimHarness;
+  readonly harness: SimHarness;
   readonly #redis: SimulatedRedis;
 
-  constructor(stage: SimHarness) {
-    this.stage = stage;
-    this.#redis = new SimulatedRedis(stage.world);
+  constructor(harness: SimHarness) {
+    this.harness = harness;
+    this.#redis = new SimulatedRedis(harness.world);
   }
 
   async connect(node: number, name = '', library = 'library'): Promise<Client> {
-    const client = this.#redis.connect(this.stage.machine(node)) ?? assert.fail('the node serves');
+    const client = this.#redis.connect(this.harness.machine(node)) ?? assert.fail('the node serves');
     client.session.libraryName = library;
     if (name !== '') await client.call(`CLIENT SETNAME ${name}`);
     return client;
@@ -60,8 +60,8 @@ class Host {
 
   /** Also starts the Redis frontends, which a simulated node does only at its first connection. */
   async sleep(seconds: number): Promise<void> {
-    for (const machine of this.stage.cluster.nodes) this.#redis.connect(machine)?.close();
-    await this.stage.world.sleep(seconds * second);
+    for (const machine of this.harness.cluster.nodes) this.#redis.connect(machine)?.close();
+    await this.harness.world.sleep(seconds * second);
   }
 
   /** Writes all keys, and returns those of which each subscriber is notified. */
@@ -76,8 +76,8 @@ class Host {
 }
 
 function withHost(options: SimHarnessOptions, body: (host: Host) => Promise<void>): Promise<void> {
-  return withSimCluster({ partitioner: 'redis-slots', ...options }, async (stage) => {
-    const host = new Host(stage);
+  return withSimCluster({ partitioner: 'redis-slots', ...options }, async (harness) => {
+    const host = new Host(harness);
     await host.write();
     await body(host);
   });
@@ -160,23 +160,23 @@ test('a lone undeclared client may open connections late, and may pool those tha
 
 /** Each change leaves nodes 1 and 2 running. */
 const changes: Readonly<Record<string, (host: Host) => Promise<unknown> | void>> = {
-  crash: ({ stage }) => kill(stage.machine(3)),
-  restart: ({ stage }) => {
-    kill(stage.machine(3));
-    return stage.machine(3).start();
+  crash: ({ harness }) => kill(harness.machine(3)),
+  restart: ({ harness }) => {
+    kill(harness.machine(3));
+    return harness.machine(3).start();
   },
-  'node marked down and up': async ({ stage }) => {
-    stage.machine(3).scope?.pause();
-    await stage.world.sleep(5 * second);
-    stage.machine(3).scope?.resume();
+  'node marked down and up': async ({ harness }) => {
+    harness.machine(3).scope?.pause();
+    await harness.world.sleep(5 * second);
+    harness.machine(3).scope?.resume();
   },
-  join: async ({ stage }) => {
-    await join(stage, 5);
-    await apply(stage);
+  join: async ({ harness }) => {
+    await join(harness, 5);
+    await apply(harness);
   },
-  leave: async ({ stage }) => {
-    await stage.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
-    await apply(stage);
+  leave: async ({ harness }) => {
+    await harness.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
+    await apply(harness);
   },
 };
 
@@ -206,8 +206,8 @@ for (const [name, change] of Object.entries(changes)) {
 
 test('the minute counts from a change, even if no client is connected then', () =>
   withHost({}, async (host) => {
-    await join(host.stage, 4);
-    await apply(host.stage);
+    await join(host.harness, 4);
+    await apply(host.harness);
     await host.sleep(62);
     assertDivided(await list(await host.connectCluster('cluster-mode')));
   }));
@@ -222,7 +222,7 @@ for (const [name, pauseSeconds] of [
       const [, client = assert.fail()] = await host.connectCluster(name);
       const found = await scan(async (page) => {
         if (page !== 2) return client;
-        kill(host.stage.machine(3));
+        kill(host.harness.machine(3));
         await host.sleep(pauseSeconds);
         return client;
       });
@@ -346,7 +346,7 @@ test('the workers of a node answer as one node', () =>
 
 test('nodes that disagree about the map list all slots', () =>
   withHost({}, async (host) => {
-    host.stage.cluster.network.partition([id(2)], [id(3)]);
+    host.harness.cluster.network.partition([id(2)], [id(3)]);
     await host.sleep(65);
     const listed = await list(await host.connectCluster('cluster-mode'));
     assertEachHasAll(listed.slice(1));

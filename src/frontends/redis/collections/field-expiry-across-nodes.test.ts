@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
 
-function createRequester(stage: SimHarness): (node: number, request: string) => Promise<unknown> {
-  const redis = new SimulatedRedis(stage.world);
-  return async (node, request) => await redis.connect(stage.machine(node))?.call(request);
+function createRequester(harness: SimHarness): (node: number, request: string) => Promise<unknown> {
+  const redis = new SimulatedRedis(harness.world);
+  return async (node, request) => await redis.connect(harness.machine(node))?.call(request);
 }
 
 function fields(prefix: string, count: number): string {
@@ -16,8 +16,8 @@ function fields(prefix: string, count: number): string {
 
 for (const nodes of [3, 9]) {
   test(`fields of small and large hashes, also in key groups, expire on time, and the key expires with its last field, on ${nodes} nodes`, () =>
-    withSimCluster({ nodes, groups: ['{}'] }, async (stage) => {
-      const ask = createRequester(stage);
+    withSimCluster({ nodes, groups: ['{}'] }, async (harness) => {
+      const ask = createRequester(harness);
       const sizes = Object.entries({ short: 2, long: 400, '{g}short': 2, '{g}long': 400 });
       for (const [key, count] of sizes) {
         assert.equal(await ask(1, `HSETEX ${key} EX 5 ${fields('early', count)}`), 1);
@@ -25,8 +25,8 @@ for (const nodes of [3, 9]) {
         assert.equal(await ask(3, `EXPIRE ${key} 1000`), 1);
         assert.equal(await ask(nodes, `HLEN ${key}`), 2 * count);
       }
-      stage.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
-      await stage.world.sleep(6 * second);
+      harness.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
+      await harness.world.sleep(6 * second);
       for (const [key, count] of sizes) {
         assert.equal(await ask(2, `HLEN ${key}`), count, key);
         assert.equal(await ask(3, `HGET ${key} early1`), null);
@@ -38,7 +38,7 @@ for (const nodes of [3, 9]) {
         assert.ok(Number(await ask(2, `TTL ${key}`)) > 900);
       }
       assert.deepEqual(await ask(2, 'HPERSIST copy:long FIELDS 2 early1 late1'), [-2, 1]);
-      await stage.world.sleep(20 * second);
+      await harness.world.sleep(20 * second);
       assert.deepEqual(await ask(2, 'KEYS *'), ['copy:long']);
       assert.deepEqual(await ask(3, 'HKEYS copy:long'), ['late1']);
       assert.ok(Number(await ask(2, 'TTL copy:long')) > 900);
@@ -48,21 +48,21 @@ for (const nodes of [3, 9]) {
 test('a field lasts its TTL for atomic updates, also through a node whose clock is ahead', () =>
   withSimCluster(
     { nodes: 5, clockOffsetMs: (id) => ({ n1: -200, n2: 250 })[String(id)] ?? 0 },
-    async (stage) => {
-      const ask = createRequester(stage);
+    async (harness) => {
+      const ask = createRequester(harness);
       await ask(3, 'HSET locks other x');
-      const heldMs = await stage.timeMs(async () => {
+      const heldMs = await harness.timeMs(async () => {
         assert.equal(await ask(1, 'HSETEX locks FNX PX 1000 FIELDS 1 door first'), 1);
         while ((await ask(2, 'HSETEX locks FNX PX 1000 FIELDS 1 door second')) !== 1)
-          await stage.world.sleep(second / 50);
+          await harness.world.sleep(second / 50);
       });
       assert.ok(heldMs >= 1_000 && heldMs < 1_500, `held for ${heldMs} ms`);
     },
   ));
 
 test('a client that caches a hash is notified when one of its fields expires', () =>
-  withSimCluster({}, async (stage) => {
-    const reader = new SimulatedRedis(stage.world).connect(stage.machine(1));
+  withSimCluster({}, async (harness) => {
+    const reader = new SimulatedRedis(harness.world).connect(harness.machine(1));
     assert.ok(reader !== undefined);
     reader.session.protocol = 3;
     const pushed = collectPushes(reader);
@@ -70,18 +70,18 @@ test('a client that caches a hash is notified when one of its fields expires', (
     for (const [key, count] of Object.entries({ short: 1, long: 400 })) {
       await reader.call(`HSETEX ${key} ${fields('lasting', count)}`);
       await reader.call(`HSETEX ${key} EX 2 FIELDS 1 brief x`);
-      await stage.world.sleep(second / 2);
+      await harness.world.sleep(second / 2);
       assert.equal(await reader.call(`HGET ${key} brief`), 'x');
-      await stage.world.sleep(second);
+      await harness.world.sleep(second);
       assert.deepEqual(pushed, []);
-      await stage.world.sleep(second);
+      await harness.world.sleep(second);
       assert.deepEqual(pushed.splice(0), [['invalidate', [key]]]);
     }
   }));
 
 test('a command that changes only the expiries of fields does not undo a delete that is still a hint', () =>
-  withSimCluster({ nodes: 5 }, async (stage) => {
-    const ask = createRequester(stage);
+  withSimCluster({ nodes: 5 }, async (harness) => {
+    const ask = createRequester(harness);
     const commands = [
       'HEXPIRE KEY 900 FIELDS 1 f0',
       'HPEXPIREAT KEY 1 FIELDS 1 f0',
@@ -91,8 +91,8 @@ test('a command that changes only the expiries of fields does not undo a delete 
       // A later write of a value does win over the delete.
       'HSETEX KEY EX 900 FIELDS 1 f0 new',
     ];
-    const ids = stage.nodes.map(({ id }) => id);
-    const ownersOf = (key: string): readonly string[] => stage.node(1).placementOf(Buffer.from(key)).owners;
+    const ids = harness.nodes.map(({ id }) => id);
+    const ownersOf = (key: string): readonly string[] => harness.node(1).placementOf(Buffer.from(key)).owners;
     const owners = ids.filter((id) => ownersOf('k0').includes(id));
     const others = ids.filter((id) => !owners.includes(id));
     const [inside = 0, outside = 0] = [owners, others].map(
@@ -103,14 +103,14 @@ test('a command that changes only the expiries of fields does not undo a delete 
       .slice(0, commands.length);
     for (const [at, key] of keys.entries())
       assert.equal(await ask(inside, `HSETEX ${key} EX 600 ${fields('f', at === 0 ? 400 : 2)}`), 1);
-    stage.cluster.network.partition(owners, others);
-    await stage.world.sleep(5 * second);
+    harness.cluster.network.partition(owners, others);
+    await harness.world.sleep(5 * second);
     for (const key of keys)
-      assert.equal((await stage.node(outside).delete({ key: Buffer.from(key) })).kind, 'stored');
-    await stage.world.sleep(second);
+      assert.equal((await harness.node(outside).delete({ key: Buffer.from(key) })).kind, 'stored');
+    await harness.world.sleep(second);
     for (const [at, key] of keys.entries()) await ask(inside, (commands[at] ?? '').replace('KEY', key));
-    stage.cluster.network.heal();
-    await stage.world.sleep(20 * second);
+    harness.cluster.network.heal();
+    await harness.world.sleep(20 * second);
     const exist = await Promise.all(keys.map((key) => ask(outside, `EXISTS ${key}`)));
     assert.deepEqual(exist, [0, 0, 0, 0, 0, 1]);
   }));

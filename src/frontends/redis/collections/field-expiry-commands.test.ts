@@ -110,13 +110,13 @@ for (const [form, treeThresholdBytes] of [
 
 test('each write to a large hash removes a bounded number of expired fields, until none is left', () => {
   const keys = new CommandKeys(commands, 100);
-  keys.play([
+  keys.assertReplies([
     [`hsetex k PX 10 FIELDS 60 ${names.map((name) => `${name} x`).join(' ')}`, 1],
     ['hset k stays 0', 1],
   ]);
   keys.nowMs += 10;
   const stored = [1, 2, 3, 4].map((count) => {
-    keys.play([['hincrby k stays 1', count]]);
+    keys.assertReplies([['hincrby k stays 1', count]]);
     return keys.get('k')?.trees?.map(({ length }) => length);
   });
   assert.deepEqual(stored, [[45, 44, 44], [29, 28, 28], [13, 12, 12], [1]]);
@@ -124,11 +124,11 @@ test('each write to a large hash removes a bounded number of expired fields, unt
 
 test('a hash without field expiries returns to the format of earlier releases', () => {
   const keys = new CommandKeys(commands);
-  keys.play([['hset k a 1', 1]]);
+  keys.assertReplies([['hset k a 1', 1]]);
   const before = keys.get('k');
-  keys.play([['hexpire k 10 FIELDS 1 a', [1]]]);
+  keys.assertReplies([['hexpire k 10 FIELDS 1 a', [1]]]);
   assert.equal(keys.get('k')?.value[0], 2);
-  keys.play([['hpersist k FIELDS 1 a', [1]]]);
+  keys.assertReplies([['hpersist k FIELDS 1 a', [1]]]);
   assert.deepEqual(keys.get('k'), before);
 });
 

@@ -9,7 +9,7 @@ const notInteger = '-ERR value is not an integer or out of range';
 
 test('fields are set, read and deleted as in Redis, and keep their order', () => {
   const keys = new CommandKeys(hashCommands);
-  keys.play([
+  keys.assertReplies([
     ['HSET h a 1 b 2 a 3', 2],
     ['hset h b x c ""', 1],
     ['HSET h a', "-ERR wrong number of arguments for 'hset' command"],
@@ -36,7 +36,7 @@ test('fields are set, read and deleted as in Redis, and keep their order', () =>
     ['HDEL h 10 9 "\\xff"', 3],
   ]);
   assert.equal(keys.get('h'), undefined, 'a hash without fields is no key');
-  keys.play([
+  keys.assertReplies([
     ['HGETALL h', []],
     ['HGET h a', null],
     ['HMGET h a b', [null, null]],
@@ -49,7 +49,7 @@ test('fields are set, read and deleted as in Redis, and keep their order', () =>
 
 test('fields are incremented by 64-bit integers and by decimals', () => {
   const keys = new CommandKeys(hashCommands);
-  keys.play([
+  keys.assertReplies([
     ['HINCRBY h n 5', 5],
     ['HINCRBY h n -7', -2],
     ['HINCRBY h n 1.5', notInteger],
@@ -69,7 +69,7 @@ test('fields are incremented by 64-bit integers and by decimals', () => {
 
 test('random fields are distinct for a positive count, and may repeat for a negative count', () => {
   const keys = new CommandKeys(hashCommands);
-  keys.play([
+  keys.assertReplies([
     ['HSET h a 1 b 2 c 3', 3],
     ['HRANDFIELD h 0', []],
     ['HRANDFIELD h 5', ['a', 'b', 'c']],
@@ -100,7 +100,7 @@ test('random fields are distinct for a positive count, and may repeat for a nega
 
 test('a scan of a small hash returns everything at once, whatever its cursor', () => {
   const keys = new CommandKeys(hashCommands);
-  keys.play([
+  keys.assertReplies([
     ['HSCAN none 0 WHATEVER', ['0', []]],
     ['HSCAN none x', '-ERR invalid cursor'],
     ['HSET h a1 1 b1 2 a2 3', 3],
@@ -118,7 +118,7 @@ test('a scan of a small hash returns everything at once, whatever its cursor', (
 test('RESP3 replies are maps, or pairs where order matters', () => {
   const keys = new CommandKeys(hashCommands);
   keys.protocol = 3;
-  keys.play([
+  keys.assertReplies([
     ['HSET h a 1 b 2', 2],
     [
       'HRANDFIELD h 2 WITHVALUES',
@@ -136,7 +136,7 @@ test('every hash command refuses a value of another type, and leaves it unchange
   const keys = new CommandKeys(hashCommands);
   const bytes = Buffer.from('text');
   keys.put('text', bytes);
-  keys.play([
+  keys.assertReplies([
     ...hashCommands.map(({ name }) => {
       const rest = { hscan: '0', hincrby: 'f 1', hincrbyfloat: 'f 1', hgetdel: 'FIELDS 1 f' }[name];
       const args = ['hgetall', 'hkeys', 'hvals', 'hlen', 'hrandfield'].includes(name) ? '' : 'f v';

@@ -208,11 +208,11 @@ test('a large collection of an earlier release is read as it is, and split into 
   for (const [file, read, answer, change, count, size] of table) {
     const value = readFileSync(new URL(`../../../../test/fixtures/collections/${file}.bin`, import.meta.url));
     keys.put('k', value, `application/vnd.mini-dynamo.${file}`);
-    keys.play([[read, answer]]);
+    keys.assertReplies([[read, answer]]);
     assert.equal(keys.get('k')?.trees, undefined);
     keys.run(splitArgs(change));
     assert.ok((keys.get('k')?.trees ?? []).length > 0, file);
-    keys.play([
+    keys.assertReplies([
       [read, file === 'list' ? 'player:900' : answer],
       [count, size],
     ]);

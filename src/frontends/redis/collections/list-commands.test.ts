@@ -9,7 +9,7 @@ const syntax = '-ERR syntax error';
 
 test('items are pushed and popped at both ends as in Redis', () => {
   const keys = new CommandKeys(listCommands);
-  keys.play([
+  keys.assertReplies([
     ['LPUSHX l a', 0],
     ['RPUSHX l a', 0],
     ['LPUSH l c b a', 3],
@@ -32,7 +32,7 @@ test('items are pushed and popped at both ends as in Redis', () => {
     ['RPOP l 9', ['b']],
   ]);
   assert.equal(keys.get('l'), undefined, 'a list without items is no key');
-  keys.play([
+  keys.assertReplies([
     ['LPOP l', null],
     ['RPOP l 2', null],
     ['LLEN l', 0],
@@ -49,7 +49,7 @@ test('items are pushed and popped at both ends as in Redis', () => {
 
 test('items are read, replaced, inserted and removed at their positions', () => {
   const keys = new CommandKeys(listCommands);
-  keys.play([
+  keys.assertReplies([
     ['RPUSH l a b a b a c', 6],
     ['LINDEX l 0', 'a'],
     ['LINDEX l -1', 'c'],
@@ -75,7 +75,7 @@ test('items are read, replaced, inserted and removed at their positions', () => 
 });
 
 test('LPOS finds equal items from either end', () => {
-  new CommandKeys(listCommands).play([
+  new CommandKeys(listCommands).assertReplies([
     ['RPUSH l a b c 1 2 3 c c', 8],
     ['LPOS l c', 2],
     ['LPOS l c RANK 2', 6],
@@ -102,7 +102,7 @@ test('RESP3 has one null, and a value of another type is refused', () => {
   keys.protocol = 3;
   keys.put('text', Buffer.from('text'));
   const args: Readonly<Record<string, string>> = { linsert: 'BEFORE a b', lpop: '', rpop: '', lpos: 'a' };
-  keys.play([
+  keys.assertReplies([
     ['LPOP l 1', null],
     ...listCommands.map(({ name, arity }) => {
       const numbers = ['0', '1'].slice(0, Math.abs(arity) - 2).join(' ');
@@ -115,7 +115,7 @@ test('a range is returned up to the client output limit, however large the list 
   const keys = new CommandKeys(listCommands, 8_192);
   const item = Buffer.alloc(4 << 20);
   for (let count = 1; count <= 8; count++) keys.run([Buffer.from('RPUSH'), Buffer.from('l'), item]);
-  keys.play([
+  keys.assertReplies([
     ['LRANGE l 0 -1', '-ERR the reply exceeds 32 MiB; request fewer elements at once'],
     ['LPOP l 8', '-ERR the reply exceeds 32 MiB; request fewer elements at once'],
     ['RPUSH l last', 9],

@@ -8,7 +8,7 @@ const notPositive = '-ERR value is out of range, must be positive';
 
 test('members are added, found and removed as in Redis, and keep their order', () => {
   const keys = new CommandKeys(setCommands);
-  keys.play([
+  keys.assertReplies([
     ['SADD s b a b', 2],
     ['SADD s a "\\xff" 10 ""', 3],
     ['SMEMBERS s', ['b', 'a', '\xff', '10', '']],
@@ -23,7 +23,7 @@ test('members are added, found and removed as in Redis, and keep their order', (
     ['SREM s b "\\xff" 10 ""', 4],
   ]);
   assert.equal(keys.get('s'), undefined, 'a set without members is no key');
-  keys.play([
+  keys.assertReplies([
     ['SMEMBERS s', []],
     ['SMISMEMBER s a b', [0, 0]],
     ['SREM s a', 0],
@@ -49,7 +49,7 @@ test('SSCAN pages through a small set, except a set of integers, as in Redis', (
     [cursor, pages] = [next, pages + 1];
   } while (cursor !== '0');
   assert.deepEqual([found.toSorted(), pages], [names.toSorted(), 3]);
-  keys.play([
+  keys.assertReplies([
     ['SADD n 1 2 3', 3],
     ['SSCAN n 0 COUNT 1', ['0', ['1', '2', '3']]],
   ]);
@@ -71,7 +71,7 @@ test('SPOP removes random members, and SRANDMEMBER leaves them in the set', () =
     firsts.add(popped[0]);
   }
   assert.equal(firsts.size, 6);
-  keys.play([
+  keys.assertReplies([
     ['SADD t a b c', 3],
     ['SRANDMEMBER t 9', members.slice(0, 3)],
     ['SRANDMEMBER t 0', []],
@@ -90,7 +90,7 @@ test('SPOP removes random members, and SRANDMEMBER leaves them in the set', () =
 test('RESP3 has sets, and a value of another type is refused', () => {
   const keys = new CommandKeys(setCommands);
   keys.protocol = 3;
-  keys.play([['SADD s a', 1]]);
+  keys.assertReplies([['SADD s a', 1]]);
   for (const [request, reply] of [
     ['SMEMBERS s', '~1\r\n$1\r\na\r\n'],
     ['SMEMBERS none', '~0\r\n'],
@@ -108,5 +108,5 @@ test('RESP3 has sets, and a value of another type is refused', () => {
     srandmember: '',
     sscan: '0',
   };
-  keys.play(setCommands.map(({ name }) => [`${name} text ${args[name] ?? 'a'}`, wrongType]));
+  keys.assertReplies(setCommands.map(({ name }) => [`${name} text ${args[name] ?? 'a'}`, wrongType]));
 });

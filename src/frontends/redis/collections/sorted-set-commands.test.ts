@@ -9,7 +9,7 @@ const syntax = '-ERR syntax error';
 
 test('scores are set under the conditions of ZADD', () => {
   const keys = new CommandKeys(sortedSetCommands);
-  keys.play([
+  keys.assertReplies([
     ['ZADD z XX 1 a', 0],
     ['ZADD z XX INCR 1 a', null],
     ['ZADD z 1 a 2 b 3 a', 2],
@@ -41,7 +41,7 @@ test('scores are set under the conditions of ZADD', () => {
     ['ZREM z a b', 2],
   ]);
   assert.equal(keys.get('z'), undefined, 'a sorted set without members is no key');
-  keys.play([
+  keys.assertReplies([
     ['ZCARD z', 0],
     ['ZSCORE z a', null],
     ['ZMSCORE z a b', [null, null]],
@@ -56,7 +56,7 @@ test('scores are set under the conditions of ZADD', () => {
 
 test('members are in the order of their scores, then of their bytes', () => {
   const keys = new CommandKeys(sortedSetCommands);
-  keys.play([
+  keys.assertReplies([
     ['ZADD z 2 b 1 "\\xff" 1 Z 1 a -inf "" 1 aa', 6],
     ['ZRANGE z 0 -1', ['', 'Z', 'a', 'aa', '\xff', 'b']],
     ['ZRANGE z -2 9 REV WITHSCORES', ['Z', '1', '', '-inf']],
@@ -87,7 +87,7 @@ test('ranges by score and by name have open and closed bounds, directions and li
   const noLimit = '-ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX';
   const noScores = '-ERR syntax error, WITHSCORES not supported in combination with BYLEX';
   const noName = '-ERR min or max not valid string range item';
-  keys.play([
+  keys.assertReplies([
     ['ZADD z 1 a 2 b 3 c 4 d', 4],
     ['ZRANGE z 2 3 BYSCORE', ['b', 'c']],
     ['ZRANGE z (1 inf BYSCORE LIMIT 1 1 WITHSCORES', ['c', '3']],
@@ -124,7 +124,7 @@ test('ranges by score and by name have open and closed bounds, directions and li
 test('RESP3 has doubles, and pairs of members and scores', () => {
   const keys = new CommandKeys(sortedSetCommands);
   keys.protocol = 3;
-  keys.play([
+  keys.assertReplies([
     ['ZADD z 0.1 a inf b', 2],
     ['ZADD z INCR 1.5 c', ',1.5'],
     [
@@ -146,7 +146,7 @@ test('RESP3 has doubles, and pairs of members and scores', () => {
 test('a value of another type is refused by every command on sorted sets', () => {
   const keys = new CommandKeys(sortedSetCommands);
   keys.put('text', Buffer.from('text'));
-  keys.play(
+  keys.assertReplies(
     sortedSetCommands.map(({ name, arity }) => {
       const args = /lex/.test(name) ? ['-', '+'] : ['0', '1', '2'];
       return [[name, 'text', ...args.slice(0, Math.abs(arity) - 2)].join(' '), wrongType];

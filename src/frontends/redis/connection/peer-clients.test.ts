@@ -11,10 +11,10 @@ function namesIn(list: unknown): readonly string[] {
 }
 
 test('a client sees the clients of all live nodes, and can unblock a client of another node', () =>
-  withSimCluster({}, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
+  withSimCluster({}, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
     const connect = async (node: number, name: string): Promise<SimulatedRedisClient> => {
-      const client = redis.connect(stage.machine(node));
+      const client = redis.connect(harness.machine(node));
       assert.ok(client !== undefined);
       await client.call(`CLIENT SETNAME ${name}`);
       return client;
@@ -24,11 +24,11 @@ test('a client sees the clients of all live nodes, and can unblock a client of a
       assert.deepEqual(namesIn(await client.call('CLIENT LIST')), ['one', 'three', 'two']);
     }
     const waiting = two.call('BLPOP jobs 0');
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     assert.match(String(await one.call('CLIENT LIST')), / name=two .* flags=b /);
     const id = /id=(\d+) [^\n]* name=two /.exec(String(await three.call('CLIENT LIST')))?.[1];
     assert.equal(await one.call(`CLIENT UNBLOCK ${id}`), 1);
     assert.equal(await waiting, null);
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     assert.deepEqual(namesIn(await one.call('CLIENT LIST')), ['one', 'two']);
   }));

@@ -12,12 +12,12 @@ const nodes = [1, 2, 3] as const;
 /** The libraries that each node knows. Here the code of a library is any text that begins with its name. */
 class LibrariesOfNodes {
   readonly #redis: SimulatedRedis;
-  readonly #stage: SimHarness;
+  readonly #harness: SimHarness;
   readonly #byServer = new WeakMap<DatabaseContext, LibraryStore>();
 
-  constructor(stage: SimHarness) {
-    this.#stage = stage;
-    this.#redis = new SimulatedRedis(stage.world);
+  constructor(harness: SimHarness) {
+    this.#harness = harness;
+    this.#redis = new SimulatedRedis(harness.world);
   }
 
   async load(node: number, text: string): Promise<void> {
@@ -37,7 +37,7 @@ class LibrariesOfNodes {
 
   /** The server view and the libraries of the node's current incarnation. */
   #of(node: number): readonly [DatabaseContext, LibraryStore] {
-    const server = this.#redis.connect(this.#stage.machine(node))?.session.server;
+    const server = this.#redis.connect(this.#harness.machine(node))?.session.server;
     assert.ok(server !== undefined);
     const stored =
       this.#byServer.get(server) ??
@@ -47,13 +47,13 @@ class LibrariesOfNodes {
   }
 }
 
-function crash(stage: SimHarness, crashed: readonly number[]): void {
-  for (const node of crashed) stage.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
+function crash(harness: SimHarness, crashed: readonly number[]): void {
+  for (const node of crashed) harness.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
 }
 
 test('a library is known at every node once its load is acknowledged', () =>
-  withSimCluster({}, async (stage) => {
-    const libraries = new LibrariesOfNodes(stage);
+  withSimCluster({}, async (harness) => {
+    const libraries = new LibrariesOfNodes(harness);
     for (const loading of nodes) {
       await libraries.load(loading, `limits ${loading}`);
       for (const node of nodes) assert.deepEqual(await libraries.codes(node), [`limits ${loading}`]);
@@ -61,22 +61,22 @@ test('a library is known at every node once its load is acknowledged', () =>
   }));
 
 test('libraries that are loaded concurrently are all kept', () =>
-  withSimCluster({}, async (stage) => {
-    const libraries = new LibrariesOfNodes(stage);
+  withSimCluster({}, async (harness) => {
+    const libraries = new LibrariesOfNodes(harness);
     const texts = ['a 1', 'b 1', 'c 1', 'd 1', 'e 1', 'f 1'];
     await Promise.all(texts.map((text, index) => libraries.load((index % 3) + 1, text)));
     assert.deepEqual(await libraries.codes(1), texts);
   }));
 
 test('libraries survive the restart of all nodes and a lost disk, and stay known while their replicas are down', () =>
-  withSimCluster({}, async (stage) => {
-    const libraries = new LibrariesOfNodes(stage);
+  withSimCluster({}, async (harness) => {
+    const libraries = new LibrariesOfNodes(harness);
     await libraries.load(1, 'limits 1');
-    crash(stage, nodes);
-    stage.machine(1).replaceDisk();
-    await Promise.all(nodes.map((node) => stage.machine(node).start()));
-    await stage.world.sleep(5 * second);
+    crash(harness, nodes);
+    harness.machine(1).replaceDisk();
+    await Promise.all(nodes.map((node) => harness.machine(node).start()));
+    await harness.world.sleep(5 * second);
     for (const node of nodes) assert.deepEqual(await libraries.codes(node), ['limits 1']);
-    crash(stage, [2, 3]);
+    crash(harness, [2, 3]);
     assert.deepEqual(await libraries.codes(1), ['limits 1']);
   }));

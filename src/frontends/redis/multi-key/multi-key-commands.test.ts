@@ -9,7 +9,7 @@ import { limits } from '../../../core/limits.ts';
 type Exchange = readonly [request: string, reply: unknown];
 
 /** Sends each request to the next node in rotation, and fails at the first unexpected reply. */
-function plays(exchanges: readonly Exchange[]): () => Promise<void> {
+function exchangeTest(exchanges: readonly Exchange[]): () => Promise<void> {
   return () =>
     withGroupedRedis(async ({ connect }) => {
       const clients = [connect(1), connect(2), connect(3)];
@@ -25,7 +25,7 @@ const sameObject = '-ERR source and destination objects are the same';
 
 test(
   'a renamed key keeps its expiry, and replaces the destination',
-  plays([
+  exchangeTest([
     ['SET {a}1 one PX 100000', 'OK'],
     ['SADD {a}2 x y', 2],
     ['RENAME {a}1 {a}2', 'OK'],
@@ -49,7 +49,7 @@ test(
 
 test(
   'a value is copied, also to another database, and the copies are independent',
-  plays([
+  exchangeTest([
     ['RPUSH {a}1 x y', 2],
     ['COPY {a}1 {a}2', 1],
     ['RPUSH {a}2 z', 3],
@@ -70,7 +70,7 @@ test(
 
 test(
   'several strings are set together, or none of them',
-  plays([
+  exchangeTest([
     ['MSETNX {a}1 x {a}2 y', 1],
     ['MSETNX {a}2 z {a}3 z', 0],
     ['MGET {a}1 {a}2 {a}3', ['x', 'y', null]],
@@ -87,7 +87,7 @@ test(
 
 test(
   'sets are combined, and the result is stored',
-  plays([
+  exchangeTest([
     ['SADD {s}1 a b c', 3],
     ['SADD {s}2 c b d', 3],
     ['SADD {s}3 b e', 2],
@@ -119,7 +119,7 @@ test(
 
 test(
   'sorted sets are combined with weights, and a range is stored',
-  plays([
+  exchangeTest([
     ['ZADD {z}1 1 a 2 b', 2],
     ['ZADD {z}2 10 b 20 c', 2],
     ['SADD {z}3 b', 1],
@@ -144,7 +144,7 @@ test(
 
 test(
   'strings are combined bit by bit, counted together and compared',
-  plays([
+  exchangeTest([
     ['MSET {b}1 abc {b}2 "ab\\xff\\x01"', 'OK'],
     ['BITOP AND {b}3 {b}1 {b}2', 4],
     ['GET {b}3', 'abc\0'],
@@ -191,7 +191,7 @@ test(
 
 test(
   'elements are sorted, also by the values of other keys, and stored',
-  plays([
+  exchangeTest([
     ['RPUSH {q}list 3 1 2', 3],
     ['SORT {q}list', ['1', '2', '3']],
     ['SORT {q}list DESC LIMIT 0 2', ['3', '2']],
@@ -250,7 +250,7 @@ test('a transaction watches keys of any names', () =>
 
 test(
   'an item moves atomically from one list to another, and lists are tried in order',
-  plays([
+  exchangeTest([
     ['RPUSH {l}wait a b c', 3],
     ['LMOVE {l}wait {l}active LEFT RIGHT', 'a'],
     ['RPOPLPUSH {l}wait {l}active', 'c'],
@@ -297,7 +297,7 @@ const keyTooLarge = /^-KEY_TOO_LARGE /;
 
 test(
   'nothing is moved or copied to a key that is too long to be read',
-  plays([
+  exchangeTest([
     ['RPUSH jobs a b', 2],
     [`BLMOVE jobs ${longestKey}k LEFT LEFT 0`, keyTooLarge],
     [`BRPOPLPUSH jobs ${longestKey}k 0`, keyTooLarge],
@@ -313,7 +313,7 @@ test(
 
 test(
   'a script can still use an undeclared key above the length limit, as in earlier releases',
-  plays([
+  exchangeTest([
     [`EVAL "return redis.call('INCR', ARGV[1])" 1 first ${longestKey}k`, 1],
     [`EVAL "return redis.call('DEL', ARGV[1])" 1 first ${longestKey}k`, 1],
   ]),
@@ -321,7 +321,7 @@ test(
 
 test(
   'the result of a radius search is stored in another key, scored by position or by distance',
-  plays([
+  exchangeTest([
     ['GEOADD {a}1 13.361389 38.115556 Palermo 15.087269 37.502669 Catania 2.35 48.85 Paris', 3],
     ['GEORADIUS {a}1 15 37 200 km STORE {a}2', 2],
     ['GEOPOS {a}2 Paris', [null]],
@@ -336,7 +336,7 @@ test(
 
 test(
   'a set with BY nosort is returned in lexicographical order',
-  plays([
+  exchangeTest([
     ['SADD {a}1 pear apple fig', 3],
     ['SORT {a}1 BY nosort', ['apple', 'fig', 'pear']],
     ['SORT {a}1 BY nosort DESC LIMIT 0 1', ['pear']],
@@ -347,7 +347,7 @@ test(
 
 test(
   'an invalid number of sorted sets is refused with the error message of Redis',
-  plays([
+  exchangeTest([
     ['ZUNIONSTORE {a}2 0 {a}1', "-ERR at least 1 input key is needed for 'zunionstore' command"],
     ['ZDIFFSTORE {a}2 -1 {a}1', "-ERR at least 1 input key is needed for 'zdiffstore' command"],
     ['ZINTERSTORE {a}2 x {a}1', '-ERR value is not an integer or out of range'],

@@ -6,20 +6,20 @@ import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/si
 import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('an evicted key raises one event, whichever node the subscriber uses', () =>
-  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const [writer, listener] = [1, 2].map((node) => redis.connect(stage.machine(node)));
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const [writer, listener] = [1, 2].map((node) => redis.connect(harness.machine(node)));
     // Start the frontend of every node, even without clients.
-    redis.connect(stage.machine(3));
+    redis.connect(harness.machine(3));
     assert.ok(writer !== undefined && listener !== undefined);
     assert.equal(await writer.call('CONFIG SET notify-keyspace-events Ee'), 'OK');
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     await listener.call('SUBSCRIBE __keyevent@0__:evicted');
     const heard = collectPushes(listener);
     const keys = Array.from({ length: 30 }, (_, index) => `cache:${index}`);
     for (const key of keys) await writer.call(`SET ${key} ${'x'.repeat(1_000)}`);
     await writer.call('SET other 1');
-    await stage.world.sleep(20 * second);
+    await harness.world.sleep(20 * second);
     const gone = heard.map((message) => String(message.at(-1)));
     assert.equal(new Set(gone).size, gone.length);
     const kept = await Promise.all(keys.map((key) => writer.call(`GET ${key}`)));
@@ -28,9 +28,9 @@ test('an evicted key raises one event, whichever node the subscriber uses', () =
   }));
 
 test('a client-side cache is invalidated when its key is evicted', () =>
-  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));
+  withSimCluster({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const [reader, writer] = [1, 2].map((node) => redis.connect(harness.machine(node)));
     assert.ok(reader !== undefined && writer !== undefined);
     reader.session.protocol = 3;
     const pushed = collectPushes(reader);
@@ -38,7 +38,7 @@ test('a client-side cache is invalidated when its key is evicted', () =>
     await writer.call('SET cache:first 1');
     await reader.call('GET cache:first');
     for (let key = 0; key < 30; key++) await writer.call(`SET cache:${key} ${'x'.repeat(1_000)}`);
-    await stage.world.sleep(20 * second);
+    await harness.world.sleep(20 * second);
     assert.deepEqual(
       pushed.map((message) => message.at(-1)),
       [['cache:first']],

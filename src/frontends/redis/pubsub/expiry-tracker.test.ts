@@ -6,20 +6,20 @@ import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/si
 import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('an expired key raises one event, whichever node the subscriber uses', () =>
-  withSimCluster({}, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const [one, two, three] = [1, 2, 3].map((node) => redis.connect(stage.machine(node)));
+  withSimCluster({}, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const [one, two, three] = [1, 2, 3].map((node) => redis.connect(harness.machine(node)));
     assert.ok(one !== undefined && two !== undefined && three !== undefined);
     assert.equal(await two.call('SET before 1 PX 3000'), 'OK');
     assert.equal(await one.call('CONFIG SET notify-keyspace-events Ex'), 'OK');
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     const heard = await Promise.all(
       [one, two, three].map(async (client) => {
         await client.call('SUBSCRIBE __keyevent@0__:expired __keyevent@2__:expired');
         return collectPushes(client);
       }),
     );
-    const writers = [1, 2, 3].map((node) => redis.connect(stage.machine(node)));
+    const writers = [1, 2, 3].map((node) => redis.connect(harness.machine(node)));
     for (const [index, writer] of writers.entries()) {
       await writer?.call(`SET timer${index} 1 PX 2000`);
       await writer?.call(`SET {of}${index} 1 PX 2000`);
@@ -37,7 +37,7 @@ test('an expired key raises one event, whichever node the subscriber uses', () =
     }
     await writer.call('SELECT 2');
     await writer.call('SET elsewhere 1 PX 1000');
-    await stage.world.sleep(6 * second);
+    await harness.world.sleep(6 * second);
     const expected = [
       'before',
       'elsewhere',
@@ -50,15 +50,15 @@ test('an expired key raises one event, whichever node the subscriber uses', () =
   }));
 
 test('expiry events continue while nodes stall, and after all nodes have restarted', () =>
-  withSimCluster({}, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
+  withSimCluster({}, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
     const connect = (node: number): NonNullable<ReturnType<SimulatedRedis['connect']>> => {
-      const client = redis.connect(stage.machine(node));
+      const client = redis.connect(harness.machine(node));
       assert.ok(client !== undefined);
       return client;
     };
     await connect(1).call('CONFIG SET notify-keyspace-events Kx');
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     const names = Array.from({ length: 12 }, (_, index) => `timer${index}`);
     const setAll = async (expiresMs: number): Promise<void> => {
       const writer = connect(2);
@@ -76,29 +76,29 @@ test('expiry events continue while nodes stall, and after all nodes have restart
     };
     const heard = await listen();
     await setAll(2_000);
-    const { scope } = stage.machine(1);
+    const { scope } = harness.machine(1);
     scope?.pause();
-    await stage.world.sleep(10 * second);
+    await harness.world.sleep(10 * second);
     scope?.resume();
-    await stage.world.sleep(10 * second);
+    await harness.world.sleep(10 * second);
     assertOnce(heard);
 
     await setAll(20_000);
-    for (const node of [1, 2, 3]) stage.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
-    for (const node of [1, 2, 3]) await stage.machine(node).start();
+    for (const node of [1, 2, 3]) harness.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
+    for (const node of [1, 2, 3]) await harness.machine(node).start();
     for (const node of [1, 2]) connect(node);
     const again = await listen();
-    await stage.world.sleep(30 * second);
+    await harness.world.sleep(30 * second);
     assertOnce(again);
   }));
 
 test('the setting applies on all nodes, even if every key is in one key group', (context) =>
-  withSimCluster({ groups: [''] }, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const watch = context.mock.method(stage.node(2), 'watch');
-    const [one, two] = [1, 2].map((node) => redis.connect(stage.machine(node)));
+  withSimCluster({ groups: [''] }, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const watch = context.mock.method(harness.node(2), 'watch');
+    const [one, two] = [1, 2].map((node) => redis.connect(harness.machine(node)));
     assert.equal(await one?.call('CONFIG SET notify-keyspace-events KEA'), 'OK');
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     assert.deepEqual(await two?.call('CONFIG GET notify-keyspace-events'), ['notify-keyspace-events', 'AKE']);
     // A watch on such a group fires immediately, again and again.
     assert.ok(watch.mock.callCount() < 20);

@@ -21,14 +21,14 @@ const reading = `EVAL "return redis.call('MGET', unpack(KEYS))"`;
 /** Its text names a write command, so it gets no trial read. */
 const conditional = `EVAL "if ARGV[1] then redis.call('DEL', KEYS[1]) end return redis.call('MGET', unpack(KEYS))"`;
 
-interface Stage extends SimHarness {
+interface Harness extends SimHarness {
   /** Pipelines requests on a new connection to a node, and resolves to the replies. */
   readonly send: (node: number, ...requests: readonly string[]) => Promise<unknown[]>;
   /** The versions of some records on all nodes, once the cluster is idle. */
   readonly listVersions: (...keys: readonly string[]) => Promise<unknown>;
 }
 
-function withStage(options: SimHarnessOptions, run: (stage: Stage) => Promise<void>): Promise<void> {
+function withHarness(options: SimHarnessOptions, run: (harness: Harness) => Promise<void>): Promise<void> {
   return withSimCluster({ groups: ['{}'], ...options }, async (harness) => {
     const { world, nodes, machine } = harness;
     const redis = new SimulatedRedis(world);
@@ -59,7 +59,7 @@ for (const [name, script, options] of [
   ['although it could write', conditional, {}],
 ] as const) {
   test(`a script that only reads rewrites nothing, alone, pipelined or in a transaction: ${name}`, () =>
-    withStage(options, async ({ nodes, send, listVersions }) => {
+    withHarness(options, async ({ nodes, send, listVersions }) => {
       await send(1, 'SET a 1', 'INCR b', 'SET {a}:config 1');
       const before = await listVersions('a', 'b', 'missing');
       const values = ['1', '1', '1', null];
@@ -74,19 +74,19 @@ for (const [name, script, options] of [
 }
 
 test('a script that hides the name of its write command takes effect once', () =>
-  withStage({}, async ({ send }) => {
+  withHarness({}, async ({ send }) => {
     const script = `EVAL "pcall(redis.pcall, ARGV[1], KEYS[2]) return redis.call('GET', KEYS[2])" 2 a b INCR`;
     assert.deepEqual(await send(1, script, script, script, 'GET b'), ['1', '2', '3', '3']);
   }));
 
 test('a trial read keeps its place among the pipelined scripts of its key group', () =>
-  withStage({}, async ({ send }) => {
+  withHarness({}, async ({ send }) => {
     const [write, read] = [`EVAL "return redis.call('INCR', KEYS[1])" 1 {g}n`, `${reading} 2 {g}n other`];
     assert.deepEqual(await send(1, write, read, write, read), [1, ['1', null], 2, ['2', null]]);
   }));
 
 test('a script may read more keys than a transaction may write', () =>
-  withStage({}, async ({ send }) => {
+  withHarness({}, async ({ send }) => {
     const count = replicaLimits.recordsPerTransaction + 1;
     await send(1, `SET k${count} x`);
     const script = `local n = 0 for i = 1, ${count} do n = n + redis.call('EXISTS', 'k' .. i) end return n`;
@@ -94,7 +94,7 @@ test('a script may read more keys than a transaction may write', () =>
   }));
 
 test('a script sees a lock until a majority of the clocks is known to have passed its expiry', () =>
-  withStage({ clockOffsetMs: (id) => (id === 'n2' ? -400 : 0) }, async ({ world, machine, send }) => {
+  withHarness({ clockOffsetMs: (id) => (id === 'n2' ? -400 : 0) }, async ({ world, machine, send }) => {
     kill(machine(3));
     await world.sleep(5 * second);
     await send(2, 'SET lock ada NX PX 1000');
@@ -104,7 +104,7 @@ test('a script sees a lock until a majority of the clocks is known to have passe
 
 /** Until `isDone`, slows down or cuts a link, or restarts a node. */
 async function injectFaults(
-  { world, cluster, nodes }: Stage,
+  { world, cluster, nodes }: Harness,
   random: SimRandom,
   isDone: () => boolean,
 ): Promise<void> {
@@ -125,8 +125,8 @@ async function injectFaults(
 
 for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 3); seed++) {
   test(`under faults, reading scripts see whole transactions, and never go back in time: seed ${seed}`, () =>
-    withStage({ seed, nodes: seed % 3 === 0 ? 5 : 3 }, async (stage) => {
-      const { world, nodes, send } = stage;
+    withHarness({ seed, nodes: seed % 3 === 0 ? 5 : 3 }, async (harness) => {
+      const { world, nodes, send } = harness;
       const random = new SimRandom(seed);
       /** The highest count that a finished request has seen. */
       let seenCount = 0;
@@ -145,7 +145,7 @@ for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 3); seed++) {
         }
       };
       await Promise.all([
-        injectFaults(stage, random, isDone),
+        injectFaults(harness, random, isDone),
         repeat(`EVAL "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}"`, second),
         repeat(reading, 0.2 * second),
         repeat(conditional, 0.2 * second),

@@ -11,42 +11,42 @@ import { readScripts, deleteScripts, storeScript } from './stored-scripts.ts';
 const script = new ScriptCache().add(Buffer.from('return ARGV[1]'));
 const always = (): boolean => true;
 
-function serversOf(stage: SimHarness): (node: number) => DatabaseContext {
-  const redis = new SimulatedRedis(stage.world);
+function serversOf(harness: SimHarness): (node: number) => DatabaseContext {
+  const redis = new SimulatedRedis(harness.world);
   return (node) => {
-    const client = redis.connect(stage.machine(node));
+    const client = redis.connect(harness.machine(node));
     assert.ok(client !== undefined);
     return client.session.server;
   };
 }
 
-function crash(stage: SimHarness, nodes: readonly number[]): void {
-  for (const node of nodes) stage.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
+function crash(harness: SimHarness, nodes: readonly number[]): void {
+  for (const node of nodes) harness.machine(node).crash({ kind: 'killed', unsynced: 'lose' });
 }
 
-async function start(stage: SimHarness, nodes: readonly number[]): Promise<void> {
-  await Promise.all(nodes.map((node) => stage.machine(node).start()));
-  await stage.world.sleep(5 * second);
+async function start(harness: SimHarness, nodes: readonly number[]): Promise<void> {
+  await Promise.all(nodes.map((node) => harness.machine(node).start()));
+  await harness.world.sleep(5 * second);
 }
 
 test('a script that was loaded at one node is found at every node, also after a restart of all nodes', () =>
-  withSimCluster({}, async (stage) => {
-    const server = serversOf(stage);
+  withSimCluster({}, async (harness) => {
+    const server = serversOf(harness);
     await storeScript(server(1), script, always);
     assert.deepEqual(await readScripts(server(2), ['0', script.sha]), [script.source]);
-    crash(stage, [1, 2, 3]);
-    await start(stage, [1, 2, 3]);
+    crash(harness, [1, 2, 3]);
+    await start(harness, [1, 2, 3]);
     assert.deepEqual(await readScripts(server(3), [script.sha]), [script.source]);
     assert.deepEqual(await deleteScripts(server(1)), { kind: 'simple', text: 'OK' });
     assert.deepEqual(await readScripts(server(2), [script.sha]), []);
   }));
 
 test('a script that was loaded without a quorum is stored once the replicas are back', () =>
-  withSimCluster({}, async (stage) => {
-    const server = serversOf(stage);
-    crash(stage, [2, 3]);
+  withSimCluster({}, async (harness) => {
+    const server = serversOf(harness);
+    crash(harness, [2, 3]);
     await storeScript(server(1), script, always);
     assert.equal(await readScripts(server(1), [script.sha]), undefined);
-    await start(stage, [2, 3]);
+    await start(harness, [2, 3]);
     assert.deepEqual(await readScripts(server(2), [script.sha]), [script.source]);
   }));

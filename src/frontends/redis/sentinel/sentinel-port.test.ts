@@ -14,7 +14,7 @@ import { Access } from '../../access/access.ts';
 import { commands } from '../command/command-table.ts';
 import { SentinelPort, type SentinelPortOptions } from './sentinel-port.ts';
 
-interface Stage {
+interface Harness {
   /** The state that the node's naming reports. */
   readonly state: {
     named?: string;
@@ -31,9 +31,9 @@ interface Stage {
 }
 
 /** The Sentinel port of `n1`, which names `n2`. Of its peers, only `n2` has a Sentinel port. */
-async function start(context: TestContext, options: Partial<SentinelPortOptions> = {}): Promise<Stage> {
+async function start(context: TestContext, options: Partial<SentinelPortOptions> = {}): Promise<Harness> {
   const memory = new MemoryNode();
-  const state: Stage['state'] = {
+  const state: Harness['state'] = {
     named: 'n2',
     healthy: ['n1', 'n2', 'n3'],
     outcome: 'started',
@@ -99,8 +99,8 @@ async function entries(client: RawRedisClient, request: string): Promise<readonl
 const users = { app: { write: [''], channels: [''] }, ops: { isAdmin: true } };
 
 test('INFO, ROLE and HELLO say sentinel, without a login', async (context) => {
-  const stage = await start(context, { access: createAccess(users).access, masterNames: ['jobs'] });
-  const client = await stage.connect();
+  const harness = await start(context, { access: createAccess(users).access, masterNames: ['jobs'] });
+  const client = await harness.connect();
   assert.deepEqual(await call(client, 'ROLE'), ['sentinel', ['mymaster', 'shop', 'jobs']]);
   const info = await raw(client, 'INFO');
   assert.match(info, /redis_mode:sentinel\r\n[^]*sentinel_masters:3\r\n/);
@@ -136,14 +136,14 @@ test("StackExchange.Redis's handshake finds a sentinel, the master and the other
 });
 
 test('the other healthy nodes are replicas, and only nodes with a Sentinel port are sentinels', async (context) => {
-  const stage = await start(context);
-  const client = await stage.connect();
+  const harness = await start(context);
+  const client = await harness.connect();
   assert.match(
     ((await call(client, 'SENTINEL MASTER any')) as string[]).join(' '),
     /^name any ip 10.0.0.2 port 9001 runid \w{40} flags master .*config-epoch 7 num-slaves 2 num-other-sentinels 1 quorum 2$/,
   );
   assert.equal((await entries(client, 'SENTINEL SENTINELS any')).length, 1);
-  stage.state.healthy = ['n2', 'n3'];
+  harness.state.healthy = ['n2', 'n3'];
   for (const arg of ['REPLICAS', 'SLAVES']) {
     assert.match(
       (await entries(client, `SENTINEL ${arg} any`)).join(),
@@ -151,7 +151,7 @@ test('the other healthy nodes are replicas, and only nodes with a Sentinel port 
     );
   }
   assert.match(await raw(client, 'SENTINEL CKQUORUM any'), /^\+OK \d usable Sentinels/);
-  Object.assign(stage.state, { named: undefined, problem: 'it is alone' });
+  Object.assign(harness.state, { named: undefined, problem: 'it is alone' });
   assert.match(await raw(client, 'SENTINEL CKQUORUM any'), /^-NOQUORUM .*it is alone/);
   assert.match(await raw(client, 'SENTINEL MASTER any'), /^-MASTERDOWN /);
   assert.equal(await raw(client, 'SENTINEL GET-MASTER-ADDR-BY-NAME any'), '*-1\r\n');
@@ -160,16 +160,16 @@ test('the other healthy nodes are replicas, and only nodes with a Sentinel port 
 });
 
 test('subscribers hear of a failover and of replicas that come and go', async (context) => {
-  const stage = await start(context);
-  const client = await stage.connect();
+  const harness = await start(context);
+  const client = await harness.connect();
   await call(client, 'PSUBSCRIBE *');
   for (const healthy of [
     ['n1', 'n3'],
     ['n1', 'n2', 'n3'],
     ['n1', 'n2'],
   ]) {
-    Object.assign(stage.state, { named: 'n1', healthy });
-    stage.announce();
+    Object.assign(harness.state, { named: 'n1', healthy });
+    harness.announce();
   }
   client.send(multibulk('PING'));
   const heard: string[] = [];
@@ -205,13 +205,13 @@ test('no data command exists, even for an admin', async (context) => {
 
 test('FAILOVER needs an admin wherever users exist', async (context) => {
   const { access, logged } = createAccess(users);
-  const stage = await start(context, { access });
-  const client = await stage.connect();
+  const harness = await start(context, { access });
+  const client = await harness.connect();
   assert.match(await raw(client, 'SENTINEL FAILOVER mymaster'), /^-NOAUTH /);
   assert.match(await raw(client, 'AUTH ops wrong'), /^-WRONGPASS /);
   await call(client, 'AUTH app app-token');
   assert.match(await raw(client, 'SENTINEL FAILOVER mymaster'), /^-NOPERM /);
-  assert.equal(stage.state.failovers, 0);
+  assert.equal(harness.state.failovers, 0);
   await call(client, 'HELLO 2 AUTH ops ops-token');
   const replies = {
     started: '+OK',
@@ -220,7 +220,7 @@ test('FAILOVER needs an admin wherever users exist', async (context) => {
     'level-too-low': '-ERR',
   };
   for (const [outcome, reply] of Object.entries(replies)) {
-    stage.state.outcome = outcome as FailoverOutcome;
+    harness.state.outcome = outcome as FailoverOutcome;
     assert.equal((await raw(client, 'SENTINEL FAILOVER mymaster')).split(/\s/)[0], reply);
   }
   assert.ok(logged.some((line) => line.includes('ops asked for a Sentinel failover')));
@@ -232,8 +232,8 @@ test('FAILOVER needs an admin wherever users exist', async (context) => {
 
 test('a login can be required, and a removed user hears no more events', async (context) => {
   const { access } = createAccess(users);
-  const stage = await start(context, { access, needsLogin: true });
-  const client = await stage.connect();
+  const harness = await start(context, { access, needsLogin: true });
+  const client = await harness.connect();
   for (const request of [
     'PING',
     'INFO',
@@ -248,17 +248,17 @@ test('a login can be required, and a removed user hears no more events', async (
   client.send(Buffer.concat([multibulk('AUTH', 'app', 'app-token'), multibulk('SUBSCRIBE', '+sdown')]));
   assert.match((await client.replies(2)).join(''), /^\+OK\r\n\*3/);
   access.users = createUsers({ ops: users.ops });
-  stage.state.named = 'n1';
-  stage.announce();
+  harness.state.named = 'n1';
+  harness.announce();
   assert.equal(await client.ended(), '');
 });
 
 test('large, stalled and HTTP requests end the connection, and subscriptions are limited', async (context) => {
-  const stage = await start(context, {
+  const harness = await start(context, {
     timeouts: { stallMs: 50, unreadReplyTimeoutMs: 60_000, lingerMs: 1_000 },
   });
   const endOf = async (bytes: string): Promise<string> => {
-    const client = await stage.connect();
+    const client = await harness.connect();
     client.send(bytes);
     return client.ended();
   };
@@ -270,8 +270,8 @@ test('large, stalled and HTTP requests end the connection, and subscriptions are
   assert.equal(await endOf('*2\r\n$4\r\nPING\r\n'), '');
   assert.equal(await endOf('POST x HTTP/1.1\r\nSENTINEL FAILOVER mymaster\r\n'), '');
   assert.equal(await endOf('PING\r\nQUIT\r\nSENTINEL FAILOVER mymaster\r\n'), '+PONG\r\n+OK\r\n');
-  assert.equal(stage.state.failovers, 0);
-  const client = await stage.connect();
+  assert.equal(harness.state.failovers, 0);
+  const client = await harness.connect();
   const channels = Array.from({ length: 129 }, (_, index) => index).join(' ');
   for (const names of [channels, 'x'.repeat(257)])
     assert.match(await raw(client, `SUBSCRIBE ${names}`), /^-ERR a connection/);
@@ -279,21 +279,21 @@ test('large, stalled and HTTP requests end the connection, and subscriptions are
 });
 
 test('a client that reads no replies is throttled, and then disconnected', async (context) => {
-  const stage = await start(context, {
+  const harness = await start(context, {
     timeouts: { stallMs: 60_000, unreadReplyTimeoutMs: 200, lingerMs: 1_000 },
   });
-  const client = await stage.connect();
+  const client = await harness.connect();
   client.socket.pause();
   client.send('INFO\r\n'.repeat(200_000));
-  while (stage.sockets[0]?.destroyed !== true) {
-    assert.ok((stage.sockets[0]?.writableLength ?? 0) < 100_000);
+  while (harness.sockets[0]?.destroyed !== true) {
+    assert.ok((harness.sockets[0]?.writableLength ?? 0) < 100_000);
     await new Promise(setImmediate);
   }
-  assert.deepEqual(stage.counts, ['redis.disconnected.not_reading']);
+  assert.deepEqual(harness.counts, ['redis.disconnected.not_reading']);
 });
 
 test('every pipelined request gets one reply, however the input is split, even after a half-close', async (context) => {
-  const stage = await start(context);
+  const harness = await start(context);
   const arg = fc.oneof(
     fc.constantFrom('MASTER', 'SETINFO', 'SETNAME', 'AUTH', 'HELP', '2', 'x'),
     fc.string({ unit: 'binary' }),
@@ -303,7 +303,7 @@ test('every pipelined request gets one reply, however the input is split, even a
     fc.array(arg, { maxLength: 4 }),
   );
   const property = fc.asyncProperty(fc.array(request, { maxLength: 80 }), fc.nat(), async (requests, cut) => {
-    const client = await stage.connect();
+    const client = await harness.connect();
     const bytes = Buffer.concat([
       ...requests.map(([name, args]) => multibulk(name, ...args)),
       multibulk('PING', 'last'),

@@ -19,22 +19,22 @@ import { commands } from '../command/command-table.ts';
 import type { RedisFrontendConfig } from '../redis-server.ts';
 import { sentinelChannels } from './sentinel-channels.ts';
 
-type Stage = RedisHarness & { name(id: string | undefined): void };
+type Harness = RedisHarness & { name(id: string | undefined): void };
 
 /** The frontend of `n1`, which names `n2`. */
-async function start(context: TestContext, config: Partial<RedisFrontendConfig> = {}): Promise<Stage> {
+async function start(context: TestContext, config: Partial<RedisFrontendConfig> = {}): Promise<Harness> {
   const node = new MemoryNode();
-  let named = 'n2' as NodeId | undefined;
+  let masterId = 'n2' as NodeId | undefined;
   let listener: MasterListener | undefined;
-  node.master.getMaster = () => named;
-  node.master.follow = (given) => (listener = given).onMasterChange(named);
+  node.master.getMaster = () => masterId;
+  node.master.follow = (given) => (listener = given).onMasterChange(masterId);
   const harness = await startRedisHarness(context, { node, ...config });
-  return { ...harness, name: (id) => listener?.onMasterChange((named = id as NodeId | undefined)) };
+  return { ...harness, name: (id) => listener?.onMasterChange((masterId = id as NodeId | undefined)) };
 }
 
 test('any master name gets the named node, with the fields of Redis in their order', async (context) => {
-  const stage = await start(context);
-  const client = await stage.connect();
+  const harness = await start(context);
+  const client = await harness.connect();
   assert.deepEqual(await call(client, 'sentinel Get-Master-Addr-By-Name any'), ['127.0.0.1', '9002']);
   const master = (await call(client, 'SENTINEL MASTER any')) as string[];
   assert.match(
@@ -45,10 +45,10 @@ test('any master name gets the named node, with the fields of Redis in their ord
   assert.deepEqual(masters, [master.with(1, 'mymaster'), master.with(1, 'shop')]);
   for (const arg of ['REPLICAS', 'SLAVES']) assert.deepEqual(await call(client, `SENTINEL ${arg} any`), []);
   assert.match(
-    await stage.call('SENTINEL', 'MASTER'),
+    await harness.call('SENTINEL', 'MASTER'),
     /^-ERR wrong number of arguments for 'sentinel\|master'/,
   );
-  assert.match(await stage.call('SENTINEL', 'FAILOVER', 'any'), /^-ERR unknown subcommand 'FAILOVER'/);
+  assert.match(await harness.call('SENTINEL', 'FAILOVER', 'any'), /^-ERR unknown subcommand 'FAILOVER'/);
   await call(client, 'HELLO 3');
   client.send(multibulk('SENTINEL', 'MASTER', 'any'));
   assert.match(await client.reply(), /^%10\r\n/);
@@ -69,20 +69,20 @@ test('the other nodes are sentinels, once for all their workers and where the cl
 });
 
 test('a node that names none answers so that clients ask the next sentinel', async (context) => {
-  const stage = await start(context);
-  stage.name(undefined);
-  assert.equal(await stage.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'any'), '*-1\r\n');
-  assert.equal(await stage.call('SENTINEL', 'MASTERS'), '*0\r\n');
-  assert.match(await stage.call('SENTINEL', 'MASTER', 'any'), /^-MASTERDOWN /);
+  const harness = await start(context);
+  harness.name(undefined);
+  assert.equal(await harness.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'any'), '*-1\r\n');
+  assert.equal(await harness.call('SENTINEL', 'MASTERS'), '*0\r\n');
+  assert.match(await harness.call('SENTINEL', 'MASTER', 'any'), /^-MASTERDOWN /);
 });
 
 test('subscribers hear of a change under each name in use, unless the name could forge an address', async (context) => {
-  const stage = await start(context);
-  const [channel, pattern] = [await stage.connect(), await stage.connect()];
-  for (const name of ['mymaster 0 0 evil 1', 'jobs']) await stage.call('SENTINEL', 'MASTER', name);
+  const harness = await start(context);
+  const [channel, pattern] = [await harness.connect(), await harness.connect()];
+  for (const name of ['mymaster 0 0 evil 1', 'jobs']) await harness.call('SENTINEL', 'MASTER', name);
   await call(channel, 'SUBSCRIBE +switch-master');
   await call(pattern, 'PSUBSCRIBE [-+]sdown');
-  for (const id of [undefined, 'n2', 'n3']) stage.name(id);
+  for (const id of [undefined, 'n2', 'n3']) harness.name(id);
   const names = ['mymaster', 'shop', 'jobs'];
   for (const name of names) {
     assert.deepEqual(await next(channel), [
@@ -105,7 +105,7 @@ test('subscribers hear of a change under each name in use, unless the name could
 });
 
 test('before a login exactly the documented commands are answered', async (context) => {
-  const stage = await start(context, { access: createAccess({ ops: { isAdmin: true } }).access });
+  const harness = await start(context, { access: createAccess({ ops: { isAdmin: true } }).access });
   const open = commands.flatMap((command) => [
     ...(getRequiredPermission(command) === 'none' ? [command.name] : []),
     ...[...command.permissions].flatMap(([arg, needs]) =>
@@ -119,11 +119,12 @@ test('before a login exactly the documented commands are answered', async (conte
     'utf8',
   );
   for (const arg of queries) {
-    assert.match(await stage.call('SENTINEL', arg, ...(arg === 'masters' ? [] : ['any'])), /^\*/);
+    assert.match(await harness.call('SENTINEL', arg, ...(arg === 'masters' ? [] : ['any'])), /^\*/);
     assert.ok(page.includes(`\`${arg.toUpperCase()}`), arg);
   }
   for (const name of sentinelChannels) {
-    for (const command of ['SUBSCRIBE', 'PSUBSCRIBE']) assert.match(await stage.call(command, name), /^\*3/);
+    for (const command of ['SUBSCRIBE', 'PSUBSCRIBE'])
+      assert.match(await harness.call(command, name), /^\*3/);
     assert.ok(page.includes(`\`${name}\``), name);
   }
   const refused = [
@@ -146,17 +147,20 @@ test('before a login exactly the documented commands are answered', async (conte
       'PUBLISH +switch-master x',
     ],
   ];
-  for (const request of refused) assert.match(await stage.call(...request.split(' ')), /^-NOAUTH /, request);
+  for (const request of refused)
+    assert.match(await harness.call(...request.split(' ')), /^-NOAUTH /, request);
 });
 
 test('a subscriber without the right to a channel gets the events of the node, and no message of a client', async (context) => {
-  const stage = await start(context, { access: createAccess({ guest: {}, ops: { isAdmin: true } }).access });
-  const [stranger, guest, ops] = [await stage.connect(), await stage.connect(), await stage.connect()];
+  const harness = await start(context, {
+    access: createAccess({ guest: {}, ops: { isAdmin: true } }).access,
+  });
+  const [stranger, guest, ops] = [await harness.connect(), await harness.connect(), await harness.connect()];
   await call(guest, 'AUTH guest guest-token');
   await call(ops, 'AUTH ops ops-token');
   for (const client of [stranger, guest]) await call(client, 'SUBSCRIBE +switch-master');
   await call(ops, 'PUBLISH +switch-master forged');
-  stage.name('n1');
+  harness.name('n1');
   for (const client of [stranger, guest]) {
     assert.deepEqual(await next(client), [
       'message',

@@ -27,7 +27,7 @@ test('no stream is written while a member could not read it', () => {
   const keys = new CommandKeys(commandsOnStreams);
   const refusal =
     '-ERR streams need compatibility level 2, which the cluster reaches once all nodes run this release (check with mini-dynamo members)';
-  keys.play([
+  keys.assertReplies([
     ['XADD k * a b', refusal],
     ['XGROUP CREATE k g $ MKSTREAM', refusal],
     ['XLEN k', 0],
@@ -37,8 +37,8 @@ test('no stream is written while a member could not read it', () => {
 test('with ~ entries are trimmed in units of 100, as in Redis, and large entries in smaller units', () => {
   // A large stream stores its entries on pages, which are small in these tests.
   const keys = new CommandKeys(commandsOnStreams, 1 << 20);
-  for (let ms = 1; ms <= 250; ms++) keys.play([[`XADD k MAXLEN ~ 150 ${ms}-0 a b`, `${ms}-0`]]);
-  keys.play([
+  for (let ms = 1; ms <= 250; ms++) keys.assertReplies([[`XADD k MAXLEN ~ 150 ${ms}-0 a b`, `${ms}-0`]]);
+  keys.assertReplies([
     ['XLEN k', 150],
     ['XTRIM k MAXLEN 145', 5],
     ['XTRIM k MAXLEN ~ 51', 0],
@@ -49,7 +49,7 @@ test('with ~ entries are trimmed in units of 100, as in Redis, and large entries
     ['XADD k * a b', '1700000000000-0'],
   ]);
   const long = new CommandKeys(commandsOnStreams, 0);
-  for (let ms = 1; ms <= 30; ms++) long.play([[`XADD k ${ms}-0 a ${'b'.repeat(5_000)}`, `${ms}-0`]]);
+  for (let ms = 1; ms <= 30; ms++) long.assertReplies([[`XADD k ${ms}-0 a ${'b'.repeat(5_000)}`, `${ms}-0`]]);
   const removed = Number(parseReply(long.run(splitArgs('XTRIM k MAXLEN ~ 10'))));
   assert.ok(removed > 10 && removed <= 20, `${removed} removed`);
 });
@@ -70,7 +70,7 @@ test('a read is limited to the client output limit, and the next read returns th
   const [next, claimed] = parseReply(keys.run(splitArgs('XAUTOCLAIM k g bob 0 0'))) as [string, unknown[]];
   assert.deepEqual([next, claimed.length], ['3-0', 2]);
   assert.equal((parseReply(keys.run(splitArgs('XCLAIM k g bob 0 3-0 4-0 1-0'))) as unknown[]).length, 2);
-  keys.play([['XAUTOCLAIM k g eve 0 0 JUSTID', ['0-0', ['1-0', '2-0', '3-0', '4-0'], []]]]);
+  keys.assertReplies([['XAUTOCLAIM k g eve 0 0 JUSTID', ['0-0', ['1-0', '2-0', '3-0', '4-0'], []]]]);
   const backward = parseReply(keys.run(splitArgs('XREVRANGE k + -'))) as [string, unknown][];
   assert.deepEqual(
     backward.map(([id]) => id),

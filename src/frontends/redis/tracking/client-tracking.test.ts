@@ -7,14 +7,14 @@ import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/si
 import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('a client gets an invalidation when a key that it has read changes through any node', () =>
-  withSimCluster({}, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));
+  withSimCluster({}, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const [reader, writer] = [1, 2].map((node) => redis.connect(harness.machine(node)));
     assert.ok(reader !== undefined && writer !== undefined);
     reader.session.protocol = 3;
     const pushed = collectPushes(reader);
     const told = async (): Promise<unknown[]> => {
-      await stage.world.sleep(second / 10);
+      await harness.world.sleep(second / 10);
       return pushed.splice(0).map((message) => message.at(-1));
     };
     assert.equal(await reader.call('CLIENT TRACKING ON'), 'OK');
@@ -27,28 +27,28 @@ test('a client gets an invalidation when a key that it has read changes through 
       await writer.call(`SET ${key} 2`);
       assert.deepEqual(await told(), [[key]]);
       await reader.call(`GET ${key}`);
-      await stage.node(3).delete({ key: new TextEncoder().encode(key) });
+      await harness.node(3).delete({ key: new TextEncoder().encode(key) });
       assert.deepEqual(await told(), [[key]]);
       await writer.call(`SET ${key} 1 PX 1000`);
       await reader.call(`GET ${key}`);
-      await stage.world.sleep(2 * second);
+      await harness.world.sleep(2 * second);
       assert.deepEqual(await told(), [[key]]);
     }
     await reader.call('GET single');
-    stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(5 * second);
+    harness.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(5 * second);
     // The failed node may have sent notifications that were lost.
     assert.deepEqual(await told(), [null]);
     await reader.call('CLIENT TRACKING OFF');
     await reader.call('GET single');
-    await redis.connect(stage.machine(3))?.call('SET single 1');
+    await redis.connect(harness.machine(3))?.call('SET single 1');
     assert.deepEqual(await told(), []);
   }));
 
 test('with BCAST a client gets invalidations for all readable keys, and for its own writes unless it sets NOLOOP', () =>
-  withSimCluster({}, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));
+  withSimCluster({}, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const [reader, writer] = [1, 2].map((node) => redis.connect(harness.machine(node)));
     assert.ok(reader !== undefined && writer !== undefined);
     const { session } = reader;
     session.protocol = 3;
@@ -58,7 +58,7 @@ test('with BCAST a client gets invalidations for all readable keys, and for its 
     const pushed = collectPushes(reader);
     const toldOf = async (client: typeof reader): Promise<unknown[]> => {
       for (const key of ['cart/1', 'shared/1', 'secret', 'cart/{group}']) await client.call(`SET ${key} 1`);
-      await stage.world.sleep(second);
+      await harness.world.sleep(second);
       return pushed.splice(0).flatMap((message) => message.at(-1));
     };
     assert.equal(await reader.call('CLIENT TRACKING ON BCAST'), 'OK');
@@ -70,9 +70,9 @@ test('with BCAST a client gets invalidations for all readable keys, and for its 
   }));
 
 test('a removed user gets no more invalidations', () =>
-  withSimCluster({}, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));
+  withSimCluster({}, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const [reader, writer] = [1, 2].map((node) => redis.connect(harness.machine(node)));
     assert.ok(reader !== undefined && writer !== undefined);
     const { session } = reader;
     session.protocol = 3;
@@ -83,12 +83,12 @@ test('a removed user gets no more invalidations', () =>
     assert.equal(await reader.call('CLIENT TRACKING ON'), 'OK');
     for (const key of ['cart/1', 'cart/2']) await reader.call(`GET ${key}`);
     await writer.call('SET cart/1 1');
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     assert.deepEqual(pushed, [['invalidate', ['cart/1']]]);
     access.users = createUsers({ bob: {} });
     await writer.call('SET cart/2 1');
-    await stage.world.sleep(second);
-    stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(5 * second);
+    await harness.world.sleep(second);
+    harness.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(5 * second);
     assert.equal(pushed.length, 1);
   }));

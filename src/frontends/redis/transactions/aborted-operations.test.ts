@@ -22,9 +22,9 @@ import { tinyPageLimits } from '../../../sim/plans/planned-cluster.ts';
 import type { Store } from '../../../storage/store.ts';
 import { clientLimits } from '../../client-limits.ts';
 
-function clientsOf(stage: SimHarness): (number: number) => SimulatedRedisClient {
-  const redis = new SimulatedRedis(stage.world);
-  return (number) => redis.connect(stage.machine(number)) ?? assert.fail(`n${number} does not serve`);
+function clientsOf(harness: SimHarness): (number: number) => SimulatedRedisClient {
+  const redis = new SimulatedRedis(harness.world);
+  return (number) => redis.connect(harness.machine(number)) ?? assert.fail(`n${number} does not serve`);
 }
 
 async function transact(client: SimulatedRedisClient, ...commands: readonly string[]): Promise<unknown> {
@@ -34,12 +34,12 @@ async function transact(client: SimulatedRedisClient, ...commands: readonly stri
 
 /** The first name whose replicas pass the test. */
 function nameWith(
-  stage: SimHarness,
+  harness: SimHarness,
   nameOf: (at: number) => string,
   isWanted: (owners: string) => boolean,
 ): string {
   for (let at = 0; ; at++) {
-    const owners = stage
+    const owners = harness
       .node(1)
       .placementOf(bytes(nameOf(at)))
       .owners.toSorted()
@@ -49,8 +49,8 @@ function nameWith(
 }
 
 /** Makes n1 throw whenever an update reads a key whose name contains `poison`. */
-function poison(stage: SimHarness, error: Error): void {
-  const node = stage.node(1);
+function poison(harness: SimHarness, error: Error): void {
+  const node = harness.node(1);
   const change = node.updateKeys.bind(node);
   node.updateKeys = (request) =>
     change({
@@ -66,18 +66,18 @@ function poison(stage: SimHarness, error: Error): void {
 }
 
 test('without a majority of clocks, a transaction or script that sets a TTL changes nothing', () =>
-  withSimCluster({ nodes: 4, groups: ['{}'] }, async (stage) => {
-    const connect = clientsOf(stage);
+  withSimCluster({ nodes: 4, groups: ['{}'] }, async (harness) => {
+    const connect = clientsOf(harness);
     const isReachable = (owners: string): boolean => owners.startsWith('n1,n2');
     const [balance, receipt] = ['balance', 'receipt'].map((name) =>
-      nameWith(stage, (at) => `${name}:${at}`, isReachable),
+      nameWith(harness, (at) => `${name}:${at}`, isReachable),
     );
-    const tag = nameWith(stage, (at) => `{shop${at}}`, isReachable);
+    const tag = nameWith(harness, (at) => `{shop${at}}`, isReachable);
     await connect(1).call(`SET ${balance} 100`);
-    await stage.world.sleep(5 * second);
-    for (const number of [3, 4, 1]) kill(stage.machine(number));
-    await stage.cluster.startAll(10 * second, [stage.machine(1)]);
-    await stage.world.sleep(5 * second);
+    await harness.world.sleep(5 * second);
+    for (const number of [3, 4, 1]) kill(harness.machine(number));
+    await harness.cluster.startAll(10 * second, [harness.machine(1)]);
+    await harness.world.sleep(5 * second);
 
     const paying = await transact(connect(1), `DECRBY ${balance} 10`, `SET ${receipt} paid EX 3600`);
     assert.match(String(paying), /^-TRYAGAIN .*clock readings.*; nothing was changed$/);
@@ -102,9 +102,9 @@ for (const [error, reply] of [
   [new TypeError('unforeseen'), '-ERR unforeseen; nothing was changed'],
 ] as const) {
   test(`"${error.message}" aborts its transaction or script, and the others of the batch commit once`, () =>
-    withSimCluster({ groups: ['{}'] }, async (stage) => {
-      const connect = clientsOf(stage);
-      poison(stage, error);
+    withSimCluster({ groups: ['{}'] }, async (harness) => {
+      const connect = clientsOf(harness);
+      poison(harness, error);
       const catching = `"redis.call('INCR', KEYS[1]) redis.pcall('GET', '{g}poison') pcall(redis.call, 'GET', '{g}poison')"`;
       const replies = await Promise.all([
         transact(connect(1), 'INCR {g}a', 'INCR {g}b'),
@@ -120,21 +120,21 @@ for (const [error, reply] of [
 }
 
 test('a script whose other key has no quorum does not fail the scripts of its batch', () =>
-  withSimCluster({ nodes: 5, groups: ['{}'] }, async (stage) => {
-    const connect = clientsOf(stage);
+  withSimCluster({ nodes: 5, groups: ['{}'] }, async (harness) => {
+    const connect = clientsOf(harness);
     const tag = nameWith(
-      stage,
+      harness,
       (at) => `{g${at}}`,
       (owners) => !/n4.*n5/.test(owners),
     );
     const away = nameWith(
-      stage,
+      harness,
       (at) => `away${at}`,
       (owners) => owners.endsWith('n4,n5'),
     );
-    await stage.world.sleep(5 * second);
-    for (const number of [4, 5]) kill(stage.machine(number));
-    await stage.world.sleep(5 * second);
+    await harness.world.sleep(5 * second);
+    for (const number of [4, 5]) kill(harness.machine(number));
+    await harness.world.sleep(5 * second);
     const count = (key: string): Promise<unknown> =>
       connect(1).call(`EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', '${key}')" 1 ${tag}a`);
     const [first, failed, last] = await Promise.all([count(`${tag}b`), count(away), count(`${tag}b`)]);
@@ -144,17 +144,17 @@ test('a script whose other key has no quorum does not fail the scripts of its ba
   }));
 
 test('a transaction is aborted if its script cannot be looked up, or if its server command finds no quorum', () =>
-  withSimCluster({ nodes: 5 }, async (stage) => {
-    const client = clientsOf(stage)(1);
-    const stored = stage.node(1).placementOf(bytes('@db0/scripts')).owners;
+  withSimCluster({ nodes: 5 }, async (harness) => {
+    const client = clientsOf(harness)(1);
+    const stored = harness.node(1).placementOf(bytes('@db0/scripts')).owners;
     const down = stored.filter((id) => id !== 'n1').slice(0, 2);
     const key = nameWith(
-      stage,
+      harness,
       (at) => `key${at}`,
       (owners) => !down.every((id) => owners.includes(id)),
     );
-    for (const machine of stage.nodes) if (down.includes(machine.id)) kill(machine);
-    await stage.world.sleep(5 * second);
+    for (const machine of harness.nodes) if (down.includes(machine.id)) kill(machine);
+    await harness.world.sleep(5 * second);
     const increments = [`INCR ${key}`, `INCR ${key}`];
     assert.match(String(await transact(client, ...increments, 'SCRIPT FLUSH')), /^-TRYAGAIN/);
     assert.match(String(await transact(client, ...increments, `EVALSHA ${'f'.repeat(40)} 0`)), /^-NOSCRIPT/);
@@ -162,8 +162,8 @@ test('a transaction is aborted if its script cannot be looked up, or if its serv
   }));
 
 test('a transaction is aborted if its function is not cached, and the libraries cannot be read', () =>
-  withSimCluster({ nodes: 5 }, async (stage) => {
-    const connect = clientsOf(stage);
+  withSimCluster({ nodes: 5 }, async (harness) => {
+    const connect = clientsOf(harness);
     const load = (name: string): Promise<unknown> =>
       connect(2).call(
         `FUNCTION LOAD "#!lua name=${name}\\nredis.register_function('${name}', function() return 7 end)"`,
@@ -171,31 +171,31 @@ test('a transaction is aborted if its function is not cached, and the libraries 
     assert.equal(await load('old'), 'old');
     assert.equal(await connect(1).call('FCALL old 0'), 7);
     assert.equal(await load('new'), 'new');
-    const stored = stage.node(1).placementOf(bytes('@db0/functions')).owners;
+    const stored = harness.node(1).placementOf(bytes('@db0/functions')).owners;
     const down = stored.filter((id) => id !== 'n1').slice(0, 2);
     const key = nameWith(
-      stage,
+      harness,
       (at) => `key${at}`,
       (owners) => !down.every((id) => owners.includes(id)),
     );
-    for (const machine of stage.nodes) if (down.includes(machine.id)) kill(machine);
-    await stage.world.sleep(5 * second);
+    for (const machine of harness.nodes) if (down.includes(machine.id)) kill(machine);
+    await harness.world.sleep(5 * second);
     assert.match(String(await transact(connect(1), `INCR ${key}`, 'FCALL new 0')), /^-NOQUORUM/);
     assert.deepEqual(await transact(connect(1), `INCR ${key}`, 'FCALL old 0'), [1, 7]);
   }));
 
 test('a transaction publishes nothing if its only script, which declares no key, is aborted', () =>
-  withSimCluster({}, async (stage) => {
-    const connect = clientsOf(stage);
+  withSimCluster({}, async (harness) => {
+    const connect = clientsOf(harness);
     const subscriber = connect(1);
     await subscriber.call('SUBSCRIBE news');
     const messages = collectPushes(subscriber);
-    poison(stage, new StoreError('NOT_READY', 'not now'));
+    poison(harness, new StoreError('NOT_READY', 'not now'));
     const announce = (key: string): Promise<unknown> =>
       transact(connect(1), `EVAL "return redis.call('INCR', '${key}')" 0`, `PUBLISH news ${key}`);
     assert.equal(await announce('poison'), '-TRYAGAIN not now; nothing was changed');
     assert.deepEqual(await announce('count'), [1, 1]);
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     assert.deepEqual(messages, [['message', 'news', 'count']]);
   }));
 
@@ -219,7 +219,7 @@ test('a pop whose reply is too large removes nothing, and the others of its batc
 
 /** Runs `play` with a long list that n1 does not store. While `pages.areUnavailable` is set, no replica serves its pages. */
 function withRemoteList(
-  play: (stage: SimHarness, key: string, pages: { areUnavailable: boolean }) => Promise<void>,
+  body: (harness: SimHarness, key: string, pages: { areUnavailable: boolean }) => Promise<void>,
 ): Promise<unknown> {
   const pages = { areUnavailable: false };
   const wrapStore = (store: Store): Store => {
@@ -227,15 +227,15 @@ function withRemoteList(
     store.pages.get = (tree, name) => (pages.areUnavailable ? undefined : get(tree, name));
     return store;
   };
-  return withSimCluster({ nodes: 5, pageLimits: tinyPageLimits, wrapStore }, async (stage) => {
+  return withSimCluster({ nodes: 5, pageLimits: tinyPageLimits, wrapStore }, async (harness) => {
     const key = nameWith(
-      stage,
+      harness,
       (at) => `list${at}`,
       (owners) => !owners.includes('n1'),
     );
     const elements = Array.from({ length: 2_000 }, (_, at) => `element${at}`).join(' ');
-    await clientsOf(stage)(2).call(`RPUSH ${key} ${elements}`);
-    await play(stage, key, pages);
+    await clientsOf(harness)(2).call(`RPUSH ${key} ${elements}`);
+    await body(harness, key, pages);
   });
 }
 
@@ -244,18 +244,18 @@ async function waitForMissedPages({ cluster, world }: SimHarness): Promise<void>
 }
 
 test('an update whose pages could not be fetched in its first round is retried, and shows no internal error', async () => {
-  await withRemoteList(async (stage, key, pages) => {
+  await withRemoteList(async (harness, key, pages) => {
     pages.areUnavailable = true;
-    const pushing = clientsOf(stage)(1).call(`RPUSH ${key} last`);
-    await waitForMissedPages(stage);
+    const pushing = clientsOf(harness)(1).call(`RPUSH ${key} last`);
+    await waitForMissedPages(harness);
     pages.areUnavailable = false;
     assert.equal(await pushing, 2_001);
   });
 });
 
 test('an update can fetch pages of the value that an earlier update of its batch computed in a failed round', async () => {
-  await withRemoteList(async (stage, key, pages) => {
-    const connect = clientsOf(stage);
+  await withRemoteList(async (harness, key, pages) => {
+    const connect = clientsOf(harness);
     // n1 now has the pages at the head of the list. So the push succeeds in the first round, and later rounds reuse its result.
     await connect(1).call(`LPUSH ${key} second`);
     pages.areUnavailable = true;
@@ -263,7 +263,7 @@ test('an update can fetch pages of the value that an earlier update of its batch
       transact(connect(1), `LPUSH ${key} first`, `LLEN ${key}`),
       transact(connect(1), `LINDEX ${key} 1002`, `LSET ${key} 1002 middle`),
     ]);
-    await waitForMissedPages(stage);
+    await waitForMissedPages(harness);
     pages.areUnavailable = false;
     assert.deepEqual(await replies, [
       [2_002, 2_002],
@@ -274,17 +274,17 @@ test('an update can fetch pages of the value that an earlier update of its batch
 });
 
 test('a node with an empty disk runs no transaction or script in part before it knows the level of its cluster', () =>
-  withSimCluster({ foundingLevel: firstLevel }, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const machine = stage.machine(1);
-    assert.ok(await stage.cluster.waitUntil(() => stage.node(1).supportsTransactions, 60 * second));
-    stage.slowDown(1, 40);
+  withSimCluster({ foundingLevel: firstLevel }, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const machine = harness.machine(1);
+    assert.ok(await harness.cluster.waitUntil(() => harness.node(1).supportsTransactions, 60 * second));
+    harness.slowDown(1, 40);
     machine.replaceDisk();
-    const starting = stage.cluster.startAll(10 * second, [machine]);
+    const starting = harness.cluster.startAll(10 * second, [machine]);
     const script = `"redis.pcall('INCR', KEYS[1]) redis.pcall('INCR', KEYS[2])"`;
     const replies: Promise<unknown>[] = [];
     for (let at = 0; machine.api?.supportsTransactions !== true; at++) {
-      await stage.world.sleep(10_000);
+      await harness.world.sleep(10_000);
       const [blind, counting, scripting] = [
         redis.connect(machine),
         redis.connect(machine),
@@ -304,9 +304,9 @@ test('a node with an empty disk runs no transaction or script in part before it 
   }));
 
 test('workers that lost their disk together do not confirm the level of the cluster to each other', () =>
-  withSimCluster({ foundingLevel: firstLevel, nodes: 6, workers: 2 }, async (stage) => {
-    const { cluster, world } = stage;
-    assert.ok(await cluster.waitUntil(() => stage.node(1).supportsTransactions, 60 * second));
+  withSimCluster({ foundingLevel: firstLevel, nodes: 6, workers: 2 }, async (harness) => {
+    const { cluster, world } = harness;
+    assert.ok(await cluster.waitUntil(() => harness.node(1).supportsTransactions, 60 * second));
     const [workers, others] = [cluster.nodes.slice(0, 2), cluster.nodes.slice(2)];
     cluster.network.partition(
       workers.map(({ id }) => id),
@@ -315,7 +315,7 @@ test('workers that lost their disk together do not confirm the level of the clus
     for (const worker of workers) worker.replaceDisk();
     assert.ok(await cluster.startAll(10 * second, workers));
     await world.sleep(3 * second);
-    const reply = await transact(clientsOf(stage)(1), 'SET a 1', 'SET b 1');
+    const reply = await transact(clientsOf(harness)(1), 'SET a 1', 'SET b 1');
     assert.match(String(reply), /^-TRYAGAIN this node has yet to learn its cluster configuration/);
   }));
 
@@ -331,8 +331,8 @@ test('a script changes nothing if one of its commands meets more members than it
 });
 
 test('a script cannot write a transaction record through a key that it has not declared', () =>
-  withSimCluster({ nodes: 3 }, async (stage) => {
-    const client = clientsOf(stage)(1);
+  withSimCluster({ nodes: 3 }, async (harness) => {
+    const client = clientsOf(harness)(1);
     const script = `"redis.call('INCR', KEYS[1]) return redis.pcall('SET', '@db0/steps/n1/0', 'x')"`;
     assert.match(String(await client.call(`EVAL ${script} 1 counter`)), /reserved for internal use/);
     assert.equal(await client.call('EXISTS counter'), 0);

@@ -4,14 +4,14 @@ import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.t
 import { withSimCluster, second } from '../../../../test/support/replica/sim-harness.ts';
 
 test('a request whose client gave up during a stall is dropped, even in a batch with a client that still waits', () =>
-  withSimCluster({ groups: ['{}'] }, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const [gone, waiting, other] = [1, 1, 2].map((node) => redis.connect(stage.machine(node)));
+  withSimCluster({ groups: ['{}'] }, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const [gone, waiting, other] = [1, 1, 2].map((node) => redis.connect(harness.machine(node)));
     assert.ok(gone !== undefined && waiting !== undefined && other !== undefined);
     const set = (key: string, value: string): string =>
       `EVAL "return redis.call('SET', KEYS[1], '${value}')" 1 ${key}`;
-    stage.machine(1).scope?.pause();
-    await stage.world.sleep(second);
+    harness.machine(1).scope?.pause();
+    await harness.world.sleep(second);
     const replies: Promise<unknown>[] = [];
     for (const [client, request] of [
       [waiting, set('{g}b', 'first')],
@@ -20,11 +20,11 @@ test('a request whose client gave up during a stall is dropped, even in a batch 
     ] as const) {
       replies.push(client.call(request));
       // The requests must arrive in this order, so that the last two share a batch.
-      await stage.world.sleep(1_000);
+      await harness.world.sleep(1_000);
     }
     gone.close();
     assert.equal(await other.call('SET {g}a new'), 'OK');
-    stage.machine(1).scope?.resume();
+    harness.machine(1).scope?.resume();
     const [first, , last] = await Promise.all(replies);
     assert.deepEqual([first, last], ['OK', 'OK']);
     assert.deepEqual(await other.call('MGET {g}a {g}b'), ['new', 'second']);

@@ -18,30 +18,30 @@ import { MajorityClock } from './majority-clock.ts';
 type Ask = (node: number, request: string) => Promise<unknown>;
 
 /** Plays a story on nodes whose clocks have these offsets. Nodes that join have the last offsets. */
-function play(
+function withCluster(
   offsetsMs: readonly number[],
   options: SimHarnessOptions,
-  story: (stage: SimHarness, ask: Ask) => Promise<void>,
+  story: (harness: SimHarness, ask: Ask) => Promise<void>,
 ): Promise<void> {
   const clockOffsetMs = (node: NodeId): number => offsetsMs[Number(node.slice(1)) - 1] ?? 0;
-  return withSimCluster({ nodes: offsetsMs.length, clockOffsetMs, ...options }, (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    return story(stage, async (node, request) => await redis.connect(stage.machine(node))?.call(request));
+  return withSimCluster({ nodes: offsetsMs.length, clockOffsetMs, ...options }, (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    return story(harness, async (node, request) => await redis.connect(harness.machine(node))?.call(request));
   });
 }
 
 /** The time from the start of `take` until a client of the node `taker` has the lock. */
 function heldMs(
-  stage: SimHarness,
+  harness: SimHarness,
   ask: Ask,
   { key, taker }: { readonly key: string; readonly taker: number },
   take: () => Promise<unknown>,
 ): Promise<number> {
-  return stage.timeMs(async () => {
+  return harness.timeMs(async () => {
     await take();
     for (let tries = 0; tries < 800; tries++) {
       if ((await ask(taker, `SET ${key} second NX PX 1000`)) === 'OK') return;
-      await stage.world.sleep(20_000);
+      await harness.world.sleep(20_000);
     }
   });
 }
@@ -51,19 +51,19 @@ function assertWithin(ms: number, leastMs: number, mostMs: number, what = ''): v
 }
 
 /** A key of which at least two owners are among the nodes up to this number. */
-function keyAmongFirst(stage: SimHarness, count: number): string {
+function keyAmongFirst(harness: SimHarness, count: number): string {
   const keys = Array.from({ length: 200 }, (_, index) => `lock:${index}`);
   const isUp = (owner: string): boolean => Number(owner.slice(1)) <= count;
-  return keys.find((key) => stage.node(1).placementOf(bytes(key)).owners.filter(isUp).length >= 2) ?? '';
+  return keys.find((key) => harness.node(1).placementOf(bytes(key)).owners.filter(isUp).length >= 2) ?? '';
 }
 
-async function restart(stage: SimHarness, number: number, offsetMs: number): Promise<void> {
-  const machine = stage.machine(number);
+async function restart(harness: SimHarness, number: number, offsetMs: number): Promise<void> {
+  const machine = harness.machine(number);
   kill(machine);
   machine.hardware.setOffset(offsetMs);
-  stage.cluster.start(machine);
-  await until(stage, () => machine.isServing);
-  await stage.world.sleep(8 * second);
+  harness.cluster.start(machine);
+  await until(harness, () => machine.isServing);
+  await harness.world.sleep(8 * second);
 }
 
 const leases: readonly (readonly string[])[] = [
@@ -78,27 +78,27 @@ const leases: readonly (readonly string[])[] = [
 
 for (const key of ['lock', '{group}lock']) {
   test(`healthy clocks that are 480 ms apart don't shorten a lease on ${key}, however it is taken`, () =>
-    play([-240, 0, 240], { groups: ['{}'] }, async (stage, ask) => {
-      const client = new SimulatedRedis(stage.world).connect(stage.machine(1));
+    withCluster([-240, 0, 240], { groups: ['{}'] }, async (harness, ask) => {
+      const client = new SimulatedRedis(harness.world).connect(harness.machine(1));
       for (const [index, requests] of leases.entries()) {
         const name = `${key}${index}`;
         const take = async (): Promise<void> => {
           for (const request of requests) await client?.call(request.replaceAll('@', name));
           assertWithin(Number(await ask(1, `PTTL ${name}`)), 950, 1_000, 'PTTL');
           // By the clock of n3 the lease expires soon. An update of a group drops its expired keys.
-          await stage.world.sleep(850_000);
+          await harness.world.sleep(850_000);
           await ask(3, `INCR ${key}:other`);
           await ask(3, `SET ${name} renewed XX KEEPTTL`);
         };
-        const ms = await heldMs(stage, ask, { key: name, taker: 3 }, take);
+        const ms = await heldMs(harness, ask, { key: name, taker: 3 }, take);
         assertWithin(ms, 1_000, 1_100, requests.join('; '));
       }
     }));
 }
 
 test('a plain write counts its TTL by the clock of its node', () =>
-  play([-240, 0, 240], {}, async (stage, ask) => {
-    const nowMs = stage.node(1).wallNow();
+  withCluster([-240, 0, 240], {}, async (harness, ask) => {
+    const nowMs = harness.node(1).wallNow();
     await ask(1, 'SET key value PX 1000');
     assert.equal(await ask(1, 'PEXPIRETIME key'), nowMs + 1_000);
   }));
@@ -107,7 +107,7 @@ for (const offsetsMs of [[0], [0, 0], [0, 0, 0], [0, 0, 0, 7_200_000, -7_200_000
   const n = Math.min(3, offsetsMs.length);
   const quorum = { n, r: Math.min(2, n), w: Math.min(2, n) };
   test(`a lease lasts its TTL and hardly longer with the clocks ${offsetsMs.join(', ')}`, () =>
-    play(offsetsMs, { quorum }, async (stage, ask) => {
+    withCluster(offsetsMs, { quorum }, async (harness, ask) => {
       for (let setter = 1; setter <= offsetsMs.length; setter++) {
         const key = `lock${setter}`;
         const take = async (): Promise<void> => {
@@ -115,37 +115,37 @@ for (const offsetsMs of [[0], [0, 0], [0, 0, 0], [0, 0, 0, 7_200_000, -7_200_000
           assertWithin(Number(await ask(setter, `PTTL ${key}`)), 980, 1_000, 'PTTL');
         };
         const taker = (setter % offsetsMs.length) + 1;
-        assertWithin(await heldMs(stage, ask, { key, taker }, take), 1_000, 1_050, key);
+        assertWithin(await heldMs(harness, ask, { key, taker }, take), 1_000, 1_050, key);
       }
     }));
 }
 
 test('with two of five nodes down, a node that restarted 2 s behind hands out whole leases', () =>
-  play([0, 0, 0, 0, 0], {}, async (stage, ask) => {
-    for (const number of [4, 5]) kill(stage.machine(number));
-    await restart(stage, 3, -2_000);
-    const key = keyAmongFirst(stage, 3);
+  withCluster([0, 0, 0, 0, 0], {}, async (harness, ask) => {
+    for (const number of [4, 5]) kill(harness.machine(number));
+    await restart(harness, 3, -2_000);
+    const key = keyAmongFirst(harness, 3);
     const take = async (): Promise<void> => assert.equal(await ask(3, `SET ${key} first NX PX 1000`), 'OK');
-    assertWithin(await heldMs(stage, ask, { key, taker: 1 }, take), 1_000, 3_100);
+    assertWithin(await heldMs(harness, ask, { key, taker: 1 }, take), 1_000, 3_100);
   }));
 
 test('an update does not build on a value that reads have long stopped showing', () =>
-  play([0, 0, -7_200_000], {}, async (stage, ask) => {
+  withCluster([0, 0, -7_200_000], {}, async (harness, ask) => {
     await ask(1, 'RPUSH list old');
     await ask(1, 'PEXPIRE list 3000');
-    kill(stage.machine(2));
-    await stage.world.sleep(5 * second);
+    kill(harness.machine(2));
+    await harness.world.sleep(5 * second);
     assert.match(JSON.stringify(await ask(1, 'RPUSH list new')), /TRYAGAIN .*check the clocks/);
     assert.equal(await ask(1, 'SET list plain EX 10'), 'OK');
   }));
 
 test('five of nine nodes down stop no lease, except at a node that has never heard a majority', () =>
-  play(new Array<number>(9).fill(0), {}, async (stage, ask) => {
-    for (const number of [5, 6, 7, 8, 9]) kill(stage.machine(number));
-    await restart(stage, 4, 0);
-    const key = keyAmongFirst(stage, 3);
+  withCluster(new Array<number>(9).fill(0), {}, async (harness, ask) => {
+    for (const number of [5, 6, 7, 8, 9]) kill(harness.machine(number));
+    await restart(harness, 4, 0);
+    const key = keyAmongFirst(harness, 3);
     const take = async (): Promise<void> => assert.equal(await ask(1, `SET ${key} first NX PX 1000`), 'OK');
-    assertWithin(await heldMs(stage, ask, { key, taker: 2 }, take), 1_000, 1_150);
+    assertWithin(await heldMs(harness, ask, { key, taker: 2 }, take), 1_000, 1_150);
     assert.equal(await ask(4, `SET ${key} 1 EX 100`), 'OK');
     assert.equal(await ask(4, `INCR ${key}`), 2);
     assert.match(JSON.stringify(await ask(4, `EXPIRE ${key} 5`)), /TRYAGAIN .*majority/);
@@ -172,21 +172,23 @@ test('after a clock steps back, a TTL counts from the earlier time while other n
 });
 
 test('old readings of a clock that has since been set back do not expire a lease', () =>
-  play([400, 400, 0], {}, async (stage, ask) => {
-    stage.cluster.network.partition([id(1)], [id(2)]);
-    stage.machine(2).hardware.setOffset(0);
-    await stage.world.sleep(4 * second);
-    const ms = await heldMs(stage, ask, { key: 'lock', taker: 1 }, () => ask(3, 'SET lock first NX PX 1000'));
+  withCluster([400, 400, 0], {}, async (harness, ask) => {
+    harness.cluster.network.partition([id(1)], [id(2)]);
+    harness.machine(2).hardware.setOffset(0);
+    await harness.world.sleep(4 * second);
+    const ms = await heldMs(harness, ask, { key: 'lock', taker: 1 }, () =>
+      ask(3, 'SET lock first NX PX 1000'),
+    );
     assertWithin(ms, 1_000, 1_100);
   }));
 
 test('a lease outlasts a move to owners whose clocks are ahead', () =>
-  play([-110, -110, 110, 110, 110], { nodes: 3 }, async (stage, ask) => {
-    for (const number of [4, 5]) await join(stage, number);
-    const ms = await heldMs(stage, ask, { key: 'lock', taker: 5 }, async () => {
+  withCluster([-110, -110, 110, 110, 110], { nodes: 3 }, async (harness, ask) => {
+    for (const number of [4, 5]) await join(harness, number);
+    const ms = await heldMs(harness, ask, { key: 'lock', taker: 5 }, async () => {
       await ask(1, 'SET lock first NX PX 20000');
-      assert.ok((await stage.timeMs(() => apply(stage))) < 15_000);
-      await stage.world.sleep(4 * second);
+      assert.ok((await harness.timeMs(() => apply(harness))) < 15_000);
+      await harness.world.sleep(4 * second);
     });
     assertWithin(ms, 20_000, 20_100);
   }));

@@ -23,10 +23,10 @@ import { firstLevel, latestLevel, featureLevels } from '../../../core/ring/clust
 const initialRecord = { foundingLevel: undefined } as const;
 
 /** Waits until all nodes serve, are connected, and have one id. */
-async function agreedId(stage: SimHarness): Promise<string> {
-  const { cluster } = stage;
+async function agreedId(harness: SimHarness): Promise<string> {
+  const { cluster } = harness;
   const ids = (): Set<string | undefined> => new Set(cluster.nodes.map(({ api }) => api?.members.record.id));
-  await until(stage, () => cluster.isConnected && ids().size === 1 && !ids().has(undefined));
+  await until(harness, () => cluster.isConnected && ids().size === 1 && !ids().has(undefined));
   const [id = ''] = ids();
   assert.ok(isClusterId(id));
   return id;
@@ -37,51 +37,51 @@ test('founders that start together agree on one id, and each cluster gets anothe
   for (const [seed, nodes] of [3, 3, 5, 9].entries()) {
     await withSimCluster(
       { ...initialRecord, seed, nodes },
-      async (stage) => void ids.add(await agreedId(stage)),
+      async (harness) => void ids.add(await agreedId(harness)),
     );
   }
   assert.equal(ids.size, 4);
 });
 
 test('a cluster gets its id when its last founder starts, and a node that joins has it too', () =>
-  withSimCluster({ ...initialRecord, started: 2 }, async (stage) => {
-    await until(stage, () => stage.node(1).members.record.level === latestLevel);
-    await stage.world.sleep(10 * second);
-    assert.equal(stage.node(1).members.record.id, undefined);
-    stage.cluster.start(stage.machine(3));
-    const id = await agreedId(stage);
-    await join(stage, 4);
-    assert.equal(await agreedId(stage), id);
+  withSimCluster({ ...initialRecord, started: 2 }, async (harness) => {
+    await until(harness, () => harness.node(1).members.record.level === latestLevel);
+    await harness.world.sleep(10 * second);
+    assert.equal(harness.node(1).members.record.id, undefined);
+    harness.cluster.start(harness.machine(3));
+    const id = await agreedId(harness);
+    await join(harness, 4);
+    assert.equal(await agreedId(harness), id);
   }));
 
 test('a node whose disk is from before the upgrade adopts the id', () =>
-  withSimCluster({ foundingLevel: firstLevel, upgrade: 'manual' }, async (stage) => {
-    await writeAll(stage, 1);
-    const before = stage.machine(3).snapshotDisk();
-    assert.equal(stage.node(1).members.record.id, undefined);
-    await stage.node(1).members.upgrade();
-    const id = await agreedId(stage);
-    stage.machine(3).rollBackDisk(before);
-    stage.cluster.start(stage.machine(3));
-    assert.equal(await agreedId(stage), id);
-    await assertAllFound(stage, [3]);
+  withSimCluster({ foundingLevel: firstLevel, upgrade: 'manual' }, async (harness) => {
+    await writeAll(harness, 1);
+    const before = harness.machine(3).snapshotDisk();
+    assert.equal(harness.node(1).members.record.id, undefined);
+    await harness.node(1).members.upgrade();
+    const id = await agreedId(harness);
+    harness.machine(3).rollBackDisk(before);
+    harness.cluster.start(harness.machine(3));
+    assert.equal(await agreedId(harness), id);
+    await assertAllFound(harness, [3]);
   }));
 
 test('a majority with empty disks takes the id and the data of the member that starts after it', () =>
-  withSimCluster(initialRecord, async (stage) => {
-    const { cluster, world } = stage;
-    const id = await agreedId(stage);
-    await writeAll(stage, 1);
+  withSimCluster(initialRecord, async (harness) => {
+    const { cluster, world } = harness;
+    const id = await agreedId(harness);
+    await writeAll(harness, 1);
     await world.sleep(second);
-    await stage.machine(1).stop();
-    for (const number of [2, 3]) stage.machine(number).replaceDisk();
+    await harness.machine(1).stop();
+    for (const number of [2, 3]) harness.machine(number).replaceDisk();
     assert.ok(await cluster.startAll(10 * second, cluster.nodes.slice(1)));
-    await until(stage, () => stage.node(2).members.record.level === latestLevel);
+    await until(harness, () => harness.node(2).members.record.level === latestLevel);
     await world.sleep(10 * second);
-    cluster.start(stage.machine(1));
-    assert.equal(await agreedId(stage), id);
+    cluster.start(harness.machine(1));
+    assert.equal(await agreedId(harness), id);
     await world.sleep(30 * second);
-    await assertAllFound(stage, [1, 2, 3]);
+    await assertAllFound(harness, [1, 2, 3]);
   }));
 
 test('regions that met before they had ids get one each, and learn that of the other', () =>
@@ -111,37 +111,37 @@ for (const [what, hasId] of [
   ['from before it had an id', false],
 ] as const) {
   test(`the disk of an earlier cluster, ${what}, brings no data in and stops no node`, () =>
-    withSimCluster({ foundingLevel: firstLevel, upgrade: 'manual' }, async (stage) => {
-      const { cluster, world } = stage;
-      if (hasId) await stage.node(1).members.upgrade();
-      assert.equal((await stage.node(3).put({ key: keyOf(999), value: someValue })).kind, 'stored');
+    withSimCluster({ foundingLevel: firstLevel, upgrade: 'manual' }, async (harness) => {
+      const { cluster, world } = harness;
+      if (hasId) await harness.node(1).members.upgrade();
+      assert.equal((await harness.node(3).put({ key: keyOf(999), value: someValue })).kind, 'stored');
       await world.sleep(second);
-      const foreign = stage.machine(3).snapshotDisk();
+      const foreign = harness.machine(3).snapshotDisk();
       for (const machine of cluster.nodes) machine.replaceDisk();
       assert.ok(await cluster.startAll(10 * second));
-      await until(stage, () => cluster.isConnected);
-      await stage.node(1).members.upgrade();
-      const id = await agreedId(stage);
-      const own = stage.machine(3).snapshotDisk();
-      const incarnations = [1, 2].map((number) => stage.node(number).incarnation);
+      await until(harness, () => cluster.isConnected);
+      await harness.node(1).members.upgrade();
+      const id = await agreedId(harness);
+      const own = harness.machine(3).snapshotDisk();
+      const incarnations = [1, 2].map((number) => harness.node(number).incarnation);
 
-      stage.machine(3).rollBackDisk(foreign);
-      cluster.start(stage.machine(3));
+      harness.machine(3).rollBackDisk(foreign);
+      cluster.start(harness.machine(3));
       await world.sleep(30 * second);
       assert.ok(
-        stage
+        harness
           .node(3)
           .peers()
           .every(({ up }) => !up),
       );
       assert.deepEqual(
-        [1, 2].map((number) => stage.node(number).incarnation),
+        [1, 2].map((number) => harness.node(number).incarnation),
         incarnations,
       );
 
-      stage.machine(3).rollBackDisk(own);
-      cluster.start(stage.machine(3));
-      assert.equal(await agreedId(stage), id);
-      assert.equal((await stage.node(1).get({ key: keyOf(999) })).kind, 'missing');
+      harness.machine(3).rollBackDisk(own);
+      cluster.start(harness.machine(3));
+      assert.equal(await agreedId(harness), id);
+      assert.equal((await harness.node(1).get({ key: keyOf(999) })).kind, 'missing');
     }));
 }

@@ -66,12 +66,12 @@ describe('the incarnations of peers', () => {
   });
 
   test('are remembered with the length of their log', () => {
-    const stage = new Harness();
-    stage.nowMs = 70;
-    stage.admission.recordLogLength({ id: n2, incarnation: 3, life: 1 }, 9);
-    assert.deepEqual(stage.told, ['n2 has 9 at 70']);
-    stage.remembered.set(n2, { incarnation: 3, life: 1, log: { ...log, entries: 9 } });
-    const refusal = stage.admission.check({ id: n2, incarnation: 4, life: 1, log }, () => false);
+    const harness = new Harness();
+    harness.nowMs = 70;
+    harness.admission.recordLogLength({ id: n2, incarnation: 3, life: 1 }, 9);
+    assert.deepEqual(harness.told, ['n2 has 9 at 70']);
+    harness.remembered.set(n2, { incarnation: 3, life: 1, log: { ...log, entries: 9 } });
+    const refusal = harness.admission.check({ id: n2, incarnation: 4, life: 1, log }, () => false);
     assert.equal(refusal?.code, 'ROLLED_BACK');
   });
 
@@ -85,54 +85,54 @@ describe('the incarnations of peers', () => {
 
 describe('this node', () => {
   test('was rolled back if a peer that never admitted it knows another incarnation, which is reported once', () => {
-    const stage = new Harness();
-    stage.admission.onAcceptedBy(n3);
-    stage.refused(n2, 'ROLLED_BACK');
-    stage.refused(n2, 'ROLLED_BACK');
-    stage.refused(n3, 'ROLLED_BACK');
-    assert.deepEqual(stage.told, ['rolled back: n2 knows 9']);
+    const harness = new Harness();
+    harness.admission.onAcceptedBy(n3);
+    harness.refused(n2, 'ROLLED_BACK');
+    harness.refused(n2, 'ROLLED_BACK');
+    harness.refused(n3, 'ROLLED_BACK');
+    assert.deepEqual(harness.told, ['rolled back: n2 knows 9']);
   });
 
   test('has a duplicate if a peer that admitted it has seen another incarnation; the message names both', () => {
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
-      const stage = new Harness();
-      stage.admission.onAcceptedBy(n2);
-      stage.refused(n2, code);
-      assert.equal(stage.told.length, 1);
+      const harness = new Harness();
+      harness.admission.onAcceptedBy(n2);
+      harness.refused(n2, code);
+      assert.equal(harness.told.length, 1);
       assert.match(
-        stage.told[0] ?? '',
+        harness.told[0] ?? '',
         /another process runs as n1: this process is incarnation 6 \(id 0000003c\), but n2 has seen incarnation 9 \(id 0000005a\)/,
       );
     }
   });
 
   test('has a duplicate if its id stays in use for longer than a dead process seems alive', () => {
-    const stage = new Harness();
-    stage.refused(n2, 'ID_IN_USE');
-    stage.nowMs += replicaLimits.idInUseGraceMs - 1;
-    stage.refused(n2, 'ID_IN_USE');
-    stage.refused(n3, 'ID_IN_USE');
-    assert.deepEqual(stage.told, []);
-    stage.nowMs += 1;
-    stage.refused(n2, 'ID_IN_USE');
-    assert.match(stage.told.join(), /another process runs as n1/);
+    const harness = new Harness();
+    harness.refused(n2, 'ID_IN_USE');
+    harness.nowMs += replicaLimits.idInUseGraceMs - 1;
+    harness.refused(n2, 'ID_IN_USE');
+    harness.refused(n3, 'ID_IN_USE');
+    assert.deepEqual(harness.told, []);
+    harness.nowMs += 1;
+    harness.refused(n2, 'ID_IN_USE');
+    assert.match(harness.told.join(), /another process runs as n1/);
   });
 
   test('has no duplicate if a refusal for its former incarnation arrives late', () => {
-    const stage = new Harness();
-    stage.admission.onAcceptedBy(n2);
-    stage.refused(n2, 'ID_IN_USE', own.incarnation - 1);
-    assert.deepEqual(stage.told, []);
-    stage.refused(n2, 'ID_IN_USE', own.incarnation);
-    assert.equal(stage.told.length, 1, 'a copy that began with the same count is another life');
+    const harness = new Harness();
+    harness.admission.onAcceptedBy(n2);
+    harness.refused(n2, 'ID_IN_USE', own.incarnation - 1);
+    assert.deepEqual(harness.told, []);
+    harness.refused(n2, 'ID_IN_USE', own.incarnation);
+    assert.equal(harness.told.length, 1, 'a copy that began with the same count is another life');
   });
 
   test('has no duplicate if its id was in use only until its former process was seen to be dead', () => {
-    const stage = new Harness();
-    stage.refused(n2, 'ID_IN_USE');
-    stage.nowMs += limits.peerSilenceMsMax;
-    stage.refused(n2, 'ROLLED_BACK');
-    assert.deepEqual(stage.told, ['rolled back: n2 knows 9']);
+    const harness = new Harness();
+    harness.refused(n2, 'ID_IN_USE');
+    harness.nowMs += limits.peerSilenceMsMax;
+    harness.refused(n2, 'ROLLED_BACK');
+    assert.deepEqual(harness.told, ['rolled back: n2 knows 9']);
     assert.ok(replicaLimits.idInUseGraceMs > 2 * limits.peerSilenceMsMax);
   });
 });

@@ -39,17 +39,17 @@ interface Written {
 
 class Clients {
   readonly written: Written[] = [];
-  readonly #stage: SimHarness;
+  readonly #harness: SimHarness;
   #sent = 0;
   #connections = 0;
 
-  constructor(stage: SimHarness) {
-    this.#stage = stage;
+  constructor(harness: SimHarness) {
+    this.#harness = harness;
   }
 
   /** Sends writes at a multiple of the capacity, each to a new key, to every node in turn. */
   async arrive(times: number, seconds: number): Promise<void> {
-    const { world } = this.#stage;
+    const { world } = this.#harness;
     const count = times * capacityPerSecond * seconds;
     for (let index = 0; index < count; index++) {
       if (this.#connections < connectionsMax) void this.#write();
@@ -63,12 +63,12 @@ class Clients {
   }
 
   async #write(): Promise<void> {
-    const { scheduler } = this.#stage.world;
+    const { scheduler } = this.#harness.world;
     const index = this.#sent++;
     const sentMicros = scheduler.nowMicros;
     const isGone = (): boolean => scheduler.nowMicros > sentMicros + deadlineMicros;
     this.#connections++;
-    const outcome = await this.#stage.node(1 + (index % 3)).put({
+    const outcome = await this.#harness.node(1 + (index % 3)).put({
       key: keyOf(index),
       value: someValue,
       client: {
@@ -93,15 +93,15 @@ function gates({ node }: SimHarness): AdmissionStatus[] {
 }
 
 test('at three times its capacity a cluster keeps its throughput, loses nothing, and recovers immediately', () =>
-  withSimCluster({ wrapStore: oneAtATime, antiEntropy: false }, async (stage) => {
-    const clients = new Clients(stage);
+  withSimCluster({ wrapStore: oneAtATime, antiEntropy: false }, async (harness) => {
+    const clients = new Clients(harness);
     await clients.arrive(0.5, 1);
     await clients.arrive(3, 2);
     const before = clients.take();
     let waitedMost = 0;
     for (let slice = 0; slice < 8; slice++) {
       await clients.arrive(3, 0.25);
-      for (const { queued, inFlight } of gates(stage)) {
+      for (const { queued, inFlight } of gates(harness)) {
         assert.ok(queued + inFlight <= connectionsMax);
         waitedMost = Math.max(waitedMost, queued);
       }
@@ -119,16 +119,16 @@ test('at three times its capacity a cluster keeps its throughput, loses nothing,
     const slowest = Math.max(...after.map(({ tookMicros }) => tookMicros));
     assert.ok(slowest < 100_000, `${slowest} µs`);
 
-    await stage.world.sleep(5 * second);
+    await harness.world.sleep(5 * second);
     assert.deepEqual(
-      gates(stage).map(({ inFlight, queued }) => inFlight + queued),
+      gates(harness).map(({ inFlight, queued }) => inFlight + queued),
       [0, 0, 0],
     );
     const all = [...before, ...during, ...recovering, ...after];
     const kinds = new Set(all.map(({ outcome }) => outcome.kind));
     assert.ok(kinds.has('refused'), 'some were refused');
     for (const { index, outcome } of all) {
-      const holders = await Promise.all([1, 2, 3].map((node) => stage.node(node).local.get(keyOf(index))));
+      const holders = await Promise.all([1, 2, 3].map((node) => harness.node(node).local.get(keyOf(index))));
       const copies = holders.filter((copy) => copy !== undefined).length;
       if (outcome.kind === 'stored') assert.equal(copies, 3, `${index} was acknowledged`);
       if (outcome.kind === 'refused') assert.equal(copies, 0, `${index} was refused`);

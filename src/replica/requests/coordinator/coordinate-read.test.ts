@@ -202,13 +202,13 @@ test('a read returns a newer version that appears while an older one is written 
 test('a replica that can store nothing does not fail a read while another is about to answer', async () => {
   const held = recordAt(1, 'held');
   const late = createDeferred<StoredRecord>();
-  const stage = await startCoordinator(
+  const harness = await startCoordinator(
     (peer) => (peer === n2 ? undefined : late.promise),
     () => 'DISK_FULL',
   );
-  await stage.store.merge(held);
-  stage.ask('all');
-  const reading = stage.read(2);
+  await harness.store.merge(held);
+  harness.ask('all');
+  const reading = harness.read(2);
   await settle();
   late.resolve(held);
   const outcome = await reading;
@@ -218,13 +218,13 @@ test('a replica that can store nothing does not fail a read while another is abo
 test('a replica that answers while another refuses the newest version gets the write-back instead', async () => {
   const held = recordAt(1, 'held');
   const [late, refused] = [createDeferred<undefined>(), createDeferred<ErrorCode>()];
-  const stage = await startCoordinator(
+  const harness = await startCoordinator(
     (peer) => (peer === n2 ? undefined : late.promise),
     (peer) => (peer === n2 ? refused.promise : undefined),
   );
-  await stage.store.merge(held);
-  stage.ask('all');
-  const reading = stage.read(2);
+  await harness.store.merge(held);
+  harness.ask('all');
+  const reading = harness.read(2);
   await settle();
   late.resolve(undefined);
   await settle();
@@ -366,7 +366,7 @@ test('a replica that has lost data and returns an older version is repaired too'
   const [older, newer] = [recordAt(1, 'apples'), recordAt(2, 'pears')];
   const repaired: NodeId[] = [];
   const heard = createDeferred<void>();
-  const stage = await startCoordinator(
+  const harness = await startCoordinator(
     async (peer, want) => {
       if (peer === n3) {
         if (want === 'records') setImmediate(heard.resolve);
@@ -381,29 +381,29 @@ test('a replica that has lost data and returns an older version is repaired too'
     },
     (peer) => peer === n3,
   );
-  await stage.store.merge(newer);
-  stage.ask('all');
-  assert.equal(readText(await stage.read(2)), 'pears');
+  await harness.store.merge(newer);
+  harness.ask('all');
+  assert.equal(readText(await harness.read(2)), 'pears');
   await settle();
   assert.deepEqual(repaired, [n3]);
-  await stage.store.close();
+  await harness.store.close();
 });
 
 test('a read does not return a version with a timestamp too far ahead', async () => {
   const dot = { wallMs: wallMs + 60_000, counter: 0, actor: 'n2.abcdef' };
   const ahead = encodeRecord({ key, dot, value: new TextEncoder().encode('ahead') }, crc32, murmur3);
-  const stage = await startCoordinator(() => ahead);
-  await stage.store.merge(recordAt(1, 'held'));
-  assert.equal((await stage.read(2)).kind, 'unavailable');
-  await stage.store.close();
+  const harness = await startCoordinator(() => ahead);
+  await harness.store.merge(recordAt(1, 'held'));
+  assert.equal((await harness.read(2)).kind, 'unavailable');
+  await harness.store.close();
 });
 
 test('while a key moves, a pending owner cannot prove that it is missing', async () => {
-  const stage = await startCoordinator((peer) => (peer === n2 ? never : undefined));
-  const reading = stage.read(2, jointReplicaSet([n1, n2], [n1, n3]));
+  const harness = await startCoordinator((peer) => (peer === n2 ? never : undefined));
+  const reading = harness.read(2, jointReplicaSet([n1, n2], [n1, n3]));
   for (let waited = 0; waited < 1_200; waited += 50) {
     await settle();
-    stage.clock.advance(50);
+    harness.clock.advance(50);
   }
   assert.equal((await reading).kind, 'unavailable');
 });
@@ -411,24 +411,24 @@ test('while a key moves, a pending owner cannot prove that it is missing', async
 test('while a key moves, a hint for a replica that is down still counts toward the read quorum', async () => {
   const [leaving, joining] = ['n4' as NodeId, 'n5' as NodeId];
   const held = recordAt(1, 'held');
-  const stage = await startCoordinator((peer) => (peer === n2 ? held : never));
-  stage.ask('required');
-  await stage.store.merge(held);
-  const reading = stage.read(2, jointReplicaSet([n1, leaving], [n1, joining]));
+  const harness = await startCoordinator((peer) => (peer === n2 ? held : never));
+  harness.ask('required');
+  await harness.store.merge(held);
+  const reading = harness.read(2, jointReplicaSet([n1, leaving], [n1, joining]));
   for (let waited = 0; waited < 1_200; waited += 50) {
     await settle();
-    stage.clock.advance(50);
+    harness.clock.advance(50);
   }
   assert.equal(readText(await reading), 'held');
-  await stage.store.close();
+  await harness.store.close();
 });
 
 test('an owner that comes up during a read is asked too', async () => {
-  const stage = await startCoordinator(
+  const harness = await startCoordinator(
     (peer) => (peer === n2 ? recordAt(1, 'held') : undefined),
     undefined,
     (peer) => peer === n2,
   );
-  assert.equal(readText(await stage.read(2, jointReplicaSet([n1, n2, n3]), [n1, n2])), 'held');
-  await stage.store.close();
+  assert.equal(readText(await harness.read(2, jointReplicaSet([n1, n2, n3]), [n1, n2])), 'held');
+  await harness.store.close();
 });

@@ -96,11 +96,11 @@ test('a record that this node cannot read comes from another owner', () => {
 });
 
 test('a scan shows the newest version of keys that this node lacks', () =>
-  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
-    const { node, cluster, machine, world } = stage;
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (harness) => {
+    const { node, cluster, machine, world } = harness;
     await writeKeys(node(1), 0, 20);
     await world.sleep(second);
-    await loseThird(stage);
+    await loseThird(harness);
     await writeKeys(node(1), 20, 40);
     await node(1).delete({ key: keyOf(5) });
     cluster.start(machine(3));
@@ -114,12 +114,12 @@ test('a scan shows the newest version of keys that this node lacks', () =>
   }));
 
 test('no key is skipped when replies are truncated because values are large', () =>
-  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
-    const { node, cluster, machine, world } = stage;
+  withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (harness) => {
+    const { node, cluster, machine, world } = harness;
     const long = new Uint8Array(90_000);
     await writeKeys(node(1), 0, 40, long);
     await world.sleep(second);
-    await loseThird(stage);
+    await loseThird(harness);
     // The third owner lacks these keys, so its lists reach further than those of the others.
     await writeKeys(node(1), 40, 90, long);
     cluster.start(machine(3));
@@ -130,10 +130,10 @@ test('no key is skipped when replies are truncated because values are large', ()
   }));
 
 test('a scan works with one replica down, but not without a quorum', () =>
-  withSimCluster({}, async (stage) => {
-    const { node, machine, world } = stage;
+  withSimCluster({}, async (harness) => {
+    const { node, machine, world } = harness;
     await writeKeys(node(1), 0, 30);
-    await loseThird(stage);
+    await loseThird(harness);
     assert.deepEqual(namesOf((await scanAll(node(1), 1_000)).entries), names(0, 30));
     machine(2).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(2 * second);
@@ -144,11 +144,11 @@ test('a scan works with one replica down, but not without a quorum', () =>
   }));
 
 test('a replica that has lost data is asked, but does not count', () =>
-  withSimCluster({ antiEntropy: false }, async (stage) => {
-    const { node, cluster, machine, world } = stage;
+  withSimCluster({ antiEntropy: false }, async (harness) => {
+    const { node, cluster, machine, world } = harness;
     await writeKeys(node(1), 0, 30);
     await world.sleep(second);
-    await loseThird(stage);
+    await loseThird(harness);
     machine(3).replaceDisk();
     cluster.start(machine(3));
     assert.equal(await cluster.waitUntil(() => machine(3).isServing, 10 * second), true);
@@ -189,22 +189,22 @@ for (const nodes of [3, 9]) {
         readTokens: (tokens, bytesMax) => ((read += tokens.length), store.readTokens(tokens, bytesMax)),
         listVersions: (range, limit) => (listed++, store.listVersions(range, limit)),
       });
-    return withSimCluster({ nodes, wrapStore, antiEntropy: false }, async (stage) => {
-      await writeNamed(stage.node(1), [...carts, ...sessions]);
-      await stage.world.sleep(second);
+    return withSimCluster({ nodes, wrapStore, antiEntropy: false }, async (harness) => {
+      await writeNamed(harness.node(1), [...carts, ...sessions]);
+      await harness.world.sleep(second);
       [read, listed] = [0, 0];
-      assert.deepEqual(await keysUnder(stage.node(2), 'cart/'), carts);
+      assert.deepEqual(await keysUnder(harness.node(2), 'cart/'), carts);
       assert.ok(read >= 10 && read <= 11 && listed === 0, `${read} reads, ${listed} unfiltered lists`);
       assert.deepEqual(
-        await keysUnder(stage.node(2), 'session:1', 7),
+        await keysUnder(harness.node(2), 'session:1', 7),
         sessions.filter((key) => key.startsWith('session:1')).toSorted(),
       );
-      assert.deepEqual(await keysUnder(stage.node(2), 'ca', 3), carts);
+      assert.deepEqual(await keysUnder(harness.node(2), 'ca', 3), carts);
 
-      await loseThird(stage);
-      await writeNamed(stage.node(1), ['cart/new']);
-      assert.equal((await stage.node(1).delete({ key: bytes('cart/0') })).kind, 'stored');
-      assert.deepEqual(await keysUnder(stage.node(2), 'cart/', 2), [...carts.slice(1), 'cart/new']);
+      await loseThird(harness);
+      await writeNamed(harness.node(1), ['cart/new']);
+      assert.equal((await harness.node(1).delete({ key: bytes('cart/0') })).kind, 'stored');
+      assert.deepEqual(await keysUnder(harness.node(2), 'cart/', 2), [...carts.slice(1), 'cart/new']);
     });
   });
 }

@@ -397,8 +397,8 @@ test('the last write of a client to a key wins, even if the writes are queued', 
   }));
 
 test('a write gets no timestamp after the deadline of its client, with or without consensus', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     const key = keyOf(1);
     const waiting = (ms: number): WaitingClient => ({
       isDisconnected: false,
@@ -416,7 +416,7 @@ test('a write gets no timestamp after the deadline of its client, with or withou
       assert.equal(inTime.kind, 'stored');
       const lateChange = await node.update({ key, decide, client: waiting(-1) });
       assert.equal(lateChange.kind === 'refused' && lateChange.code, 'REQUEST_TIMEOUT');
-      const held = await stage.node(2).get({ key });
+      const held = await harness.node(2).get({ key });
       assert.equal(held.kind === 'found' && decoder.decode(held.version.value), expected);
       assert.equal((await node.update({ key, decide, client: waiting(1_000) })).kind, 'done');
     }

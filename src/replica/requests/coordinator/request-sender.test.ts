@@ -85,41 +85,41 @@ class Harness {
 }
 
 test('a write that became an atomic update does not restart under a new placement', async () => {
-  const stage = new Harness('AGREED', 0);
-  stage.write();
-  await stage.pass(0);
-  assert.equal(stage.finished.length, 1);
-  stage.changeOwners();
+  const harness = new Harness('AGREED', 0);
+  harness.write();
+  await harness.pass(0);
+  assert.equal(harness.finished.length, 1);
+  harness.changeOwners();
   // One of its attempts may have taken effect, and only that update knows of them.
   const dot = { wallMs: 1, counter: 0, actor: 'n1.a' };
   const counts = { acknowledged: 0, required: 2 };
   const unknown: WriteOutcome = { kind: 'unknown', code: 'QUORUM_NOT_MET', dot, message: '', ...counts };
-  stage.finished[0]?.(unknown);
-  await stage.pass(0, 3);
-  assert.deepEqual([stage.outcomes, stage.finished.length], [[unknown], 1]);
+  harness.finished[0]?.(unknown);
+  await harness.pass(0, 3);
+  assert.deepEqual([harness.outcomes, harness.finished.length], [[unknown], 1]);
 });
 
 test('a write that restarts under a new placement keeps its deadline', async () => {
-  const stage = new Harness('STALE_VERSION', 300);
-  stage.write();
-  stage.changeOwners();
-  await stage.pass(100, 8);
-  assert.equal(stage.outcomes.length, 0, 'it was refused, and tries again');
-  await stage.pass(100, 2);
+  const harness = new Harness('STALE_VERSION', 300);
+  harness.write();
+  harness.changeOwners();
+  await harness.pass(100, 8);
+  assert.equal(harness.outcomes.length, 0, 'it was refused, and tries again');
+  await harness.pass(100, 2);
   assert.deepEqual(
-    stage.outcomes.map((outcome) => outcome?.kind),
+    harness.outcomes.map((outcome) => outcome?.kind),
     ['unknown'],
   );
 });
 
 test('a write whose group was enabled while it was in flight is finished by its replicas, or passed on if none has it', async () => {
-  const stage = new Harness('STALE_VERSION', 0);
-  stage.write();
-  stage.isInGroup = true;
-  stage.changeOwners();
-  await stage.pass(1, 4);
-  assert.equal(stage.finished.length, 1);
-  stage.finished[0]?.(undefined);
-  await stage.pass(0, 3);
-  assert.deepEqual(stage.outcomes, [undefined]);
+  const harness = new Harness('STALE_VERSION', 0);
+  harness.write();
+  harness.isInGroup = true;
+  harness.changeOwners();
+  await harness.pass(1, 4);
+  assert.equal(harness.finished.length, 1);
+  harness.finished[0]?.(undefined);
+  await harness.pass(0, 3);
+  assert.deepEqual(harness.outcomes, [undefined]);
 });

@@ -11,13 +11,13 @@ import {
 } from '../../../../test/support/replica/sim-harness.ts';
 
 /** Isolates n1, and returns a key that it owns with the other owners. */
-function isolate(stage: SimHarness): { readonly key: Uint8Array; readonly others: readonly string[] } {
-  const node = stage.node(1);
+function isolate(harness: SimHarness): { readonly key: Uint8Array; readonly others: readonly string[] } {
+  const node = harness.node(1);
   let index = 0;
   while (!node.placementOf(keyOf(index)).owners.includes(node.id)) index++;
-  stage.cluster.network.partition(
+  harness.cluster.network.partition(
     [node.id],
-    stage.nodes.slice(1).map(({ id }) => id),
+    harness.nodes.slice(1).map(({ id }) => id),
   );
   const key = keyOf(index);
   return {
@@ -32,9 +32,9 @@ function isolate(stage: SimHarness): { readonly key: Uint8Array; readonly others
 for (const nodes of [3, 5, 9]) {
   for (const timeoutMs of [undefined, 300]) {
     test(`a write that times out says so, and names the silent replicas (${nodes} nodes, timeout ${timeoutMs ?? 'default'})`, () =>
-      withSimCluster({ nodes }, async (stage) => {
-        const { key, others } = isolate(stage);
-        const outcome = await stage.node(1).put({ key, value: someValue, timeoutMs });
+      withSimCluster({ nodes }, async (harness) => {
+        const { key, others } = isolate(harness);
+        const outcome = await harness.node(1).put({ key, value: someValue, timeoutMs });
         assert.ok(outcome.kind === 'unknown');
         assert.deepEqual(outcome.silence, { isTimeout: true, replicas: others });
         assert.match(outcome.message, new RegExp(`^timed out.*no answer from ${others.join(', ')}`));
@@ -42,13 +42,13 @@ for (const nodes of [3, 5, 9]) {
   }
 
   test(`an atomic update that times out says so, within one and a half times its timeout (${nodes} nodes)`, () =>
-    withSimCluster({ nodes }, async (stage) => {
-      const { key, others } = isolate(stage);
+    withSimCluster({ nodes }, async (harness) => {
+      const { key, others } = isolate(harness);
       // Let the messages arrive that were in flight when the link failed.
-      await stage.world.sleep(10_000);
+      await harness.world.sleep(10_000);
       const mutations = [{ key, mutation: { kind: 'put', value: someValue } }] as const;
-      const tookMs = await stage.timeMs(async () => {
-        const outcome = await stage
+      const tookMs = await harness.timeMs(async () => {
+        const outcome = await harness
           .node(1)
           .updateKeys({ key, timeoutMs: 300, decide: () => ({ mutations, result: undefined }) });
         assert.ok(outcome.kind === 'unknown' || outcome.kind === 'refused');
@@ -60,9 +60,9 @@ for (const nodes of [3, 5, 9]) {
 }
 
 test('a write that fails at once, since replicas are down, names them and is no timeout', () =>
-  withSimCluster({}, async (stage) => {
-    const { key, others } = isolate(stage);
-    await stage.world.sleep(10 * second);
-    const outcome = await stage.node(1).put({ key, value: someValue, w: 3, quorumMode: 'strict' });
+  withSimCluster({}, async (harness) => {
+    const { key, others } = isolate(harness);
+    await harness.world.sleep(10 * second);
+    const outcome = await harness.node(1).put({ key, value: someValue, w: 3, quorumMode: 'strict' });
     assert.deepEqual(outcome.kind === 'unknown' && outcome.silence, { isTimeout: false, replicas: others });
   }));

@@ -40,29 +40,29 @@ async function putAll(node: NodeApi, count = 20): Promise<void> {
 }
 
 test('a slow owner costs a few slow reads, makes no write wait, and gets no hint', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     await putAll(node);
-    await readFor(stage, node, 500);
-    stage.slowDown(3, 500);
-    const atFirst = await readFor(stage, node, 1_000);
+    await readFor(harness, node, 500);
+    harness.slowDown(3, 500);
+    const atFirst = await readFor(harness, node, 1_000);
     assert.ok(atFirst.filter((ms) => ms > 60).length <= 8, atFirst.filter((ms) => ms > 60).join());
     assert.equal(node.peers().find(({ id }) => id === 'n3')?.suspect, true);
-    const later = await readFor(stage, node, 2_000);
+    const later = await readFor(harness, node, 2_000);
     assert.ok(later.length > 500 && later.every((ms) => ms < 20), `${Math.max(...later)} ms`);
-    assert.ok((await stage.timeMs(() => putAll(node))) / 20 < 20);
-    await stage.world.sleep(5 * second);
+    assert.ok((await harness.timeMs(() => putAll(node))) / 20 < 20);
+    await harness.world.sleep(5 * second);
     assert.equal(node.hints().written, 0);
   }));
 
 test('a replica that falls silent costs a few slow reads before it counts as down', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     await putAll(node);
-    await readFor(stage, node, 500);
-    const others = [stage.machine(1).id, stage.machine(2).id];
-    stage.cluster.network.partition(others, [stage.machine(3).id]);
-    const tookMs = await readFor(stage, node, 1_000);
+    await readFor(harness, node, 500);
+    const others = [harness.machine(1).id, harness.machine(2).id];
+    harness.cluster.network.partition(others, [harness.machine(3).id]);
+    const tookMs = await readFor(harness, node, 1_000);
     assert.equal(node.peers().find(({ id }) => id === 'n3')?.up, true);
     assert.ok(tookMs.filter((ms) => ms > 10).length <= 12, tookMs.filter((ms) => ms > 10).join());
     assert.ok(
@@ -72,38 +72,38 @@ test('a replica that falls silent costs a few slow reads before it counts as dow
   }));
 
 test('a replica that is fast again is no longer suspect after two seconds, without any read', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     await putAll(node);
-    stage.slowDown(3, 500);
-    await readFor(stage, node, 1_000);
+    harness.slowDown(3, 500);
+    await readFor(harness, node, 1_000);
     const suspects = (): boolean[] => node.peers().map(({ suspect }) => suspect);
     assert.deepEqual(suspects(), [false, true]);
-    stage.slowDown(3, 0);
-    await stage.world.sleep(2 * second);
+    harness.slowDown(3, 0);
+    await harness.world.sleep(2 * second);
     assert.deepEqual(suspects(), [false, false]);
   }));
 
 test('a node that has stalled suspects no peer', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     await putAll(node);
-    await readFor(stage, node, 500);
-    const reading = readFor(stage, node, 4_000);
-    await stage.world.sleep(second);
-    stage.machine(1).scope?.pause();
-    await stage.world.sleep(second);
-    stage.machine(1).scope?.resume();
+    await readFor(harness, node, 500);
+    const reading = readFor(harness, node, 4_000);
+    await harness.world.sleep(second);
+    harness.machine(1).scope?.pause();
+    await harness.world.sleep(second);
+    harness.machine(1).scope?.resume();
     await reading;
     assert.equal(node.counters()['peers.suspected'], undefined);
   }));
 
 test('an acknowledgement that comes after the deadline cancels the hint', () =>
-  withSimCluster({ timing: { requestTimeoutMs: 400 } }, async (stage) => {
-    const node = stage.node(1);
-    stage.slowDown(3, 600);
+  withSimCluster({ timing: { requestTimeoutMs: 400 } }, async (harness) => {
+    const node = harness.node(1);
+    harness.slowDown(3, 600);
     await putAll(node, 5);
-    await stage.world.sleep(second);
+    await harness.world.sleep(second);
     const { count, written, cancelled, delivered } = node.hints();
     assert.deepEqual(
       { count, written, cancelled, delivered },
@@ -112,58 +112,58 @@ test('an acknowledgement that comes after the deadline cancels the hint', () =>
   }));
 
 test('a refusal that comes after the deadline leaves the hint where it is', () =>
-  withSimCluster({ timing: { requestTimeoutMs: 400 } }, async (stage) => {
-    const node = stage.node(1);
-    stage.machine(3).disk.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
-    stage.slowDown(3, 600);
+  withSimCluster({ timing: { requestTimeoutMs: 400 } }, async (harness) => {
+    const node = harness.node(1);
+    harness.machine(3).disk.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
+    harness.slowDown(3, 600);
     await node.put({ key: keyOf(1), value });
-    await stage.world.sleep(5 * second);
+    await harness.world.sleep(5 * second);
     assert.deepEqual([node.hints().count, node.hints().cancelled], [1, 0]);
   }));
 
 test('a short client timeout causes no hint for a replica that answers within the normal timeout', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
-    stage.slowDown(3, 500);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
+    harness.slowDown(3, 500);
     const { kind } = await node.put({ key: keyOf(1), value, w: 3, timeoutMs: 50 });
     assert.equal(kind, 'unknown');
-    await stage.world.sleep(3 * second);
+    await harness.world.sleep(3 * second);
     assert.equal(node.hints().written, 0);
   }));
 
 test('a replica that is up but always times out gets hints at a limited rate', () =>
-  withSimCluster({ timing: { requestTimeoutMs: 200 } }, async (stage) => {
-    const node = stage.node(1);
-    stage.slowDown(3, 5_000);
+  withSimCluster({ timing: { requestTimeoutMs: 200 } }, async (harness) => {
+    const node = harness.node(1);
+    harness.slowDown(3, 5_000);
     const writes = replicaLimits.hintsPerSecondWhileUp + 200;
     const outcomes = await Promise.all(
       Array.from({ length: writes }, (_, index) => node.put({ key: keyOf(index), value })),
     );
     assert.ok(outcomes.every(({ kind }) => kind === 'stored'));
-    await stage.world.sleep(second / 2);
+    await harness.world.sleep(second / 2);
     const { count, skipped } = node.hints();
     assert.equal(count + skipped, writes);
     assert.ok(skipped > 100, String(skipped));
   }));
 
 test('an owner that went down gets a hint for every write that it missed, at any rate', () =>
-  withSimCluster({}, async (stage) => {
-    const others = [stage.machine(1).id, stage.machine(2).id];
+  withSimCluster({}, async (harness) => {
+    const others = [harness.machine(1).id, harness.machine(2).id];
     // The owner still counts as up when the writes are sent, but no longer when they time out.
-    stage.cluster.network.partition(others, [stage.machine(3).id]);
-    const node = stage.node(1);
+    harness.cluster.network.partition(others, [harness.machine(3).id]);
+    const node = harness.node(1);
     const writes = replicaLimits.hintsPerSecondWhileUp + 200;
     await Promise.all(Array.from({ length: writes }, (_, index) => node.put({ key: keyOf(index), value })));
     assert.equal(node.hints().written, 0);
-    await stage.world.sleep(3 * second);
+    await harness.world.sleep(3 * second);
     assert.equal(node.hints().count, writes);
   }));
 
 test('with hinted handoff switched off no hint is kept, and writes are acknowledged all the same', () =>
-  withSimCluster({ hintedHandoff: false }, async (stage) => {
-    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
-    await stage.world.sleep(second);
-    await putAll(stage.node(1));
-    await stage.world.sleep(3 * second);
-    assert.equal(stage.node(1).hints().written, 0);
+  withSimCluster({ hintedHandoff: false }, async (harness) => {
+    harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    await harness.world.sleep(second);
+    await putAll(harness.node(1));
+    await harness.world.sleep(3 * second);
+    assert.equal(harness.node(1).hints().written, 0);
   }));

@@ -15,10 +15,10 @@ import type { WriteOutcome } from '../api/request-outcomes.ts';
 import { WriteOrder } from './write-order.ts';
 
 /** The first key with this prefix that is stored on exactly these nodes. */
-function keyOn(stage: SimHarness, prefix: string, owners: string): Uint8Array {
+function keyOn(harness: SimHarness, prefix: string, owners: string): Uint8Array {
   for (let at = 0; at < 10_000; at++) {
     const key = bytes(`${prefix}${at}`);
-    if (stage.node(1).placementOf(key).owners.toSorted().join() === owners) return key;
+    if (harness.node(1).placementOf(key).owners.toSorted().join() === owners) return key;
   }
   return assert.fail(`no key is stored on ${owners}`);
 }
@@ -48,71 +48,72 @@ async function assertLaterWriteWins(
 }
 
 test('a later write wins although the replicas refuse it before they refuse the earlier write', () =>
-  withSimCluster({ nodes: 4 }, async (stage) => {
-    const { partitioner, requests } = stage.node(1);
-    const key = keyOn(stage, 'key', 'n2,n3,n4');
-    await putUnderConsensus(stage, key);
+  withSimCluster({ nodes: 4 }, async (harness) => {
+    const { partitioner, requests } = harness.node(1);
+    const key = keyOn(harness, 'key', 'n2,n3,n4');
+    await putUnderConsensus(harness, key);
     for (let round = 0; round < 10; round++) {
       // The replicas answer this batch only once its other write is durable.
-      const other = { key: keyOn(stage, 'other', 'n2,n3,n4'), value: bytes('other') };
+      const other = { key: keyOn(harness, 'other', 'n2,n3,n4'), value: bytes('other') };
       const earlier = new Promise<WriteOutcome>((resolve) =>
         requests.put([
           createWrite(partitioner, other, () => undefined),
           createWrite(partitioner, { key, value: bytes('earlier') }, resolve),
         ]),
       );
-      await assertLaterWriteWins(stage, key, earlier, 50);
+      await assertLaterWriteWins(harness, key, earlier, 50);
     }
   }));
 
 test('a later write wins although the earlier write arrived together with a slow transaction', () =>
-  withSimCluster({ nodes: 5 }, async (stage) => {
-    const node = stage.node(1);
-    const key = keyOn(stage, 'key', 'n1,n2,n3');
-    const far = keyOn(stage, 'far', 'n3,n4,n5');
-    await putUnderConsensus(stage, key);
-    for (const number of [4, 5]) stage.slowDown(number, 300);
+  withSimCluster({ nodes: 5 }, async (harness) => {
+    const node = harness.node(1);
+    const key = keyOn(harness, 'key', 'n1,n2,n3');
+    const far = keyOn(harness, 'far', 'n3,n4,n5');
+    await putUnderConsensus(harness, key);
+    for (const number of [4, 5]) harness.slowDown(number, 300);
     const mutation = { kind: 'put', value: bytes('far') } as const;
     const transaction = node.updateKeys({
       key: far,
       keys: [key],
       decide: () => ({ mutations: [{ key: far, mutation }], result: undefined }),
     });
-    await assertLaterWriteWins(stage, key, node.put({ key, value: bytes('earlier') }), second / 10);
+    await assertLaterWriteWins(harness, key, node.put({ key, value: bytes('earlier') }), second / 10);
     await transaction;
   }));
 
 test('a later write wins although the earlier write does not fit into a round that changes nothing', () =>
-  withSimCluster({}, async (stage) => {
-    const node = stage.node(1);
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
     const key = bytes('key');
-    await putUnderConsensus(stage, key);
+    await putUnderConsensus(harness, key);
     const noChange = { mutations: [], result: undefined };
     let slicesLeft = 2;
     const updates = [
       node.updateKeys({ key, decide: () => noChange }),
       node.updateKeys({ key, decide: () => (slicesLeft-- > 0 ? 'unfinished' : noChange) }),
     ];
-    await assertLaterWriteWins(stage, key, node.put({ key, value: bytes('earlier') }), 50);
+    await assertLaterWriteWins(harness, key, node.put({ key, value: bytes('earlier') }), 50);
     await Promise.all(updates);
   }));
 
 test('a later write that only hints could store wins although the earlier write is in its Paxos round', async () => {
   // A message takes 10 ms. The links to the replicas are reset during the earlier write's accept phase.
   for (const gapMs of [42, 45, 48]) {
-    await withSimCluster({ nodes: 6 }, async (stage) => {
-      const { world, cluster } = stage;
-      const key = keyOn(stage, 'key', 'n2,n3,n4');
-      await putUnderConsensus(stage, key);
-      for (const number of [2, 3, 4]) stage.slowDown(number, 20);
-      const earlier = stage.node(1).put({ key, value: bytes('earlier') });
+    await withSimCluster({ nodes: 6 }, async (harness) => {
+      const { world, cluster } = harness;
+      const key = keyOn(harness, 'key', 'n2,n3,n4');
+      await putUnderConsensus(harness, key);
+      for (const number of [2, 3, 4]) harness.slowDown(number, 20);
+      const earlier = harness.node(1).put({ key, value: bytes('earlier') });
       await world.sleep(gapMs * 1_000);
-      const later = stage.node(1).put({ key, value: bytes('later') });
-      for (const number of [2, 3, 4]) cluster.network.reset(stage.machine(1).id, stage.machine(number).id);
+      const later = harness.node(1).put({ key, value: bytes('later') });
+      for (const number of [2, 3, 4])
+        cluster.network.reset(harness.machine(1).id, harness.machine(number).id);
       const kinds = (await Promise.all([earlier, later])).map(({ kind }) => kind);
       await world.sleep(5 * second);
       assert.deepEqual(
-        [gapMs, ...kinds, readText(await stage.node(1).get({ key }))],
+        [gapMs, ...kinds, readText(await harness.node(1).get({ key }))],
         [gapMs, 'stored', 'stored', 'later'],
       );
     });

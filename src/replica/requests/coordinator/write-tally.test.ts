@@ -18,7 +18,7 @@ const workers: Options = { machines: new Map(ids('x y').map((id) => [id, 'x' as 
  * under consensus, and `a~` that it has replied late. `xc?` asks x to store a hint for c, and `xc+` or `xc-` is its reply. `a*` plans the
  * safety hints, with a as the coordinator.
  */
-function play(events: string, options: Options = {}): WriteTally {
+function tallyAfter(events: string, options: Options = {}): WriteTally {
   const quorums = {
     replicaSet: jointReplicaSet(ids('a b c')),
     w: 2,
@@ -89,7 +89,7 @@ const decisions: readonly (readonly [
 
 for (const [title, events, action, options] of decisions) {
   test(`${title}: ${events} → ${action}`, () =>
-    assert.equal(play(events, options).next({ mustBeSafe: options?.mustBeSafe ?? true }), action));
+    assert.equal(tallyAfter(events, options).next({ mustBeSafe: options?.mustBeSafe ?? true }), action));
 }
 
 const plans: readonly (readonly [
@@ -107,10 +107,10 @@ const plans: readonly (readonly [
 
 for (const [title, events, coordinator, hints, options] of plans) {
   test(title, () => {
-    const planned = play(events, options).planSafetyHints(coordinator as NodeId);
+    const planned = tallyAfter(events, options).planSafetyHints(coordinator as NodeId);
     assert.equal(planned.map(({ nodeId, hintFor }) => `${nodeId}${hintFor}`).join(' '), hints);
   });
 }
 
 test('a reply that was not expected is a bug', () =>
-  assert.throws(() => play('a+ b+ c+ xc+'), /outstanding/));
+  assert.throws(() => tallyAfter('a+ b+ c+ xc+'), /outstanding/));
