@@ -8,7 +8,7 @@
 import { withCountedCluster } from '../test/support/sim/counted-cluster.ts';
 
 const sizes = process.argv.slice(2).map(Number);
-/** The measurement period. It is long enough to include one advance of the tombstone GC watermark. */
+/** The measurement period. It is long enough to include one advance of the tombstone floor. */
 const countedMicros = 60e6;
 
 console.log(

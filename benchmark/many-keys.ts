@@ -3,7 +3,7 @@
  * event loop stalls and memory.
  *
  * The keys are written straight to the store: sessions of 100 bytes with a TTL of 30 days, and ten keys under `cart/`. The node uses
- * default settings, with two exceptions. Scrubbing is off, and the floor (the tombstone GC watermark) lags by only 5 s, so that expired
+ * default settings, with two exceptions. Scrubbing is off, and the tombstone floor lags by only 5 s, so that expired
  * keys are collected during the run.
  *
  *   node benchmark/many-keys.ts --keys 10000000

@@ -24,7 +24,7 @@ test('sections, servers, addresses and processes can be chosen', () => {
   assert.deepEqual(options.pids, [1, 2]);
 });
 
-test('a disturbed run can be taken as it is', () => {
+test('the number of repeats is configurable, and may be 0', () => {
   assert.equal(parseOptions(['--repeats', '0']).profile.repeats, 0);
   assert.equal(parseOptions(['--repeats', '3']).profile.repeats, 3);
 });

@@ -19,12 +19,12 @@ const output = [
   '',
 ].join('\n');
 
-test('only connections whose ends belong to two of the processes count, with both their ends', () => {
+test('only connections between two of the processes count, in both directions', () => {
   const bytes = parseSsOutput(output, new Set([1, 2, 3]));
   assert.deepEqual([...bytes.values()], [100, 30]);
 });
 
-test('what was sent before does not count, and a connection that is new counts from its beginning', () => {
+test('bytes sent before the measurement do not count, and a new connection counts from zero', () => {
   const before = parseSsOutput(line('a:1', 'b:2', 1, 10) + '\n' + line('b:2', 'a:1', 2, 20), new Set([1, 2]));
   const later = [
     line('a:1', 'b:2', 1, 15),

@@ -17,7 +17,7 @@ function withFile(body: (path: string) => void): void {
   }
 }
 
-test('what is written is what is read', () => {
+test('results round-trip through their file', () => {
   withFile((path) => {
     assert.equal(readResults(path), undefined);
     writeResults(path, sampleResults);

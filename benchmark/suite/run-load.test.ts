@@ -51,7 +51,7 @@ test('filling puts every key once', async () => {
   assert.deepEqual(seen.toSorted(), expected);
 });
 
-test('a closed loop has an operation of every connection, however short it is', async () => {
+test('a closed loop runs at least one operation per connection, however short the run is', async () => {
   const { listener, seen } = memoryServer();
   await withServer(listener, async (url) => {
     const report = await runLoad({ ...load, urls: [url], durationMs: 0 });
@@ -86,7 +86,7 @@ for (const [name, mix] of Object.entries(workloads).filter(([letter]) => letter 
   });
 }
 
-test('an operation that takes longer than the run counts all the same', async () => {
+test('an operation that takes longer than the run counts anyway', async () => {
   const listener: RequestListener = (_request, response) => {
     setTimeout(() => response.writeHead(200, { 'Content-Length': 3 }).end('abc'), 150);
   };

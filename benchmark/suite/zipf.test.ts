@@ -7,7 +7,7 @@ import { Zipf, zipfTheta } from './zipf.ts';
 const ranks = fc.integer({ min: 1, max: 2_000 });
 const uniform = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
-test('each rank gets the share of draws that the law says, also if ranks are added later', () => {
+test("ranks are drawn according to Zipf's law, even if ranks are added later", () => {
   fc.assert(
     fc.property(ranks, ranks, uniform, (first, count, drawn) => {
       const zipf = new Zipf(first);

@@ -8,7 +8,7 @@ import type { RunReport } from './run-report.ts';
 import { PlaygroundRun } from './playground-run.ts';
 
 /**
- * Plays the steps. Returns the reports by their steps, the last one for repeated steps, and the report of the last step as ''.
+ * Runs the steps. Returns the reports by their steps, the last one for repeated steps, and the report of the last step as ''.
  */
 async function watch(story: string, seed = 7): Promise<Map<string, RunReport>> {
   const run = new PlaygroundRun({ seed, nextMacrotask: turn });

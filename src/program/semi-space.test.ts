@@ -6,7 +6,7 @@ import { chooseHeapOptions, type HeapContext } from './semi-space.ts';
 const roomy: HeapContext = { memoryBytes: 64 * 2 ** 30, execArgv: [], env: {} };
 const sized = (mebibytes: number): string[] => [`--max-semi-space-size=${mebibytes}`];
 
-test('semi-spaces have 32 MiB where there is room, and less in a small share of the memory', () => {
+test('semi-spaces have 32 MiB if there is enough memory, and less otherwise', () => {
   const cases = [
     { mebibytes: 65_536, processCount: 1, size: 32 },
     { mebibytes: 1_024, processCount: 1, size: 32 },

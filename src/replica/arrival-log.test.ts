@@ -52,7 +52,7 @@ test('only the exact version that arrived is found', () => {
   assert.notEqual(memory.find(version), undefined);
 });
 
-test('a node that is no member leaves no trace', () => {
+test('an arrival from a non-member is not recorded', () => {
   const memory = new ArrivalLog(members, 16);
   noteIn(memory, version, { from: 'n9' });
   assert.equal(memory.find(version), undefined);

@@ -121,7 +121,7 @@ export interface KeyPlacement {
   readonly fallbacks: readonly NodeId[];
 }
 
-/** The stability floors of the partitions that a node owns. Times are wall-clock milliseconds. */
+/** The tombstone floors of the partitions that a node owns. Times are wall-clock milliseconds. */
 export interface FloorStatus {
   /** The closed timestamp: the node refuses new writes and hints with timestamps up to this time. */
   readonly closedTimestampMs: number;
@@ -161,7 +161,7 @@ export interface HintStatus {
   readonly delivered: number;
   /** Hints dropped because their target had acknowledged the write after all. */
   readonly cancelled: number;
-  /** Hints dropped because their target refused them as older than the stability floor. */
+  /** Hints dropped because their target refused them as older than the tombstone floor. */
   readonly stale: number;
   /** `refused` counts hints that no node could store. `skipped` counts hints skipped because their target was up but overloaded. */
   readonly refused: number;
@@ -380,7 +380,7 @@ export interface StatusApi {
   ring(): RingStatus;
   placementOf(key: Uint8Array): KeyPlacement;
   hints(): HintStatus;
-  /** The status of tombstone GC: each partition's stability floor, and the reason if it is blocked. */
+  /** The status of tombstone GC: each partition's tombstone floor, and the reason if it is blocked. */
   floor(): FloorStatus;
   antiEntropy(): AntiEntropyStatus;
   peers(): readonly PeerStatus[];

@@ -22,7 +22,7 @@ import {
 const key = new TextEncoder().encode('cart/1');
 
 interface Story extends SimHarness {
-  /** The owners of `key` in preference order, then the other nodes. */
+  /** The replicas of `key` in preference order, then the other nodes. */
   readonly owners: SimHarness['nodes'];
   readonly others: readonly SimNode[];
 }
@@ -56,14 +56,14 @@ async function held(node: SimNode | undefined): Promise<string> {
   return record.version.tombstone ? 'tombstone' : new TextDecoder().decode(record.version.value);
 }
 
-test('every owner gets every write, not only the first W', () =>
+test('every replica gets every write, not only the first W', () =>
   withCluster({}, async ({ world, nodes, owners }) => {
     assert.equal((await put(nodes[0], 'a')).kind, 'stored');
     await world.sleep(second);
     assert.deepEqual(await Promise.all(owners.map(held)), ['a', 'a', 'a']);
   }));
 
-test('an owner that is down gets a hint although W was met, and the record when it is back', () =>
+test('a replica that is down gets a hint although W was met, and the record when it is back', () =>
   withCluster({}, async ({ world, cluster, owners }) => {
     const [first, , last] = owners;
     kill(last);
@@ -76,7 +76,7 @@ test('an owner that is down gets a hint although W was met, and the record when 
     assert.equal(await held(last), 'a');
   }));
 
-test('an owner that hangs gets a hint at the deadline', () =>
+test('a replica that hangs gets a hint at the deadline', () =>
   withCluster({}, async ({ world, owners }) => {
     const [first, , last] = owners;
     last.scope?.pause();
@@ -125,7 +125,7 @@ test('a write that misses its quorum is unknown, says how many acknowledged, and
     assert.equal(readText(await get(owners[1])), 'a');
   }));
 
-test('under strict a hint does not make up for an owner', () =>
+test('under a strict quorum, a hint does not make up for a replica', () =>
   withCluster({ nodes: 5, quorumMode: 'strict' }, async ({ world, owners, others }) => {
     kill(owners[0]);
     kill(owners[1]);
@@ -158,7 +158,7 @@ test('a version that fewer than R hold is written back before a read shows it', 
   withCluster({}, async ({ cluster, owners }) => {
     const [first, second_, third] = owners;
     const node = apiOf(first);
-    // Only the first owner has the write, as if its coordinator had died halfway.
+    // Only the first replica has the write, as if its coordinator had died halfway.
     await node.local.put({
       key,
       value: bytes('half'),
@@ -187,14 +187,14 @@ test('reads find and repair a lagging replica, even if no quorum needs it', () =
     assert.equal(await held(third), 'new');
   }));
 
-test('a hint stays until its owner has acknowledged the record', () =>
+test('a hint stays until its replica has acknowledged the record', () =>
   withCluster({}, async ({ world, cluster, owners }) => {
     const [first, , last] = owners;
     kill(last);
     await world.sleep(second);
     await put(first, 'a');
     await world.sleep(second);
-    // The owner is back and its messages arrive, but it receives nothing.
+    // The replica is back and its messages arrive, but it receives nothing.
     const deaf = { ...healthyLink, lossPerMillion: 1_000_000 };
     cluster.network.setLink(first.id, last.id, deaf);
     cluster.start(last);
@@ -338,7 +338,7 @@ test('readiness reports whether a read and a write through the node would succee
     await world.sleep(2 * second);
     assert.deepEqual([apiOf(n1).health().ok, ready()], [true, 'read true, write true']);
 
-    // One node is down, and another has lost its disk. Only one node is left that vouches for its records.
+    // One node is down, and another has lost its disk. Only one node is left that is authoritative for its records.
     kill(n3);
     n2.replaceDisk();
     cluster.start(n2);

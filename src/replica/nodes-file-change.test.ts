@@ -52,7 +52,7 @@ for (const { n, before, after } of [
     ));
 }
 
-test('a node refuses a nodes file that takes out the only owner of keys, and starts with the former one', () =>
+test('a node refuses a nodes file that takes out the only replica of keys, and starts with the former one', () =>
   withSimCluster({ quorum: { n: 1, r: 1, w: 1 } }, async (harness) => {
     await fill(harness);
     assert.equal(await restartWith(harness, [1, 2]), false);

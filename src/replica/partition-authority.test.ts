@@ -17,7 +17,7 @@ import {
 const node = (index: number): NodeId => `n${index}` as NodeId;
 const [n1, n2, n3, n4] = [node(1), node(2), node(3), node(4)];
 
-/** Partitions with the same owners, n1 to n<n>. */
+/** Partitions with the same replicas, n1 to n<n>. */
 function ownedByAll(n: number, partitions = 1): PlacementTable {
   const ids = Array.from({ length: n }, (_, index) => node(index + 1));
   const members = ids.map((id) => ({ id, weight: 1, zone: '' }));
@@ -36,11 +36,11 @@ interface Setup {
   readonly cause?: LossReason | undefined;
   readonly self?: NodeId;
   readonly placement?: PlacementTable;
-  /** Partitions that the node vouched for on disk; all by default. */
+  /** Partitions that are saved as authoritative; all by default. */
   readonly saved?: readonly number[];
   readonly isRemoved?: boolean;
   readonly beyond?: PartitionAuthorityOptions['remoteReplicas'];
-  /** The owners by default. */
+  /** The replicas by default. */
   readonly members?: readonly NodeId[];
   readonly foreignAt?: PartitionAuthorityOptions['fetchForeignPartitions'];
 }
@@ -79,7 +79,7 @@ function createAuthority(setup: Setup): {
       setAuthoritative: (partition, isAuthoritative) => notes.push({ partition, isAuthoritative }),
       clearLoss: () => {
         lossReason = false;
-        notes.push('the store vouches again');
+        notes.push('the store is authoritative again');
         return Promise.resolve();
       },
     },
@@ -100,7 +100,7 @@ function createAuthority(setup: Setup): {
   return { authority, notes };
 }
 
-/** Returns true if the node vouches after these comparisons. By default other owners are down. */
+/** Returns true if the node is authoritative after these comparisons. By default other replicas are down. */
 async function isAuthoritativeAfter(
   setup: Setup,
   comparisons: readonly (AuthorityState | undefined)[],
@@ -115,13 +115,13 @@ async function isAuthoritativeAfter(
   return authority.isAuthoritative(0);
 }
 
-test('a node whose disk lost nothing vouches for the partitions that it owns', () => {
+test('a node whose disk lost nothing is authoritative for the partitions that it owns', () => {
   const { authority } = createAuthority({ w: 2 });
   assert.deepEqual([authority.isAuthoritative(0), authority.isAuthoritative(1)], [true, false]);
   assert.equal(authority.authorityGap, undefined);
 });
 
-test('a node that lost its disk vouches once it has compared with enough vouching replicas', async () => {
+test('a node that lost its disk becomes authoritative once it has compared with enough authoritative replicas', async () => {
   for (const cause of ['lost', 'rolled-back', 'damaged'] as const) {
     assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause }, []), false);
     assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause }, ['yes']), false);
@@ -132,7 +132,7 @@ test('a node that lost its disk vouches once it has compared with enough vouchin
   }
 });
 
-test('a removed node whose disk lost data never vouches, but a member that owns nothing does', () => {
+test('a removed node whose disk lost data is never authoritative, but a member that owns nothing is', () => {
   const isAuthoritative = (cause: LossReason | undefined, isRemoved = true): boolean =>
     createAuthority({ w: 2, cause, isRemoved, self: n4 }).authority.isFullyAuthoritative;
   assert.ok(isAuthoritative(undefined) && isAuthoritative('fresh'));
@@ -142,7 +142,7 @@ test('a removed node whose disk lost data never vouches, but a member that owns 
   }
 });
 
-test('a node vouches for all its partitions except those just gained, and notes when it has fetched them', async () => {
+test('a node is authoritative for all its partitions except those just gained, and notes when it has fetched them', async () => {
   const { authority, notes } = createAuthority({ w: 2, placement: ownedByAll(3, 2), saved: [0] });
   authority.start();
   assert.deepEqual(notes.splice(0), [
@@ -165,7 +165,7 @@ test('a replica that lost data itself counts only when all replicas have been co
   assert.equal(await isAuthoritativeAfter({ n: 3, w: 1, cause: 'lost' }, ['yes', 'yes']), true);
 });
 
-test('W fresh owners vouch for all: a new cluster serves at once', async () => {
+test('W fresh replicas are enough to be authoritative, so a new cluster serves at once', async () => {
   assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'fresh' }, []), false);
   assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'fresh' }, ['fresh']), true);
   assert.equal(await isAuthoritativeAfter({ n: 3, w: 3, cause: 'fresh' }, ['fresh']), false);
@@ -176,7 +176,7 @@ test('W fresh owners vouch for all: a new cluster serves at once', async () => {
   assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'fresh' }, ['yes']), false);
 });
 
-test('a cluster stays new although a fresh owner has vouched first', async () => {
+test('a cluster stays new although a fresh replica has become authoritative first', async () => {
   const { authority } = createAuthority({ w: 2, cause: 'fresh' });
   for (const peerAuthority of ['fresh', 'yes'] as const)
     authority.recordComparison(0, { peer: n2, peerAuthority, startedAtMs: 1_500 });
@@ -184,7 +184,7 @@ test('a cluster stays new although a fresh owner has vouched first', async () =>
   assert.equal(authority.isAuthoritative(0), true);
 });
 
-test('a node that is the only owner needs no comparison', async () => {
+test('a node that is the only replica needs no comparison', async () => {
   assert.equal(await isAuthoritativeAfter({ n: 1, w: 1, cause: 'fresh' }, []), true);
   assert.equal(await isAuthoritativeAfter({ n: 1, w: 1, cause: 'damaged' }, []), true);
 });
@@ -227,7 +227,7 @@ test('where W members have each write, W - 1 of them may be down when the nodes 
   assert.equal(await isAuthoritative(n2, n3, n4), true);
 });
 
-test('an owner that is up is waited for', async () => {
+test('a node waits for a comparison with every replica that is up', async () => {
   const isUp = (id: NodeId): boolean => id === n3;
   assert.equal(await isAuthoritativeAfter({ n: 3, w: 3, cause: 'lost' }, ['yes'], isUp), false);
   assert.equal(await isAuthoritativeAfter({ n: 3, w: 2, cause: 'lost' }, ['yes', 'yes'], isUp), true);
@@ -245,7 +245,7 @@ test('a comparison that started while requests from before the restart may be in
   assert.equal(await isAuthoritative('fresh', 1_000), true);
 });
 
-test('an owner that does not vouch is compared again until it does', async () => {
+test('a replica is compared again until it is authoritative', async () => {
   const { authority, notes } = createAuthority({ n: 3, w: 2, cause: 'lost' });
   assert.equal(authority.needsComparison(0, n2), true);
   authority.recordComparison(0, { peer: n2, peerAuthority: 'no', startedAtMs: 2_000 });
@@ -256,10 +256,10 @@ test('an owner that does not vouch is compared again until it does', async () =>
   authority.recordComparison(0, { peer: n3, peerAuthority: 'yes', startedAtMs: 2_000 });
   await authority.promoteSynced(() => true);
   assert.deepEqual([authority.authorityGap, authority.stateOf(0)], [undefined, 'yes']);
-  assert.deepEqual(notes, [{ partition: 0, isAuthoritative: true }, 'the store vouches again']);
+  assert.deepEqual(notes, [{ partition: 0, isAuthoritative: true }, 'the store is authoritative again']);
 });
 
-test('a node that vouches again has found every acknowledged write, for any set of holders', async () => {
+test('a node that is authoritative again has found every acknowledged write, for any set of holders', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.integer({ min: 1, max: 6 }),
@@ -327,7 +327,7 @@ test('after a member was removed, either of two replicas may have what the other
   }
 });
 
-test('a new disk vouches for what it owns, and an existing disk only for what it vouched for before', () => {
+test('a new disk is authoritative for the partitions that it owns, and an existing disk only where it was before', () => {
   assert.deepEqual([...initialAuthority(undefined, table(false), n4)], [1]);
   assert.deepEqual([...initialAuthority(undefined, table(true), n4)], []);
   assert.deepEqual([...initialAuthority(new Set([0]), table(false), n4)], []);
@@ -340,7 +340,7 @@ test('what a pending owner has fetched counts after this move, but not in the ne
   assert.deepEqual([...retainAuthority(new Set([1]), table(true), n4)], []);
 });
 
-test('where too few owners are complete, N - W + 1 owners of each other region are compared too', async () => {
+test('where too few replicas are complete, N - W + 1 replicas of each other region are compared too', async () => {
   const [e1, e2, e3] = ['e1', 'e2', 'e3'] as [NodeId, NodeId, NodeId];
   const isAuthoritativeAfterAll = async (
     ...compared: readonly (readonly [NodeId, AuthorityState])[]

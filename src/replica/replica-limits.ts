@@ -179,7 +179,7 @@ export const replicaLimits = {
   /** The maximum number of stored Paxos promises that one background sweep checks for abandoned rounds. */
   promisesPerSweep: 256,
   /**
-   * The maximum number of partitions per request when Merkle hashes are compared to validate a new tombstone GC watermark. Each hash
+   * The maximum number of partitions per request when Merkle hashes are compared to validate a new tombstone floor. Each hash
    * requires a scan of all versions in its partition.
    */
   floorPartitionsPerRequest: 128,

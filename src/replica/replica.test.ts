@@ -52,11 +52,11 @@ test('a plain write of a key in a group is refused, but an older record from ant
   assert.deepEqual(await replica.put(run, { origin: 0, path: 'handoff' }), []);
 });
 
-test('a replica reports fingerprints only where it vouches', async () => {
+test('a replica reports fingerprints only where it is authoritative', async () => {
   const store = await openTestStore(new SimDisk().session());
   const records = Array.from({ length: 40 }, (_, index) => createRecord({ key: `key ${index}`, wallMs }));
   await store.mergeRun(encodeRun(records));
-  // One copy of each key: this node owns half of them, and vouches for half of those.
+  // One copy of each key: this node owns half of them, and is authoritative for half of those.
   const config = { ...pairConfig, quorum: { n: 1, r: 1, w: 1 } };
   const isAuthoritative = (partition: number): boolean => partition % 4 < 2;
   const replica = createReplica(store, { config, isAuthoritative });
@@ -86,7 +86,7 @@ test('a replica reports fingerprints only where it vouches', async () => {
   assert.ok(records.every((_, index) => !afterwards.isAuthoritative(index)));
 });
 
-test('a replica that starts to vouch during a read does not vouch for the result', async () => {
+test('a read is not authoritative if its replica became authoritative only during the read', async () => {
   const store = await openTestStore(new SimDisk().session());
   const slow = withOverrides(store, {
     fingerprints: (tokens) => Promise.resolve(store.fingerprints(tokens)),
@@ -137,7 +137,7 @@ test('an accept is refused by a replica that has lost data, and when it arrives 
   assert.equal(await codeOf({ path: 'handoff' }), undefined);
 });
 
-test('a pending owner promises and accepts, but returns its records only once it vouches', async () => {
+test('a pending owner promises and accepts, but returns its records only once it is authoritative', async () => {
   const store = await openTestStore(new SimDisk().session());
   const { members, partitions } = pairConfig;
   const [self, other] = members.map(({ id }) => [id]);
@@ -152,7 +152,7 @@ test('a pending owner promises and accepts, but returns its records only once it
   });
   let isAuthoritative = false;
   const replica = createReplica(store, { placement, isAuthoritative: () => isAuthoritative });
-  // It may have kept this record from an earlier time as an owner.
+  // It may have kept this record from an earlier time as a replica.
   await store.merge(createRecord({ key: 'a', wallMs: wallMs - 1, isConsensus: true }));
   const toldOf = async (counter: number): Promise<unknown> => {
     const prepare = createRecord({ key: 'a', wallMs, counter });

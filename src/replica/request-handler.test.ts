@@ -121,7 +121,7 @@ function putOf(record: StoredRecord, path: PutRequest['path'] = 'read', ageMsMax
 
 const stored: Reply = { kind: 'stored', count: 1, refusals: [] };
 
-/** The record in a reply to a get of one key, and whether the replica vouches for it. */
+/** The record in a reply to a get of one key, and whether the replica is authoritative for it. */
 function storedIn(reply: Reply): {
   readonly record: StoredRecord | undefined;
   readonly isAuthoritative: boolean;
@@ -141,7 +141,7 @@ async function turns(count: number): Promise<void> {
 
 const get: Request = { kind: 'get', timeoutMs: 1_000, keys: [{ ...keyBytes(key), token: murmurHash(key) }] };
 
-test('a record is stored and read back, and its owner vouches for it', async () => {
+test('a record is stored, and read back in an authoritative reply', async () => {
   const { ask } = await startHandler();
   assert.deepEqual(storedIn(await ask(get)), { record: undefined, isAuthoritative: true });
   assert.deepEqual(await ask(putOf(recordOf('apples'))), stored);
@@ -218,7 +218,7 @@ test('a record that was corrupted in transit is refused, and nothing is stored',
   assert.equal(await store.get(key, murmurHash(key)), undefined);
 });
 
-test('a node whose disk has lost something still answers, but does not vouch for it', async () => {
+test('a node whose disk has lost data still replies, but is not authoritative', async () => {
   const disk = new SimDisk();
   await disk.makeDirectory('quarantine');
   disk.writeNow('quarantine/evidence-lost', new Uint8Array(0));

@@ -52,7 +52,7 @@ interface RequestHandlerOptions {
   readonly replica: Replica;
   readonly rpc: RemoteCalls;
   readonly antiEntropy: Pick<AntiEntropyRequests, 'onPing' | 'handle'>;
-  /** Serves requests from the nodes that advance the tombstone GC watermarks. */
+  /** Serves requests from the nodes that advance the tombstone floors. */
   readonly floor: Pick<FloorAdvancer, 'handle'>;
   /** Grants leases on contended keys. */
   readonly leases: Pick<LeaseKeeper, 'acquire' | 'release'>;

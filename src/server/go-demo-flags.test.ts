@@ -15,7 +15,7 @@ test('the command line of the Go demo starts a node', () => {
   }
 });
 
-test('a flag without a meaning is refused with its successor', () => {
+test('an obsolete flag is refused, and the error names its replacement', () => {
   for (const [name, successor] of removedFlags) {
     for (const argument of [`--${name}=1`, `-${name}`]) {
       assert.throws(

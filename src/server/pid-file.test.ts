@@ -85,7 +85,7 @@ test('a torn file names no process', async () => {
   assert.equal(await findRunningProcess(folder), undefined);
 });
 
-test('every system has a command for the start of a process, and Linux needs none', () => {
+test("every system has a command that reports a process's start time, and Linux needs none", () => {
   assert.equal(startTimeCommand('linux', 4711), undefined);
   assert.deepEqual(startTimeCommand('darwin', 4711)?.arguments, ['-o', 'lstart=', '-p', '4711']);
   assert.match(startTimeCommand('win32', 4711)?.arguments.at(-1) ?? '', /-Id 4711\)\.StartTime/);

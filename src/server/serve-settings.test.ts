@@ -151,7 +151,7 @@ test('--peer-listen needs a peerAddr for peers to connect to', async () => {
   );
 });
 
-test('a node alone with workers shares its address among them, at peer ports that were free', async () => {
+test('the workers of a standalone node share its address, and get free peer ports', async () => {
   const first = await settingsFor({ workers: 3 });
   assert.equal(first.workerCount, 3);
   assert.equal(first.config.id, 'n1');

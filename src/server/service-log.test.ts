@@ -60,7 +60,7 @@ test('flapping readiness logs only two lines', (context) => {
   assert.equal(harness.after(20).length, 1);
 });
 
-test('a node may take a moment to find its peers, but not for ever', (context) => {
+test('a node may take a moment to find its peers, but not forever', (context) => {
   const harness = new Harness(context, alone);
   assert.deepEqual(harness.after(9), []);
   assert.deepEqual(harness.after(5), [

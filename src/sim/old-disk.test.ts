@@ -1,5 +1,5 @@
 /**
- * Nodes that come back with an old or an empty disk. Peers notice it, and the nodes continue as new actors that vouch for nothing, so no
+ * Nodes that come back with an old or an empty disk. Peers notice it, and the nodes continue as new, non-authoritative actors, so no
  * dot is minted twice.
  */
 
@@ -52,7 +52,7 @@ class Fixture {
   }
 }
 
-/** Plays on three nodes, N = 3, R = W = 2, that are up. */
+/** Runs on three nodes, N = 3, R = W = 2, that are up. */
 function withFixture(
   body: (harness: Fixture) => Promise<void>,
   {
@@ -106,7 +106,7 @@ function corrupt(node: SimNode, where: 'midst' | 'end'): void {
 const lossReasonOf = (node: SimNode): unknown => node.store?.status().lossReason;
 
 describe('a node that comes back with an old disk', () => {
-  test('is noticed at its first contact, serves as a new actor, and does not vouch', () =>
+  test('is noticed at its first contact, serves as a new actor, and is not authoritative', () =>
     withFixture(async (harness) => {
       const { n2, n3 } = harness;
       crash(n3);
@@ -359,9 +359,9 @@ describe('a node that comes back with an empty disk', () => {
       crash(n1, n3);
       n3.replaceDisk();
       await harness.start(n2, n3);
-      assert.equal(n3.api?.incarnation, 2, 'after the life that n2 met');
+      assert.equal(n3.api?.incarnation, 2, 'after the incarnation that n2 met');
       await harness.start(n1);
-      assert.equal(n3.api?.incarnation, 6, 'after the life that n1 met');
+      assert.equal(n3.api?.incarnation, 6, 'after the incarnation that n1 met');
       assert.equal(harness.world.coverage.read('log node.rolled-back'), 2);
       assert.ok(n3.isServing);
     }));
@@ -425,10 +425,10 @@ async function runOldDisk(harness: Fixture): Promise<void> {
   };
   await write(10);
   crash(n3);
-  const kind = random.pick(['of an earlier life', 'of its last life', 'empty'] as const);
-  let snapshot = kind === 'of an earlier life' ? n3.snapshotDisk() : undefined;
+  const kind = random.pick(['of an earlier incarnation', 'of its last incarnation', 'empty'] as const);
+  let snapshot = kind === 'of an earlier incarnation' ? n3.snapshotDisk() : undefined;
   await harness.start(n3);
-  if (kind === 'of its last life') snapshot = n3.snapshotDisk();
+  if (kind === 'of its last incarnation') snapshot = n3.snapshotDisk();
   // Writes that the absent node misses are held only by n3 and the third node.
   const [absent, present] = random.below(2) === 0 ? [harness.n1, harness.n2] : [harness.n2, harness.n1];
   crash(absent);
@@ -439,7 +439,7 @@ async function runOldDisk(harness: Fixture): Promise<void> {
   harness.cluster.start(n3);
   const hasMet = (): boolean => harness.world.coverage.read('log node.rolled-back') > 0 && n3.isServing;
   assert.ok(await harness.cluster.waitUntil(hasMet, 10 * second));
-  // Two nodes that vouch for nothing must not conclude anything.
+  // Two nodes that are not authoritative must not conclude anything.
   crash(present);
   await harness.start(absent, n3);
   await read(absent, true);

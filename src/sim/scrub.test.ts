@@ -19,7 +19,7 @@ interface Fixture {
   readonly victim: SimNode;
 }
 
-/** Plays on three nodes with small segments and 200 keys. Only anti-entropy brings replicas in sync. */
+/** Runs on three nodes with small segments and 200 keys. Only anti-entropy brings replicas in sync. */
 function withFixture(
   settings: Partial<NodeConfig>,
   story: (harness: Fixture) => Promise<void>,

@@ -17,11 +17,11 @@ interface Fixture {
   readonly world: World;
   readonly cluster: SimCluster;
   readonly client: SimClient;
-  /** The owners of `key`, then the others. */
+  /** The replicas of `key`, then the others. */
   readonly nodes: readonly SimNode[];
 }
 
-/** Plays a story on a cluster of N = 3, R = W = 2 that is up. */
+/** Runs a story on a cluster of N = 3, R = W = 2 that is up. */
 function withCluster(
   options: { readonly nodes: number; readonly quorumMode: NodeConfig['quorumMode'] },
   story: (harness: Fixture) => Promise<void>,
@@ -97,7 +97,7 @@ describe('SimCluster', () => {
       assert.equal(minority.end?.outcome.kind, 'unknown');
       const majority = await client.put(first, key, 100);
       assert.equal(majority.end?.outcome.kind, 'stored');
-      // The owner and the hint for another owner are two answers, but neither shows the acknowledged write.
+      // The replica and the hint for another replica are two answers, but neither shows the acknowledged write.
       assert.equal((await client.get(third, key)).end?.outcome.kind, 'unavailable');
     }));
 });

@@ -108,7 +108,7 @@ describe('simulate for applications', () => {
       const ahead = read.context?.replace(/^\d+/, (wallMs) => String(Number(wallMs) + 400));
       const next = await client.put('k', 'later', { context: ahead });
       const [before, after] = [ahead, next.context].map((dot) => Number(dot?.split('-')[0]));
-      assert.ok((after ?? 0) >= (before ?? Infinity), 'stamped above what it had seen');
+      assert.ok((after ?? 0) >= (before ?? Infinity), 'its timestamp is above its context');
       await assert.rejects(client.put('k', 'v', { context: 'x' }), /x is not a context/);
     });
   });

@@ -180,7 +180,7 @@ async function contentOf(store: ModelledStore): Promise<unknown> {
   };
 }
 
-/** The sums of a store, checked against its content, and the versions in them. */
+/** The range hashes of a store, checked against its content, and the versions in them. */
 async function sumsOf(store: ModelledStore): Promise<object> {
   const sums = Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition));
   for (const [partition, sum] of sums.entries()) {

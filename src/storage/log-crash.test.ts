@@ -140,7 +140,7 @@ describe('a power cut', () => {
       const disk = new SimDisk();
       const guarantees = new Guarantees();
       await live(disk, guarantees, {});
-      assert.ok(guarantees.compactions >= 2, 'the life is long enough to compact');
+      assert.ok(guarantees.compactions >= 2, 'the run is long enough to compact');
       for (let at = first; at < disk.operationCount; at += step) await liveUntil(at, fate, {});
     });
   }

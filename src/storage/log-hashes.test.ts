@@ -1,5 +1,5 @@
 /**
- * The partition sums of a store under bit rot. A version is in the sum of its partition if, and only if, it is readable. So
+ * The range hashes of a store under bit rot. A version is in the hash of its partition if, and only if, it is readable. So
  * corruption shows as a difference between replicas, and anti-entropy repairs it.
  */
 
@@ -109,8 +109,8 @@ function hashOf(records: readonly StoredRecord[]): RangeHash {
 }
 
 /**
- * Checks that the readable versions, the listings and the sums match; returns the number of unreadable versions. A compaction that
- * copied a record before it rotted repairs the record by replacing the old file. If that happens during a check, the check is
+ * Checks that the readable versions, the listings and the hashes match; returns the number of unreadable versions. A compaction that
+ * copied a record before it was corrupted repairs the record by replacing the old file. If that happens during a check, the check is
  * repeated. A compaction may pause, and takes effect only when it finishes, so the check requests a checkpoint, which waits for the
  * compaction.
  */
@@ -147,7 +147,7 @@ async function checkNow(store: LogStore): Promise<number> {
   return corrupt;
 }
 
-test('the sums hold exactly the readable versions, through rot, crashes and compactions', async () => {
+test('the range hashes cover exactly the readable versions, despite corruption, crashes and compactions', async () => {
   let corruptMax = 0;
   let compactions = 0;
   const take = async (harness: LogStoreHarness, store: LogStore, step: Step): Promise<LogStore> => {
@@ -202,7 +202,7 @@ test('the sums hold exactly the readable versions, through rot, crashes and comp
   assert.ok(compactions > 0, 'some run compacts');
 });
 
-test('merging the same version repairs a corrupt record, and restores the sum', async () => {
+test('merging the same version repairs a corrupt record, and restores the range hash', async () => {
   const harness = new LogStoreHarness();
   const store = await harness.open();
   const record = createRecord({ key: keys[0] ?? '', value: 'precious' });
@@ -215,7 +215,7 @@ test('merging the same version repairs a corrupt record, and restores the sum', 
   assert.deepEqual(await wholeRingHash(store), before);
 });
 
-test('a page of records leaves a corrupt one out, and the sum then shows that it is missing', async () => {
+test('a page of records leaves a corrupt one out, and the range hash then shows that it is missing', async () => {
   const harness = new LogStoreHarness();
   const store = await harness.open();
   await Promise.all(keys.map((key) => store.merge(createRecord({ key, value: 'v'.repeat(100) }))));

@@ -268,7 +268,7 @@ describe('a checkpoint', () => {
     const restarted = await openTestStore(disk.session());
     assert.equal(await countStored(restarted, [before, after]), 1);
     assert.equal(restarted.status().keys, 1);
-    assert.equal(restarted.status().lossReason, 'damaged', 'the checkpoint vouches that it had been durable');
+    assert.equal(restarted.status().lossReason, 'damaged', 'the checkpoint proves that it had been durable');
     await restarted.merge(after);
     assert.equal(await countStored(restarted, [before, after]), 2);
   });
@@ -424,7 +424,7 @@ describe('a start', () => {
       ['only the header', 2],
       ['nothing', 0],
     ] as const) {
-      test(`on a disk that hands out ${what} of ${which} segment has what the others hold`, async () => {
+      test(`on a disk that can read ${what} of ${which} segment recovers the other segments`, async () => {
         const records = recordsOf(30);
         const disk = await severalSegments(records);
         const path = segmentPaths(disk).at(position) ?? '';

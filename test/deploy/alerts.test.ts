@@ -1,5 +1,5 @@
 /**
- * `promtool` plays the rules of `deploy/alerts.yml` in virtual time: each alert fires for its fault, once that has lasted, and
+ * `promtool` evaluates the rules of `deploy/alerts.yml` in virtual time: each alert fires for its fault, once that has lasted, and
  * no other alert does. `test/e2e/alerts.test.ts` has a real Prometheus and real nodes.
  */
 

@@ -27,7 +27,7 @@ function checkServe(words: readonly string[]): void {
 
 const service = read('deploy/mini-dynamo.service');
 
-test('the service starts a node as a user without rights, like the image', () => {
+test('the service starts a node as an unprivileged user, like the image', () => {
   const settings = new Map(
     [...service.matchAll(/^([A-Za-z]+)=(.*)$/gm)].map(([, name = '', value = '']) => [name, value]),
   );

@@ -41,7 +41,7 @@ function calledBy(t: TestContext, commands: string): readonly string[] {
   return readFileSync(log, 'utf8').trim().split('\n');
 }
 
-test('containers are replaced one by one, each when its node can be spared', (t) => {
+test('containers are replaced one by one, each when its node is safe to stop', (t) => {
   const service = z.object({ ports: z.array(z.string()), profiles: z.array(z.string()).optional() });
   const { services } = z
     .object({ services: z.record(z.string(), service) })
@@ -55,7 +55,7 @@ test('containers are replaced one by one, each when its node can be spared', (t)
   assert.deepEqual(called, expected);
 });
 
-test('services on several machines are restarted one by one, each when its node can be spared', (t) => {
+test('services on several machines are restarted one by one, each when its node is safe to stop', (t) => {
   const called = calledBy(t, commandsBelow('Rolling restart', 'docs/operations/troubleshooting.md'));
   const expected = ['n1', 'n2', 'n3'].flatMap((node) => {
     const ask = (page: string): string => `curl -sf http://${node}:9001/${page}`;

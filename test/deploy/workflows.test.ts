@@ -22,7 +22,7 @@ test('actionlint finds nothing in the workflows', { skip: withoutProgram('action
   assert.equal(status, 0, stdout + stderr);
 });
 
-test('no job runs on an image that changes under it', () => {
+test('no job runs on a "latest" runner image', () => {
   for (const file of globSync('.github/workflows/*.yml', { cwd: repository })) {
     assert.doesNotMatch(
       readFileSync(path.join(repository, file), 'utf8'),

@@ -12,7 +12,7 @@ const { access } = createAccess({
   prometheus: { isMonitor: true },
 });
 
-test('the command is served to who may read its key, and documented', async (context) => {
+test('the command is documented, and served to users who may read its key', async (context) => {
   const { connect } = await startRedisHarness(context, { access });
   const client = await connect();
   const requests = ['AUTH alice alice-token', 'SET cart/1 abc', 'REVERSE cart/1', 'REVERSE other', 'REVERSE'];
@@ -26,7 +26,7 @@ test('the command is served to who may read its key, and documented', async (con
   assert.match(page, /^\| string \| .*`REVERSE`/m);
 });
 
-test('the route is served to who may see figures', async (context) => {
+test('the route is served to users who may see statistics', async (context) => {
   const { request, node } = await startHarness(context, { access });
   const ask = (name: string): ReturnType<typeof request> =>
     request('GET', '/debug/incarnation', { headers: { Authorization: `Bearer ${name}-token` } });

@@ -19,7 +19,7 @@ const library = pathToFileURL(path.join(root, 'src/client/client.ts')).href;
 /** They go on until somebody ends them, or start nodes, which test/e2e/test-cluster.test.ts does. */
 const notRun = /db\.watch|mini-dynamo\/testing/;
 
-test('every example of the client library runs as it stands', async (t) => {
+test('every example of the client library runs unmodified', async (t) => {
   const siblings = [{ prefix: 'notes/', redis: 'newest' }] as const;
   const { node, frontend } = await startRedisHarness(t, { groups: ['{}'], siblings });
   // Streams need B+trees.

@@ -71,13 +71,13 @@ async function problemOf({ page, line, isTyped }: Written): Promise<readonly str
   }
 }
 
-test('every command in a page is one that the program takes', async () => {
+test('the program accepts every command in the manual', async () => {
   const written = pages.flatMap(commandsIn);
   assert.ok(written.length > 40);
   assert.deepEqual((await Promise.all(written.map(problemOf))).flat(), []);
 });
 
-test('commands for a first try begin with npx, which finds the program of a project and of a checkout', () => {
+test('introductory commands start with npx, which works in a project and in a checkout', () => {
   const firstPages = pages.filter((page) =>
     /^(?:README|CONTRIBUTING|docs\/\w+\/(?:console|simulation|tutorial)|examples\/.*)\.md$/.test(page),
   );

@@ -48,7 +48,7 @@ test('every link between the pages leads somewhere', () => {
   assert.deepEqual(broken, []);
 });
 
-test('every page and heading that a message, a comment or a test names is there', () => {
+test('every page and heading that a message, a comment or a test names exists', () => {
   const folders = '{bin,src,console,deploy,scripts,test,benchmark,examples,.github}';
   const files = globSync([`${folders}/**/*.{ts,mjs,js,html,yaml,yml,sh}`, '*.{ts,yaml}', 'Makefile'], {
     cwd: repository,
@@ -70,7 +70,7 @@ test('every page and heading that a message, a comment or a test names is there'
   );
 });
 
-test('a function that a table names beside its file is there', () => {
+test('a function that a table names beside its file exists', () => {
   const page = readFileSync(path.join(repository, 'docs/internals/architecture.md'), 'utf8');
   const named = Array.from(page.matchAll(/^\| \[.*?\]\(\.\.\/\.\.\/(.*?)\) `(.*?)` \|/gm));
   assert.ok(named.length > 10);

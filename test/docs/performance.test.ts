@@ -1,7 +1,7 @@
 /**
  * README, docs/reference/performance.md, docs/operations/production.md and the report say what the
  * results file says. `node test/docs/performance.test.ts
- * --update` makes them anew.
+ * --update` makes them again.
  */
 
 import assert from 'node:assert/strict';
@@ -63,10 +63,10 @@ test('the README has the newest figures', () => {
   assert.match(text, figures);
 });
 
-test('docs/operations/production.md says how much one core does', () => {
+test('docs/operations/production.md states the throughput of one core', () => {
   const [, ...costs] =
     /^\| mini-dynamo, HTTP \|.*?\|.*?\| ([\d.]+).*?\| ([\d.]+)/m.exec(summaryMarkdown(results)) ?? [];
-  // Milliseconds of processor time for a thousand requests.
+  // Milliseconds of CPU time for a thousand requests.
   const [writes, reads] = costs.map((cost) => `${Math.floor(1_000 / Number(cost))},000`);
   const figures = /(For each CPU core that it uses, the cluster handles about )[\d,]+( writes or )[\d,]+/;
   const text = readFileSync(goingLive, 'utf8');
@@ -76,15 +76,15 @@ test('docs/operations/production.md says how much one core does', () => {
   assert.match(text, figures);
 });
 
-test('the report is what the results file gives, needs nothing else, and is small', () => {
+test('the report matches the results file, and is self-contained and small', () => {
   const expected = reportHtml(results);
   if (isUpdate) writeFileSync(report, expected);
-  assert.ok(readFileSync(report, 'utf8') === expected, 'make it anew: npm run bench -- --report-only');
+  assert.ok(readFileSync(report, 'utf8') === expected, 'regenerate it: npm run bench -- --report-only');
   assert.deepEqual(findExternalReferences(expected), []);
   assert.ok(statSync(report).size + statSync(new URL('results.json', folder)).size < reportBytesMax);
 });
 
-test('no section is of a quick run, whose figures mean nothing', () => {
+test('no section was measured with the quick profile, whose results are unreliable', () => {
   for (const { profile } of Object.values(results.sections))
     assert.notEqual(profile, 'quick', 'measure again without --quick');
 });

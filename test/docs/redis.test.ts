@@ -27,7 +27,7 @@ test('docs/reference/redis-commands.md lists every command of the command table'
   assert.equal(table.exec(page)?.[2], expected);
 });
 
-test('the pages about Redis name the limits that hold', () => {
+test('the pages about Redis state the actual limits', () => {
   const guide = readFileSync(new URL('../../docs/guides/redis-clients.md', import.meta.url), 'utf8');
   const text = `${guide}${page}`.replaceAll(/\s+/g, ' ');
   const grouped = (value: number): string => value.toLocaleString('en-US');

@@ -84,7 +84,7 @@ function badRuns(results: Results): string[] {
   );
 }
 
-test('every workload of every server that is there is answered right, and reported', async (context) => {
+test('every installed server answers every workload correctly, and appears in the report', async (context) => {
   const { results, report, html } = await bench(context, []);
   assert.deepEqual(Object.keys(results.sections), [...sectionNames]);
   assert.deepEqual(badRuns(results), []);

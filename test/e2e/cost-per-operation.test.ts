@@ -32,7 +32,7 @@ const idleWindowMs = 600;
 
 const skip = !existsSync('/proc/self/io') && unsupported('calls are counted from /proc/self/io');
 
-describe('what an operation costs three nodes', { skip }, () => {
+describe('the cost of an operation on three nodes', { skip }, () => {
   let cluster: TemporaryCluster;
   let nodes: CountedNode[] = [];
   /** What heartbeats and background loops cost in a second. */

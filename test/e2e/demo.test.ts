@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { runCommand } from './run-command.ts';
 
-test('demo tells its five stories without a failed step', async () => {
+test('demo runs its five stories without a failed step', async () => {
   const { code, stdout, stderr } = await runCommand(['demo']);
   assert.equal(code, 0, `${stdout}${stderr}`);
   assert.equal(stdout.match(/^\d\. /gm)?.length, 5);

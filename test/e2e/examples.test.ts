@@ -151,7 +151,7 @@ test('the shop signs up, sells, lists and mails each order while a node dies, an
   }
 });
 
-test('the shop makes an order once, at whichever of its requests to the store it is killed', async (context) => {
+test('the shop creates an order once, even if it is killed at any of its requests to the store', async (context) => {
   const db = cluster.client();
   const lasting = await startShop(context, Infinity);
   const headers = { Cookie: await signUp(lasting, 'fay') };
@@ -171,7 +171,7 @@ test('the shop makes an order once, at whichever of its requests to the store it
   assert.ok(orders > 2, 'it was killed before and after its change');
 });
 
-test('a function at the edge lets each visitor in 20 times a minute, also when a node dies', async () => {
+test('an edge function admits each visitor 20 times a minute, even when a node dies', async () => {
   interface Example {
     readonly default: { readonly fetch: (request: Request, env?: object) => Promise<Response> };
   }
@@ -236,7 +236,7 @@ test('a page in a browser shows keys as they change', { skip: withoutBrowser() }
   }
 });
 
-test('the sum of all accounts stays when a node dies', async () => {
+test('the sum of all accounts is unchanged when a node dies', async () => {
   interface Example {
     readonly db: Client;
     readonly transfer: (from: string, to: string, amount: number) => Promise<number>;

@@ -58,7 +58,7 @@ test(
   },
 );
 
-test('a clean stop leaves a checkpoint, and the next start takes it', { skip: withoutPosix }, async () => {
+test('a clean stop leaves a checkpoint, and the next start loads it', { skip: withoutPosix }, async () => {
   const n1 = await serveNode(cluster, 'n1');
   const snapshotBytes = await snapshotBytesOf('n1');
   assert.ok(snapshotBytes > snapshotBytesBefore, 'the stop before this start wrote no checkpoint');

@@ -5,7 +5,7 @@
  *
  * First one node joins, then two more, and then the first three leave. A node is killed in the middle of each change. Latencies before and
  * after the kill are printed, along with a steady-state baseline. No acknowledged write may be lost, no request may fail on every node, and
- * no deleted key may reappear. At the end, each key must be stored on its owners and nowhere else. The test uses strict quorums, because
+ * no deleted key may reappear. At the end, each key must be stored on its replicas and nowhere else. The test uses strict quorums, because
  * with sloppy quorums a read may miss a write whose hint is in flight.
  */
 

@@ -154,7 +154,7 @@ test("logs shows a node's log", async () => {
   assert.match(await succeeds('logs', 'n1', '--lines', '5'), /^n1 \| /m);
 });
 
-test('smoke finds the running cluster in order', async () => {
+test('smoke passes on the running cluster', async () => {
   const output = await succeeds('smoke');
   assert.match(output, /✔ a value stored at one node is read at another/);
   assert.doesNotMatch(output, /✘/);

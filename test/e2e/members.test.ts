@@ -1,6 +1,6 @@
 /**
  * Members come and go by the commands that people use, while several clients read, write and delete: nothing that
- * was acknowledged is missing at any time, and in the end each key has its copies on its owners and nowhere else.
+ * was acknowledged is missing at any time, and in the end each key has its copies on its replicas and nowhere else.
  * Quorums are strict: under sloppy ones a read may miss a write whose hint is on its way.
  */
 
@@ -131,7 +131,7 @@ async function assertNamed(through: string): Promise<void> {
   assert.deepEqual(await namedBy(through), [ports, ports]);
 }
 
-/** Waits until these keys, or all, lie on their owners and nowhere else. */
+/** Waits until these keys, or all, lie on their replicas and nowhere else. */
 async function assertOnOwners(keys?: readonly string[]): Promise<void> {
   let wrong = '';
   const isRight = await waitUntil(
@@ -154,7 +154,7 @@ async function hasBegun({ child }: RunningCommand): Promise<void> {
 }
 
 test(
-  'a node joins, one leaves, and a dead one is replaced, while clients go on',
+  'a node joins, one leaves, and a dead one is replaced, while clients continue',
   { skip: withoutPosix },
   async () => {
     const everywhere = async (
@@ -239,7 +239,7 @@ test(
   },
 );
 
-test('up brings back those that joined, and nobody who has left', { skip: withoutPosix }, async () => {
+test('up restarts the nodes that have joined, but none that has left', { skip: withoutPosix }, async () => {
   assert.equal(await succeeds('down'), 'n2 stopped\nn4 stopped\nn5 stopped\n');
   const output = await succeeds('up');
   assert.deepEqual(output.match(/^n\d/gm), ['n2', 'n4', 'n5']);

@@ -165,7 +165,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     assert.deepEqual(steps, ['cluster 3 n=3 r=2 w=2', 'partition n1 | n2 n3', 'kill n3']);
   });
 
-  test('the same goes by keyboard, and the shared link is the same run elsewhere', async () => {
+  test('the same works by keyboard, and a shared link reproduces the run', async () => {
     await begin('#story=three-nodes&seed=11');
     await page.getByRole('button', { name: 'Kill n3' }).waitFor();
     await tabTo('Split off n2');
@@ -197,7 +197,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     assert.ok(!(await page.getByRole('link', { name: 'Console' }).isVisible()));
   });
 
-  test('a phone plays "Hinted handoff" from a site, by keyboard alone, with its idea in sight', async () => {
+  test('the lesson "Hinted handoff" works on a phone, from a static site and by keyboard, and its summary stays visible', async () => {
     const phone = await openPage(browser, { viewport: { width: 390, height: 800 } });
     phone.on('pageerror', (error) => complaints.push(String(error)));
     await phone.goto(folder);

@@ -1,5 +1,5 @@
 /**
- * Real nodes under real faults, in a network of their own: `real-faults.ts` plays, the simulator's checkers judge the clients' history.
+ * Real nodes under real faults, in a network of their own: `real-faults.ts` runs them, and the simulator's checkers judge the history.
  * Where the machine forbids such a network, the test says so and is skipped.
  */
 

@@ -4,7 +4,7 @@
  *   node test/e2e/real-faults.ts --story partition,pause    stories, on one cluster; --story list names them
  *   node test/e2e/real-faults.ts --seed 7 --seconds 600     the story `mix`, its faults drawn from the seed
  *
- * In `mix`, clients also send blind writes and atomic updates to the same keys. Options for `mix`:
+ * In `mix`, clients also send plain writes and atomic updates to the same keys. Options for `mix`:
  *
  *   --nodes 5                   three by default; each key has three replicas
  *   --strict                    strict quorums instead of the default, sloppy ones

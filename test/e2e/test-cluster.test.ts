@@ -152,30 +152,26 @@ test('clients on both sides of a partition fill one cart, and a merge has all of
   await assert.rejects(db.merge<string[]>('plain', unionOfSets), isPlain);
 });
 
-test(
-  'dev serves until Ctrl+C, and keeps its data where that is asked for',
-  { skip: withoutPosix },
-  async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-dev-'));
-    for (const expected of [undefined, 'hello']) {
-      const dev = spawn(process.execPath, ['bin/mini-dynamo.mjs', 'dev', '--nodes', '1', '--keep', folder], {
-        cwd: repositoryRoot,
-        stdio: ['ignore', 'pipe', 'inherit'],
-      });
-      let said = '';
-      for await (const text of dev.stdout.setEncoding('utf8')) {
-        said += text as string;
-        if (!said.includes('Ctrl+C')) continue;
-        const db = connect(/http:\S+/.exec(said)?.[0] ?? '');
-        assert.equal((await db.get('greeting'))?.value, expected);
-        await db.put('greeting', 'hello');
-        dev.kill('SIGINT');
-      }
-      assert.equal(dev.exitCode ?? (await once(dev, 'close'))[0], 0);
+test('dev serves until Ctrl+C, and keeps its data on request', { skip: withoutPosix }, async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-dev-'));
+  for (const expected of [undefined, 'hello']) {
+    const dev = spawn(process.execPath, ['bin/mini-dynamo.mjs', 'dev', '--nodes', '1', '--keep', folder], {
+      cwd: repositoryRoot,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    let said = '';
+    for await (const text of dev.stdout.setEncoding('utf8')) {
+      said += text as string;
+      if (!said.includes('Ctrl+C')) continue;
+      const db = connect(/http:\S+/.exec(said)?.[0] ?? '');
+      assert.equal((await db.get('greeting'))?.value, expected);
+      await db.put('greeting', 'hello');
+      dev.kill('SIGINT');
     }
-    await rm(folder, { recursive: true });
-  },
-);
+    assert.equal(dev.exitCode ?? (await once(dev, 'close'))[0], 0);
+  }
+  await rm(folder, { recursive: true });
+});
 
 test('nothing is left of a cluster whose test run was killed', async () => {
   const source = `

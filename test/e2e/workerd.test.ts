@@ -126,7 +126,7 @@ test('in workerd a write whose connection breaks is unknown, and is not sent aga
 });
 
 test(
-  'in workerd a client that requests share waits for nothing that an earlier request has left',
+  'in workerd a shared client never waits for work that an earlier request has left behind',
   { skip },
   async (t) => {
     const ask = await startWorker(t);

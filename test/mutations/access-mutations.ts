@@ -9,7 +9,7 @@ const byRedis = 'src/frontends/redis/command/authorize-call.test.ts';
 export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-every-key-counts',
-    guarantee: 'a command on several keys needs the right to each of them',
+    guarantee: 'a multi-key command needs permission for each of its keys',
     file: 'src/frontends/access/access.ts',
     find: ': keys.every((key) => user.mayWrite(key));',
     replace: ': keys.some((key) => user.mayWrite(key));',
@@ -17,7 +17,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-without-a-key',
-    guarantee: 'a script that names no key needs the right to write some',
+    guarantee: 'a script that declares no key needs write permission for some key',
     file: 'src/frontends/access/access.ts',
     find: 'keys.length === 0 ? user.mayWriteAny : keys',
     replace: 'keys',
@@ -25,7 +25,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-no-row-no-answer',
-    guarantee: 'a command on which nobody has decided is refused',
+    guarantee: 'a command that declares no permission is refused',
     file: 'src/frontends/access/access.ts',
     find: `case undefined:
       return false;`,
@@ -35,7 +35,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-plain-lane',
-    guarantee: 'the quick way of HTTP requests asks for users too',
+    guarantee: 'the HTTP fast path authenticates users too',
     file: 'src/frontends/http/http-server.ts',
     find: 'if (users === undefined) return keyHandler.handle(exchange, target);',
     replace: 'if (users !== undefined) return keyHandler.handle(exchange, target);',
@@ -75,7 +75,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-transaction-judged-again',
-    guarantee: 'a user who loses a right does not use it by a transaction begun before',
+    guarantee: 'a transaction cannot use a permission that its user has lost since it began',
     file: 'src/frontends/redis/transactions/transaction.ts',
     find: 'this.calls.some((call) => authorizeCall(session, call) !== undefined)',
     replace: 'this.calls.length < 0',
@@ -83,7 +83,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-secret-changed',
-    guarantee: 'a connection of a user who has another secret by now has to log in again',
+    guarantee: "a connection must authenticate again after its user's secret has changed",
     file: 'src/frontends/access/users.ts',
     find: 'return this.password?.text === other.password?.text && this.token === other.token;',
     replace: 'return this.name === other.name;',
@@ -99,7 +99,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-guesses-that-wait',
-    guarantee: 'guesses that came together are not checked once there were too many',
+    guarantee: 'concurrent guesses are not checked once the limit is reached',
     file: 'src/frontends/access/password-checker.ts',
     find: 'if ((findCached() ?? checkBlocked()) !== undefined) return;',
     replace: '',
@@ -115,7 +115,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-broken-file',
-    guarantee: 'users that are gone from the file do not open the store to everybody',
+    guarantee: 'removing the users from the file does not open the store to everybody',
     file: 'src/server/users-watcher.ts',
     find: 'throw new Error(`${nodesFile} no longer has users; a restart would turn authentication off`);',
     replace: 'access.users = undefined; return;',
@@ -124,7 +124,7 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-same-file',
     guarantee:
-      'a file of users stays the same file, so its service may read it and a container sees the change',
+      'an edited users file keeps its inode, so its service can read it and a container sees the change',
     file: 'src/program/rewrite-file.ts',
     find: 'await overwriteOrRestore(realPath, bytes);',
     replace: "await (await import('node:fs/promises')).rename(copyPath, realPath);",
@@ -140,7 +140,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-news-are-judged',
-    guarantee: 'a user who is removed while it waits for news of a key gets none',
+    guarantee: 'a user who is removed while waiting for a key to change receives nothing',
     file: 'src/frontends/http/kv/long-poll-exchange.ts',
     find: 'access.users?.findCurrent(user)?.mayRead(key) === true',
     replace: 'user.mayRead(key)',

@@ -71,7 +71,7 @@ export const batchMutations: readonly Mutation[] = [
   },
   {
     name: 'together-vouching',
-    guarantee: 'the reply of a replica that does not vouch counts for no batched read',
+    guarantee: 'a non-authoritative reply does not count toward a batched read',
     file: 'src/replica/replica-reads.ts',
     find: 'return owns(partition) && isAuthoritative(partition);',
     replace: 'return owns(partition);',
@@ -79,7 +79,7 @@ export const batchMutations: readonly Mutation[] = [
   },
   {
     name: 'together-unsure-is-no-answer',
-    guarantee: 'replicas that cannot vouch for their data do not count as agreeing',
+    guarantee: 'replicas that are not authoritative do not count as agreeing',
     file: 'src/replica/requests/coordinator/coordinate-read.ts',
     find: 'fingerprints.isAuthoritative(index) && fingerprints.equalsAt(index, expected)',
     replace: 'fingerprints.equalsAt(index, expected)',
@@ -87,7 +87,7 @@ export const batchMutations: readonly Mutation[] = [
   },
   {
     name: 'together-vouching-before-the-store',
-    guarantee: 'what was read before a node vouched again proves nothing',
+    guarantee: 'a read that began before its node became authoritative is not trusted',
     file: 'src/replica/replica-reads.ts',
     find: '(resolved) => maskNonAuthoritative(resolved, authorityFlags)',
     replace: '(resolved) => resolved',
@@ -111,7 +111,7 @@ export const batchMutations: readonly Mutation[] = [
   },
   {
     name: 'fingerprint-of-damage',
-    guarantee: 'a store does not vouch for a version that it can not read',
+    guarantee: 'a store is not authoritative for a version that it can not read',
     file: 'src/storage/read/log-reader.ts',
     find: 'if (table.isCorruptAt(slot) || table.findNext(slot) >= 0) fingerprints',
     replace: 'if (table.findNext(slot) >= 0) fingerprints',
@@ -128,7 +128,7 @@ export const batchMutations: readonly Mutation[] = [
   },
   {
     name: 'together-reads-ask-owners-that-stay',
-    guarantee: 'reads of partitions that move need no comparison of all their owners',
+    guarantee: 'reads of partitions that move need no comparison of all their replicas',
     file: 'src/replica/requests/coordinator/request-routes.ts',
     find: 'after.includes(node) || rank === 2 ? rank : 1',
     replace: 'rank',
@@ -144,7 +144,7 @@ export const batchMutations: readonly Mutation[] = [
   },
   {
     name: 'run-is-summed-on-receipt',
-    guarantee: 'a run that was corrupt in flight is not stored as it came',
+    guarantee: 'a run that was corrupted in transit is not stored unchecked',
     file: 'src/replica/replica.ts',
     find: 'this.#checksum(incomingRun.source, 0, incomingRun.start, incomingRun.end) === incomingRun.checksum;',
     replace: 'this.#checksum(incomingRun.source, 0, incomingRun.start, incomingRun.end) >= 0;',
@@ -242,7 +242,7 @@ export const batchMutations: readonly Mutation[] = [
   },
   {
     name: 'dots-together-are-taken',
-    guarantee: 'no dot that was given to one of many writes is given again',
+    guarantee: 'no dot of a batch of writes is issued again',
     file: 'src/core/clock/hybrid-logical-clock.ts',
     find: 'this.#counter = first.counter + count - 1;',
     replace: 'this.#counter = first.counter;',

@@ -8,7 +8,7 @@ const ofSetBack = ['src/replica/peers/clock/clocks-set-back.test.ts'];
 export const clockMutations: readonly Mutation[] = [
   {
     name: 'gossip-announces-clock-step',
-    guarantee: 'in a large cluster all nodes hear at once of a clock that was set',
+    guarantee: 'in a large cluster all nodes learn at once of a clock step',
     file: 'src/replica/peers/liveness/heartbeat.ts',
     find: 'return hasClockJumped || state',
     replace: 'return state',
@@ -80,7 +80,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'former-owners-clocks-count',
-    guarantee: 'a move to owners with other clocks expires no lease',
+    guarantee: 'a move to replicas with other clocks expires no lease',
     file: 'src/replica/peers/clock/majority-clock.ts',
     find: 'if (previousMs > -Infinity) earliestMs = Math.min(earliestMs, previousMs);',
     replace: '',
@@ -113,7 +113,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'new-member-waits-for-owner',
-    guarantee: 'a new member that has reached no owner acknowledges no write',
+    guarantee: 'a new member that has reached no replica acknowledges no write',
     file: 'src/replica/serving-gate.ts',
     find: ' || !this.#options.hasVoterReading()',
     replace: '',

@@ -111,7 +111,7 @@ export const consensusMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-lost-disks-have-no-say',
-    guarantee: 'a replica that has lost its disk promises nothing before it vouches again',
+    guarantee: 'a replica that has lost its disk promises nothing before it is authoritative again',
     file: 'src/core/consensus/acceptor.ts',
     find: 'return isAuthoritative || isPending;',
     replace: 'return true;',

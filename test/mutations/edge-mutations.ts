@@ -22,7 +22,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'silent-connection-is-made-anew',
-    guarantee: 'a connection that TCP keeps without carrying anything is given up',
+    guarantee: 'a TCP connection that stays open but silent is closed',
     file: 'src/platform/network/peer-connection.ts',
     find: 'if (this.#idleCheckCount < idleChecksMax) this.#watchForSilence(idleTimeoutMs);',
     replace: 'if (idleTimeoutMs > 0) this.#watchForSilence(idleTimeoutMs);',
@@ -38,7 +38,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'short-write-completed',
-    guarantee: 'a write that the system took only in part is completed',
+    guarantee: 'a partial write to a file is completed',
     file: 'src/platform/disk/open-file.ts',
     find: 'while (remainingBytes > 0) {',
     replace: 'if (remainingBytes > 0) {',
@@ -150,7 +150,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'body-limit',
-    guarantee: 'a chunked body is refused at the limit, while it comes',
+    guarantee: 'a chunked body is refused at the limit, as it arrives',
     file: 'src/frontends/http/connection/body-reader.ts',
     find: 'if (length > this.#limits.bodyBytesMax) return this.fail(tooLargeError(this.#limits.bodyBytesMax));',
     replace: '',
@@ -166,7 +166,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'plain-request-ends-with-its-packet',
-    guarantee: 'what is not certainly one whole request is left to node:http',
+    guarantee: 'input that may not be exactly one complete request is left to node:http',
     file: 'src/frontends/http/connection/fast-path-request.ts',
     find: 'packet.length - bodyStart !== this.#bodyBytes',
     replace: 'packet.length - bodyStart < this.#bodyBytes',
@@ -174,7 +174,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'body-budget',
-    guarantee: 'bodies of all connections together have a bound',
+    guarantee: 'the total size of the bodies of all connections is bounded',
     file: 'src/frontends/http/connection/body-reader.ts',
     find: 'if (this.#load.bodyBytes + bytes > this.#limits.bodyBytesInFlightMax) return false;',
     replace: '',
@@ -190,7 +190,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'chunk-given-back-once-copied',
-    guarantee: 'a received chunk is given back only once no frame lies in it any more',
+    guarantee: 'a received chunk is released only once no frame refers to it',
     file: 'src/platform/network/frame-reader.ts',
     find: 'if (!this.#isChunkRetained) freeBytes(chunk);',
     replace: 'freeBytes(chunk);',
@@ -198,7 +198,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'section-given-back-once-written',
-    guarantee: 'the memory of a checkpoint is given back only once the disk has taken it',
+    guarantee: 'the memory of a checkpoint is released only once it has been written',
     file: 'src/storage/recovery/section-file.ts',
     find: 'await this.#file.write(chunks, this.#position);',
     replace: 'void this.#file.write(chunks, this.#position);',

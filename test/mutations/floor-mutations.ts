@@ -13,7 +13,8 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'strays-dropped-before-vouching',
-    guarantee: 'strays from below the floor on an old disk are dropped before its node vouches again',
+    guarantee:
+      'strays from below the floor on an old disk are dropped before its node is authoritative again',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: 'await this.#dropStrays(partition, peerAuthority);',
     replace: '',
@@ -37,7 +38,7 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'incomplete-owner-blocks-floor',
-    guarantee: 'an owner that has lost data does not agree to a floor',
+    guarantee: 'a replica that has lost data does not agree to a floor',
     file: 'src/core/floor/floor-decision.ts',
     find: 'if (!state.isAuthoritative)',
     replace: 'if (!state.isAuthoritative && state.hash.count < 0)',
@@ -85,7 +86,8 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'doubted-takes-what-is-below',
-    guarantee: 'a node that does not vouch for a partition takes what it lacks from below the floor',
+    guarantee:
+      'a node that is not authoritative for a partition accepts missing versions from below the floor',
     file: 'src/replica/partition-authority.ts',
     find: 'store.setAuthoritative(partition, this.isAuthoritative(partition))',
     replace: 'store.setAuthoritative(partition, true)',

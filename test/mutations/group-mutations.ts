@@ -36,7 +36,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-writes-in-line',
-    guarantee: 'the last write wins while keys are taken into their groups',
+    guarantee: 'the last write wins while keys are migrated into their groups',
     file: 'src/replica/groups/group-writes.ts',
     find: 'const queueKey = this.#options.isMigrated() ? (write.client ?? write) : this;',
     replace: 'const queueKey = write.client ?? write;',
@@ -44,7 +44,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-later-versions',
-    guarantee: 'a key that is taken into its group never seems older than before',
+    guarantee: 'a key that is migrated into its group never seems older than before',
     file: 'src/replica/groups/key-migration.ts',
     find: 'needsLatestTimestamp: true,',
     replace: '',
@@ -68,7 +68,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-refuse-plain-writes',
-    guarantee: 'an owner takes no plain write of a key that is in a group',
+    guarantee: 'a replica takes no plain write of a key that is in a group',
     file: 'src/replica/replica.ts',
     find: "if (arrival.path === 'write' && !record.isConsensus) this.#checkUngrouped(record);",
     replace: '',
@@ -84,7 +84,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-not-begun',
-    guarantee: 'nobody changes keys of groups before the members have agreed on these',
+    guarantee: 'no key of a group is updated before the members have agreed on the groups',
     file: 'src/replica/groups/grouped-keys.ts',
     find: "if (this.#groupKeys.isAwaitingGroups)\n      return Promise.resolve({ kind: 'refused', ...groupsNotEnabledRefusal });",
     replace: '',
@@ -108,7 +108,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-look-outside',
-    guarantee: 'a key from before its group was named is found where it lies',
+    guarantee: 'a key that predates its group is found outside the group',
     file: 'src/replica/groups/key-migration.ts',
     find: 'if (!this.#isMigrationComplete && !tree.isInGroup(key)) this.#enqueue(key, false);',
     replace: '',
@@ -116,7 +116,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-delete-outside',
-    guarantee: 'a deleted key is gone, also where it lay before its group was named',
+    guarantee: "a delete also removes the key's copy from before its group was defined",
     file: 'src/replica/groups/key-migration.ts',
     find: 'if (deletesOrExpires(mutation) && tree.getMigrationState(key).mayHaveUngroupedCopy)\n        this.#enqueue(key, true);',
     replace: '',
@@ -156,7 +156,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-own-versions',
-    guarantee: 'only the write that a key shows has its version',
+    guarantee: "only the write whose value a key holds gets the key's version",
     file: 'src/replica/groups/group-writes.ts',
     find: 'const isLast = lastWriteByKey.get(keyToString(write))?.write === write;',
     replace: 'const isLast = true;',
@@ -172,7 +172,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-open-again',
-    guarantee: 'keys that keep siblings no more are looked for outside of their groups',
+    guarantee: 'keys that no longer keep siblings are looked up outside their groups',
     file: 'src/replica/members/members-service.ts',
     find: 'previousSettings.siblings, previousSettings.groups),\n    wholeGroups: [],\n  };',
     replace: 'previousSettings.siblings, previousSettings.groups) };',
@@ -204,7 +204,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-restored',
-    guarantee: 'a key that was taken into its group is restored, and not deleted',
+    guarantee: 'a key that was migrated into its group is restored, and not deleted',
     file: 'src/tools/backup/merge-backup.ts',
     find: 'if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;',
     replace: '',

@@ -8,7 +8,7 @@ const scenario = ['src/sim/scenarios/home-requests.test.ts'];
 export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-request-runs-once',
-    guarantee: 'a request that comes twice on its way is carried out once',
+    guarantee: 'a forwarded request that is duplicated in transit runs once',
     file: 'src/replica/peers/forwarded-requests.ts',
     find: 'if (serial <= this.#contiguousUpTo || this.#outOfOrderSerials.has(serial)) return false;',
     replace: '',
@@ -16,7 +16,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-lost-answer-is-unknown',
-    guarantee: 'nobody is told that nothing was changed when an answer was lost',
+    guarantee: 'a lost reply is never reported as "nothing was changed"',
     file: 'src/replica/peers/forwarded-requests.ts',
     find: "return { kind: 'unknown', message: `the request was forwarded",
     replace: "return { kind: 'refused', code: 'HOME_AWAY', message: `the request was forwarded",
@@ -24,7 +24,8 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-request-goes-no-further',
-    guarantee: 'a request never goes to and fro between regions that take each other for the home',
+    guarantee:
+      'a request is never forwarded back and forth between regions that each take the other for its home',
     file: 'src/frontends/http/http-server.ts',
     find: 'keyHandler.handleLocally(exchange, target)',
     replace: 'keyHandler.handle(exchange, target)',
@@ -32,7 +33,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-command-goes-no-further',
-    guarantee: 'the same for Redis commands',
+    guarantee: 'a Redis command is never forwarded back and forth between regions',
     file: 'src/frontends/redis/home/serve-forwarded-calls.ts',
     find: 'isForwarded: true',
     replace: 'isForwarded: false',
@@ -40,7 +41,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-knows-rights',
-    guarantee: 'a script finds no keys at the home that its user may not have',
+    guarantee: 'a forwarded script reaches only the keys that its user may access',
     file: 'src/frontends/redis/home/serve-forwarded-calls.ts',
     find: 'permissions && new Users([permissions])',
     replace: 'undefined',
@@ -48,7 +49,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-keeps-order',
-    guarantee: 'a transaction does not overtake the commands before it on their way',
+    guarantee: 'a forwarded transaction does not overtake earlier commands',
     file: 'src/frontends/redis/home/forward-calls.ts',
     find: 'if (!this.#isSending) void this.#sendAll();',
     replace: 'void this.#sendAll();',
@@ -56,7 +57,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-takes-nothing-for-the-lost',
-    guarantee: 'a blocking command takes nothing for a client that is cut off',
+    guarantee: 'a blocking command pops nothing for a client that is cut off',
     file: 'src/replica/regions/region-peers.ts',
     find: 'this.forwarder.onPeerLost(peer);',
     replace: '',
@@ -64,7 +65,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-hears-who-has-given-up',
-    guarantee: 'the same for one whose home only stood still',
+    guarantee: 'a blocking command pops nothing for a client that gave up while its home region stalled',
     file: 'src/replica/peers/forwarded-requests.ts',
     find: "if (outcome.kind === 'unknown') cancel();",
     replace: '',
@@ -72,7 +73,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-answer-waits-until-shown',
-    guarantee: 'a client reads nothing older nearby than what it was answered',
+    guarantee: "a local read is never older than the client's last reply from the home region",
     file: 'src/frontends/forwarding/read-your-writes.ts',
     find: 'if (writeByRecord.size === 0) return;',
     replace: 'if (writeByRecord.size >= 0) return;',
@@ -80,7 +81,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-judges-who-waits',
-    guarantee: 'a user who is removed while it waits far away gets nothing any more',
+    guarantee: 'a user who is removed while blocked in another region receives nothing more',
     file: 'src/frontends/redis/home/forward-calls.ts',
     find: 'if (refusal !== undefined) cancel(() => refusal);',
     replace: '',

@@ -23,7 +23,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   },
   {
     name: 'hung-disk-idle-is-no-proof',
-    guarantee: 'a disk that has had nothing to write is not taken to work',
+    guarantee: 'an idle disk is not assumed to be healthy',
     file: 'src/replica/advertised-node/disk-watchdog.ts',
     find: "this.#sinceSaveMs < proofMs ? 'working' : 'idle'",
     replace: "'working'",

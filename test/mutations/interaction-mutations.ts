@@ -212,7 +212,7 @@ export const interactionMutations: readonly Mutation[] = [
   },
   {
     name: 'undeliverable-consensus-hints-go',
-    guarantee: 'no hint of a consensus version stays for ever',
+    guarantee: 'no hint of a consensus version stays forever',
     file: 'src/replica/repair/hinted-handoff.ts',
     find: "if (!isStuck || !record.isConsensus || refusal.startsWith('DISK_')) return;",
     replace: 'if (isStuck || !isStuck) return;',

@@ -319,7 +319,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-rebuilding-past-promises',
-    guarantee: 'a restarted founder vouches again although its own promise refuses a version',
+    guarantee: 'a restarted founder is authoritative again although its own promise refuses a version',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: "if (refusal.code === 'CLAIMED' && authority.hasIntactPromises(partition)) continue;",
     replace: '',

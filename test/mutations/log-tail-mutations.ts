@@ -29,7 +29,7 @@ export const logTailMutations: readonly Mutation[] = [
   },
   {
     name: 'memory-does-not-condemn-the-disk',
-    guarantee: 'a corrupt copy in memory is not taken for damage of the disk',
+    guarantee: 'a corrupt copy in memory is not taken for corruption on disk',
     file: 'src/storage/read/cached-record.ts',
     find: 'if (error instanceof StoreError) return undefined;',
     replace: '',

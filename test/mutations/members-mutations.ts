@@ -47,7 +47,7 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'level-waits-for-the-operator',
     guarantee:
-      'where one nodes file leaves the rise of the compatibility level to the operator, no member raises it unasked',
+      'if one member is set to manual upgrades, no member raises the compatibility level automatically',
     file: 'src/replica/members/level-upgrade.ts',
     find: 'if (manualMembers.length === 0) {',
     replace: 'if (manualMembers.length >= 0) {',
@@ -55,7 +55,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-waits-for-answers',
-    guarantee: 'a member that does not answer in time may leave the rise to the operator, too',
+    guarantee: 'the compatibility level does not rise while a silent member may be set to manual upgrades',
     file: 'src/replica/members/level-upgrade.ts',
     find: 'if (replies.some(([, reply]) => reply === undefined)) return;',
     replace: '',
@@ -87,7 +87,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-on-disk',
-    guarantee: 'an earlier program refuses the disk of a cluster whose compatibility level has risen',
+    guarantee: 'an earlier release refuses the disk of a cluster whose compatibility level has risen',
     file: 'src/storage/node-files/cluster-file.ts',
     find: 'return Math.max(...levels);',
     replace: 'return Math.min(firstLevel, ...levels);',
@@ -135,7 +135,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-repeated-write-keeps-its-dot',
-    guarantee: 'a write that is sent again after the owners have changed takes effect once',
+    guarantee: 'a write that is sent again after the replicas have changed takes effect once',
     file: 'src/replica/requests/coordinator/request-sender.ts',
     find: 'this.#sendPlain([write], elapsedMs, onDone, outcome.dot);',
     replace: 'this.#sendPlain([write], elapsedMs, onDone);',
@@ -143,7 +143,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-late-answers-are-void',
-    guarantee: 'an answer that comes after the owners have changed counts for nothing',
+    guarantee: 'an answer that comes after the replicas have changed counts for nothing',
     file: 'src/replica/requests/coordinator/request-sender.ts',
     find: 'return !this.#isStopping && (rpc.isStopped || (rpc.isEpochStale && isFailure));',
     replace: 'return !this.#isStopping && (rpc.isStopped || rpc.isEpochStale) && isFailure;',
@@ -151,7 +151,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-what-was-let-in-is-awaited',
-    guarantee: 'new owners compare with nobody who is still storing a write of the former epoch',
+    guarantee: 'new owners compare with no node that is still storing a write of the former epoch',
     file: 'src/replica/epoch-state.ts',
     find: 'await this.replica.whenIdle();',
     replace: '',
@@ -159,7 +159,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-writes-need-both-sets',
-    guarantee: 'a write needs W of the owners before and W of those after a move',
+    guarantee: 'during a move, a write needs W of the old owners and W of the new owners',
     file: 'src/core/ring/quorum.ts',
     find: 'return Math.min(votes & 0xffff, votes >>> 16);',
     replace: 'return votes & 0xffff;',
@@ -167,7 +167,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-shown-versions-are-held-by-both',
-    guarantee: 'what a read shows is held by R of the new owners too',
+    guarantee: 'the version that a read returns is held by R of the new owners too',
     file: 'src/core/ring/quorum.ts',
     find: 'return minCount(this.#sumVotes(',
     replace: 'return 0xffff & (this.#sumVotes(',
@@ -232,7 +232,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-can-always-decide',
-    guarantee: 'a change of owners leaves members that can decide on the next one',
+    guarantee: 'a membership change leaves enough members to decide the next change',
     file: 'src/replica/members/membership.ts',
     find: 'areAllFetched && hasVoterMajority(next, isUp)',
     replace: 'areAllFetched',

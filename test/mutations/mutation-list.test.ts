@@ -15,7 +15,7 @@ test('every safety line is still in its file, exactly once', () => {
   );
 });
 
-test('every mutation changes something, has a name of its own, and names what must catch it', () => {
+test('every mutation changes its file, has a unique name, and lists the checks that must catch it', () => {
   assert.ok(mutations.length >= 30);
   assert.equal(new Set(mutations.map(({ name }) => name)).size, mutations.length);
   for (const { name, find, replace, tests = [], seeds } of mutations) {

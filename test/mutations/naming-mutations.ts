@@ -7,7 +7,7 @@ const tests = ['test/simulation/advertised-node.test.ts'];
 export const namingMutations: readonly Mutation[] = [
   {
     name: 'named-node-needs-quorum',
-    guarantee: 'a node that has lost its quorum is not named',
+    guarantee: 'a node that has lost its quorum is not reported as the master',
     file: 'src/replica/advertised-node/master-tracker.ts',
     find: 'hasQuorum ? this.#findLocalProblem(nowMs) : noQuorumReason',
     replace: 'this.#findLocalProblem(nowMs)',
@@ -15,7 +15,7 @@ export const namingMutations: readonly Mutation[] = [
   },
   {
     name: 'named-node-survives-a-broken-link',
-    guarantee: 'all nodes name the same node while one of them cannot reach it',
+    guarantee: 'all nodes report the same master while one of them cannot reach it',
     file: 'src/replica/advertised-node/choose-master.ts',
     find: 'if (isMasterSeenHealthy(unchanged, peerChoices) ||',
     replace: 'if (unchanged.seesMaster ||',
@@ -23,7 +23,8 @@ export const namingMutations: readonly Mutation[] = [
   },
   {
     name: 'named-node-needs-link-home',
-    guarantee: 'a follower node that alone has lost its link to the home region is not named',
+    guarantee:
+      'a follower node that alone has lost its link to the home region is not reported as the master',
     file: 'src/replica/advertised-node/master-tracker.ts',
     find: 'return isIsolated\n',
     replace: 'return false\n',

@@ -13,7 +13,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-needs-disks-with-room',
-    guarantee: 'no node is called spare while the disk of another one is full',
+    guarantee: 'no node is reported as safe to stop while the disk of another one is full',
     file: 'src/replica/operator/safe-to-stop.ts',
     find: 'if (!isWritable)',
     replace: 'if (timeoutMs < 0)',
@@ -21,7 +21,8 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-needs-quick-disks',
-    guarantee: 'no node is called spare while the disk of another one is slow, even if that disk is idle',
+    guarantee:
+      'no node is reported as safe to stop while the disk of another one is slow, even if that disk is idle',
     file: 'src/replica/operator/safe-to-stop.ts',
     find: 'if (hasSlowDisk === true)',
     replace: 'if (timeoutMs < 0)',
@@ -53,7 +54,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'slow-disk-is-told',
-    guarantee: 'an operator hears of a disk that takes long for each write',
+    guarantee: 'a slow disk is reported to the operator',
     file: 'src/replica/operator/node-status.ts',
     find: 'if (slowCommitMs === undefined) return undefined;',
     replace: 'if (slowCommitMs !== -1) return undefined;',

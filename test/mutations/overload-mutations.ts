@@ -53,7 +53,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'admission-deadline-of-the-client',
-    guarantee: 'a request does not begin after the time that its client gave it',
+    guarantee: "a request does not start after its client's deadline",
     file: 'src/replica/requests/admission/admission-gate.ts',
     find: 'if (nowMs < waiter.deadlineMs && ',
     replace: 'if (',
@@ -117,7 +117,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'later-questions-have-less-time',
-    guarantee: 'nobody works on a read for longer than its client waits',
+    guarantee: "no node works on a read after its client's timeout",
     file: 'src/replica/requests/coordinator/read-fan-out.ts',
     find: 'Math.ceil(deadlineMs - clock.monotonicNow())',
     replace: '1_000',
@@ -133,7 +133,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'long-values-take-turns',
-    guarantee: 'values that fill the queues of disks and peers are not all begun at once',
+    guarantee: 'large writes do not all start at once and fill the queues of disks and peers',
     file: 'src/replica/requests/admission/large-write-limiter.ts',
     find: 'if (this.#bytesInFlight > 0 && totalBytes > replicaLimits.largeWriteBytesMax) return;',
     replace: '',
@@ -141,7 +141,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'waiting-is-no-lagging-clock',
-    guarantee: 'a write that waited long in flight is stored, and nobody blames the clock of its coordinator',
+    guarantee: "a write that was delayed in transit is stored, and its coordinator's clock is not blamed",
     file: 'src/replica/request-handler.ts',
     find: 'ageMsMax === undefined ? undefined : ageMsMax + waitedMs',
     replace: 'ageMsMax',

@@ -18,7 +18,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-no-version-without',
-    guarantee: 'an owner takes a version only where all its pages are',
+    guarantee: 'a replica accepts a version only if it has all its pages',
     file: 'src/replica/replica.ts',
     find: 'hasMissingPages ? this.#storeTrees(run, arrival) : ',
     replace: '',
@@ -42,7 +42,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-of-owners-to-be',
-    guarantee: 'a pending owner does not vouch before it has complete trees',
+    guarantee: 'a pending owner is not authoritative before it has complete trees',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: '(await treeCompleteness.fillPartition(partition, this.#signal, flushTrees))',
     replace: 'true',

@@ -16,7 +16,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-certificate-asked-for',
-    guarantee: 'whoever connects by TLS is asked for a certificate',
+    guarantee: 'every TLS peer is asked for a certificate',
     file: 'src/platform/tls/peer-tls.ts',
     find: 'requestCert: true, rejectUnauthorized: false',
     replace: 'requestCert: false, rejectUnauthorized: false',
@@ -24,7 +24,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-certificate-believed-when-signed',
-    guarantee: 'a certificate that is by another authority, or has expired, opens no connection',
+    guarantee: 'a certificate that has expired or is from another CA opens no connection',
     file: 'src/platform/tls/peer-tls.ts',
     find: 'if (!socket.authorized) {',
     replace: 'if (socket.destroyed) {',
@@ -32,7 +32,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-certificate-names-the-node',
-    guarantee: 'a node with a good certificate is not taken for another node',
+    guarantee: 'a node with a valid certificate cannot pose as another node',
     file: 'src/platform/tls/peer-tls.ts',
     find: 'if (isValidFor(certificate, expectedNames)) return undefined;',
     replace: 'if (expectedNames.length > 0) return undefined;',
@@ -40,7 +40,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-no-wildcard',
-    guarantee: 'one certificate for all nodes speaks for none of them',
+    guarantee: 'a wildcard certificate identifies no node',
     file: 'src/platform/tls/peer-certificate.ts',
     find: 'wildcards: false',
     replace: 'wildcards: true',
@@ -56,7 +56,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-plain-peer-refused',
-    guarantee: 'where TLS is required nobody is a peer without it',
+    guarantee: 'if TLS is required, no peer is admitted without it',
     file: 'src/platform/tls/peer-tls.ts',
     find: "return this.mode === 'optional' ? channel : {",
     replace: "return this.mode !== 'optional' ? channel : {",
@@ -80,7 +80,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-dialler-waits-for-the-certificate',
-    guarantee: 'a node speaks on a connection only when the other end has shown its certificate',
+    guarantee: 'a node sends nothing before the other end has presented its certificate',
     file: 'src/platform/tls/peer-tls.ts',
     find: "readyEvent: 'secureConnect',",
     replace: 'readyEvent: undefined,',
@@ -88,7 +88,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-required-is-never-left',
-    guarantee: 'a node that requires TLS does not try without it, whatever it is answered',
+    guarantee: 'a node that requires TLS never falls back to plain TCP, whatever the reply',
     file: 'src/platform/tls/peer-tls.ts',
     find: `if (this.mode === 'optional') {
       socket`,
@@ -130,7 +130,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-client-certificate-wanted',
-    guarantee: 'where clients need a certificate, nobody is served without a good one',
+    guarantee: 'if client certificates are required, no client is served without a valid one',
     file: 'src/platform/tls/client-tls.ts',
     find: 'if (reason === undefined) return onSecure(socket);',
     replace: 'return onSecure(socket);',
@@ -138,7 +138,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'peer-slab-not-reused-early',
-    guarantee: 'frames that are not with the kernel yet are not overwritten',
+    guarantee: 'frames are not overwritten before the kernel has accepted them',
     file: 'src/platform/network/outbound-queue.ts',
     find: 'if (this.#socket.writableLength === 0) this.#start = this.#end = 0;',
     replace: 'this.#start = this.#end = 0;',

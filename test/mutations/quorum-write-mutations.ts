@@ -9,7 +9,7 @@ const hints = 'src/replica/requests/coordinator/write-hints.ts';
 export const quorumWriteMutations: readonly Mutation[] = [
   {
     name: 'every-owner-gets-a-hint',
-    guarantee: 'an owner that did not acknowledge gets a hint although the quorum was met',
+    guarantee: 'a replica that did not acknowledge gets a hint although the quorum was met',
     file: hints,
     find: 'config.hintedHandoff === false ||',
     replace: 'true ||',
@@ -17,7 +17,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'late-refusal-keeps-the-hint',
-    guarantee: 'a hint is dropped when its owner acknowledges late, not when it refuses late',
+    guarantee: 'a hint is dropped when its replica acknowledges late, not when it refuses late',
     file: flow,
     find: 'if (failures?.has(write) !== true) write',
     replace: 'write',
@@ -25,7 +25,8 @@ export const quorumWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'down-owner-gets-every-hint',
-    guarantee: 'only owners that are up are spared hints: one that is down gets a hint for every write',
+    guarantee:
+      'hints are rate-limited only for live replicas: a replica that is down gets one for every write',
     file: hints,
     find: '!isNeededForQuorum && isUp(replicaId) &&',
     replace: '!isNeededForQuorum &&',
@@ -33,7 +34,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'owners-have-their-time',
-    guarantee: 'an impatient client does not make hints for owners that answer in their time',
+    guarantee: 'a short client timeout causes no hints for replicas that reply within the normal timeout',
     file: flow,
     find: 'Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);',
     replace: 'this.#batch.timeoutMs;',
@@ -57,7 +58,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-w1-has-a-hint',
-    guarantee: 'a write at fewer replicas than a quorum is in a hint before it is acknowledged',
+    guarantee: 'a write that fewer replicas than a quorum hold is stored as a hint before it is acknowledged',
     file: tally,
     find: 'hintCount === 0 && w >= plainWriteQuorum',
     replace: 'hintCount === 0',
@@ -65,7 +66,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-w-hints',
-    guarantee: 'without a quorum it takes W hints',
+    guarantee: 'without a quorum of replicas, a write needs W hints',
     file: tally,
     find: 'hintCount >= w',
     replace: 'hintCount >= 1',
@@ -105,7 +106,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'together-refusal-is-no-acknowledgement',
-    guarantee: 'an owner that refuses one of many records has acknowledged the others only',
+    guarantee: 'a replica that refuses one of many records has acknowledged the others only',
     file: flow,
     find: 'if (result.refusals.length === 0) return',
     replace: 'if (result.refusals.length < writes.length) return',
@@ -113,7 +114,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'together-hints',
-    guarantee: 'an owner that misses many writes at once gets a hint for each',
+    guarantee: 'a replica that misses many writes at once gets a hint for each',
     file: flow,
     find: 'else message.writes.push(write);',
     replace: '',

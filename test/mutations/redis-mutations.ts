@@ -29,7 +29,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-unknown-is-no-failure',
-    guarantee: 'a Redis client is told that a write which missed its quorum may be there',
+    guarantee: 'a Redis client is told that a write which missed its quorum may have been applied',
     file: 'src/frontends/redis/engine/store-replies.ts',
     find: "if (kind === 'unknown') return errorReply(",
     replace: 'if (!kind) return errorReply(',
@@ -53,7 +53,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-change-is-agreed-on',
-    guarantee: 'what decides on the value of a key asks its owners to agree',
+    guarantee: 'a SET that depends on the current value uses consensus',
     file: 'src/frontends/redis/strings/set-command.ts',
     find: 'return condition === undefined && !returnsOldValue && !keepsExpiry;',
     replace: 'return condition === undefined && !returnsOldValue;',
@@ -61,7 +61,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-delete-meets-late-writes',
-    guarantee: 'DEL writes a tombstone also where there seems to be nothing',
+    guarantee: 'DEL writes a tombstone even if the key seems absent',
     file: 'src/frontends/redis/engine/key-handle.ts',
     find: "if (this.#value === undefined) return { kind: 'delete' };",
     replace: "if (this.#value === undefined) return { kind: 'keep' };",
@@ -69,7 +69,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-script-begins-anew',
-    guarantee: 'a script finds nothing of what ran before it, so it does the same when it runs again',
+    guarantee: 'a script sees no state of earlier scripts, so it does the same when it runs again',
     file: 'src/frontends/redis/scripts/lua-machine.ts',
     find: 'for (const { start, bytes } of snapshot) this.#memory.bytes.set(bytes, start);',
     replace: '',
@@ -77,7 +77,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-long-step-begins-anew',
-    guarantee: 'a long script or transaction rests on what its keys hold when it takes effect',
+    guarantee: 'a long script or transaction restarts if its keys change before it takes effect',
     file: 'src/frontends/redis/engine/time-sliced-operation.ts',
     find: 'if (this.#getVersion === undefined || !isSameVersion(this.#getVersion, getVersion)) {',
     replace: 'if (this.#getVersion === undefined) {',
@@ -101,7 +101,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-no-false-transaction',
-    guarantee: 'a transaction on several keys is one step',
+    guarantee: 'a transaction on several keys is atomic',
     file: 'src/frontends/redis/engine/plan.ts',
     find: 'if (needsAtomicity && !(spansGroups && isRepeatable) && canRunAtomically)',
     replace: 'if (needsAtomicity && session.isSingleGroup(keys))',
@@ -117,7 +117,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-touch-replaces-no-later-write',
-    guarantee: 'a new expiry of a key that each region writes brings no older value back',
+    guarantee: 'an expiry update of an active-active key revives no older value',
     file: 'src/frontends/operations/execute-operation.ts',
     find: '[content, mutation, version?.dot]',
     replace: '[content, mutation, undefined]',
@@ -125,7 +125,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-waiters-see-what-came-before',
-    guarantee: 'a client that begins to wait is judged by a read that began after it came',
+    guarantee: 'a newly blocked client is answered only from a read that started after it arrived',
     file: 'src/frontends/redis/blocking/blocked-clients.ts',
     find: '!this.#newWaiters.has(waiter) && ',
     replace: '',
@@ -133,7 +133,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-last-value-counts',
-    guarantee: 'of a key that MSET names twice the last value is written',
+    guarantee: 'if MSET names a key twice, the last value is written',
     file: 'src/frontends/redis/engine/operation-handles.ts',
     find: 'if (existing !== undefined) return existing.handle;',
     replace: 'if (existing !== undefined) return this.#createEntry(storedKey, name, database).handle;',
@@ -141,7 +141,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-plain-end-checked',
-    guarantee: 'a plain command is taken the short way only where its arguments end as they said',
+    guarantee: 'a command takes the fast path only if its arguments have their declared lengths',
     file: 'src/frontends/redis/protocol/plain-command.ts',
     find: 'if (!isLineEnd(chunk, index) || !isLineEnd(chunk, end)) return -1;',
     replace: '',
@@ -149,7 +149,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-plain-limits',
-    guarantee: 'the short way of plain commands has the limits of the parser',
+    guarantee: 'the fast path for plain commands enforces the limits of the parser',
     file: 'src/frontends/redis/protocol/plain-command.ts',
     find: 'if (length > argumentBytesMax || this.requestBytes > requestBytesMax) return -1;',
     replace: '',
@@ -157,7 +157,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-pipeline-bound',
-    guarantee: 'no more than so many requests of one Redis connection are under way',
+    guarantee: 'the number of requests in flight on one Redis connection is limited',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (this.#isWriteBlocked || this.#queue.length >= limits.pipelineMax) return undefined;',
     replace: 'if (this.#isWriteBlocked) return undefined;',
@@ -165,7 +165,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-slow-reader-held',
-    guarantee: 'nothing more is fetched for a Redis client that does not take its replies',
+    guarantee: 'nothing more is fetched for a Redis client that does not read its replies',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'this.#isWriteBlocked = this.#socket.writableNeedDrain;',
     replace: '',
@@ -173,7 +173,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-parked-values-let-go',
-    guarantee: 'values that wait behind a slow reply have a bound',
+    guarantee: 'the size of the values that wait behind a slow reply is bounded',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'pending.isBatched && !this.#tryReserveRead(pending, replyBytes)',
     replace: 'pending.refusedBytes > 0',
@@ -181,7 +181,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-requests-bound',
-    guarantee: 'the requests of all Redis connections together have a bound',
+    guarantee: 'the total size of the requests of all Redis connections is bounded',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (\n      hasGrown &&\n      requestBytes > exemptBytesMax &&\n      stats.requestBytes > limits.requestBytesTotalMax\n    ) {',
     replace: 'if (requestBytes < 0) {',
@@ -189,7 +189,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-http-hung-up-on',
-    guarantee: 'an HTTP request that was smuggled into a Redis connection ends it',
+    guarantee: 'an HTTP request that was smuggled into a Redis connection closes it',
     file: 'src/frontends/redis/connection/request-runner.ts',
     find: "if (isHttp(pending.args)) return this.#session.hangUp('http_on_redis');",
     replace: '',
@@ -221,7 +221,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-argument-end-checked',
-    guarantee: 'an argument that does not end where it said is not believed',
+    guarantee: 'an argument that does not have its declared length is refused',
     file: 'src/frontends/redis/protocol/request-parser.ts',
     find: 'if (this.#chunk[end] !== carriageReturn || this.#chunk[end + 1] !== lineFeed) {',
     replace: 'if (end < 0) {',
@@ -229,7 +229,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-slab-not-reused-early',
-    guarantee: 'replies that are not with the kernel yet are not overwritten',
+    guarantee: 'replies are not overwritten before the kernel has accepted them',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (this.#socket.writableLength === 0) encoder.rewind();',
     replace: 'encoder.rewind();',
@@ -245,7 +245,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'scan-counts-who-vouches',
-    guarantee: 'a scan rests on R owners that vouch for holding all they acknowledged',
+    guarantee: 'a scan needs R authoritative replicas',
     file: 'src/replica/requests/coordinator/coordinate-scan.ts',
     find: "return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.authority === 'yes');",
     replace: 'return replicaIds.filter((replicaId) => states.has(replicaId));',
@@ -253,7 +253,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'scan-alone-only-where-others-hold-the-same',
-    guarantee: 'a node lists for itself only the partitions of which R owners hold what it holds',
+    guarantee: 'a node lists a partition locally only if R replicas are in sync with its copy',
     file: 'src/replica/requests/coordinator/coordinate-scan.ts',
     find: 'return inSyncReplicas.length >= this.#r ? inSyncReplicas : undefined;',
     replace: 'return inSyncReplicas.length > 0 ? inSyncReplicas : undefined;',
@@ -261,7 +261,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'scan-ends-with-the-shortest-answer',
-    guarantee: 'a page of a scan ends where the first owner stopped, so that no key is passed over',
+    guarantee: 'a scan page ends where the shortest reply of a replica ends, so that no key is skipped',
     file: 'src/replica/requests/coordinator/coordinate-scan.ts',
     find: 'return compareTokens(left, right) <= 0 ? left : right;',
     replace: 'return compareTokens(left, right) > 0 ? left : right;',
@@ -269,7 +269,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-first-bytes-wait',
-    guarantee: 'a connection whose first bytes may become either protocol is decided when they tell',
+    guarantee: 'the protocol of a connection is chosen only once its first bytes are unambiguous',
     file: 'src/platform/network/shared-port.ts',
     find: "if (isMatch === undefined && firstBytes.length < limits.sniffBytesMax) return 'undecided';",
     replace: '',
@@ -285,7 +285,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-choice-is-repeated',
-    guarantee: 'SPOP takes the same member each time that its owners have to decide',
+    guarantee: 'SPOP picks the same member when its Paxos round is retried',
     file: 'src/frontends/redis/collections/random-elements.ts',
     find: 'return elements.at(Math.floor(handle.random() * elements.length)) as Element;',
     replace: 'return elements.at(Math.floor(Math.random() * elements.length)) as Element;',
@@ -341,7 +341,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-read-only-scripts-read',
-    guarantee: 'a script that says that it writes nothing can write nothing',
+    guarantee: 'a script that is declared read-only cannot write',
     file: 'src/frontends/redis/scripts/script-calls.ts',
     find: 'isReadOnly: isReadOnly || script.isReadOnly === true',
     replace: 'isReadOnly',
@@ -349,7 +349,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'messages-follow-their-change',
-    guarantee: 'what a script publishes leaves only once its change has taken effect',
+    guarantee: "a script's messages are published only after its update has taken effect",
     file: 'src/frontends/redis/engine/operation.ts',
     find: 'const mutations = (this.#mutations = handles.mutations);',
     replace: 'const mutations = (this.#mutations = handles.mutations);\n      void handles.messages?.send();',
@@ -357,7 +357,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'messages-need-a-right',
-    guarantee: 'a subscriber who has lost the right for a channel gets no message of it',
+    guarantee: 'a subscriber that has lost its permission for a channel gets no more of its messages',
     file: 'src/frontends/redis/pubsub/session-subscriptions.ts',
     find: "return this.#session.hangUp('not_allowed');",
     replace: '',

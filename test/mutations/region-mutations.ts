@@ -15,7 +15,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-floors-wait-for-all',
-    guarantee: 'a delete is kept until the owners of all regions have it',
+    guarantee: 'a delete is kept until the replicas of all regions have it',
     file: 'src/replica/floor/floor-advancer.ts',
     find: 'const regions = remoteRegions === undefined ? [] : remoteRegions.regionsIfAllActive;',
     replace: 'const regions: readonly ActiveRegion[] | undefined = [];',
@@ -23,7 +23,8 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-empty-disks-prove-nothing',
-    guarantee: 'owners that have lost too much compare themselves with the other region before they vouch',
+    guarantee:
+      'replicas that have lost too much compare with the other region before they become authoritative',
     file: 'src/replica/partition-authority.ts',
     find: '(areAllCompared && remoteReplicas(partition)?.every(isEnough) === true)',
     replace: 'areAllCompared',
@@ -31,7 +32,8 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-absent-owners-are-awaited',
-    guarantee: 'no other region makes up for an owner that is away, and may have the only copy of a write',
+    guarantee:
+      'another region cannot stand in for a replica that is down and may have the only copy of a write',
     file: 'src/replica/partition-authority.ts',
     find: '(areAllCompared && remoteReplicas(',
     replace: '(remoteReplicas(',
@@ -39,7 +41,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-writes-go-home',
-    guarantee: 'a region that follows makes no version by a write',
+    guarantee: 'a follower region creates no version for a write',
     file: 'src/replica/requests/coordinator/request-sender.ts',
     find: '? validateHome(homes?.getHome(write))',
     replace: '? undefined',
@@ -71,7 +73,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-questions-rest-on-one-record',
-    guarantee: 'no request is served under other settings than its sender knows',
+    guarantee: "no request is served under settings that differ from its sender's",
     file: 'src/replica/regions/region-peers.ts',
     find: 'if (epoch !== this.#configFingerprint)',
     replace: 'if (epoch === -1)',
@@ -136,7 +138,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-sending-is-short',
-    guarantee: 'a region that does not answer takes no memory',
+    guarantee: 'the queue for a silent region is bounded',
     file: 'src/replica/regions/region-sender.ts',
     find: 'queue.bytes + bytes > regionLimits.inFlightBytesMax',
     replace: 'queue.bytes < 0',
@@ -176,7 +178,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-stamps-go-on',
-    guarantee: 'what is written after a move wins over all that was before',
+    guarantee: 'a write after a move wins over all earlier writes',
     file: 'src/replica/regions/home-moves.ts',
     find: 'clock.observe({ wallMs: sinceMs + 1, counter: 0 });',
     replace: 'clock.observe({ wallMs: sinceMs, counter: 0 });',
@@ -184,7 +186,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-asks-again',
-    guarantee: 'regions meet again soon after their settings have changed',
+    guarantee: 'regions reconnect soon after their settings have changed',
     file: 'src/replica/regions/region-peers.ts',
     find: 'return { ...regionState, region, isFetchingRecord: false };',
     replace: 'return { ...regionState, region };',
@@ -208,7 +210,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-given-up-ends',
-    guarantee: 'a region that another one has given up takes no more writes',
+    guarantee: 'a region that another region has removed accepts no more writes',
     file: 'src/replica/regions/region-peers.ts',
     find: 'if (removingRegion !== undefined) return (current) => markRegionRemoved(current, removingRegion);',
     replace: '',
@@ -232,7 +234,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-lets-new-nodes-in',
-    guarantee: 'regions meet again after all nodes of one were replaced',
+    guarantee: 'regions reconnect after all nodes of one were replaced',
     file: 'src/platform/network/handshake-rules.ts',
     find: 'if (!isMember && unknownPeer?.region === undefined) {',
     replace: 'if (!isMember) {',

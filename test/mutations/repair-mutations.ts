@@ -1,4 +1,4 @@
-/** Mutations of repair, and of the lines that keep a node that lost data from vouching until it is rebuilt. */
+/** Mutations of repair, and of the lines that keep a node that lost data from being authoritative until it is rebuilt. */
 
 import type { Mutation } from './mutation.ts';
 
@@ -13,7 +13,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'gained-until-vouched-for',
-    guarantee: 'a restart does not make a node vouch for what it is still fetching',
+    guarantee: 'a restart does not make a node authoritative for partitions that it is still fetching',
     file: 'src/replica/partition-authority.ts',
     find: 'authoritativePartitions === undefined ? !isNewReplica : authoritativePartitions.has(partition),',
     replace: '!isNewReplica,',
@@ -22,7 +22,7 @@ export const repairMutations: readonly Mutation[] = [
   {
     name: 'vouching-needs-enough-owners',
     guarantee:
-      'a node that lost data vouches only after comparing with replicas that must hold its acknowledged writes',
+      'a node that lost data becomes authoritative only after comparing with replicas that must hold its acknowledged writes',
     file: 'src/replica/partition-authority.ts',
     find: 'requiredSourceCount(replicaCount, quorum)\n        : quorum.n - quorum.w + 1;',
     replace: 'requiredSourceCount(replicaCount, quorum) : quorum.n - quorum.w;',
@@ -39,7 +39,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'vouching-waits-for-owners-that-are-up',
-    guarantee: 'no owner that could be compared is left out',
+    guarantee: 'no replica that could be compared is left out',
     file: 'src/replica/partition-authority.ts',
     find: 'if (peers.some((replicaId) => !comparisons.has(replicaId) && isAwaited(replicaId))) return false;',
     replace: '',
@@ -47,7 +47,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-comparison-proves-nothing',
-    guarantee: 'a node that could not take what it lacks does not vouch',
+    guarantee: 'a node that could not store its missing versions is not authoritative',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: 'if (this.#failedPartitions.has(partition)) {',
     replace: 'if (this.#failedPartitions.has(-1)) {',
@@ -55,7 +55,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'no-cutoff-before-vouching',
-    guarantee: 'a node that lost data fetches the youngest versions too',
+    guarantee: 'a node that lost data fetches the newest versions too',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: 'const upToMs = isUrgent || this.#dependencies.isExhaustive === true ? undefined : this.#compareUpToMs();',
     replace: 'const upToMs = this.#compareUpToMs();',
@@ -63,7 +63,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'session-ends-with-the-life-of-the-owner',
-    guarantee: 'an owner that restarted in the midst of a comparison has not been compared',
+    guarantee: 'a comparison does not count if the other replica restarted during it',
     file: 'src/replica/repair/anti-entropy-client.ts',
     find: 'if (!this.#isSameIncarnation()) {',
     replace: 'if (this.#timeoutMs < 0) {',
@@ -87,7 +87,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'lists-bounded-before-allocation',
-    guarantee: 'the length of a list from a peer is checked before anything is made of it',
+    guarantee: 'the length of a list from a peer is checked before anything is allocated for it',
     file: 'src/core/bytes/field-io.ts',
     find: 'if (count > max) {',
     replace: 'if (count < 0) {',
@@ -95,7 +95,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'handed-over-only-when-all-owners-have-it',
-    guarantee: 'a node deletes records that it does not own only after every owner has them on disk',
+    guarantee: 'a node deletes records that it does not own only after every replica has them on disk',
     file: 'src/replica/repair/misplaced-data.ts',
     find: 'replicaIds.map((replicaId) => this.#sendAndCollectRefusals(replicaId, batch))',
     replace: 'replicaIds.slice(1).map((replicaId) => this.#sendAndCollectRefusals(replicaId, batch))',
@@ -112,7 +112,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'stranded-hints-go-to-owners',
-    guarantee: 'a hint whose target no longer owns the key goes to the owners of today',
+    guarantee: 'a hint whose target no longer owns the key goes to the current replicas',
     file: 'src/replica/repair/misplaced-data.ts',
     find: 'await this.#readdressHints(signal);',
     replace: '',
@@ -120,7 +120,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'only-owners-are-healed-from',
-    guarantee: 'a node serves sums and records only for partitions that it owns',
+    guarantee: 'a node serves range hashes and records only for partitions that it owns',
     file: 'src/replica/repair/merkle-responder.ts',
     find: 'if (this.#placement.replicaIds(partition).includes(this.#selfId)) return;',
     replace: 'if (partition >= 0) return;',
@@ -137,7 +137,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-waits-for-all-owners',
-    guarantee: 'an owner that is away, and may be the only holder, is waited for',
+    guarantee: 'a replica that is away, and may be the only holder, is waited for',
     file: 'src/replica/repair/corruption-recovery.ts',
     find: 'if (summary === undefined) return false;',
     replace: 'if (summary === undefined) continue;',
@@ -145,7 +145,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-heeds-who-vouches',
-    guarantee: 'a version that may have been acknowledged stays, unreadable as it is',
+    guarantee: 'a version that may have been acknowledged is kept, even if it is unreadable',
     file: 'src/replica/repair/corruption-recovery.ts',
     find: '!canDropCorrupt(version, summaries, config.quorum)',
     replace: 'summaries.length < 0',
@@ -162,7 +162,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-here-is-not-vouched-for',
-    guarantee: 'a replica that cannot read its version of a key does not vouch for that key',
+    guarantee: 'a replica that cannot read its version of a key is not authoritative for that key',
     file: 'src/replica/repair/merkle-responder.ts',
     find: "isAuthoritative: authorityState === 'yes' && corruptVersions.length === 0",
     replace: "isAuthoritative: authorityState === 'yes'",
@@ -170,7 +170,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-is-not-vouched-for-in-damage',
-    guarantee: 'a replica that has lost data does not vouch until it is repaired',
+    guarantee: 'a replica that has lost data is not authoritative until it is repaired',
     file: 'src/replica/repair/merkle-responder.ts',
     find: "isAuthoritative: authorityState === 'yes' && corruptVersions.length === 0",
     replace: 'isAuthoritative: corruptVersions.length === 0',
@@ -178,7 +178,8 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'testimony-of-what-was-fetched',
-    guarantee: 'the replacement of a corrupt version includes everything that the vouching replicas hold',
+    guarantee:
+      'the replacement of a corrupt version includes everything that the authoritative replicas hold',
     file: 'src/replica/repair/corruption-recovery.ts',
     find: 'equalHashes(summary.hash, hash) ? summary : undefined',
     replace: 'equalHashes(hash, hash) ? summary : undefined',
@@ -186,7 +187,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-waits-for-what-is-under-way',
-    guarantee: `whoever had this node's word for a version that rots has brought it to the other owners, or given up`,
+    guarantee: `a corrupt version is dropped only after the requests that relied on it have finished or timed out`,
     file: 'src/replica/repair/corruption-recovery.ts',
     find: 'await sleep(clock, config.timing.requestTimeoutMs, signal);',
     replace: '',
@@ -211,7 +212,7 @@ export const repairMutations: readonly Mutation[] = [
   {
     name: 'catching-up-is-trusted-for-a-while',
     guarantee:
-      'an owner that is being filled is compared after a minute, for it may hold what nobody else has',
+      'a replica that is being rebuilt is compared after a minute, since it may hold the only copy of a version',
     file: 'src/replica/repair/comparison-schedule.ts',
     find: 'lead > 0 && nowMs - this.#comparedAtMs < replicaLimits.catchUpMsMax',
     replace: 'lead > 0',
@@ -219,7 +220,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'standing-difference-is-looked-at',
-    guarantee: 'a difference that stays is repaired soon, however long comparisons had found nothing before',
+    guarantee: 'a lasting difference is repaired soon, even after many comparisons that found nothing',
     file: 'src/replica/repair/comparison-schedule.ts',
     find: "if (!isPersistent || this.#lastOutcome !== 'in-sync') return;",
     replace: "if (!isPersistent || this.#lastOutcome === 'in-sync') return;",
@@ -227,7 +228,7 @@ export const repairMutations: readonly Mutation[] = [
   },
   {
     name: 'doubted-goes-on-comparing',
-    guarantee: 'a node that does not vouch continues comparing where there is nothing to fetch',
+    guarantee: 'a node that is not authoritative continues comparing where there is nothing to fetch',
     file: 'src/replica/repair/anti-entropy.ts',
     find: 'fetchedCount > 0 || this.#authority.authorityGap !== undefined',
     replace: 'fetchedCount > 0',

@@ -32,7 +32,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'write-quorum',
-    guarantee: 'a write is acknowledged by W holders, not fewer',
+    guarantee: 'a write is acknowledged by W nodes, not fewer',
     file: 'src/core/ring/quorum.ts',
     find: 'return this.acks(index) >= this.#required;',
     replace: 'return this.acks(index) >= this.#required - 1;',
@@ -40,7 +40,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'read-quorum',
-    guarantee: 'a read rests on R answers, not fewer',
+    guarantee: 'a read needs R replies, not fewer',
     file: 'src/core/ring/quorum.ts',
     find: 'return this.authoritativeCount >= this.required;',
     replace: 'return this.authoritativeCount >= this.required - 1;',
@@ -72,7 +72,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'merge-tells-of-refusals',
-    guarantee: 'a record of many that is refused is not told as durable',
+    guarantee: 'a refused record of a batch is not reported as durable',
     file: 'src/replica/repair/hand-over.ts',
     find: 'for (const { index, code } of refusals) codes[index] = code;',
     replace: '',
@@ -80,8 +80,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'handed-over-synced',
-    guarantee:
-      'what a node takes over is synced before its giver lets go of it, at every level of durability',
+    guarantee: 'a handed-over record is fsynced before its sender deletes it, at every durability level',
     file: 'src/replica/replica.ts',
     find: 'await this.#store.sync();',
     replace: '',
@@ -89,7 +88,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'handed-over-sync-failed',
-    guarantee: 'what a node takes over and cannot sync is refused',
+    guarantee: 'a handed-over record is refused if its fsync fails',
     file: 'src/replica/replica.ts',
     find: 'return records.map((_, index) => this.#toRefusal(index, error));',
     replace: 'return refusals;',
@@ -97,7 +96,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'late-acknowledgement-not-synced',
-    guarantee: 'a hint stays when the late acknowledgement of its owner is for a copy that is not synced',
+    guarantee: 'a hint stays when the late acknowledgement of its replica is for a copy that is not synced',
     file: 'src/replica/replica.ts',
     find: 'if (!this.#store.syncsBeforeAck) return;',
     replace: '',
@@ -105,7 +104,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'own-pause-blames-nobody',
-    guarantee: 'what this node slept through is not held against its peers',
+    guarantee: 'a node does not blame its peers for its own stall',
     file: 'src/replica/peers/liveness/peer-suspicion.ts',
     find: 'return sentAtMs <= this.#stalledUntilMs;',
     replace: 'return sentAtMs < 0;',
@@ -113,7 +112,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'silent-replica-replaced',
-    guarantee: 'a read goes on when a replica falls silent',
+    guarantee: 'a read continues when a replica falls silent',
     file: 'src/replica/requests/coordinator/read-fan-out.ts',
     find: 'if (this.#unqueriedNodes.length > 0 && this.#canQueryAnother()) this.queryNext();',
     replace: '',
@@ -121,7 +120,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-is-not-vouched-for',
-    guarantee: 'a node whose disk lost something acknowledged is not vouched for',
+    guarantee: 'a node whose disk has lost an acknowledged write is not authoritative',
     file: 'src/replica/replica-reads.ts',
     find: 'if (!isAuthoritative(partition)) markNonAuthoritative(result, position);',
     replace: '',
@@ -129,7 +128,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'strict-reads-owners',
-    guarantee: 'under a strict quorum what a fallback holds proves nothing',
+    guarantee: "under a strict quorum, a fallback's copy does not count",
     file: 'src/core/ring/quorum.ts',
     find: 'if (!isStrictQuorum && !replicaIds.includes(nodeId))',
     replace: 'if (!replicaIds.includes(nodeId))',
@@ -137,7 +136,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'checksum-on-receipt',
-    guarantee: 'a record that was damaged on the way is refused, not stored',
+    guarantee: 'a record that was corrupted in transit is refused, not stored',
     file: 'src/replica/replica.ts',
     find: 'if (verifyRecord(record, this.#checksum)) return;',
     replace: 'if (record.length > 0) return;',
@@ -145,7 +144,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'checksum-of-answer',
-    guarantee: 'a record that was damaged on its way to the coordinator is not shown to the client',
+    guarantee: 'a record that was corrupted in transit to the coordinator is not returned to the client',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: 'if (from !== config.id && !isIntact(this.#nodeContext, record, key)) return false;',
     replace: '',
@@ -153,7 +152,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'owner-check',
-    guarantee: 'a record is stored only by an owner of its key, or as a hint for one',
+    guarantee: 'a record is stored only by a replica of its key, or as a hint for one',
     file: 'src/replica/replica.ts',
     find: 'if (!this.owns(record.token, replicaId)) {',
     replace: 'if (record.bytes.length === 0) {',
@@ -161,7 +160,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'skew-refused-on-write',
-    guarantee: 'a version stamped too far ahead is refused, not stored',
+    guarantee: 'a version with a timestamp too far ahead is refused, not stored',
     file: 'src/replica/replica.ts',
     find: 'if (!this.#nodeClock.observe(record, wallMs)) {',
     replace: 'if (!this.#nodeClock.observe(record, wallMs) && record.length === 0) {',
@@ -169,7 +168,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'skew-refused-on-read',
-    guarantee: 'a version stamped too far ahead does not win a read',
+    guarantee: 'a version with a timestamp too far ahead does not win a read',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: 'if (!nodeClock.observe(record)) {',
     replace: 'if (!nodeClock.observe(record) && from === undefined) {',
@@ -185,7 +184,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'skewed-mint-refused',
-    guarantee: 'a node refuses to stamp what its peers would refuse',
+    guarantee: 'a node issues no timestamp that its peers would refuse',
     file: 'src/core/clock/hybrid-logical-clock.ts',
     find: 'if (first.wallMs > limitMs) return undefined;',
     replace: '',
@@ -193,7 +192,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'wrong-clock-outvoted',
-    guarantee: 'a node whose clock is wrong stamps and judges by those of the others',
+    guarantee: 'a node whose clock is wrong issues and checks timestamps by the clocks of its peers',
     file: 'src/replica/peers/clock/member-clocks.ts',
     find: 'if (wallMs > highMs + this.#toleranceMs) return Math.floor(highMs);',
     replace: '',
@@ -201,7 +200,8 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'time-ahead-goes-on',
-    guarantee: 'writes go on from a time that a majority has reached, although no clock shows it any more',
+    guarantee:
+      'timestamps continue from a time that a majority has reached, although no clock shows it any more',
     file: 'src/replica/peers/clock/node-clock.ts',
     find: 'return Math.max(wallMs + this.#clockSkewMsMax, acceptedFutureMs + spreadMs);',
     replace: 'return wallMs + this.#clockSkewMsMax + 0 * spreadMs;',
@@ -209,7 +209,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'context-observed',
-    guarantee: 'a write with the context of what it replaces is stamped later than that',
+    guarantee: 'a write gets a later timestamp than its causal context',
     file: 'src/replica/requests/coordinator/request-sender.ts',
     find: 'if (causalContext !== undefined && !nodeClock.observe(causalContext)) {',
     replace: 'if (causalContext !== undefined && causalContext.wallMs < 0) {',
@@ -226,7 +226,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'clock-starts-at-bound',
-    guarantee: 'after a restart the clock goes on from the bound of the life before',
+    guarantee: 'after a restart the clock continues from the bound of the previous incarnation',
     file: 'src/replica/peers/clock/node-clock.ts',
     find: 'this.#hybridClock = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });',
     replace: 'this.#hybridClock = new HybridLogicalClock();',
@@ -234,7 +234,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'incarnation-on-disk-before-use',
-    guarantee: 'an incarnation is on the disk before anybody hears of it',
+    guarantee: 'an incarnation is durable before any peer learns of it',
     file: 'src/replica/peers/identity/node-identity.ts',
     find: '    await saveNodeState(disk, state);\n    await replenishReserve(disk);',
     replace: '    await replenishReserve(disk);',
@@ -242,7 +242,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'next-life-is-a-new-actor',
-    guarantee: 'a node whose disk was set back never mints a dot again that exists already',
+    guarantee: 'a node whose disk was rolled back never reuses a dot',
     file: 'src/replica/peers/identity/node-identity.ts',
     find: '      generation: randomGeneration(this.#random),\n',
     replace: '',
@@ -250,7 +250,8 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'next-life-follows-the-known-one',
-    guarantee: 'the life after a rollback comes after all that its peer knows, so that it is let in',
+    guarantee:
+      'the incarnation after a rollback is later than any that its peer knows, so that it is admitted',
     file: 'src/replica/peers/identity/node-identity.ts',
     find: 'incrementIncarnation(Math.max(knownIncarnation.incarnation, this.incarnation))',
     replace: 'incrementIncarnation(this.incarnation)',
@@ -258,8 +259,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'next-life-counts-anew',
-    guarantee:
-      'what peers heard of the log of a disk that was set back is held against its node once, not for ever',
+    guarantee: 'a rolled-back log counts against its node only once',
     file: 'src/replica/peers/identity/node-identity.ts',
     find: '      generationSince: incarnation,\n',
     replace: '',
@@ -268,7 +268,7 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'heartbeat-tells-of-log',
     guarantee:
-      'peers hear how far the log of a node has come, and so notice a copy from the life that ended last',
+      "peers learn the length of a node's log, and so detect a disk copy from its latest incarnation",
     file: 'src/replica/repair/anti-entropy-requests.ts',
     find: 'this.#options.onPeerLog(from, ping.logEntries);',
     replace: '',
@@ -276,7 +276,8 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'doubt-before-next-life',
-    guarantee: 'a node with an old disk does not vouch before it has an incarnation that its peers let in',
+    guarantee:
+      'a node with an old disk stops being authoritative before it takes an incarnation that its peers admit',
     file: 'src/replica/node-process.ts',
     find: "  await store.recordLoss(store.status().lossReason === 'fresh' ? 'lost' : 'rolled-back');\n  return await identity.nextIncarnation(knownIncarnation, store.status().logEntries);",
     replace:
@@ -285,7 +286,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'past-life-saves-nothing',
-    guarantee: 'a life that is over does not write its state over that of the next',
+    guarantee: 'a past incarnation does not overwrite the state of the next',
     file: 'src/replica/peers/identity/node-identity.ts',
     find: "if (this.#isSuperseded) throw new StoreError('STOPPING', 'this incarnation of the node has stopped');",
     replace: '',
@@ -294,7 +295,7 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'taken-out-is-a-new-actor',
     guarantee:
-      'a node that was taken out of the nodes file is believed only after it has compared what it missed',
+      'a node that was removed from the nodes file is authoritative only after it has fetched what it missed',
     file: 'src/storage/node-files/known-peers.ts',
     find: 'log: { ...log, entries: logEntriesMax }',
     replace: 'log',
@@ -302,7 +303,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'peer-life-waits-for-its-save',
-    guarantee: 'a second connection of a life that is being saved waits for the save too',
+    guarantee: 'a second connection of an incarnation that is being saved waits for the save too',
     file: 'src/storage/node-files/known-peers.ts',
     find: 'const saved = this.#savedIncarnations.get(peer);',
     replace: 'const saved = this.#latestIncarnations.get(peer);',
@@ -310,7 +311,8 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'heard-log-outlasts-crash',
-    guarantee: 'a copy of an old disk is noticed also by a peer that lost power since it heard of the log',
+    guarantee:
+      'an old disk is detected even by a peer that has lost power since it learned the length of the log',
     file: 'src/storage/node-files/known-peers.ts',
     find: '    this.#logLengthsSavedAtMs = nowMs;\n    void this.#scheduleSave();',
     replace: '    this.#logLengthsSavedAtMs = nowMs;',
@@ -318,7 +320,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'log-of-its-own-life',
-    guarantee: 'what a past life said late of its log is not held against the present one',
+    guarantee: 'a late log length from a past incarnation does not count against the current one',
     file: 'src/storage/node-files/known-peers.ts',
     find: 'if (newest === undefined || !isSameIncarnation(newest, peer)) return;',
     replace: 'if (newest === undefined) return;',
@@ -326,7 +328,8 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'twin-ends-itself',
-    guarantee: 'of two processes with one id the one that is refused ends, instead of taking turns for ever',
+    guarantee:
+      'of two processes with one id, the refused one exits, so they do not displace each other forever',
     file: 'src/replica/peers/identity/incarnation-check.ts',
     find: 'const isIdInUse = hasSeenOtherProcess || (',
     replace: 'const isIdInUse = (',
@@ -342,7 +345,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'reply-to-a-past-life-void',
-    guarantee: 'a reply to a past life of this node counts for nothing',
+    guarantee: 'a reply to a past incarnation of this node is ignored',
     file: 'src/replica/peers/rpc/remote-calls.ts',
     find: 'if (header.incarnation !== this.#header.incarnation || header.epoch !== this.#header.epoch) return;',
     replace: '',
@@ -358,7 +361,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'write-back',
-    guarantee: 'what a read has shown, a later read does not miss',
+    guarantee: 'a read never misses a version that an earlier read has returned',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: 'if (this.#tally.upToDateCount >= this.#tally.required) return this.#toOutcome();',
     replace: 'return this.#toOutcome();',
@@ -366,7 +369,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'write-back-overtaken',
-    guarantee: 'a read goes on with a version that turns up while an older one is written back',
+    guarantee: 'a read switches to a newer version that appears while an older one is written back',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: 'if (this.#replyCount > replyCountBefore) return true;',
     replace: '',
@@ -374,7 +377,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'read-repair',
-    guarantee: 'a replica that answered with something older is brought up to date',
+    guarantee: 'a replica that returned an older version is repaired',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: 'if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.staleReplicas());',
     replace: '',
@@ -382,7 +385,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'read-shows-the-newest',
-    guarantee: 'a read answers with the newest version that any of its replicas named',
+    guarantee: 'a read returns the newest version that any replica reported',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: 'this.#newest = this.#mergeWithNewest(record);\n    }\n    const',
     replace: 'this.#newest ??= record;\n    }\n    const',
@@ -399,7 +402,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'write-back-waits-for-answers',
-    guarantee: 'a read is answered while as many as it needs are up, also where one owner can store nothing',
+    guarantee: 'a read succeeds while a quorum is up, even if one replica can store nothing',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: 'if (this.#fanOut.isExhausted) return false;',
     replace: 'return false;',

@@ -42,7 +42,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-later-dots-win',
-    guarantee: 'a replayed log ends with the record that knows most',
+    guarantee: 'replaying the log yields the latest joined record',
     file: 'src/core/siblings/sibling-record.ts',
     find: 'return nextJoinedDot(previous);',
     replace: 'return dot;',

@@ -1,4 +1,4 @@
-/** Lines of the store that keep what was acknowledged, and refuse what is damaged. */
+/** Mutations of the lines that keep acknowledged writes and refuse corrupt data. */
 
 import type { Mutation } from './mutation.ts';
 import { partitionerMutations } from './partitioner-mutations.ts';
@@ -18,7 +18,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sync-is-awaited',
-    guarantee: 'a write shows, and is acknowledged, only when its sync has ended',
+    guarantee: 'a write is visible and acknowledged only after its fsync',
     file: 'src/storage/log/log-writer.ts',
     find: `if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);`,
     replace: `if (this.#options.durability.mode === 'always') this.#sync(segment, offset + batch.bytes).catch(() => undefined);`,
@@ -26,7 +26,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'losing-merge-waits',
-    guarantee: 'a merge that lost is answered only when what it lost against is durable',
+    guarantee: 'a merge that lost is answered only once the winning version is durable',
     file: 'src/storage/write/appender.ts',
     find: 'this.#batch.whenSettled().then(',
     replace: 'Promise.resolve().then(',
@@ -50,7 +50,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'directory-sync-after-rename',
-    guarantee: 'a file that was put in the place of another is there after a power cut',
+    guarantee: 'the replacement of a file survives a power cut',
     file: 'src/storage/node-files/atomic-write.ts',
     find: `await disk.syncDirectory(path.slice(0, Math.max(0, path.lastIndexOf('/'))));`,
     replace: '',
@@ -58,7 +58,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sync-before-rename',
-    guarantee: 'a file is whole on the disk before it takes the place of another',
+    guarantee: 'a file is fully durable before it replaces another',
     file: 'src/storage/node-files/atomic-write.ts',
     find: 'await file.sync();',
     replace: '',
@@ -66,7 +66,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sealed-file-checksum',
-    guarantee: 'a damaged state of a node, or memory of its peers, is never believed',
+    guarantee: 'a corrupt file of node state or known peers is never trusted',
     file: 'src/storage/node-files/checksummed-file.ts',
     find: "throw new CorruptFileError('does not match its checksum');",
     replace: '',
@@ -91,7 +91,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-write-cut-back',
-    guarantee: 'a segment that keeps the remains of a failed write is not written on',
+    guarantee: 'nothing is appended to a segment that holds the remains of a failed write',
     file: 'src/storage/log/log-writer.ts',
     find: "if (!isTruncated || refusal.code !== 'DISK_FULL') this.#abandon(segment);",
     replace: '',
@@ -115,7 +115,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'salvaged-entry-checksum',
-    guarantee: 'of a damaged batch only entries with a right checksum are believed',
+    guarantee: 'only entries with a valid checksum are recovered from a corrupt batch',
     file: 'src/storage/log/segment-scan.ts',
     find: 'if (isEntryIntact(bytes, entryOffset - start, this.#options.checksum)) {',
     replace: 'if (entry.length > 0) {',
@@ -131,7 +131,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'missing-entries-noticed',
-    guarantee: 'a gap in the log is noticed: what was in it is not called absent',
+    guarantee: 'a gap in the log is detected, and its keys are not reported as absent',
     file: 'src/storage/recovery/log-replay.ts',
     find: "      quarantine.report({ file: segment.path, offset: 0, bytes: 0, reason });\n      await quarantine.tryRecordLoss('damaged');",
     replace: '',
@@ -139,7 +139,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'torn-tail-cut',
-    guarantee: 'a torn tail is cut off before the log is written on',
+    guarantee: 'a torn tail is truncated before anything is appended',
     file: 'src/storage/recovery/recovery.ts',
     find: 'await segment.file.truncate(segment.end);',
     replace: '',
@@ -147,7 +147,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'recovery-rewrites-tail',
-    guarantee: 'what a restart reads from the end of the log is made durable before it answers from it',
+    guarantee: 'the recovered tail of the log is made durable before it is served',
     file: 'src/storage/recovery/recovery.ts',
     find: 'await rewriteTail(segment, durableEnd);',
     replace: '',
@@ -155,7 +155,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'nothing-behind-a-checkpoint',
-    guarantee: 'nothing is written into a segment that a checkpoint takes for finished',
+    guarantee: 'nothing is written into a segment that a checkpoint lists as finished',
     file: 'src/storage/recovery/recovery.ts',
     find: ' && !isBeforeCheckpoint;',
     replace: ';',
@@ -163,7 +163,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-read-tried-again',
-    guarantee: 'a read that fails once at a start costs nothing',
+    guarantee: 'a read that fails once during recovery loses no data',
     file: 'src/storage/recovery/log-replay.ts',
     find: 'if (attempt === readAttemptsMax) return skipUnreadableSegment(options, error);',
     replace: 'return skipUnreadableSegment(options, error);',
@@ -171,7 +171,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'unreadable-looked-at-again',
-    guarantee: 'a version that could not be read once is told when it can be',
+    guarantee: 'a version that was unreadable is returned once the disk can read it',
     file: 'src/storage/read/log-reader.ts',
     find: 'return this.#getAsync(space, key, token).then((record) => record?.version);',
     replace: "throw new Error('damaged');",
@@ -179,7 +179,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'doubted-by-others-cleared',
-    guarantee: 'a record that reads well is intact, whoever had doubted it',
+    guarantee: "a successful read clears a record's corrupt mark, whatever had set it",
     file: 'src/storage/read/log-reader.ts',
     find: 'if (table.isCorruptAt(slot)) this.#hasSeenCorruption = true;',
     replace: '',
@@ -187,7 +187,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'winner-looked-at-again',
-    guarantee: 'owners do not bring an older version for ever where the newer could not be read once',
+    guarantee: 'merging an older version retries the read of an unreadable newer version',
     file: 'src/storage/write/appender.ts',
     find: 'this.#options.retryRead(space, record);',
     replace: '',
@@ -195,7 +195,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'cut-log-has-lost-data',
-    guarantee: 'a log that is shorter than its checkpoint saw it makes the node say that data is lost',
+    guarantee: 'a log that is shorter than its checkpoint expects is reported as data loss',
     file: 'src/storage/recovery/recovery.ts',
     find: "    await quarantine.tryRecordLoss('damaged');\n    return `the end of",
     replace: '    return `the end of',
@@ -219,7 +219,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'checksum-on-read',
-    guarantee: 'a record is verified whenever it is read, and a damaged one is never served',
+    guarantee: 'a record is verified whenever it is read, and a corrupt one is never served',
     file: 'src/storage/log/entry-reader.ts',
     find: 'if (bytesRead === length && this.#isIntact(bytes)) return this.#decode(bytes, nameLength);',
     replace: 'if (bytesRead === length) return this.#decode(bytes, nameLength);',
@@ -227,7 +227,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-copy-healed',
-    guarantee: 'writing the very version that is damaged heals it',
+    guarantee: 'writing the same version again repairs a corrupt record',
     file: 'src/storage/write/appender.ts',
     find: 'if (order < 0 || (order === 0 && !table.isCorruptAt(slot))) {',
     replace: 'if (order <= 0) {',
@@ -235,7 +235,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'section-checksum',
-    guarantee: 'a damaged checkpoint is not used',
+    guarantee: 'a corrupt checkpoint is not used',
     file: 'src/storage/recovery/section-file.ts',
     find: 'if (readUint32(section, 8) !== runningCrc)',
     replace: 'if (runningCrc < 0)',
@@ -243,7 +243,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'checkpoint-syncs-log',
-    guarantee: 'a checkpoint names nothing in the log that a power cut could take away',
+    guarantee: 'a checkpoint refers only to durable log entries',
     file: 'src/storage/maintenance/checkpointer.ts',
     find: 'await syncLog();',
     replace: '',
@@ -259,7 +259,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'compaction-syncs-log',
-    guarantee: 'what makes an old entry dead is durable before the old entry goes',
+    guarantee: 'an entry is removed only once the entry that supersedes it is durable',
     file: 'src/storage/maintenance/compaction.ts',
     find: 'await this.#options.syncLog();',
     replace: '',
@@ -283,7 +283,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'disk-tried-again',
-    guarantee: 'a node whose disk has room again is ready, although nobody writes to it',
+    guarantee: 'a node is ready again once its disk has space, even without writes',
     file: 'src/replica/node.ts',
     find: 'void this.#options.store.probeDisk();',
     replace: '',
@@ -291,7 +291,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'compaction-waits',
-    guarantee: 'dead bytes are let grow before anything is rewritten for them',
+    guarantee: 'compaction waits until enough dead bytes have accumulated',
     file: 'src/storage/maintenance/compaction-plan.ts',
     find: 'const isDueForDeadBytes = sumDeadBytes(segments) >= deadBytesMin;',
     replace: 'const isDueForDeadBytes = deadBytesMin >= 0;',
@@ -299,8 +299,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'live-walk-by-token',
-    guarantee:
-      'a walk through the index for what is alive misses nothing, though slots move between its turns',
+    guarantee: 'a walk over the index misses no live entry, although slots move between its time slices',
     file: 'src/storage/maintenance/live-offsets.ts',
     find: 'let slot = table.seek(from);',
     replace:
@@ -318,7 +317,7 @@ export const storageMutations: readonly Mutation[] = [
   {
     name: 'forgotten-during-walk',
     guarantee:
-      'what is forgotten while compaction looks for what is alive is kept as long as a replay needs it',
+      'an entry that is purged while compaction looks for live entries is kept as long as recovery needs it',
     file: 'src/storage/maintenance/compaction.ts',
     find: 'const offsets = this.#isSparse(inputIndex) ? liveOffsets.get(segment) : undefined;',
     replace: 'const offsets = liveOffsets.get(segment);',
@@ -334,7 +333,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'repointing-is-not-stopped',
-    guarantee: 'a close never leaves half of the index pointing to a file that is given up',
+    guarantee: 'a close never leaves half of the index pointing to an abandoned file',
     file: 'src/storage/maintenance/compaction.ts',
     find: 'this.#throttle.runSliceUnabortable(() => this.#relocateSlots',
     replace: 'this.#throttle.runSlice(() => this.#relocateSlots',
@@ -342,7 +341,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sparse-entry-verified',
-    guarantee: 'a damaged entry is not copied, in a segment of which little is alive either',
+    guarantee: 'a corrupt entry is not copied, even from a segment with few live entries',
     file: 'src/storage/log/segment-entries.ts',
     find: "if (!isEntryIntact(window.bytes, windowOffset, checksum))\n      throw corruptSegmentError(segment, offset, 'entry');",
     replace: '',
@@ -350,7 +349,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'compaction-end-marked',
-    guarantee: 'a compacted file that was cut short is found out',
+    guarantee: 'a truncated compacted file is detected',
     file: 'src/storage/recovery/log-replay.ts',
     find: 'if (isCompacted && !result.endsWithEmptyBatch) {',
     replace: 'if (isCompacted && result.end < 0) {',
@@ -358,7 +357,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'stale-version-refused',
-    guarantee: 'what the owners had agreed does not exist is not stored',
+    guarantee: 'a missing version from below the tombstone floor is not stored',
     file: 'src/storage/floor/tombstone-floors.ts',
     find: "if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';",
     replace: "if (floorMs >= noFloorMs) return 'stored';",
@@ -366,7 +365,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'floors-durable-first',
-    guarantee: 'nothing is forgotten before the floor that refuses what is older is on the disk',
+    guarantee: 'nothing is purged before the tombstone floor is durable',
     file: 'src/storage/floor/tombstone-collector.ts',
     find: 'await saveFloors({ ...this.#options, raises });',
     replace: '',
@@ -374,7 +373,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'floors-end-no-step',
-    guarantee: 'a step whose node has gone is ended, however old it is',
+    guarantee: 'the transaction of a dead node is resolved, however old it is',
     file: 'src/storage/floor/tombstone-collector.ts',
     find: '!isIntent && table.wallMsAt(slot)',
     replace: 'table.wallMsAt(slot)',
@@ -382,7 +381,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'floor-raise-waits-for-decisions',
-    guarantee: 'what was decided before a floor rose is durable before anything is forgotten',
+    guarantee: 'writes that were accepted before a floor rose are durable before anything is purged',
     file: 'src/storage/floor/tombstone-collector.ts',
     find: 'await flush();',
     replace: '',
@@ -390,7 +389,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-forgets-again',
-    guarantee: 'a tombstone that a replay brings back is forgotten before anybody asks',
+    guarantee: 'a tombstone that recovery brings back is purged before any request is served',
     file: 'src/storage/floor/tombstone-collector.ts',
     find: 'await this.#sweeper.sweepFromIndex();',
     replace: '',
@@ -406,7 +405,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'expired-kept-in-compaction',
-    guarantee: 'what was forgotten for its expiry is kept by a compaction as a delete is',
+    guarantee: 'compaction keeps a purged expired value as long as it would keep a tombstone',
     file: 'src/core/record/encoded-record.ts',
     find: 'return (flags & tombstoneFlag) !== 0 || readEncodedExpiry(bytes, start) !== 0;',
     replace: 'return (flags & tombstoneFlag) !== 0;',
@@ -414,7 +413,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'long-record-checksum',
-    guarantee: 'an entry of a long record has the checksum of its bytes, though they are not read for it',
+    guarantee: 'the entry of a large record has the right checksum, although its bytes are not read again',
     file: 'src/core/record/record.ts',
     find: 'const valueCrc = suffixChecksum(record.checksum, prefixCrc, valueBytes);',
     replace: 'const valueCrc = record.checksum;',
@@ -422,7 +421,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'long-entry-in-batch-checksum',
-    guarantee: 'a batch with a long entry has the checksum of all its bytes',
+    guarantee: 'a batch with a large entry has the checksum of all its bytes',
     file: 'src/storage/log/batch.ts',
     find: 'checksum = combineChecksums(checksum, rangeChecksum, length);',
     replace: '',
@@ -474,7 +473,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-leaves-the-sum',
-    guarantee: 'what is known to be damaged is in no sum, so that the owners see it missing',
+    guarantee: 'a corrupt version is in no range hash, so that replicas see it as missing',
     file: 'src/storage/index/partition-index.ts',
     find: '    this.#removeFromHash(slotStart);\n    this.#words[slotStart + 7] = this.#word(slotStart + 7) | corruptFlag;',
     replace: '    this.#words[slotStart + 7] = this.#word(slotStart + 7) | corruptFlag;',
@@ -482,7 +481,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'scrub-keeps-the-bytes',
-    guarantee: 'the bytes of what a scrub finds corrupt are copied aside',
+    guarantee: 'a scrub quarantines the corrupt bytes that it finds',
     file: 'src/storage/maintenance/scrubber.ts',
     find: 'await quarantine.preserve({ file: segment.path, offset, bytes: length, reason }, segment.file);',
     replace: '',
@@ -490,7 +489,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'empty-disk-is-fresh',
-    guarantee: 'a store that starts on an empty disk says that it may miss what was acknowledged',
+    guarantee: 'a store that starts on an empty disk reports that it may lack acknowledged writes',
     file: 'src/storage/recovery/recovery.ts',
     find: "if (filesOnDisk.length === 0 && checkpointNumbers.length === 0) await quarantine.tryRecordLoss('fresh');",
     replace: '',
@@ -498,7 +497,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'first-loss-is-remembered',
-    guarantee: 'why data was lost is not replaced by what is found out later',
+    guarantee: 'the first reason for a data loss is not replaced by a later one',
     file: 'src/storage/recovery/quarantine.ts',
     find: 'return this.hasDataLoss || this.#lossReason === reason;',
     replace: 'return this.#lossReason === reason;',
@@ -506,8 +505,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'log-counts-what-is-durable',
-    guarantee:
-      'peers are told only of entries that a crash leaves, or they would refuse a node for an ordinary restart',
+    guarantee: 'peers are told only of durable entries, or they would refuse a node for an ordinary restart',
     file: 'src/storage/log/log-writer.ts',
     find: `    if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
     else this.#syncLater();
@@ -521,7 +519,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-all-the-time',
-    guarantee: 'a version that was readable since it was listed is not given up',
+    guarantee: 'a version that has become readable since it was listed as corrupt is kept',
     file: 'src/storage/write/replace-corrupt.ts',
     find: ' || index.markedIntactCount !== version.markedIntactCount',
     replace: '',
@@ -529,7 +527,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'refused-is-not-lost',
-    guarantee: 'what a disk does not hand out for now is not given up',
+    guarantee: 'a record that the disk temporarily cannot read is kept',
     file: 'src/storage/write/replace-corrupt.ts',
     find: 'if (\n    initialSlot < 0 ||\n    !(await reader.failsChecksum(index.replicaSpace, token, index.locationAt(table, initialSlot)))\n  )\n    return false;',
     replace: 'if (initialSlot < 0) return false;',
@@ -537,7 +535,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'remembered-key-is-of-that-version',
-    guarantee: 'a key from memory is taken for that of an index slot only where the version is the same',
+    guarantee: 'a cached key is used for an index slot only if the version matches',
     file: 'src/storage/index/key-cache.ts',
     find: 'words[cacheStart + 4] !== slots[slotStart + 4] ||',
     replace: '',
@@ -545,7 +543,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'remembered-key-is-compared',
-    guarantee: 'two keys with one token are told apart also where one is remembered',
+    guarantee: 'two keys with one token are distinguished even if one is cached',
     file: 'src/storage/index/key-cache.ts',
     find: 'return equalRanges(this.#bytes, 4 * cacheStart + keyOffset, source, keyStart, keyLength)\n      ? cacheStart\n      : -1;',
     replace: 'return cacheStart;',
@@ -553,7 +551,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'short-entries-stay-behind-their-key',
-    guarantee: 'an entry does not pass the one of its key that it was decided against on the way to the log',
+    guarantee: 'a log entry does not overtake the queued entry that it replaces',
     file: 'src/storage/write/appender.ts',
     find: "const ordering = mustFollowVersion || replacedEntry instanceof StagedEntry ? 'in-order' : 'may-overtake';",
     replace: "const ordering = 'may-overtake';",
@@ -561,7 +559,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'claims-stay-behind-their-version',
-    guarantee: 'whoever is granted a claim reads the version that it was granted on',
+    guarantee: 'a prepare sees the version on which its promise was made',
     file: 'src/storage/write/appender.ts',
     find: 'const mustFollowVersion =\n      space === index.storedPromises && this.#findStaged(index.replicaSpace, keyVersion) !== undefined;',
     replace: 'const mustFollowVersion = false;',
@@ -569,7 +567,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'known-slot-is-looked-at',
-    guarantee: 'an index slot that was noted with a place is believed only if it still points there',
+    guarantee: 'a remembered index slot is used only if it still points to the same log position',
     file: 'src/storage/index/log-index.ts',
     find: 'table.isTokenAt(slotHint, token) &&\n      this.#pointsTo(table, slotHint, location)',
     replace: 'table.isTokenAt(slotHint, token)',
@@ -577,7 +575,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'supplants-only-what-is-damaged',
-    guarantee: 'what was healed meanwhile stays',
+    guarantee: 'a record that was repaired meanwhile is not dropped as corrupt',
     file: 'src/storage/index/log-index.ts',
     find: 'if (slot >= 0 && table.isCorruptAt(slot)) this.removeSlot(space, table, slot);',
     replace: 'if (slot >= 0) this.removeSlot(space, table, slot);',
@@ -585,7 +583,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'replaced-damage-in-a-checkpoint',
-    guarantee: 'what gave way does not come back with a restart',
+    guarantee: 'a corrupt version that was replaced does not come back after a restart',
     file: 'src/storage/log-store.ts',
     find: `    await this.#maintenance.checkpoint();
     return true;`,
@@ -594,7 +592,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'drops-stay-behind-what-they-drop',
-    guarantee: 'short entries pass long ones, but never one that they were decided against',
+    guarantee: 'small entries overtake large ones, but never one that they depend on',
     file: 'src/storage/log/group-commit.ts',
     find: "ordering === 'may-overtake' && length",
     replace: 'length',
@@ -602,7 +600,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'long-values-are-not-passed-for-ever',
-    guarantee: 'a long value is written after a few batches of short ones, however many follow',
+    guarantee: 'a large value is written after a few batches of small ones, however many follow',
     file: 'src/storage/log/group-commit.ts',
     find: '&&\n        batch.overtakenCount < storageLimits.largeBatchOvertakesMax',
     replace: '',
@@ -626,7 +624,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-takes-deletes',
-    guarantee: 'a full disk takes deletes',
+    guarantee: 'a full disk accepts deletes',
     file: 'src/storage/log/log-writer.ts',
     find: "const canUseReserve = errorCodeOf(refusal) === 'DISK_FULL' && freesSpace();",
     replace: 'const canUseReserve = false;',
@@ -634,7 +632,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-keeps-room-for-deletes',
-    guarantee: 'no value takes the room that a full disk keeps for deletes',
+    guarantee: 'no value uses the space that a full disk reserves for deletes',
     file: 'src/storage/write/appender.ts',
     find: 'if (reserve.isInUse && !spaceFreeingPolicy.freesSpace({ space, record, replacedEntry }))\n      throw diskFullError();',
     replace: '',
@@ -642,7 +640,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-keeps-room-for-compaction',
-    guarantee: 'a full disk can rewrite a segment that is half alive',
+    guarantee: 'a full disk can rewrite a segment that is half live',
     file: 'src/storage/maintenance/maintenance.ts',
     find: '(await reserve.releaseAll()) || ',
     replace: '',
@@ -650,7 +648,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-compacts',
-    guarantee: 'a full disk frees what was deleted by itself',
+    guarantee: 'a full disk reclaims the space of deleted values automatically',
     file: 'src/storage/log-store.ts',
     find: "this.#writer.state === 'full' && (await this.#maintenance.reclaimSpace(() => this.#sealSegment()))",
     replace: 'false',
@@ -658,7 +656,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-forgets-checkpoints-first',
-    guarantee: 'no checkpoint stands on files that a full disk has removed',
+    guarantee: 'no checkpoint refers to files that a full disk has removed',
     file: 'src/storage/maintenance/maintenance.ts',
     find: 'await this.#options.checkpointer.removeAll();',
     replace: '',
@@ -666,7 +664,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-raises-floors',
-    guarantee: 'a full disk forgets deletes that nothing can undo any more',
+    guarantee: 'a full disk still purges tombstones below the floor',
     file: 'src/storage/floor/tombstone-floors.ts',
     find: 'await writeEssentialFile(options.disk, options.path ?? floorFileName, bytes);',
     replace: `const { disk, path = floorFileName } = options;
@@ -677,7 +675,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-segment-rewritten',
-    guarantee: 'a damaged segment does not stay for ever, and with it all deletes behind it',
+    guarantee: 'a corrupt segment is eventually rewritten, so that later tombstones can be purged',
     file: 'src/storage/log/segment.ts',
     find: 'return !this.isCorrupt || this.liveBytes < this.unreadableLiveBytes;',
     replace: 'return !this.isCorrupt;',

@@ -91,7 +91,7 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'steps-enter-in-time',
     guarantee:
-      'no transaction commits once its promises have lapsed, as after a request timeout or a change of owners',
+      'no transaction commits once its promises have lapsed, as after a request timeout or a change of replicas',
     file: transactionLedgers,
     find: 'if (!isValid()) return { result: false };',
     replace: '',

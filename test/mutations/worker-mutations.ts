@@ -15,7 +15,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-hint-on-another-machine',
-    guarantee: 'the hint for an owner is not kept on the machine of another copy where there is one without',
+    guarantee: 'a hint is kept on a machine without another copy, if there is one',
     file: 'src/replica/requests/coordinator/routing.ts',
     find: '!usedZones.has(zones.get(fallback))',
     replace: 'true',
@@ -23,7 +23,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-read-where-hints-are',
-    guarantee: 'a read asks the very nodes that a write has given hints to',
+    guarantee: 'a read asks the same nodes that a write has given hints to',
     file: 'src/replica/requests/coordinator/routing.ts',
     find: 'targets.push(fallback);\n    usedNodes.add(fallback);',
     replace: 'targets.push(fallback);',

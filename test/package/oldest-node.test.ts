@@ -43,7 +43,7 @@ console.log('\\n' + JSON.stringify({ names, faults }));
 process.exit();
 `;
 
-test('no command asks for more than the oldest Node has that the package names', async (context) => {
+test('no command needs a newer Node than the oldest that the package supports', async (context) => {
   const oldest = await downloadNode(`${manifest.engines.node.replace('>=', '')}.0`);
   if (oldest === undefined) return context.skip(unsupported('npm has no Node for this platform'));
   const folder = await mkdtemp(path.join(tmpdir(), 'mini-dynamo-oldest-'));

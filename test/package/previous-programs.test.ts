@@ -62,7 +62,7 @@ for (const release of releases.filter(({ commit }) => commits.includes(commit)))
   });
 
   test(
-    `the program of ${commit} does so with the library of that release`,
+    `the program of ${commit} compiles and runs with the library of that release`,
     { skip: withoutRelease(release) },
     async (t) => {
       await compileAndRun(t, commit, (folder) => {

@@ -110,7 +110,7 @@ test('the licences of all bundled code come with it', () => {
     assert.match(text, name);
 });
 
-test('every file that the manifest or a page leads to is there', () => {
+test('every file that the manifest or a page refers to exists', () => {
   const place = path.join(folder, 'node_modules/mini-dynamo');
   // TypeScript 5 and older bundlers know no `exports`.
   const { main, types, typesVersions, exports } = manifest;
@@ -161,7 +161,7 @@ test('an installation is small: one package, no scripts and no warnings', (conte
   );
 });
 
-test('the lines of the README work after a node was killed too, and tests may be CommonJS as those of Jest are', () => {
+test("the README's commands work even after a node was killed, and so do CommonJS tests, as in Jest", () => {
   const addresses = /\[('http:.*?)\]/;
   assert.match(example, addresses);
   // Jest gives tests a realm of their own, where the errors of Node are no `instanceof Error`.
@@ -251,7 +251,7 @@ test('the installed package simulates a seed, in a thread', () => {
   );
 });
 
-test('the installed package plays a lesson of the playground', () => {
+test('the installed package runs a lesson of the playground', () => {
   const told = run(node, [command, 'simulate', '--story', '#story=write-and-read'], folder);
   assert.match(told, /^# any node takes a write.*\nTrace hash: [0-9a-f]{16}\n$/s);
 });

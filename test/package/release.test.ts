@@ -9,7 +9,7 @@ import { test } from 'node:test';
 
 const script = path.join(import.meta.dirname, '../../scripts/build/release.mjs');
 
-test('a release is a section of the changelog, a tag and a tarball, or a reason why not', (t) => {
+test('a release produces a changelog section, a tag and a tarball, or is refused with the reason', (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-release-'));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const write = (name: string, text: string): void => writeFileSync(path.join(folder, name), text);

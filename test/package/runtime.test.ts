@@ -81,7 +81,7 @@ for (const { title, argv } of oldNodes) {
     title,
     { skip: pinnedVersion() === undefined && unsupported('there is no pinned runtime') },
     () => {
-      test('goes on under the pinned runtime with the same arguments', () => {
+      test('restarts under the pinned runtime with the same arguments', () => {
         const result = spawnSync(executable, [...options, command('with'), 'put', 'a key', 'ü'], {
           encoding: 'utf8',
         });
@@ -90,11 +90,11 @@ for (const { title, argv } of oldNodes) {
         assert.deepEqual(told, { node: pinnedVersion(), given: ['put', 'a key', 'ü'] });
       });
 
-      test('hands the exit status back', () => {
+      test("returns the program's exit status", () => {
         assert.equal(spawnSync(executable, [...options, command('with'), '--fail']).status, 7);
       });
 
-      test('hands signals on, and waits for what the program makes of them', async () => {
+      test('forwards signals, and waits for the program to handle them', async () => {
         const child = spawn(executable, [...options, command('with'), '--wait'], {
           stdio: ['ignore', 'pipe', 'inherit'],
         });
@@ -109,7 +109,7 @@ for (const { title, argv } of oldNodes) {
       });
 
       test(
-        'Ctrl+C comes once, also where the input is no terminal',
+        'Ctrl+C arrives once, even if the input is not a terminal',
         { skip: withoutLinux || withoutProgram('script') },
         async () => {
           const words = [executable, ...options, command('with'), '--count'].map((word) => shellQuote(word));

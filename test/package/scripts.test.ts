@@ -33,7 +33,7 @@ test('help lists every target with both ways to run it', () => {
   }
 });
 
-test('what starts nodes runs a bundle of the program', () => {
+test('scripts that start nodes run the bundled program', () => {
   for (const name of ['up', 'start', 'demo'] as const) {
     assert.equal(manifest.scripts[name], `node scripts/run-bundled.mjs ${name}`);
   }
@@ -72,7 +72,7 @@ test('make test and make test-system together run every test file, and make test
   );
 });
 
-test('make test installs no program, and what starts nodes installs no package that only tests need', () => {
+test('make test installs no program, and targets that start nodes install no package that only tests need', () => {
   assert.doesNotMatch(
     manifest.scripts.test + /^test:.*(?:\n\t.*)*/m.exec(makefile)?.[0],
     /install-test-tools/,

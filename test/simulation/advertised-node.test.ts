@@ -98,7 +98,7 @@ async function withCluster(
 const idsOf = (nodes: readonly SimNode[]): readonly NodeId[] => nodes.map(({ id }) => id);
 
 for (const nodes of [3, 5, 9, 30]) {
-  test(`${nodes} nodes name the same healthy node after a kill, a freeze, a partition and a stop`, async () => {
+  test(`${nodes} nodes report the same healthy master after a kill, a freeze, a partition and a stop`, async () => {
     await withCluster({ nodeCount: nodes }, async (harness, first) => {
       const { cluster } = harness;
       const observer = cluster.nodes.at(-1);
@@ -148,7 +148,7 @@ test('one broken link moves no client, and both its ends agree', async () => {
   });
 });
 
-test('a minority names no node, and moves no client when it returns', async () => {
+test('a minority reports no master, and moves no client when it returns', async () => {
   await withCluster({ nodeCount: 5 }, async (harness, master) => {
     const minority = harness.others(master).slice(0, 2);
     const majority = harness.others(...idsOf(minority));
@@ -161,7 +161,7 @@ test('a minority names no node, and moves no client when it returns', async () =
   });
 });
 
-test('a node that has lost its quorum is not named, even by a node that reaches it', async () => {
+test('a node that has lost its quorum is not reported as the master, even by a node that reaches it', async () => {
   await withCluster({ nodeCount: 5 }, async (harness, master) => {
     harness.cluster.network.partition([master], idsOf(harness.others(master).slice(1)));
     const next = await harness.agree(harness.cluster.nodes, 4_000, master);
@@ -169,7 +169,7 @@ test('a node that has lost its quorum is not named, even by a node that reaches 
   });
 });
 
-test('a node is still named when two of nine are down, and so none is ready', async () => {
+test('a master is still reported when two of nine are down, and so none is ready', async () => {
   await withCluster({ nodeCount: 9 }, async (harness, master) => {
     const { owners } = harness.node(master).api?.placementOf(Buffer.from('key')) ?? assert.fail();
     const lost = owners.filter((id) => id !== master).slice(0, 2);
@@ -264,7 +264,7 @@ test('the term keeps rising across a restart of the whole cluster', async () => 
   });
 });
 
-test('a follower node that alone has lost its link to the home region is not named, but an outage of that region moves no client', () =>
+test('a follower node that alone has lost its link to the home region is not reported as the master, but an outage of that region moves no client', () =>
   withTwoRegions({}, async (regions) => {
     const { world, eu, us } = regions;
     await regions.join();
@@ -291,7 +291,7 @@ test('a follower node that alone has lost its link to the home region is not nam
     assert.equal(await harness.agree(us.nodes, 0), next);
   }));
 
-test('workers name a node whose workers are all healthy, if there is one', async () => {
+test('workers choose a master whose workers are all healthy, if there is one', async () => {
   const members = ['a', 'b', 'c'].flatMap((node) =>
     [node, `${node}-2`].map((id) => ({ id: id as NodeId, node: node as NodeId, zone: node, weight: 1 })),
   );
@@ -306,7 +306,7 @@ test('workers name a node whose workers are all healthy, if there is one', async
   });
 });
 
-test('below level 5 nothing new is sent, and all name the first node that is up', async () => {
+test('below level 5 nothing new is sent, and the master is the first node that is up', async () => {
   await withCluster(
     { nodeCount: 5, config: { foundingLevel: 4, upgrade: 'manual' } },
     async (harness, master) => {

@@ -1,4 +1,4 @@
-/** While a member is down, the tombstone floor stands still. Compaction must then drop expired values, and nothing else. */
+/** While a member is down, the tombstone floor stalls. Compaction must then drop expired values, and nothing else. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-/** Probes and rumours on clusters that are too large to probe every peer at each heartbeat. */
+/** Probes and gossip on clusters that are too large to probe every peer at each heartbeat. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -20,7 +20,7 @@ for (const nodes of [3, 9, 30]) {
     }));
 }
 
-test('among 20 nodes, rumours trigger probes and decide nothing', () =>
+test('among 20 nodes, gossip triggers probes and marks no node as down', () =>
   withCountedCluster({ nodes: 20 }, async ({ cluster, world }) => {
     const [first, other, ...rest] = cluster.nodes;
     assert.ok(first !== undefined && other !== undefined);
@@ -32,7 +32,7 @@ test('among 20 nodes, rumours trigger probes and decide nothing', () =>
     cluster.network.partition([first.id], [other.id]);
     for (let count = 0; count < 30; count++) {
       await world.sleep(second / 5);
-      assert.deepEqual(rest.flatMap(downAt), [], 'those that reach both believe no rumour');
+      assert.deepEqual(rest.flatMap(downAt), [], 'nodes that reach both do not trust the gossip');
     }
     assert.deepEqual([downAt(first), downAt(other)], [[other.id], [first.id]]);
     cluster.network.heal();

@@ -6,7 +6,7 @@ import { collectPushes } from '../support/redis/simulated-redis.ts';
 import { second } from '../support/replica/sim-harness.ts';
 import { withCountedCluster, type CountedCluster } from '../support/sim/counted-cluster.ts';
 
-/** Plays a story once the first node knows that no other has a subscriber. */
+/** Runs a story once the first node knows that no other has a subscriber. */
 function withCluster(nodes: number, story: (counted: CountedCluster) => Promise<void>): Promise<void> {
   return withCountedCluster({ nodes, roundTripMs: 20 }, async (counted) => {
     assert.equal(await counted.connect().call('PUBLISH news first'), 0);

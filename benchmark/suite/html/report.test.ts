@@ -45,12 +45,12 @@ test('the report shows medians with the minimum and the maximum, and ratios roun
   assert.ok(html.includes('2.5 <small>(2 to 3)</small>'));
 });
 
-test('a figure that is not known leaves its column out', () => {
+test('a column without known values is omitted', () => {
   assert.ok(html.includes('bytes to disk'));
   assert.ok(!html.includes('bytes between nodes</th>'));
 });
 
-test('a mark says its figures, and names from outside cannot become markup in a chart', () => {
+test('a chart labels each point with its values, and escapes names', () => {
   const point = { x: 1, y: { min: 50, median: 75, max: 100, count: 3 } };
   const chart = chartHtml({
     title: 'some & other',

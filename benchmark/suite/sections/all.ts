@@ -177,7 +177,7 @@ async function measureNodes(bench: Bench): Measured {
   }
 }
 
-/** Compares an atomic update (`INCR`) with a blind write (`SET`), both over many keys and on one hot key. */
+/** Compares an atomic update (`INCR`) with a plain write (`SET`), both over many keys and on one hot key. */
 async function measureCounters(bench: Bench): Measured {
   const redis = bench.contestants.filter(({ dialog }) => dialog.kind === 'redis');
   const points: Point[] = [];

@@ -34,7 +34,7 @@ function snapshot(keys: readonly string[], expiresAtMs: number): Buffer {
   return Buffer.concat([body, computeCrc64(body)]);
 }
 
-test('a folder of append-only files is one file, whose commands may prolong the keys of its base', async (t) => {
+test('a folder of append-only files is read as one file, whose commands may extend the TTLs of its base', async (t) => {
   const { redis, folder, run } = await setUpImport(t);
   const [past, future] = [redis.node.wallMs - 1_000, redis.node.wallMs + 60_000];
   const files = {
@@ -57,7 +57,7 @@ test('a folder of append-only files is one file, whose commands may prolong the 
   assert.match((await run(folder)).stderr, /does not contain a\.aof\.9\.incr\.aof, which is listed/);
 });
 
-test('the export of an empty store is imported with a remark, and a compressed input that is cut off fails', async (t) => {
+test('an empty export is imported with a notice, and a truncated compressed input fails', async (t) => {
   const { folder, run } = await setUpImport(t);
   const path = join(folder, 'input');
   for (const [bytes, message, expected] of [

@@ -164,7 +164,7 @@ test(
 );
 
 test(
-  'a new CA needs no key of the former one, and signs wherever it stands in ca.crt',
+  'a new CA needs no key of the former CA, and signs from any position in ca.crt',
   { skip },
   async (context) => {
     const { folder, read } = await shop(context);

@@ -74,7 +74,7 @@ test('every origin of a copy has its own description', () => {
   }
 });
 
-test('an owner without the newest version shows how it will get it', () => {
+test('a replica without the newest version shows how it will get it', () => {
   const hint = { ...copy, holder: 'n1', target: 'n2' };
   const down = {
     id: 'n2',

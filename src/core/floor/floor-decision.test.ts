@@ -61,7 +61,7 @@ describe('replicas', () => {
   const hash = { high: 1, low: 2, count: 3 };
   const complete = { isAuthoritative: true, hash };
 
-  test('are in sync when all vouch and hold the same versions', () => {
+  test('are in sync when all are authoritative and hold the same versions', () => {
     const answers = [n1, n2, n3].map((node) => ({ node, state: complete }));
     assert.equal(describeDivergence(answers), '');
   });

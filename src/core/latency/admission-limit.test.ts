@@ -72,7 +72,7 @@ test('a disk that becomes slow pushes the limit toward its minimum only for some
   for (; windows < 200 && limit.value < bounds.start; windows++) load(limit, 1, () => 120);
   assert.ok(windows <= 45, `it took ${windows} windows`);
   load(limit, 20, () => 120);
-  assert.ok(limit.value > 2 * bounds.start, 'and it grows on, since more under way take no longer');
+  assert.ok(limit.value > 2 * bounds.start, 'it keeps growing, since more requests in flight take no longer');
 });
 
 test('the target falls again when the disk is fast again', () => {

@@ -39,7 +39,7 @@ function referenceHash(versions: readonly HashedVersion[]): unknown {
   return { high: Number(sum >> 32n), low: Number(sum & 0xffff_ffffn), count: versions.length };
 }
 
-test('a sum is the sum of the hashes modulo 2^64', () => {
+test("a range hash is the sum of its versions' hashes modulo 2^64", () => {
   fc.assert(
     fc.property(fc.array(version), (versions) => {
       assert.deepEqual(hashOf(versions).snapshot(), referenceHash(versions));
@@ -47,7 +47,7 @@ test('a sum is the sum of the hashes modulo 2^64', () => {
   );
 });
 
-test('a sum does not depend on the order in which versions are added and removed', () => {
+test('a range hash does not depend on the order in which versions are added and removed', () => {
   fc.assert(
     fc.property(fc.array(version), fc.array(version), (kept, gone) => {
       const sum = new RunningHash();
@@ -59,7 +59,7 @@ test('a sum does not depend on the order in which versions are added and removed
   );
 });
 
-test('sums of parts add up to the sum of the whole', () => {
+test('the range hashes of parts add up to the range hash of the whole', () => {
   fc.assert(
     fc.property(fc.array(version), fc.array(version), (left, right) => {
       const sum = addHashes(hashOf(left).snapshot(), hashOf(right).snapshot());

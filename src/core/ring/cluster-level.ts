@@ -40,7 +40,7 @@ export const featureLevels = {
   wideCheckpoints: 5,
   /** Replicas filter key listings by prefix, and can list the top-level prefixes of their keys. */
   keyFilters: 5,
-  /** Hints of blind writes are replayed to a quorum. Paxos promises carry the cache eviction cutoff. */
+  /** Hints of plain writes are replayed to a quorum. Paxos promises carry the cache eviction cutoff. */
   lateWrites: 5,
   /** The cluster record has a random id, which nodes compare first when they connect. */
   clusterIds: 5,

@@ -163,7 +163,7 @@ describe('the workers of a removed node', () => {
   });
 });
 
-test('after a member is removed without a replacement, each owner may have the only copy of a write', () => {
+test('after a member is removed without a replacement, each replica may have the only copy of a write', () => {
   const two = apply(stage(initialRecord(3), 3, { go: 'remove' }));
   assert.deepEqual(owning(two), [64, 64]);
   const inDanger = (record: ClusterRecord): number => planRebalance(record, rules).endangered.length;

@@ -21,7 +21,7 @@ export type Home =
   | { readonly kind: 'local' }
   /** Another region is the key's home region, so this region never originates a write to the key. */
   | { readonly kind: 'remote'; readonly region: string }
-  /** Active-active: each region accepts blind writes independently. Atomic updates are not supported. */
+  /** Active-active: each region accepts plain writes independently. Atomic updates are not supported. */
   | { readonly kind: 'active-active' }
   /**
    * The key is moving to another home region, and briefly has none. `isDraining` is true while the key's replicas in this region are still

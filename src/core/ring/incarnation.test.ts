@@ -17,13 +17,13 @@ function claim(incarnation: number, life: number, log: Partial<LogPosition> = {}
 
 function assertRefused(claimed: IncarnationWithLog): void {
   assert.equal(checkIncarnation(claimed, known, false), 'rolled-back');
-  assert.equal(checkIncarnation(claimed, known, true), 'id-in-use', 'the known life is at work');
+  assert.equal(checkIncarnation(claimed, known, true), 'id-in-use', 'the known incarnation is running');
 }
 
 function assertAccepted(claimed: IncarnationWithLog): void {
   assert.equal(checkIncarnation(claimed, known, false), 'welcome');
   const whilePresent = claimed.life === known.life ? 'welcome' : 'id-in-use';
-  assert.equal(checkIncarnation(claimed, known, true), whilePresent, 'two lives are never there at once');
+  assert.equal(checkIncarnation(claimed, known, true), whilePresent, 'two incarnations never run at once');
 }
 
 describe('an incarnation that connects', () => {

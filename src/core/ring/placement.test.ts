@@ -243,7 +243,7 @@ test('a joining node takes its share, a leaving node gives up its share, and lit
           ? (slotCounts(before).get(leaver) ?? 0)
           : (slotCounts(after).get(joiner.id) ?? 0);
         // Rounding may correct each other member by one, except when a node joins equal ones. The replicas of a leaving node may
-        // all lie with one other owner, which can't own them twice. Then other replicas make room, in the worst case as many
+        // all lie with one other replica, which can't own them twice. Then other replicas make room, in the worst case as many
         // again.
         const corrections = areEqual && !isLeaving ? 0 : members.length;
         const swaps = isLeaving ? share : 0;
@@ -279,7 +279,7 @@ test('the table does not depend on the order of the members, and nothing changes
   );
 });
 
-test('a first owner that stays an owner mostly stays first', () => {
+test('a first replica that stays a replica mostly stays first', () => {
   const options = { partitions: 256, replicationFactor: 3, epoch: 1 };
   const before = computePlacement({ ...options, members: equalMembers(8) });
   const after = computePlacement({ ...options, members: equalMembers(9), previous: before });

@@ -65,7 +65,7 @@ test('the quorum is met, or unreachable, exactly when the replies of both replic
   );
 });
 
-test('a replica that has no version and does not vouch does not count toward R', () => {
+test('a replica that has no version and is not authoritative does not count toward R', () => {
   const tally = tallyOf();
   assert.equal(tally.add({ from: a, isAuthoritative: true, fingerprint: undefined }), true);
   assert.equal(tally.add({ from: x, isAuthoritative: false, fingerprint: undefined }), false);
@@ -102,7 +102,7 @@ test('a second reply from a replica replaces its first', () => {
   assert.deepEqual(tally.staleReplicas(), []);
 });
 
-test('a replica that holds the newest version but does not vouch does not count as agreeing', () => {
+test('a replica that holds the newest version but is not authoritative does not count as agreeing', () => {
   const tally = tallyOf();
   tally.add({ from: a, isAuthoritative: false, fingerprint: fingerprint(9) });
   tally.add({ from: b, isAuthoritative: true, fingerprint: fingerprint(5) });

@@ -373,7 +373,7 @@ test('malformed input after valid requests is answered after them', async (t) =>
   await waitForIdle(harness);
 });
 
-test('a hundred half-open connections hinder nobody', async (t) => {
+test('a hundred half-open connections block no other client', async (t) => {
   const harness = await startHarness(t, shortTimeouts);
   const clients = await Promise.all(Array.from({ length: 100 }, () => harness.connect()));
   for (const client of clients)

@@ -73,7 +73,7 @@ test('a request that arrives while the node stops is told so, and that nothing w
   await stop;
 });
 
-test('stopping does not wait for ever', async (t) => {
+test('stopping does not wait forever', async (t) => {
   const harness = await startHarness(t, { limits: { stopGraceMs: 50 } });
   harness.node.read = () => new Promise(() => {});
   const client = await harness.connect();

@@ -368,7 +368,7 @@ test('/debug/floor shows the tombstone floor, and what holds it back', async (t)
   });
 });
 
-test('/debug/ae shows the last anti-entropy session, each other replica, and whether this node vouches', async (t) => {
+test('/debug/ae shows the last anti-entropy session, each other replica, and whether this node is authoritative', async (t) => {
   const page = (await get(await startHarness(t), '/debug/ae')) as Record<string, unknown>;
   assert.deepEqual(page, {
     enabled: true,

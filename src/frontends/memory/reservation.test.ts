@@ -86,7 +86,7 @@ test('a waiter is refused at its deadline, or when its connection closes, and le
   assert.deepEqual([budget.waiterCount, budget.reservedBytes], [0, 0]);
 });
 
-test('a request that holds its lump never waits', async () => {
+test('a request that has reserved its memory up front never waits', async () => {
   const budget = createBudget(64 * mebibyte);
   const [compound, other] = [createClientReservation(budget), createClientReservation(budget)];
   compound.upfrontBytes = 24 * mebibyte;

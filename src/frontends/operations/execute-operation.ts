@@ -57,7 +57,7 @@ export type AccessMode =
   | 'read'
   /** Reads from R replicas. */
   | 'plain read'
-  /** A blind write to W replicas: the current values are not read. */
+  /** A plain write to W replicas: the current values are not read. */
   | 'plain write'
   /**
    * Reads the keys, then deletes them with quorum writes that supersede the versions that were read. A key's siblings are treated as one
@@ -76,7 +76,7 @@ export interface Operation<Result> extends Omit<MultiKeyUpdateRequest<Result>, '
   readonly mode: AccessMode;
   /** Computes the reply and the writes. It may be called more than once; see `UpdateFunction`. */
   readonly decide: (current: UpdateInput, time: TimeBounds) => MultiKeyDecision<Result> | 'unfinished';
-  /** Request options for reads and blind writes. */
+  /** Request options for reads and plain writes. */
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context' | 'memory'> | undefined;
   /** Called with the outcome of each quorum read. It returns that outcome, or a refusal that replaces it. */
   onRead?(read: ReadOutcome): ReadOutcome;

@@ -69,7 +69,7 @@ test('stories exist, and a story whose recorded output is wrong fails', async (c
   assert.equal(actual, '# a\nPING\n    +PONG\n');
 });
 
-/** Plays a story, and returns its text with the actual replies. */
+/** Runs a story, and returns its text with the actual replies. */
 async function runRedisStory(test: TestContext, text: string): Promise<string> {
   const harness = await startRedisHarness(test, {
     siblings: [

@@ -139,7 +139,7 @@ test('bytes that are not a valid collection decode as a string', () => {
   assert.equal(decodeValue({ value: long, contentType: `${types}.list` }).kind, 'string');
 });
 
-test('a collection may have a mebibyte, and no byte more', () => {
+test('a collection may be exactly 1 MiB, but no larger', () => {
   const list = (length: number): RedisValue => new List(['x'.repeat(length)]);
   const longest = clientLimits.collectionBytesMax - 5;
   const stored = encodeValue(list(longest));

@@ -69,7 +69,7 @@ test('a port on which nobody listens is unreachable: nothing was sent', async ()
   assert.equal(reply.kind, 'unreachable');
 });
 
-test('a node that takes the request and falls silent, or hangs up, is unanswered', async (context) => {
+test('a request is unanswered if its node accepts it and then falls silent or disconnects', async (context) => {
   const silent = await listening(
     context,
     createServer((socket) => void socket.on('error', () => undefined).unref()),

@@ -16,7 +16,7 @@ test('the highest term wins, and among equal terms the lowest id', () => {
   assert.deepEqual(chooseMaster(noChoice, view('a+ b+ c+', heard)), { term: 2, master: b, seesMaster: true });
 });
 
-test('a node with an unfit worker is named only if every node has one', () => {
+test('a node with an unhealthy worker becomes master only if every node has one', () => {
   assert.equal(chooseMaster(noChoice, view('a+ a- b+ b+')).master, b);
   assert.equal(chooseMaster(noChoice, view('a- a- b+ b- c- c+')).master, b);
   assert.equal(chooseMaster(noChoice, view('a- b-')).master, undefined);

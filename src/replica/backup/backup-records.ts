@@ -128,8 +128,7 @@ export class BackupRecords implements AsyncDisposable {
             : applyLateWrite(base, write, this.#homes);
         }),
       );
-      // A blind write under
-      // a key group's name changes only the key of that name, so yield the write in addition to the group's record.
+      // A plain write under a key group's name changes only the key of that name, so yield the write in addition to the group's record.
       yield resolved
         .flatMap((record) => record ?? [])
         .flatMap((record) => {
@@ -165,7 +164,7 @@ export class BackupRecords implements AsyncDisposable {
   async #readBatch(range: TokenRange): Promise<{
     readonly records: readonly StoredRecord[];
     /**
-     * The latest blind (non-Paxos) write of each key. These writes are tracked separately because they can be hidden: while a write exists
+     * The latest plain (non-Paxos) write of each key. These writes are tracked separately because they can be hidden: while a write exists
      * only as a hint, Paxos may rewrite an older value under a higher ballot. The older value then looks newer than the write.
      */
     readonly blindWrites: ReadonlyMap<string, StoredRecord>;
@@ -295,7 +294,7 @@ function listCopies({ records, replicaStore }: StoreBatch): Copy[] {
 }
 
 /**
- * Merges two records of one key. As in a Paxos round, a blind write never replaces a key group that has the same name as the written key.
+ * Merges two records of one key. As in a Paxos round, a plain write never replaces a key group that has the same name as the written key.
  */
 function mergeNewest(stored: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
   const [consensusRecord, other] = stored.isConsensus ? [stored, record] : [record, stored];
@@ -303,14 +302,14 @@ function mergeNewest(stored: StoredRecord, record: StoredRecord, checksum: Check
   return reconcileRecords(stored, record, checksum);
 }
 
-/** Chooses between a Paxos-committed record and a blind write of the same key, as the cluster would once the write is delivered. */
+/** Chooses between a Paxos-committed record and a plain write of the same key, as the cluster would once the write is delivered. */
 function applyLateWrite(
   record: StoredRecord | undefined,
   write: StoredRecord | undefined,
   homes: BackupOptions['homes'],
 ): StoredRecord | undefined {
   if (write === undefined || (record !== undefined && isGroupRecord(record))) return record;
-  // A blind write in `record` is older than `write` only if it is the image of a write intent.
+  // A plain write in `record` is older than `write` only if it is the image of a write intent.
   if (record !== undefined && !record.isConsensus) return compareDots(write, record) > 0 ? write : record;
   const lateWrite = {
     dot: write.version.dot,

@@ -43,7 +43,7 @@ test('the fast path is used where two replicas are a majority and the proposer i
     false,
     'a plain write may be at one owner alone',
   );
-  assert.equal(canReachConsensus({ owners: nodes.slice(1, 4) }), false, 'this node is none of them');
+  assert.equal(canReachConsensus({ owners: nodes.slice(1, 4) }), false, 'this node is not a replica');
   assert.equal(canReachConsensus({ ownersToBe: nodes.slice(1, 4) }), false, 'the owners change');
   assert.equal(
     canReachConsensus({ level: featureLevels.fastPath - 1 }),

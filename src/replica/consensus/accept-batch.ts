@@ -110,7 +110,7 @@ export class AcceptBatch {
     const { rpc, config, isUp, inFlightWrites } = nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = this.#entryRun;
-    // Keep the tombstone GC watermark below the versions' timestamps while their RPCs are in flight.
+    // Keep the tombstone floor below the versions' timestamps while their RPCs are in flight.
     inFlightWrites.begin(this.#oldestTimestampMs);
     this.#inFlightCount = this.#recipients.length + 1;
     // The prepare phase may already have taken up to one request timeout since the ballots were generated.

@@ -27,7 +27,7 @@ import { quorumSizes, computeRefusalGraceMs, type QuorumSizes } from './quorum-s
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
 export interface PrepareResult {
   readonly newest: StoredRecord | undefined;
-  /** The highest tombstone GC watermark in the quorum. */
+  /** The highest tombstone floor in the quorum. */
   readonly floorMs: number;
   /** The highest eviction cutoff in the quorum, if the key is in a cache. Versions up to this time count as evicted (C1). */
   readonly cutoffMs?: number;

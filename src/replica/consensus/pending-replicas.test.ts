@@ -46,7 +46,7 @@ async function beginToReplaceTwo(harness: SimHarness): Promise<void> {
     [4, 5].every((number) => harness.node(number).members.record.next !== undefined),
   );
   await harness.world.sleep(10 * second);
-  assert.ok(members.record.next !== undefined, 'it is under way');
+  assert.ok(members.record.next !== undefined, 'it is in progress');
 }
 
 test('counters can be updated and read while two of three replicas are new and empty', () =>

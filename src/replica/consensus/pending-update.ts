@@ -32,8 +32,8 @@ export interface NamedKey extends TokenKey {
  * Why an update runs.
  *
  * - `request`: a client requested the update.
- * - `plain write`: it completes a blind write that the replicas refused (rule W6 in docs/internals/consensus.md). The update also succeeds
- *   if a later blind write has superseded that write.
+ * - `plain write`: it completes a plain write that the replicas refused (rule W6 in docs/internals/consensus.md). The update also succeeds
+ *   if a later plain write has superseded that write.
  * - `ledger`: it adds or removes an entry of a ledger.
  * - `resolve intent`: it resolves a transaction's intent.
  * - `settle`: it clears Paxos promises that other proposers abandoned, or applies a write that arrived late, as a hint or from
@@ -47,7 +47,7 @@ export interface UpdateOptions {
   readonly purpose: UpdatePurpose;
   readonly timeoutMs: number;
   /**
-   * A blind write that arrived late through hinted handoff. The round applies it unless it is superseded. Used only if `purpose` is
+   * A plain write that arrived late through hinted handoff. The round applies it unless it is superseded. Used only if `purpose` is
    * `settle`.
    */
   readonly lateWrite?: StoredRecord | undefined;

@@ -7,7 +7,7 @@ import type { RequestOptions } from '../requests/api/request-outcomes.ts';
 
 export interface QuorumSizes {
   /**
-   * The size of a prepare quorum. A prepare quorum intersects every blind-write quorum (W), every accept quorum and every other prepare
+   * The size of a prepare quorum. A prepare quorum intersects every plain-write quorum (W), every accept quorum and every other prepare
    * quorum.
    */
   readonly prepare: number;
@@ -20,7 +20,7 @@ export function quorumSizes({ n, r, w }: NodeConfig['quorum']): QuorumSizes {
 }
 
 /**
- * The number of replicas that must store a blind write so that no Paxos round can miss it. Any set of this size intersects every prepare
+ * The number of replicas that must store a plain write so that no Paxos round can miss it. Any set of this size intersects every prepare
  * quorum.
  */
 export function plainWriteQuorum(quorum: NodeConfig['quorum']): number {

@@ -1,6 +1,6 @@
 /**
  * This node's closed timestamp. The node no longer coordinates writes at or below that timestamp, and it
- * refuses incoming writes and hints at or below it. The stability floor can't rise above the closed timestamp.
+ * refuses incoming writes and hints at or below it. The tombstone floor can't rise above the closed timestamp.
  *
  * The closed timestamp trails the wall clock by more than the duration of an ordinary write, and stays below the timestamp of every write
  * in flight on this node.
@@ -18,7 +18,7 @@ import type { NodeClock } from '../peers/clock/node-clock.ts';
 import type { NodeIdentity } from '../peers/identity/node-identity.ts';
 
 /**
- * The timestamps of the in-flight writes that this node coordinates. The stability floor must stay below a write's timestamp for as long as
+ * The timestamps of the in-flight writes that this node coordinates. The tombstone floor must stay below a write's timestamp for as long as
  * the write can still reach a replica or be stored as a hint.
  */
 export class InFlightWrites {

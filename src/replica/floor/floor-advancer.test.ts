@@ -1,4 +1,4 @@
-/** The guarantees of the stability floor, on a simulated cluster of real nodes. */
+/** The guarantees of the tombstone floor, on a simulated cluster of real nodes. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * Blind writes to keys in key groups. Each write runs as an atomic update of the group, and
+ * Plain writes to keys in key groups. Each write runs as an atomic update of the group, and
  * several writes from one client can share an update.
  *
  * If a client pipelines writes to a key, the last write must win. So each client's writes to a group run in order, independently of other

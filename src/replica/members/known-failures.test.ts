@@ -25,7 +25,7 @@ const powerLost = { kind: 'powerLost', unsynced: 'lose' } as const;
 async function begin(harness: SimHarness, through = 1): Promise<void> {
   const { members } = harness.node(through);
   const record = await members.apply({ version: members.plan().version, acceptLoss: false });
-  assert.ok(record.next !== undefined, 'it is under way');
+  assert.ok(record.next !== undefined, 'it is in progress');
 }
 
 async function untilMoved(harness: SimHarness, through = 1): Promise<void> {
@@ -126,7 +126,7 @@ test('a joining node that restarts does not conflict with itself, and continues 
       harness.machine(4).crash(manner);
       await restart(harness, 4);
     }
-    assert.ok(harness.node(1).members.record.next !== undefined, 'it is under way still');
+    assert.ok(harness.node(1).members.record.next !== undefined, 'it is still in progress');
     await untilMoved(harness);
     await assertAllFound(harness, [1, 4]);
   }));

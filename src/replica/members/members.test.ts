@@ -112,7 +112,7 @@ test('a rebalance does not finish before the new owners have a majority', () =>
     await members.apply({ version: members.plan().version, acceptLoss: false });
     harness.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
     await harness.world.sleep(30 * second);
-    assert.ok(members.record.next !== undefined, 'it is under way');
+    assert.ok(members.record.next !== undefined, 'it is in progress');
     harness.cluster.start(harness.machine(1));
     await until(harness, () => harness.node(4).members.record.members.length === 2);
     await assertAllFound(harness, [1, 4]);
@@ -173,7 +173,7 @@ test('a write in flight during a placement change is stored first, and sent agai
   const merges = new Map<Store | undefined, Merging>();
   return withSimCluster({ wrapStore: noting(merges) }, async (harness) => {
     const nodes = [1, 2, 3].flatMap((number) => merges.get(harness.machine(number).store) ?? []);
-    // n2 has acknowledged the write when the owners change, and n1 itself does so later.
+    // n2 has acknowledged the write when the replicas change, and n1 itself does so later.
     for (const [index, node] of nodes.entries()) node.ms = index === 1 ? 0 : 150;
     const stamps: Dot[] = [];
     const onDotAssigned = (dot: Dot): void => void stamps.push(dot);
@@ -277,7 +277,7 @@ test('nodes that join at the same moment all get in, however slow the members ar
     assert.equal(harness.node(1).members.record.members.length, 18);
   }));
 
-test('a failure to save the vouched partitions stops neither a membership change nor a node', () => {
+test('a failure to save the list of authoritative partitions stops neither a membership change nor a node', () => {
   let refusals = 0;
   const refusing = (store: Store): Store =>
     withOverrides(store, {

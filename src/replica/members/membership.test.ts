@@ -236,7 +236,7 @@ test('with one member set to manual upgrades, the level does not rise automatica
   assert.deepEqual([level, again.version], [2, 2]);
 });
 
-test('a member that is slow to answer holds up a rise of the level for a moment only', async () => {
+test('a slow member delays a rise of the compatibility level only briefly', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = () => 2;
   let lost = 0;
@@ -300,7 +300,7 @@ test('a member exits when peers with a later record reject it as unknown, unless
   );
 });
 
-test('a region that begins empty has no floors, and vouches for nothing', async () => {
+test('a region that begins empty has no floors, and is authoritative for no partition', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = () => latestLevel;
   await cluster.settled(cluster.of(n1).change((record) => raiseLevel(record, latestLevel)));

@@ -26,7 +26,7 @@ const ways = (trace: KeyTrace): Record<string, string | undefined> =>
   );
 
 describe('why', () => {
-  test('a write shows its coordinator at every owner, from any node', () =>
+  test('a write shows its coordinator at every replica, from any node', () =>
     withSimCluster({ nodes: 5 }, async ({ world, nodes }) => {
       await put(nodes[0]);
       await world.sleep(second);

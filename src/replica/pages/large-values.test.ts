@@ -86,7 +86,7 @@ async function disk(
   return { pages, torn: incomplete.length, wasteful: bloated.length };
 }
 
-test('an owner that was away gets the pages that it missed, and only those', () =>
+test('a replica that was away gets the pages that it missed, and only those', () =>
   withSimCluster({}, async (harness) => {
     const { node, machine, cluster, world } = harness;
     for (const first of [0, 1_000]) await append(node(1), numbersFrom(first, 1_000));
@@ -101,7 +101,7 @@ test('an owner that was away gets the pages that it missed, and only those', () 
     assert.equal(await lengthAt(node(3)), 2_020);
   }));
 
-test('an owner with a slow disk waits for its own pages, and fetches none of them', () =>
+test('a replica with a slow disk waits for its own pages, and fetches none of them', () =>
   withSimCluster({}, async ({ node, machine, world }) => {
     await append(node(1), numbersFrom(0, 1_000));
     machine(3).diskLatency = { ...typicalDisk, syncMicrosMin: 4_000, syncMicrosMax: 8_000 };
@@ -121,7 +121,7 @@ test('pages that exceed one RPC are sent ahead, up to a limit', () =>
     assert.equal(node(2).counters()['pages.fetched'] ?? 0, 0);
   }));
 
-test('names that do not fit into the uppermost pages are refused at once', () =>
+test('names that do not fit into the root pages are refused at once', () =>
   withSimCluster({}, async ({ node }) => {
     // Two of them are longer than the longest value.
     const name = new Uint8Array(60_000);
@@ -131,7 +131,7 @@ test('names that do not fit into the uppermost pages are refused at once', () =>
     assert.ok(outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE');
   }));
 
-test('a node that owns nothing of a list reads and changes it', () =>
+test('a node that is not a replica of a list can read and update it', () =>
   withSimCluster({ nodes: 6 }, async ({ node }) => {
     await append(node(1), numbersFrom(0, 500));
     for (let number = 1; number <= 6; number++) {
@@ -157,7 +157,7 @@ test('dead pages are deleted, including those of a deleted list', () =>
     for (const number of [1, 2, 3]) assert.equal((await disk(harness, number)).pages, 0);
   }));
 
-test('a node whose disk is lost gets whole lists before it vouches again', () =>
+test('a node whose disk is lost gets whole lists before it is authoritative again', () =>
   withSimCluster({}, async (harness) => {
     const { node, machine, cluster, world } = harness;
     await append(node(1), numbersFrom(0, 1_000));
@@ -174,7 +174,7 @@ test('a pending owner has whole lists before the rebalance finishes, while updat
   withSimCluster({}, async (harness) => {
     const { node, world } = harness;
     await append(node(1), numbersFrom(0, 1_000));
-    // An owner that takes a change of a list fetches the pages that it lacks, so one list rests.
+    // A replica that accepts an update of a list fetches its missing pages, so one list stays unchanged.
     await append(node(1), numbersFrom(0, 1_000), new TextEncoder().encode('old log'));
     await join(harness, 4);
     const { members } = node(1);
@@ -205,7 +205,7 @@ test('a removed node that comes back hands over whole lists that all others lack
     assert.equal(await lengthAt(node(1), own), 500);
   }));
 
-test('a list is read through an owner that still fetches what it missed', () => {
+test('a list is read through a replica that still fetches what it missed', () => {
   const slowly = (store: Store, clock: Clock): Store => {
     const get: PageStore['get'] = async (...page) => {
       await sleep(clock, 20);

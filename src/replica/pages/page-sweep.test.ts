@@ -141,7 +141,7 @@ test('a version that the disk refuses to read for a moment keeps its pages', asy
   }
 });
 
-test('pages from below the stability floor are kept while their version comes', async () => {
+test('pages from below the tombstone floor are kept while their version is being received', async () => {
   const giver = await openTestStore(new SimDisk().session());
   const root = await write(giver, 10, { pageBytesMax: 96, inlineBytesMax: 12 });
   const store = await openTestStore(new SimDisk().session());

@@ -142,8 +142,8 @@ export class PageSweep {
     // Keep all pages if a record is unreadable, since it may refer to any of them.
     if ((await this.#store.listCorrupt({ first: token, last: token }, 1)).length > 0) return 'next-sweep';
     const root = records.find((record) => isRootOf(record, tree));
-    // Keep the pages of a tree that is still being received. They arrive before the root record, and may be older than the tombstone GC
-    // watermark.
+    // Keep the pages of a tree that is still being received. They arrive before the root record, and may be older than the tombstone
+    // floor.
     if (root === undefined && replica.isReceivingTree(tree)) return 'next-sweep';
     if (!replica.owns(token)) {
       // This node is no longer a replica of the key. Once the record has been handed over, the new replicas have the pages.
@@ -165,7 +165,7 @@ export class PageSweep {
     if (others.length > 0) return 'changed';
     let until = maxDotAt(this.#store.partitionFloor(partition));
     let liveIds: Awaited<ReturnType<TreeCompleteness['listReachablePages']>> = [];
-    // If the key has no version written by consensus, all pages up to the tombstone GC watermark are dead.
+    // If the key has no version written by consensus, all pages up to the tombstone floor are dead.
     if (record?.isConsensus === true) {
       const chosen = await this.#recommit(record, signal);
       if (chosen === undefined) return 'next-sweep';
@@ -195,7 +195,7 @@ export class PageSweep {
    */
   async #recommit(record: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
     const { consensus, config, clock } = this.#nodeContext;
-    // This region does not run consensus for the key. Later versions are blind writes or come from the key's home region, and bring their
+    // This region does not run consensus for the key. Later versions are plain writes or come from the key's home region, and bring their
     // own pages.
     if (!modeOf(this.#nodeContext, record).isHomeRegion) return record;
     const chosenRecord = await consensus.settle(record, config.timing.requestTimeoutMs, signal);

@@ -65,7 +65,7 @@ function appended({ root, pages }: LargeValue, wallMs: number): LargeValue {
   return written(tree.insertAt(tree.length, lines), { ...dot, wallMs }, root);
 }
 
-/** Fetches from another owner, which answers this many requests. */
+/** Fetches from another replica, which answers this many requests. */
 function fetchingFrom(
   pages: ReadonlyMap<string, StoredRecord>,
   answers: number,
@@ -101,7 +101,7 @@ test('wherever a fetch is interrupted, no page is stored without the pages below
   }
 });
 
-test('versions of one tree that come at once fetch the pages that they share once', async () => {
+test('versions of one tree that arrive together fetch their shared pages only once', async () => {
   const first = largeValue();
   const second = appended(first, 2_000);
   const all = new Map([...first.pages, ...second.pages]);
@@ -172,7 +172,7 @@ test('a replica that has stored a version does not check older pages of versions
   assert.ok(looked.some((name) => first.pages.has(name)));
 });
 
-test('the ballot of a rewrite vouches for no page, because a version adopted after a failover may have older ones', async () => {
+test('the ballot of a rewrite does not prove that older pages are stored, because a version adopted after a failover may bring some', async () => {
   const first = largeValue();
   const second = appended(first, 2_000);
   const { pages: store } = await openTestStore(new SimDisk().session());
@@ -192,7 +192,7 @@ test('the ballot of a rewrite vouches for no page, because a version adopted aft
   assert.equal(trees.isComplete(copy(second, 5_000, nextHistory(adopted))), false);
 });
 
-test('a partition is whole only once the versions that were accepted without pages are whole', async () => {
+test('a partition is complete only once the versions that were accepted without pages have them all', async () => {
   const first = largeValue();
   const second = appended(first, 2_000);
   const store = await openTestStore(new SimDisk().session());

@@ -53,7 +53,7 @@ function recordOf(key: string): StoredRecord {
 }
 
 describe('an invalid reply is rejected', () => {
-  test('a reply of another kind, or a number of sums that was not asked for', async () => {
+  test('a reply of another kind, or a number of range hashes that was not asked for', async () => {
     const hash = { high: 0, low: 0, count: 0 };
     const state = { authority: 'yes' as const, floorMs: 0, hash };
     const one = [{ partition: 1, floorMs: 0 }];

@@ -160,7 +160,7 @@ export class AntiEntropySession {
   }
 
   /**
-   * Drops "strays": local versions that are older than the tombstone GC watermark, and that the peer does not have. Their keys were deleted
+   * Drops "strays": local versions that are older than the tombstone floor, and that the peer does not have. Their keys were deleted
    * long ago, and the versions survived only because this node's disk was out of date. Strays must be dropped before this node is authoritative for
    * the partition again.
    */
@@ -262,7 +262,7 @@ export class AntiEntropySession {
         const local = await (sparse
           ? listLocalVersionsByToken(store, tokens, yieldTick)
           : listLocalVersions(store, listedRanges, yieldTick));
-        // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that a later blind
+        // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that a later plain
         // write has hidden on this node (see `#conflictsWithGroup`).
         const { isExhaustive = false, nodeContext } = this.#dependencies;
         const includesOlder =
@@ -378,7 +378,7 @@ export class AntiEntropySession {
 
   /**
    * Detects a conflict between the fetched record and the local version. They conflict if one is a key group,
-   * and the other is a later blind write to a key with the same name.
+   * and the other is a later plain write to a key with the same name.
    *
    * A replica that missed the creation of the group may hold such a write. If this node kept the write and then became authoritative for the partition,
    * a Paxos quorum could miss the group and lose all its keys.

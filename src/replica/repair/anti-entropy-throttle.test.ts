@@ -28,12 +28,12 @@ test('on a busy node anti-entropy takes no more than its share of the time', () 
   assert.equal(computePauseMs(fetching, busy - 1), 0);
 });
 
-test('a node that does not vouch yet repairs faster', () => {
+test('a node that is not authoritative yet repairs faster', () => {
   const pause = (isUrgent: boolean): number => computePauseMs({ ...fetching, isUrgent }, busy);
   assert.ok(pause(true) < pause(false) / 2);
 });
 
-test('comparisons pause for clients even on an idle node, unless it does not vouch yet', () => {
+test('comparisons pause for clients even on an idle node, unless it is not authoritative yet', () => {
   const comparing = { ...fetching, isComparison: true };
   assert.equal(computePauseMs(comparing, 0), replicaLimits.antiEntropyComparisonPauseMs);
   assert.equal(computePauseMs({ ...comparing, isUrgent: true }, 0), 0);

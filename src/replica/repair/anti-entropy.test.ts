@@ -23,7 +23,7 @@ import {
   type SimHarnessOptions,
 } from '../../../test/support/replica/sim-harness.ts';
 
-/** Plays a story on an idle cluster without hints. */
+/** Runs a story on an idle cluster without hints. */
 function withCluster(
   options: SimHarnessOptions,
   story: (harness: SimHarness) => Promise<void>,
@@ -194,7 +194,7 @@ describe('replicas converge without hints and without reads', () => {
     }));
 });
 
-describe('a node that lost its disk does not vouch until it is filled again', () => {
+describe('a node that lost its disk is not authoritative until it is filled again', () => {
   test('an empty disk is filled, and never answers "not found" before', () =>
     withCluster({ valueBytesMax: 1024 }, async (harness) => {
       const { world, cluster, nodes } = harness;
@@ -216,7 +216,7 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
           assert.notEqual(outcome.kind, 'missing', `look ${look} at ${node.id}`);
         }
       }
-      // With one vouching replica of three and W = 2, the empty node can't know which writes it acknowledged together with the third
+      // With one authoritative replica of three and W = 2, the empty node can't know which writes it acknowledged together with the third
       // replica.
       assert.notEqual(causeOf(empty), false);
       assert.equal((await apiOf(empty).local.keys({ limit: 1_000 })).entries.length, 200);
@@ -228,7 +228,7 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
       assert.equal((await get(empty, 'never written')).kind, 'missing');
     }));
 
-  test('writes of the last second are fetched too before the node vouches', () =>
+  test('writes of the last second are fetched too before the node is authoritative', () =>
     withCluster({ timing: { requestTimeoutMs: 200 } }, async ({ cluster, nodes }) => {
       const [first, , last] = nodes;
       await writeAll(first, keysNamed(20), 'v');
@@ -368,7 +368,7 @@ describe('sessions that fail', () => {
       assert.equal(await cluster.waitUntil(() => !isTold(), 60 * second), true);
     }));
 
-  test('versions from the far future are refused, and a node that lacks them does not vouch', () =>
+  test('versions from the far future are refused, and a node that lacks them is not authoritative', () =>
     withCluster({}, async ({ world, cluster, nodes }) => {
       const [first, , last] = nodes;
       kill(last);

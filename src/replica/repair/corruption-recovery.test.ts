@@ -173,7 +173,7 @@ describe('an inquiry', () => {
 
   interface Asked {
     readonly clock: ManualClock;
-    /** The owners that were asked, in order. */
+    /** The replicas that were asked, in order. */
     readonly asked: NodeId[];
     readonly heldMs: () => Promise<number | undefined>;
     readonly settle: () => Promise<void>;
@@ -236,7 +236,7 @@ describe('an inquiry', () => {
       assert.equal(await heldMs(), 1_500);
     }));
 
-  test("replaces nothing if an owner's records differ from its testimony", async () => {
+  test("keeps a corrupt record if a replica's records contradict its summary", async () => {
     for (const says of [
       { sum: sum.snapshot(), records: [] },
       { sum: emptyRangeHash, records: [older] },
@@ -279,7 +279,7 @@ describe('a version that is corrupt here', () => {
     }
   });
 
-  test('stays when too few of the other replicas vouch', () => {
+  test('stays when too few of the other replicas are authoritative', () => {
     assert.equal(canDropCorrupt(damaged, [nothing, notAuthoritative], quorum), false);
     assert.equal(canDropCorrupt(damaged, [holding(99, 0, false), nothing], quorum), false);
   });
@@ -289,14 +289,14 @@ describe('a version that is corrupt here', () => {
     assert.equal(canDropCorrupt(damaged, [nothing, undefined], { n: 3, w: 3 }), false);
   });
 
-  test('needs one vouching replica where W = N, and always stays where W = 1', () => {
+  test('needs one authoritative replica where W = N, and always stays where W = 1', () => {
     assert.equal(canDropCorrupt(damaged, [nothing, notAuthoritative], { n: 3, w: 3 }), true);
     assert.equal(canDropCorrupt(damaged, [notAuthoritative, notAuthoritative], { n: 3, w: 3 }), false);
     assert.equal(canDropCorrupt(damaged, [nothing, nothing], { n: 3, w: 1 }), false);
     assert.equal(canDropCorrupt(damaged, [], { n: 1, w: 1 }), false);
   });
 
-  test('without a readable timestamp is dropped only when the vouching replicas hold nothing', () => {
+  test('without a readable timestamp is dropped only when the authoritative replicas hold nothing', () => {
     const unknown = { wallMs: 0, counter: 0 };
     assert.equal(canDropCorrupt(unknown, [nothing, nothing], quorum), true);
     assert.equal(canDropCorrupt(unknown, [nothing, holding(1)], quorum), false);
@@ -304,7 +304,7 @@ describe('a version that is corrupt here', () => {
 
   test('stays whenever W replicas have held it, even if some of them have lost it', () => {
     const owner = fc.record({
-      /** Whether this replica stored the version. `vouches` is false if its disk has lost or corrupted records since. */
+      /** Whether this replica stored the version. `isAuthoritative` is false if its disk has lost or corrupted records since. */
       took: fc.boolean(),
       isAuthoritative: fc.boolean(),
       newestMs: fc.integer({ min: 0, max: 99 }),

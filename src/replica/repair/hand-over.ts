@@ -55,7 +55,7 @@ function toErrorCodes(refusals: readonly RefusedRecord[], recordCount: number): 
 
 /**
  * Whether this node may delete its copy of a record, given the receiver's reply. It may if the record was accepted, or refused as older
- * than the tombstone GC watermark (`STALE_VERSION`). Such a record is obsolete, because all replicas have already converged up to that
+ * than the tombstone floor (`STALE_VERSION`). Such a record is obsolete, because all replicas have already converged up to that
  * time.
  */
 export function canDeleteCopy(refusal: ErrorCode | undefined): boolean {

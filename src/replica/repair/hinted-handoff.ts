@@ -3,7 +3,7 @@
  * up.
  *
  * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the tombstone
- * GC watermark. In addition, the hint for a plain (non-Paxos) write is kept until a
+ * floor. In addition, the hint for a plain (non-Paxos) write is kept until a
  * quorum has stored or superseded the write (see W3 in replay-writes.ts), even if the key has moved to another region
  * (regions/former-home-hints.ts). The exception is the hint of a consensus version that
  * the target keeps refusing, for example because the version's pages no longer exist. Such hints never count towards a quorum, so the hint is

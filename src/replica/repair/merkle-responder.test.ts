@@ -84,7 +84,7 @@ test('partitions that this node does not own are refused', async () => {
   }
 });
 
-test('sums cover all versions or those up to a time, and say if this node vouches for them', async () => {
+test('range hashes cover all versions or those up to a time, and say if this node is authoritative for them', async () => {
   const { store, trees } = await responder();
   await store.merge(recordIn(own));
   const ask = async (upToMs: number | undefined): Promise<number | undefined> => {
@@ -125,7 +125,7 @@ test('lists come in pages that leave nothing out', async () => {
   assert.deepEqual([none.versions.length, none.next], [0, undefined]);
 });
 
-test('a replica testifies to its readable versions, but not where it may have lost some', async () => {
+test('a token summary covers the readable versions, and is not authoritative if the replica may have lost some', async () => {
   const harness = new LogStoreHarness({ partitions });
   const store = await harness.open();
   const record = recordIn(own);

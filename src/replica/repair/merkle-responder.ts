@@ -207,8 +207,8 @@ export class MerkleResponder {
   }
 
   /**
-   * The partitions whose tombstone GC watermark must not advance because they contain an unreadable version. Such a version is excluded
-   * from the Merkle hashes, and may be the only copy of a write. If it became readable again after the watermark had passed its timestamp,
+   * The partitions whose tombstone floor must not advance because they contain an unreadable version. Such a version is excluded
+   * from the Merkle hashes, and may be the only copy of a write. If it became readable again after the floor had passed its timestamp,
    * the other replicas would never accept it.
    */
   async #findCorruptPartitions(

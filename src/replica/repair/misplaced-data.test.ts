@@ -152,7 +152,7 @@ test('a replica that is down gets readdressed hints when it returns, and the oth
     assert.equal(await storedOn(away, records), 10);
   }, keepStrandedHints));
 
-test('a promise at a remaining owner does not keep new owners from voting for ever', () =>
+test('a promise at a remaining owner does not keep new owners from voting forever', () =>
   withSimCluster({ nodes: 3, hintedHandoff: false }, async ({ world, cluster, node, machine }) => {
     const keys = Array.from({ length: 30 }, (_, at) => new TextEncoder().encode(`key-${at}`));
     // n1 misses these writes, so that it will refuse them below its promises.
@@ -168,7 +168,7 @@ test('a promise at a remaining owner does not keep new owners from voting for ev
           node(1).update({ key, decide: () => ({ mutation: { kind: 'put', value: key }, result: 0 }) }),
         ),
       );
-    // Where two owners are new, these rounds fail, and leave a promise at the third.
+    // Where two replicas are new, these rounds fail, and leave a promise at the third.
     assert.ok((await touchAll()).some(({ kind }) => kind !== 'done'));
     await world.sleep(30 * second);
     assert.deepEqual(new Set((await touchAll()).map(({ kind }) => kind)), new Set(['done']));

@@ -16,7 +16,7 @@ const key = keyOf(1);
 /** Enough reads that one of them asks all three replicas, and so also compares the replica outside the quorum. */
 const readsUntilAllAreQueried = 300;
 
-test('an owner that missed a delete gets the tombstone by being read', () =>
+test('a replica that missed a delete gets the tombstone by being read', () =>
   withSimCluster({ hintedHandoff: false, antiEntropy: false }, async ({ cluster, world, node, machine }) => {
     await node(1).put({ key, value: someValue });
     await world.sleep(second);
@@ -31,7 +31,7 @@ test('an owner that missed a delete gets the tombstone by being read', () =>
     assert.equal((await node(3).local.get(key))?.version.tombstone, true);
   }));
 
-test('a read does not wait for the repair of an owner that no quorum needs', () =>
+test('a read does not wait for the repair of a replica that no quorum needs', () =>
   withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (harness) => {
     const { cluster, world, node, machine } = harness;
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });

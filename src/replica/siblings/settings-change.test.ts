@@ -110,7 +110,7 @@ test('keys that no longer keep siblings show the newest value, and do not lose a
     await harness.node(1).members.set({ siblings });
     assert.deepEqual(await valuesAt(harness, 2), ['older', 'newest'], 'nothing was lost by the change alone');
 
-    // A plain write replaces them for good, also at an owner that misses it.
+    // A plain write replaces them for good, also at a replica that misses it.
     await harness.node(1).members.set({ siblings: [] });
     harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await harness.world.sleep(5 * second);

@@ -101,7 +101,7 @@ test('nodes that contend for the same keys take leases, and few of their transac
     assert.ok(repeated < 10, `${repeated} steps were made again`);
   }));
 
-/** A stage on which the replicas of ledgers take this long to promise, and n1 to read its own copy. */
+/** A cluster in which the replicas of ledgers take this long to promise, and n1 to read its own copy. */
 function withSlowLedgers(
   story: (harness: SimHarness, slow: (ms: number) => void) => Promise<void>,
 ): Promise<void> {

@@ -174,7 +174,7 @@ describe('the quiet phase', () => {
     assert.equal(copiesOf(record(5), record(5), undefined), 1);
   });
 
-  test('detects sums that differ although the bytes are equal', () => {
+  test('detects range hashes that differ although the bytes are equal', () => {
     const sumsOf = (...counts: readonly number[]): number =>
       checkReplicasConverge({
         copies: [],

@@ -10,7 +10,7 @@ function check(...requests: Partial<PipelinedRequest>[]): string {
     .join('\n');
 }
 
-test('any error is a failure, but a condition that does not hold is none', () => {
+test('any error counts as a failure, but an unmet condition does not', () => {
   assert.match(check({ outcome: 'refused', error: 'NOQUORUM' }), /failed: NOQUORUM/);
   assert.match(check({ outcome: 'unknown', error: 'UNKNOWN no answer' }), /failed: UNKNOWN/);
   assert.equal(check({}, { outcome: 'refused' }), '');

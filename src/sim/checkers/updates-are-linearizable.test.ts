@@ -37,7 +37,7 @@ test('detects a stale reply, an update applied twice, and a refused update that 
   );
 });
 
-test('only a blind write into a migrating group may replace a version with a higher dot', () => {
+test('only a plain write into a migrating group may replace a version with a higher dot', () => {
   const { endMicros: _, ...write } = operation(3, 'replace');
   const read = (id: number): ListOperation => ({
     ...operation(id, 'read'),

@@ -23,9 +23,9 @@ export interface ListOperation {
   endMicros?: number;
   /** True if the operation definitely had no effect. */
   isRefused?: boolean;
-  /** True if the operation was sent as a blind write. */
+  /** True if the operation was sent as a plain write. */
   isBlind?: boolean;
-  /** True for a blind write into a key group whose keys are still being migrated. Its dot may be lower than that of the value it replaces. */
+  /** True for a plain write into a key group whose keys are still being migrated. Its dot may be lower than that of the value it replaces. */
   mayLowerDot?: boolean;
   /** The version and the list after the operation, from its reply. Undefined if the reply only confirmed the update. */
   result?: { readonly dot: Dot; readonly list: readonly number[] };

@@ -16,7 +16,7 @@ export interface MixedWorkloadOptions {
 
 const burstsMax = 2;
 const writesPerBurstMax = 2;
-/** Each key uses one kind of blind write, one kind of delete, and up to this many other request kinds. */
+/** Each key uses one kind of plain write, one kind of delete, and up to this many other request kinds. */
 const extraKindsMax = 3;
 /**
  * Upper bounds for the pause between the requests of a burst. Each pause uses one of these bounds, chosen at random. The bounds cover the
@@ -55,7 +55,7 @@ export async function sendMixedRequests(
     if (extraBurstAfterMicros !== undefined && random.below(2) === 0) {
       burstTimes.push(extraBurstAfterMicros + random.below(extraBurstWindowMicros));
     }
-    // For most keys, the first request is a blind write, which bypasses Paxos.
+    // For most keys, the first request is a plain write, which bypasses Paxos.
     return [
       keyWorkload.send(random.below(4) === 0 ? 'append' : 'set'),
       ...burstTimes.map((micros) => keyWorkload.sendBurst(micros)),

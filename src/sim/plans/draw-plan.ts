@@ -66,7 +66,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     logTailBytes: random.fork('tail').pick([0, 2_048, 8_192]),
     ...drawUpgrade(random.fork('upgrade')),
   };
-  // Add the mixed workload (blind writes and atomic updates on the same keys) only if its guarantee applies. That requires fsynced writes,
+  // Add the mixed workload (plain writes and atomic updates on the same keys) only if its guarantee applies. That requires fsynced writes,
   // no nodes on an earlier release, and no disk rollbacks.
   const canAddMixedLoad =
     durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;

@@ -1,4 +1,4 @@
-/** A few seeds of the scenario; `mini-dynamo simulate` plays it among others. */
+/** A few seeds of the scenario; `mini-dynamo simulate` runs it among others. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

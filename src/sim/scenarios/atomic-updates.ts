@@ -1,8 +1,8 @@
 /**
- * Scenario: atomic updates of a few keys through any node, mixed with blind writes, deletes and reads. Meanwhile the seed's fault plan
+ * Scenario: atomic updates of a few keys through any node, mixed with plain writes, deletes and reads. Meanwhile the seed's fault plan
  * crashes nodes, wipes disks, and disturbs clocks and the network.
  *
- * If the plan uses a sloppy quorum, even an acknowledged blind write is recorded as having an unknown outcome. Reads always use a strict
+ * If the plan uses a sloppy quorum, even an acknowledged plain write is recorded as having an unknown outcome. Reads always use a strict
  * quorum. In half of the runs, the keys are moved into a key group during the run.
  *
  * After an unknown outcome, a client retries and passes the ids of its earlier attempts, so that the update is applied at most once. At the
@@ -91,7 +91,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
     isSloppy: isSloppy(plan),
   };
   const mixedLoad = new MixedLoad(run);
-  // Update each key through Paxos first. Until a key has had a Paxos update, blind writes to it have weaker guarantees.
+  // Update each key through Paxos first. Until a key has had a Paxos update, plain writes to it have weaker guarantees.
   const setupClient = new ListClient(run, random.fork('first changes'));
   for (let index = 0; index < keyCount; index++) await setupClient.performUntilDone(keyName(index), 'append');
   const runClient = (_: unknown, index: number): Promise<void> =>
@@ -221,7 +221,7 @@ export class ListClient {
       if (result !== undefined) operation.result = result;
     };
     if (kind === 'read') await this.#read(operation, finish);
-    // A replace does not depend on the old value, so send half of them as blind writes.
+    // A replace does not depend on the old value, so send half of them as plain writes.
     else if (kind === 'replace' && this.#random.below(2) === 0) await this.#put(operation, finish);
     else await this.#update(operation, finish);
     this.#narrate(operation);

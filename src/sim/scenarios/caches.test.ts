@@ -1,4 +1,4 @@
-/** A seed of the scenario; `mini-dynamo simulate` plays it among others. */
+/** A seed of the scenario; `mini-dynamo simulate` runs it among others. */
 
 import { test } from 'node:test';
 

@@ -98,7 +98,7 @@ class CrossRegionLists {
     this.#regionPair = regionPair;
   }
 
-  /** Updates each list through Paxos. Until then, blind writes to a list are ordered by their timestamps, not by real time. */
+  /** Updates each list through Paxos. Until then, plain writes to a list are ordered by their timestamps, not by real time. */
   async createLists(): Promise<void> {
     const client = this.#createClient(
       this.#regionPair.eu.nodes,

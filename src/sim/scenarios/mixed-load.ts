@@ -1,5 +1,5 @@
 /**
- * The mixed workload for a simulated cluster. It runs blind writes (some at `w=1`), deletes, expiries, appends, conditional writes that
+ * The mixed workload for a simulated cluster. It runs plain writes (some at `w=1`), deletes, expiries, appends, conditional writes that
  * fail, transactions, Lua scripts and reads, all on the same keys. About half of the keys are in a cache, which evicts unused keys. The
  * cache renews (rewrites) recently read keys to protect them from eviction.
  *

@@ -1,4 +1,4 @@
-/** A few seeds of the scenarios; `mini-dynamo simulate` plays them among others. */
+/** A few seeds of the scenarios; `mini-dynamo simulate` runs them among others. */
 
 import { test } from 'node:test';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';

@@ -1,4 +1,4 @@
-/** A short run of the scenario; `npm run test:sim` plays it among others. */
+/** A short run of the scenario; `npm run test:sim` runs it among others. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

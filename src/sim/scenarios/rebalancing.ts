@@ -127,7 +127,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
     isSloppy,
   };
   const mixedLoad = new MixedLoad(listRun, { changesMembership: true });
-  // Update each key through Paxos first, since blind writes have weaker guarantees on a key that Paxos has never updated.
+  // Update each key through Paxos first, since plain writes have weaker guarantees on a key that Paxos has never updated.
   for (const key of listKeys)
     await new ListClient(listRun, world.random.fork('first change')).performUntilDone(key, 'append');
   const coordinators = createCoordinatorMap(world);

@@ -1,4 +1,4 @@
-/** A few seeds of the scenarios in which tombstone floors rise; `mini-dynamo simulate` plays them among others. */
+/** A few seeds of the scenarios in which tombstone floors rise; `mini-dynamo simulate` runs them among others. */
 
 import { test } from 'node:test';
 

@@ -1,4 +1,4 @@
-/** Upgrades in which the current code plays the earlier release. `test/simulation/previous-release.test.ts` uses the real releases. */
+/** Upgrades in which the current code acts as the earlier release. `test/simulation/previous-release.test.ts` uses the real releases. */
 
 import { test } from 'node:test';
 

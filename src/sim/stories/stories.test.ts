@@ -1,5 +1,5 @@
 /**
- * Golden stories: each script in this folder is played in the simulator and must give the recorded text. `npm
+ * Golden stories: each script in this folder runs in the simulator and must give the recorded text. `npm
  * run stories:update` records them again; review the difference like code.
  */
 

@@ -1,5 +1,5 @@
 /**
- * The tombstone floor against a model: random puts, deletes, expiries, strays, raises, compactions, doubts,
+ * The tombstone floor against a model: random puts, deletes, expiries, strays, raises, compactions, rebuilds,
  * restarts, crashes and lost checkpoints. After every step each key matches the model. A forgotten key never
  * reads as an older version, and after a full rewrite no forgotten entry is on the disk.
  *
@@ -280,7 +280,7 @@ test('a store never brings back a forgotten version, and finally removes it from
     }
   };
   await check({ numRuns: runs, runSteps });
-  assert.ok(seen.segments > 2, 'some life goes through several segments');
-  assert.ok(seen.compactions > 0, 'some life compacts by itself');
-  assert.ok(seen.collected > 0, 'in some life forgotten entries wait in the log');
+  assert.ok(seen.segments > 2, 'some run goes through several segments');
+  assert.ok(seen.compactions > 0, 'some run compacts by itself');
+  assert.ok(seen.collected > 0, 'in some run forgotten entries wait in the log');
 });

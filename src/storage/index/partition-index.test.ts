@@ -396,7 +396,7 @@ test('slots loaded in bulk must be occupied and in token order, or the table sta
   assert.deepEqual(walk(index), stored.slice(0, 40));
 });
 
-test('a loaded or recounted table has the sum of its slots', () => {
+test('a loaded or recounted table has the range hash of its slots', () => {
   const { index } = filled({ count: 100, partitionBits: 0 });
   index.insert(entryFor({ high: 1, low: 1 }, { wallMs: 1_790_000_000_456 }));
   index.markCorrupt(index.firstSlot());

@@ -129,7 +129,7 @@ describe('group commit', () => {
   });
 
   for (const { when, batchesBegun } of [
-    { when: 'is under way', batchesBegun: 1 },
+    { when: 'is in flight', batchesBegun: 1 },
     { when: 'waits for its batch too', batchesBegun: 0 },
   ]) {
     test(`a merge that lost against a version that ${when} is answered only when that version is durable`, async () => {

@@ -51,8 +51,11 @@ export class Segment implements SegmentName {
    */
   collectedBytes = 0;
   /**
-   * No log entry before this sequence supersedes an entry in this segment. This is also true of entries in the files that this segment
-   * replaced, for as long as a crash could bring those files back. The value is 0 unless the segment was written by compaction.
+   * No log entry before this sequence supersedes an entry in this segment. It is 0 unless compaction wrote the segment.
+   *
+   * Suppose that this segment holds a value, and a later segment holds its tombstone at sequence 50. The tombstone must stay in the log, or
+   * recovery would revive the value. A compaction at sequence 80 rewrites this segment without the value. Once a crash can no longer bring
+   * back the replaced file, `cleanSequence` becomes 80, and this segment no longer keeps the tombstone in the log.
    */
   cleanSequence = 0;
   /** The initial value of `liveBytes` if compaction wrote this segment with live entries only; -1 for all other segments. */

@@ -346,7 +346,7 @@ describe('compaction', () => {
     const first = 'log/00000001-00000001.1.seg';
     disk.corrupt(first, 100, 0xff);
     await store.compactNow();
-    assert.ok(disk.paths().includes(first), 'the rotten record is the newest of its key');
+    assert.ok(disk.paths().includes(first), 'the corrupt record is the newest of its key');
     await store.merge(createRecord({ key: 'rotten', value: 'healed', wallMs: 2_000 }));
     await store.compactNow();
     assert.ok(!disk.paths().includes(first));

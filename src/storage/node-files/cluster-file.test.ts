@@ -65,7 +65,7 @@ describe('the state of a cluster', () => {
     assert.deepEqual((await open(disk)).state, { vouched: new Set([0, 1, 2, 7]) });
   });
 
-  test('vouches for no partition when it is corrupt, and reports the corruption', async () => {
+  test('is authoritative for no partition when it is corrupt, and reports the corruption', async () => {
     for (const text of ['', '{"format":1,"crc":"00000000","state":{"vouched":"0-2"}}\n', '{"format":1']) {
       const disk = new SimDisk();
       disk.writeNow(clusterFilePath, new TextEncoder().encode(text));

@@ -55,7 +55,7 @@ describe('known peers', () => {
     const saving = peers.persist(n2, life);
     assert.ok(saving !== undefined);
     const again = peers.persist(n2, life);
-    assert.ok(again !== undefined, 'a second connection of the same life must wait as well');
+    assert.ok(again !== undefined, 'a second connection of the same incarnation must wait as well');
     await again;
     disk.crash({ unsynced: 'lose' });
     assert.deepEqual((await open(disk)).get(n2), life);

@@ -33,7 +33,7 @@ describe('recovery without a checkpoint', () => {
     assert.equal(texts(plan.remove), '2-2.1 3-3.1');
   });
 
-  test('takes the result of a compaction of results', () => {
+  test('takes the output of a compaction whose inputs were compacted before', () => {
     const plan = planWithoutCheckpoint(names('1-2.2 3 4 3-4.2 1-4.3'));
     assert.equal(texts(plan.keep), '1-4.3');
     assert.equal(texts(plan.remove), '1-2.2 3-4.2 3-3.1 4-4.1');

@@ -226,7 +226,7 @@ test('members that are restored together keep their cluster record, and can vote
   assert.equal((await restored('each', founded.members, true)).state?.record?.version, 7);
 });
 
-test('a member that is not in a backup starts empty and does not vouch; read-only backup files become writable', async (t) => {
+test('a member that is not in a backup starts empty and is not authoritative; read-only backup files become writable', async (t) => {
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder });
   await node.store.merge(createRecord({ key: 'a', value: 'x' }));

@@ -90,7 +90,7 @@ export class FaultNetwork {
     this.#slowed.clear();
   }
 
-  /** The number of packets that matched a fault rule since the last call to `countAnew`. */
+  /** The number of packets that matched a fault rule since the last call to `resetHitPackets`. */
   async hitPackets(): Promise<number> {
     for (const id of this.#faults.keys()) await this.#apply(id);
     return this.#hitPackets;

@@ -1,5 +1,5 @@
 /**
- * Runs the simulator's mixed workload on real nodes: blind writes (some at `w=1`), deletes, expiries, appends, conditional writes that
+ * Runs the simulator's mixed workload on real nodes: plain writes (some at `w=1`), deletes, expiries, appends, conditional writes that
  * fail, transactions and scripts, all on the same keys. The simulator's checker verifies the history (`only-later-writes-win.ts`).
  *
  * A lost write is detectable only until the key is overwritten. So the load is sent in waves, and each wave uses fresh keys.
@@ -94,7 +94,7 @@ export class MixedLoad {
     const unread = (await Promise.all(shares.map((keys) => readFinalState(this.#client, keys)))).flat();
     this.#agent.destroy();
     this.#redis.close();
-    // At earlier compatibility levels, a blind write may be lost if the key also gets atomic updates. So treat its outcome as unknown.
+    // At earlier compatibility levels, a plain write may be lost if the key also gets atomic updates. So treat its outcome as unknown.
     const operations = this.#client.operations.map((operation): MixedOperation => {
       const isUncovered = isPlainWrite(operation) && operation.startMicros < this.#guaranteedFromMicros;
       return isUncovered && operation.outcome === 'acknowledged'

@@ -84,9 +84,7 @@ const nodeFaults: readonly Fault[] = [
     const id = random.pick(cluster.ids);
     const ended = await cluster.failSyncs(id);
     await cluster.start(id);
-    return ended
-      ? `a sync of ${id} failed, and it was started anew`
-      : `no sync of ${id} could be made to fail`;
+    return ended ? `a sync of ${id} failed, and it was restarted` : `no sync of ${id} could be made to fail`;
   },
 ];
 

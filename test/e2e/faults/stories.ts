@@ -17,7 +17,7 @@ export interface Story {
   readonly options?: FaultClusterOptions;
   /** The R and W quorum of every request; two of three by default. */
   readonly quorum?: number;
-  /** Whether clients also mix blind writes and atomic updates on the same keys (`mixed-load.ts`). */
+  /** Whether clients also mix plain writes and atomic updates on the same keys (`mixed-load.ts`). */
   readonly mixesWrites?: boolean;
   /** The guarantees that this story is expected to violate, to prove that the checkers detect such violations. */
   readonly breaks?: readonly string[];
@@ -30,7 +30,7 @@ const minuteMs = 60_000;
 
 const partition: Story = {
   name: 'partition',
-  title: 'a partition leaves the majority at work and the node that is alone refusing, and heals',
+  title: 'during a partition the majority serves and the isolated node refuses, and both recover',
   async run(cluster, load) {
     await sleep(warmUpMs);
     await cluster.network.isolate('n3');
@@ -73,7 +73,7 @@ const oneWay: Story = {
 
 const pause: Story = {
   name: 'pause',
-  title: 'an owner that is stopped for longer than peers wait gets what it missed by hints',
+  title: 'a replica that is paused for longer than its peers wait gets the missed writes from hints',
   async run(cluster, load) {
     await sleep(warmUpMs);
     cluster.pause('n2');
@@ -109,7 +109,7 @@ const resets: Story = {
 
 const clocks: Story = {
   name: 'clocks',
-  title: 'a clock that is set far off is outvoted, and clocks that were all wrong hold nobody up',
+  title: 'a clock that is set far off is outvoted, and clocks that were all wrong block no client',
   options: { fakeClocks: true },
   async run(cluster, load) {
     await sleep(warmUpMs);
@@ -132,7 +132,7 @@ const clocks: Story = {
 
 const weakQuorum: Story = {
   name: 'weak-quorum',
-  title: 'quorums that need not meet break what strict ones promise, and the checkers see it',
+  title: 'quorums that do not intersect violate the guarantees of strict quorums, and the checkers detect it',
   quorum: 1,
   breaks: ['reads-never-go-back', 'keys-are-registers'],
   async run(cluster, load) {

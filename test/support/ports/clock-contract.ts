@@ -75,19 +75,16 @@ export function testClockContract(name: string, withClock: WithClock): void {
       assert.equal(calls, 1);
     });
 
-    contract(
-      'a timer of more days than a 32-bit count of milliseconds holds does not fire at once',
-      async (clock) => {
-        let fired = false;
-        const cancel = clock.startTimer(2 ** 32, () => (fired = true));
-        await timer(clock, 5);
-        cancel();
-        assert.equal(fired, false);
-      },
-    );
+    contract('a timer of more than 32 bits of milliseconds does not fire at once', async (clock) => {
+      let fired = false;
+      const cancel = clock.startTimer(2 ** 32, () => (fired = true));
+      await timer(clock, 5);
+      cancel();
+      assert.equal(fired, false);
+    });
 
     contract(
-      'the next turn comes after all that this turn has queued, in the order of asking',
+      'callbacks for the next tick run in order, after everything that this tick has queued',
       async (clock) => {
         const order: string[] = [];
         const done = createDeferred<void>();

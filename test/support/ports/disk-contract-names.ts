@@ -91,7 +91,7 @@ export function testDiskNames(
     });
 
     contract(
-      'a link shares later writes, and a file created anew under the first name does not',
+      'a link shares later writes, and a file recreated under the first name does not',
       async (disk) => {
         await writeFile(disk, 'a', 'content');
         await disk.link('a', 'b');
@@ -113,7 +113,7 @@ export function testDiskNames(
       await rejectsWith(disk.link('absent-file', 'c'), 'DISK_NOT_FOUND', /absent-file/);
     });
 
-    contract('removing removes, and a missing file is fine', async (disk) => {
+    contract('a file can be removed, and removing a missing file is no error', async (disk) => {
       await writeFile(disk, 'a', 'content');
       await disk.remove('a');
       await disk.remove('a');
@@ -164,7 +164,7 @@ export function testDiskNames(
   });
 
   describe(`${name}: lock`, () => {
-    contract('the data directory is held by one at a time', async (disk) => {
+    contract('the data directory has one lock holder at a time', async (disk) => {
       const release = await disk.lock();
       await rejectsWith(disk.lock(), 'DIRECTORY_LOCKED', /held/);
       await release();

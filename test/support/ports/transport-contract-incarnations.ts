@@ -31,7 +31,7 @@ export function testTransportIncarnations(name: string, withTransports: WithTran
     );
   };
 
-  describe(`${name}: lives`, () => {
+  describe(`${name}: incarnations`, () => {
     pairContract('no frame is sent or delivered before both ends remember the other', async (left, right) => {
       const atLeft = new RecordingHandler();
       const atRight = new RecordingHandler();
@@ -65,14 +65,14 @@ export function testTransportIncarnations(name: string, withTransports: WithTran
     const log = { ...contractLog, since: 2 };
     for (const [claim, claimed] of [
       ['a past incarnation', { incarnation: 4, life: 1 }],
-      ['a known incarnation under another life', { incarnation: 5, life: 2 }],
+      ['a known incarnation with another nonce', { incarnation: 5, life: 2 }],
       ['a log that lacks entries', { incarnation: 6, life: 2, log: { ...log, entries: 99 } }],
       ['a log of another disk', { incarnation: 6, life: 2, log: { ...log, generation: 'b' } }],
       ['the log of an earlier disk', { incarnation: 6, life: 2, log: { ...log, since: 1 } }],
     ] as const) {
       for (const end of ['dials', 'is dialled'] as const) {
         pairContract(
-          `a node that ${end} with ${claim} hears the known life, and no frame passes`,
+          `a node that ${end} with ${claim} is told the known incarnation, and no frame passes`,
           async (...pair) => {
             const [old, other] = end === 'dials' ? pair : [pair[1], pair[0]];
             const [atOther] = await startPair(other, old);

@@ -143,7 +143,7 @@ export function testTransportContract(name: string, withTransports: WithTranspor
       ));
 
     pairContract(
-      'frames of any length arrive unchanged, both ways at once, and in order but for long ones',
+      'frames of any length arrive unchanged, both ways at once, and in order except for large ones',
       async (left, right) => {
         const [fromRight, fromLeft] = await startPair(left, right);
         const lengths = [
@@ -180,7 +180,7 @@ export function testTransportContract(name: string, withTransports: WithTranspor
       },
     );
 
-    pairContract('a frame whose end lies elsewhere arrives as one', async (left, right) => {
+    pairContract('a frame that is sent as a head and a tail arrives whole', async (left, right) => {
       const [, fromLeft] = await startPair(left, right);
       const { peerFragmentBytes } = limits;
       const { peerCopiedFrameBytesMax } = networkLimits;
@@ -197,7 +197,7 @@ export function testTransportContract(name: string, withTransports: WithTranspor
       }
     });
 
-    pairContract('a thousand short frames in one turn arrive in order', async (left, right) => {
+    pairContract('a thousand small frames of one tick arrive in order', async (left, right) => {
       const [, fromLeft] = await startPair(left, right);
       const frames = Array.from({ length: 1_000 }, (_, index) => patternedBytes(1 + (index % 90), index));
       for (const frame of frames) assert.equal(left.transport.send(right.id, frame), true);
@@ -279,7 +279,7 @@ export function testTransportContract(name: string, withTransports: WithTranspor
       ));
 
     pairContract(
-      'when one end stops, the other hears the reason, and the stopped one hears nothing more',
+      'when one end stops, the other is told why, and the stopped end receives nothing more',
       async (left, right) => {
         const [fromRight, fromLeft] = await startPair(left, right);
         const eventCount = fromLeft.events.length;

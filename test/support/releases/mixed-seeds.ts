@@ -15,7 +15,7 @@ const extraSeedsMax = 20;
 /**
  * Returns the seed's plan for a scenario, with a rolling upgrade added.
  *
- * Earlier releases do not provide the guarantee for mixed writes (blind writes and atomic updates on the same key). So the plan enables
+ * Earlier releases do not provide the guarantee for mixed writes (plain writes and atomic updates on the same key). So the plan enables
  * them only for the `mixed-writes` scenario.
  */
 export function upgradePlan(seed: number, scenario: string): SwarmPlan {

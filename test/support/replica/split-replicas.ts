@@ -45,7 +45,7 @@ export class SplitReplicas {
     await world.sleep(4 * second);
   }
 
-  /** Performs a blind write, or a blind delete if `value` is undefined, and asserts that it is acknowledged. */
+  /** Performs a plain write, or a plain delete if `value` is undefined, and asserts that it is acknowledged. */
   async write(node: SimNode, value: string | undefined, options: Partial<PutRequest> = {}): Promise<void> {
     const request = { key: this.key, ...options };
     const api = apiOf(node);

@@ -90,7 +90,7 @@ export function hintRoute(cluster: SimCluster): Record<'holder' | 'target', SimN
   return { holder, target };
 }
 
-/** Stamps a write now. The returned function makes it appear as a hint, and waits for its replay. */
+/** Gives a write its timestamp now. The returned function makes it appear as a hint, and waits for its replay. */
 export async function stampHint(
   regions: TwoRegions,
   cluster: SimCluster,

@@ -1,5 +1,5 @@
 /**
- * Store contract tests for data loss tracking. A store "vouches" for its data if it has lost no acknowledged write. After any restart, it
+ * Store contract tests for data loss tracking. A store is authoritative if it has lost no acknowledged write. After any restart, it
  * must know whether it may be missing acknowledged writes, and why.
  *
  * A node that forgot about a data loss would reply "not found" for acknowledged writes.
@@ -16,32 +16,32 @@ function lossReasonOf(store: Store): false | LossReason {
 }
 
 export function testAuthorityContract(withStore: WithStore): void {
+  withStore('a store on an empty disk is fresh until it is marked authoritative', async (store, harness) => {
+    assert.equal(lossReasonOf(store), 'fresh');
+    const crashed = await harness.crash();
+    assert.equal(lossReasonOf(crashed), 'fresh');
+    await crashed.merge(createRecord({ key: 'a' }));
+    assert.equal(lossReasonOf(await harness.reopen()), 'fresh');
+    const again = await harness.crash();
+    assert.equal(lossReasonOf(again), 'fresh');
+    await again.clearLoss();
+    assert.equal(lossReasonOf(again), false);
+  });
+
   withStore(
-    'a store on an empty disk is fresh, and stays so until it is vouched for',
+    'a store remembers that it is authoritative again, even if it is empty',
     async (store, harness) => {
-      assert.equal(lossReasonOf(store), 'fresh');
+      await store.clearLoss();
+      assert.equal(lossReasonOf(store), false);
       const crashed = await harness.crash();
-      assert.equal(lossReasonOf(crashed), 'fresh');
-      await crashed.merge(createRecord({ key: 'a' }));
-      assert.equal(lossReasonOf(await harness.reopen()), 'fresh');
-      const again = await harness.crash();
-      assert.equal(lossReasonOf(again), 'fresh');
-      await again.clearLoss();
-      assert.equal(lossReasonOf(again), false);
+      assert.equal(lossReasonOf(crashed), false);
+      assert.equal(lossReasonOf(await harness.reopen()), false);
     },
   );
 
-  withStore('a store remembers that it vouches again, even if it is empty', async (store, harness) => {
-    await store.clearLoss();
-    assert.equal(lossReasonOf(store), false);
-    const crashed = await harness.crash();
-    assert.equal(lossReasonOf(crashed), false);
-    assert.equal(lossReasonOf(await harness.reopen()), false);
-  });
-
   for (const cause of ['lost', 'rolled-back', 'damaged'] as const) {
     withStore(
-      `a store that stopped vouching (${cause}) still does not vouch after a crash and a reopen`,
+      `a store that has lost data (${cause}) is still not authoritative after a crash and a reopen`,
       async (store, harness) => {
         await store.recordLoss(cause);
         assert.equal(lossReasonOf(store), cause);
@@ -57,7 +57,7 @@ export function testAuthorityContract(withStore: WithStore): void {
   }
 
   withStore(
-    'a loss that a full or failing disk did not note is noted at the next attempt',
+    'a loss that a full or failing disk could not record is recorded at the next attempt',
     async (store, harness) => {
       await store.clearLoss();
       harness.disk.failNext({ operation: 'makeDirectory', code: 'DISK_FULL' });
@@ -73,7 +73,7 @@ export function testAuthorityContract(withStore: WithStore): void {
   );
 
   withStore(
-    'a store is vouched for again although somebody has removed its quarantine',
+    'a store can become authoritative again although its quarantine was removed',
     async (store, { disk }) => {
       await store.recordLoss('damaged');
       disk.failNext({ operation: 'syncDirectory', pathIncludes: 'quarantine', code: 'DISK_NOT_FOUND' });

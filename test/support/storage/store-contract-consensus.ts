@@ -62,7 +62,7 @@ class ModelAcceptor {
     )
       return 'CLAIMED';
     if (kind !== 'write' && !agreed && held.agreed && wallMs > held.timestamp) {
-      // The replica refuses the blind write and promises a higher ballot, so that a Paxos round resolves the two versions.
+      // The replica refuses the plain write and promises a higher ballot, so that a Paxos round resolves the two versions.
       this.promisedMs = Math.max(this.promisedMs, wallMs + 0.5);
       return 'CLAIMED';
     }
@@ -74,7 +74,7 @@ class ModelAcceptor {
   }
 }
 
-/** In these tests, an even timestamp denotes a version written through consensus, and an odd timestamp denotes a blind write. */
+/** In these tests, an even timestamp denotes a version written through consensus, and an odd timestamp denotes a plain write. */
 function isConsensusTimestamp(wallMs: number): boolean {
   return wallMs % 2 === 0;
 }

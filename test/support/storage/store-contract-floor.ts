@@ -141,7 +141,7 @@ export function testFloorContract(withStore: WithStore): void {
   );
 
   withStore(
-    'a partition that the node does not vouch for takes versions from below its floor',
+    'a partition for which the node is not authoritative accepts versions from below its floor',
     async (store, harness) => {
       await raise(store, 2_000);
       setAuthoritative(store, false);

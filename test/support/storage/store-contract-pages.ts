@@ -65,27 +65,24 @@ function namesOf(...versions: readonly number[]): string[] {
 }
 
 export function testPageContract(withStore: WithStore): void {
-  withStore(
-    'pages are there with the version that came with them, across any restart',
-    async (first, harness) => {
-      let store: Store = first;
-      for (const restart of ['none', 'crash', 'checkpoint', 'stop'] as const) {
-        const wallMs = 1_000 + ['none', 'crash', 'checkpoint', 'stop'].indexOf(restart);
-        await write(store, wallMs);
-        if (restart === 'checkpoint') await store.checkpoint();
-        if (restart === 'crash' || restart === 'checkpoint') store = await harness.crash();
-        if (restart === 'stop') store = await harness.reopen();
-        const held = await store.get(key.key, key.token);
-        assert.equal(held?.wallMs, wallMs);
-        assert.deepEqual(await readable(store, [wallMs]), namesOf(wallMs));
-      }
-      assert.deepEqual(
-        await readable(store, [1_000, 1_001, 1_002, 1_003]),
-        namesOf(1_000, 1_001, 1_002, 1_003),
-      );
-      assert.deepEqual(store.pages.stored(), [{ tree, pages: 8, corruptPages: 0 }]);
-    },
-  );
+  withStore('pages are stored with their version, and survive any restart', async (first, harness) => {
+    let store: Store = first;
+    for (const restart of ['none', 'crash', 'checkpoint', 'stop'] as const) {
+      const wallMs = 1_000 + ['none', 'crash', 'checkpoint', 'stop'].indexOf(restart);
+      await write(store, wallMs);
+      if (restart === 'checkpoint') await store.checkpoint();
+      if (restart === 'crash' || restart === 'checkpoint') store = await harness.crash();
+      if (restart === 'stop') store = await harness.reopen();
+      const held = await store.get(key.key, key.token);
+      assert.equal(held?.wallMs, wallMs);
+      assert.deepEqual(await readable(store, [wallMs]), namesOf(wallMs));
+    }
+    assert.deepEqual(
+      await readable(store, [1_000, 1_001, 1_002, 1_003]),
+      namesOf(1_000, 1_001, 1_002, 1_003),
+    );
+    assert.deepEqual(store.pages.stored(), [{ tree, pages: 8, corruptPages: 0 }]);
+  });
 
   withStore('a power cut leaves no version without its pages', async (first, harness) => {
     let store: Store = first;
@@ -104,7 +101,7 @@ export function testPageContract(withStore: WithStore): void {
     }
   });
 
-  withStore('pages are in no sum, no list and no hint', async (store) => {
+  withStore('pages are in no range hash, no list and no hint', async (store) => {
     await store.mergeRun(buildRun([createRecord({ key: 'a' })], crc32));
     const sums = Array.from({ length: 16 }, (_, partition) => store.partitionHash(partition));
     await store.pages.put(buildRun([], crc32, [pageOf(5, 0), pageOf(5, 1)]));
@@ -117,7 +114,7 @@ export function testPageContract(withStore: WithStore): void {
   });
 
   withStore(
-    'pages that are neither live nor named later are forgotten, and a later copy is as good',
+    'unreferenced pages are deleted up to a given dot, and can be stored again',
     async (first, harness) => {
       let store: Store = first;
       for (const wallMs of [1_000, 1_001, 1_002]) await write(store, wallMs);

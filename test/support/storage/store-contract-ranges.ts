@@ -1,5 +1,5 @@
 /**
- * Store contract tests for range hashes ("sums") and range reads. Anti-entropy compares replicas by their range hashes, and then fetches
+ * Store contract tests for range hashes and range reads. Anti-entropy compares replicas by their range hashes, and then fetches
  * the ranges that differ.
  *
  * A wrong hash either hides a difference for ever, or reports a difference that can never be repaired. If pagination skips a version, that
@@ -116,21 +116,21 @@ async function checkSums(store: Store, partitions: number): Promise<void> {
 }
 
 export function testRangeContract(withStore: WithStore): void {
-  withStore('an empty store has empty sums and empty pages', async (store, { partitions }) => {
+  withStore('an empty store has empty range hashes and empty pages', async (store, { partitions }) => {
     await checkSums(store, partitions);
     assert.deepEqual(store.partitionHash(0), emptyRangeHash);
     assert.deepEqual(await store.listVersions(wholeRing, 10), { versions: [], next: undefined });
     assert.deepEqual(await store.readRange(wholeRing, 1_000), { records: [], next: undefined });
   });
 
-  withStore('a partition that does not exist has no sum', async (store, { partitions }) => {
+  withStore('a partition that does not exist has no range hash', async (store, { partitions }) => {
     for (const partition of [-1, partitions]) {
       assert.throws(() => store.partitionHash(partition), { code: 'BAD_REQUEST' });
     }
   });
 
   withStore(
-    'sums match the held records through overwrites, a reopen and a crash',
+    'range hashes match the held records through overwrites, a reopen and a crash',
     async (store, harness) => {
       await mergeAll(store, variedRecords());
       await checkSums(store, harness.partitions);
@@ -151,7 +151,7 @@ export function testRangeContract(withStore: WithStore): void {
     },
   );
 
-  withStore('an acknowledged write is in the sum', async (store) => {
+  withStore('an acknowledged write is in the range hash', async (store) => {
     const before = await wholeRingHash(store);
     await store.merge(createRecord({ key: 'a' }));
     const first = await wholeRingHash(store);
@@ -162,7 +162,7 @@ export function testRangeContract(withStore: WithStore): void {
     assert.notEqual(second.low, first.low);
   });
 
-  withStore('hints are in no sum, list or range', async (store) => {
+  withStore('hints are in no range hash, list or range', async (store) => {
     const target = 'n2';
     assert.ok(isNodeId(target));
     await store.putHint(target, createRecord({ key: 'hinted' }));
@@ -171,22 +171,25 @@ export function testRangeContract(withStore: WithStore): void {
     assert.deepEqual((await store.readRange(wholeRing, 1_000)).records, []);
   });
 
-  withStore('the sums of the children of a tree node add up to its own', async (store, { partitions }) => {
-    const records = variedRecords();
-    await mergeAll(store, records);
-    const [some] = records;
-    assert.ok(some !== undefined);
-    for (let depth = 0; depth < 5; depth++) {
-      const node = findMerkleNode(some.token, { depth, partitions });
-      const ranges = [node, ...merkleChildren(node)].map((each) => merkleRange(each, partitions));
-      const [own, ...ofChildren] = await store.hashRanges(ranges, noTimeLimit);
-      assert.ok((own?.count ?? 0) > 0);
-      assert.deepEqual(ofChildren.reduce(addHashes, emptyRangeHash), own);
-      if (depth === 0) assert.deepEqual(own, store.partitionHash(node.partition));
-    }
-  });
+  withStore(
+    'the range hashes of the children of a tree node add up to its own',
+    async (store, { partitions }) => {
+      const records = variedRecords();
+      await mergeAll(store, records);
+      const [some] = records;
+      assert.ok(some !== undefined);
+      for (let depth = 0; depth < 5; depth++) {
+        const node = findMerkleNode(some.token, { depth, partitions });
+        const ranges = [node, ...merkleChildren(node)].map((each) => merkleRange(each, partitions));
+        const [own, ...ofChildren] = await store.hashRanges(ranges, noTimeLimit);
+        assert.ok((own?.count ?? 0) > 0);
+        assert.deepEqual(ofChildren.reduce(addHashes, emptyRangeHash), own);
+        if (depth === 0) assert.deepEqual(own, store.partitionHash(node.partition));
+      }
+    },
+  );
 
-  withStore('a sum up to an instant leaves later versions out', async (store, { partitions }) => {
+  withStore('a range hash up to an instant leaves later versions out', async (store, { partitions }) => {
     await mergeAll(store, variedRecords());
     const ranges = [
       wholeRing,
@@ -275,17 +278,20 @@ export function testRangeContract(withStore: WithStore): void {
     },
   );
 
-  withStore('a sum taken while others write counts all records that stay', async (store, { partitions }) => {
-    const records = variedRecords();
-    await mergeAll(store, records);
-    const writes = Array.from({ length: 200 }, (_, index) =>
-      store.merge(createRecord({ key: `new ${index}` })),
-    );
-    const counts = Array.from({ length: 20 }, async () => (await wholeRingHash(store)).count);
-    for (const count of await Promise.all(counts)) {
-      assert.ok(count >= records.length && count <= records.length + writes.length);
-    }
-    await Promise.all(writes);
-    await checkSums(store, partitions);
-  });
+  withStore(
+    'a range hash taken while others write counts all records that stay',
+    async (store, { partitions }) => {
+      const records = variedRecords();
+      await mergeAll(store, records);
+      const writes = Array.from({ length: 200 }, (_, index) =>
+        store.merge(createRecord({ key: `new ${index}` })),
+      );
+      const counts = Array.from({ length: 20 }, async () => (await wholeRingHash(store)).count);
+      for (const count of await Promise.all(counts)) {
+        assert.ok(count >= records.length && count <= records.length + writes.length);
+      }
+      await Promise.all(writes);
+      await checkSums(store, partitions);
+    },
+  );
 }

@@ -1,5 +1,5 @@
 /**
- * Store contract tests for removal. A node removes a record that it does not own once the record's owners have a copy. The removal must be
+ * Store contract tests for removal. A node removes a record that it does not own once its replicas have a copy. The removal must be
  * permanent and must not affect any other record.
  */
 

@@ -46,7 +46,7 @@ describe('who may use a node on the loopback', () => {
     ['a page of another origin in an old browser', { host, origin: 'http://evil.example' }],
     ['a page of another port in an old browser', { host, origin: 'http://127.0.0.1:9002' }],
     ['a page without an origin', { host, origin: 'null' }],
-    ['an Origin that is none', { host, origin: '' }],
+    ['an invalid Origin', { host, origin: '' }],
     ['a page whose name leads here', { host: 'evil.example:9001', ...browser }],
     ['the same with its origin', { host: 'evil.example', ...browser, origin: 'http://evil.example' }],
     ['the same with an empty language', { host: 'evil.example', 'accept-language': '' }],

@@ -89,7 +89,7 @@ test('an unknown route is not found, and an unsupported method is reported as no
   assert.equal((await ask('GET', '/nothing')).status, 401);
 });
 
-test('name and password, or a token, open the keys of their user', async (context) => {
+test('a password or a token gives access to the keys of its user', async (context) => {
   const { ask, logged } = await startWithUsers(context);
   assert.equal((await ask('PUT', '/kv/cart/1', basic('alice'))).status, 204);
   assert.equal((await ask('GET', '/kv/cart%2F1', 'Bearer alice-token')).body.toString(), 'x');

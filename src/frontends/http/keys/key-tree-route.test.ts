@@ -4,7 +4,7 @@ import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
 import type { TreePage } from '../console/console-schemas.ts';
 
-test('keys are branches by / and :, found by pattern and type, and about as many as there are', async (context) => {
+test('the key tree splits names at / and :, filters by pattern and type, and estimates the size of each branch', async (context) => {
   const { access } = createAccess({ ops: { isAdmin: true }, alice: { read: ['cart/'] } });
   const { request } = await startHarness(context, { access });
   const headers = { Authorization: 'Bearer ops-token' };

@@ -250,7 +250,7 @@ test('a long poll returns as soon as the key changes, or after its wait', async 
   assert.equal(node.watchers.size, 0);
 });
 
-test('If-None-Match spares the body of a version that the client has', async (t) => {
+test('If-None-Match omits the body of a version that the client has', async (t) => {
   const { request } = await startHarness(t);
   const etag = (await request('PUT', '/kv/a', { body: 'x' })).headers['etag'] ?? '';
   for (const method of ['GET', 'HEAD']) {

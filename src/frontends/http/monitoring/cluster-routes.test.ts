@@ -25,7 +25,7 @@ const stats: MemberStats = {
   remarks: ['n2: its disk is full'],
 };
 
-test('a node summarizes itself with the remarks of status, except those on tombstone floors', async (t) => {
+test("a node's summary has the warnings of status, except those about tombstone floors", async (t) => {
   const { request } = await startHarness(t);
   const own = statsSchema.parse(JSON.parse(String((await request('GET', '/debug/figures')).body)));
   assert.deepEqual(
@@ -100,7 +100,7 @@ test('the cluster summary lists the members in order, each with its own statisti
   assert.ok((await ask()).remarks.includes('n2 is up, but this node cannot fetch its statistics.'));
 });
 
-test('the remark on a node that is down names the nodes that store its hints', () => {
+test('the warning about a node that is down names the nodes that store its hints', () => {
   const away = { id: 'n3' as NodeId, state: 'down' as const, silentMs: 5_000 };
   const members = [
     { id: 'n1' as NodeId, stats: { ...stats, hints: { n3: 12 } } },

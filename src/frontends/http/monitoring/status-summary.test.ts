@@ -29,7 +29,7 @@ const floor: FloorPage = {
   ],
 };
 
-test('a healthy node is in sync, vouches for all it owns, and has no remarks', () => {
+test('a healthy node is in sync, is authoritative for all its partitions, and has no warnings', () => {
   assert.equal(inSyncCell(healthy), 'yes');
   assert.equal(authoritativeCell(healthy), 'yes');
   assert.equal(floorCell(floor, 100_000), '40s');
@@ -42,7 +42,7 @@ test('a node that does not answer shows nothing', () => {
   }
 });
 
-test('each replica that differs has a remark with the age of the comparison', () => {
+test('each replica that differs gets a warning with the age of the comparison', () => {
   const page: AntiEntropyPage = {
     ...healthy,
     level: false,
@@ -58,7 +58,7 @@ test('each replica that differs has a remark with the age of the comparison', ()
   ]);
 });
 
-test('a node that lost data has a remark with the number of partitions for which it does not vouch', () => {
+test('a node that lost data gets a warning with the number of partitions for which it is not authoritative', () => {
   const evidence = { complete: false, cause: 'rolled-back', incomplete_partitions: 12 };
   assert.equal(authoritativeCell({ ...healthy, evidence }), 'no (rolled-back)');
   assert.deepEqual(repairWarnings('n1', { ...healthy, evidence }, undefined), [
@@ -66,7 +66,7 @@ test('a node that lost data has a remark with the number of partitions for which
   ]);
 });
 
-test('partitions whose tombstone floor is stalled for the same reason share one remark', () => {
+test('partitions whose tombstone floor is stalled for the same reason share one warning', () => {
   const reason = 'blocked by n3: down 4 h';
   const blocked = { partitions: floor.partitions.map((row) => ({ ...row, floor_ms: 0, reason })) };
   assert.equal(floorCell(blocked, 100_000), 'none');
@@ -75,13 +75,13 @@ test('partitions whose tombstone floor is stalled for the same reason share one 
   ]);
 });
 
-test('refused hints have a remark, and hints for an absent target have none', () => {
+test('refused hints cause a warning, and hints for an absent target do not', () => {
   const refusing = 'n3 keeps refusing its hints: CLOCK_SKEW';
   assert.deepEqual(hintWarnings('n1', { count: 4, last_error: refusing }), [`n1: ${refusing}`]);
   assert.deepEqual(hintWarnings('n1', { count: 4, last_error: '' }), []);
 });
 
-test('unreadable keys, and records that wait for their owners, have a remark', () => {
+test('unreadable keys, and records that wait for their replicas, cause a warning', () => {
   const page: AntiEntropyPage = {
     ...healthy,
     foreign: { records: 2, hints: 1, last_error: 'an owner of partition 5 is down (n2, n3)' },
@@ -110,7 +110,7 @@ function expiring(certificate_expires_ms: number): NonNullable<PeersPage['tls']>
   return { mode: 'required', certificate_expires_ms };
 }
 
-test('the cell of peers shows TLS or plain, and the number of plain peers if TLS is optional', () => {
+test('the peers column shows TLS or plain, and the number of plain peers if TLS is optional', () => {
   const tls = expiring(dayMs);
   assert.equal(peerTlsCell(undefined), '-');
   assert.equal(peerTlsCell(peersPage(null)), '-', 'a node alone has no peers');
@@ -122,7 +122,7 @@ test('the cell of peers shows TLS or plain, and the number of plain peers if TLS
   assert.equal(peerTlsCell({ ...page, peers: down }), 'TLS', 'a peer that is down does not speak plainly');
 });
 
-test('a certificate that expires within three weeks, or has expired, has a remark', () => {
+test('a certificate that expires within three weeks, or has expired, causes a warning', () => {
   assert.deepEqual(certificateWarnings('n1', undefined, 0), []);
   assert.deepEqual(certificateWarnings('n1', peersPage(null, false), 0), []);
   assert.deepEqual(certificateWarnings('n1', peersPage(expiring(22 * dayMs), true), 0), []);
@@ -138,7 +138,7 @@ test('a certificate that expires within three weeks, or has expired, has a remar
 
 const load = { limit: 120, queued: 0, oldest_ms: 0, refused_late: 5, refused_full: 2 };
 
-test('a node has a remark only while requests wait', () => {
+test('a node gets a load warning only while requests wait', () => {
   assert.deepEqual(loadWarnings('n1', undefined), []);
   assert.deepEqual(loadWarnings('n1', load), []);
   assert.deepEqual(loadWarnings('n1', { ...load, queued: 30, oldest_ms: 81.6 }), [

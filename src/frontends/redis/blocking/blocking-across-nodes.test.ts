@@ -18,7 +18,7 @@ import { createPlannedCluster } from '../../../sim/plans/planned-cluster.ts';
 import { createStoreOpener } from '../../../sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../../sim/plans/swarm-plan.ts';
 
-/** Clients of the stage's nodes, by their numbers. */
+/** Clients of the harness's nodes, by their numbers. */
 function clientsOf(
   harness: SimHarness,
 ): (node: number) => { call: (request: string) => Promise<unknown>; close: () => void } {

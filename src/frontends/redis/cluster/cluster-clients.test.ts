@@ -240,7 +240,7 @@ test('a pooled scan survives a restart of its node, and keeps all slots beyond t
     assertEachHasAll([[...new Set(found)]]);
   }));
 
-test('doubt ends once the client has closed all its connections', () =>
+test('a client gets divided listings again once it has closed all its connections', () =>
   withHost({}, async (host) => {
     const clients = await host.connectCluster();
     await changes['restart']?.(host);
@@ -266,7 +266,7 @@ for (const [nodes, delaySeconds] of [
     }));
 }
 
-test('a key that ignores the map puts the client in doubt on all nodes, even after many that matched', () =>
+test('one key that ignores the slot map makes all nodes list all slots, even after many keys that matched it', () =>
   withHost({}, async (host) => {
     const nodeOf = await host.fetchMap();
     const clients = await host.connectEach([1, 2, 3]);

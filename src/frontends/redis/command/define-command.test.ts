@@ -50,7 +50,7 @@ test('the definition of a command determines its properties, its arity and the p
   }
 });
 
-test('remarks follow the version, and COMMAND knows every remark in use', () => {
+test('extra flags are parsed after the version, and COMMAND knows every flag in use', () => {
   const { flags, since, extraFlags } = defineCommand(
     'a key',
     'set write 1.0.0 denyoom @geo',

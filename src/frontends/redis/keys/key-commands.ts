@@ -2,7 +2,7 @@
  * Commands on keys of any type: `DEL`, `EXISTS`, `TYPE`, `OBJECT` and others.
  *
  * `DEL` returns an exact count, because it checks and deletes each key in one Paxos round. The key is then managed by Paxos, which slows
- * down later blind writes to it. `UNLINK`, which cache libraries use, is a quorum read followed by a quorum delete, unless the key is
+ * down later plain writes to it. `UNLINK`, which cache libraries use, is a quorum read followed by a quorum delete, unless the key is
  * already managed by Paxos.
  */
 

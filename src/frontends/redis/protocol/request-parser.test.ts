@@ -113,7 +113,7 @@ test('random bytes give only requests or a protocol error', () => {
   );
 });
 
-test('any words within the limits survive encoding and parsing', () => {
+test('any arguments within the limits survive encoding and parsing', () => {
   const requests = fc.array(fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1, maxLength: 8 }), {
     maxLength: 6,
   });
@@ -135,7 +135,7 @@ test('an argument that came in one piece is a view, not a copy', () => {
   assert.equal(key?.buffer, chunk.buffer);
 });
 
-test('inline words are split as Redis does', () => {
+test('inline arguments are split as Redis does', () => {
   const line = `set  key "a\\x41\\n\\t\\"b" 'it\\'s \\n' plain\r\n`;
   assert.deepEqual(parseText(line).requests, [['set', 'key', 'aA\n\t"b', "it's \\n", 'plain']]);
   assert.deepEqual(parseText('\r\n   \r\nPING\n').requests, [['PING']]);

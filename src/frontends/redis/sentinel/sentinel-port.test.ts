@@ -15,7 +15,7 @@ import { commands } from '../command/command-table.ts';
 import { SentinelPort, type SentinelPortOptions } from './sentinel-port.ts';
 
 interface Harness {
-  /** The state that the node's naming reports. */
+  /** The state that the node's master tracker reports. */
   readonly state: {
     named?: string;
     healthy: string[];
@@ -159,7 +159,7 @@ test('the other healthy nodes are replicas, and only nodes with a Sentinel port 
   assert.match(await raw(client, 'INFO'), /sentinel_masters:0\r\n/);
 });
 
-test('subscribers hear of a failover and of replicas that come and go', async (context) => {
+test('subscribers are notified of a failover and of replicas that come and go', async (context) => {
   const harness = await start(context);
   const client = await harness.connect();
   await call(client, 'PSUBSCRIBE *');
@@ -230,7 +230,7 @@ test('FAILOVER needs an admin wherever users exist', async (context) => {
   assert.match(await raw(client, 'SENTINEL FAILOVER mymaster'), /^-ERR SENTINEL FAILOVER needs/);
 });
 
-test('a login can be required, and a removed user hears no more events', async (context) => {
+test('a login can be required, and a removed user receives no more events', async (context) => {
   const { access } = createAccess(users);
   const harness = await start(context, { access, needsLogin: true });
   const client = await harness.connect();

@@ -32,7 +32,7 @@ async function start(context: TestContext, config: Partial<RedisFrontendConfig> 
   return { ...harness, name: (id) => listener?.onMasterChange((masterId = id as NodeId | undefined)) };
 }
 
-test('any master name gets the named node, with the fields of Redis in their order', async (context) => {
+test('any master name resolves to the current master, with the fields of Redis in their order', async (context) => {
   const harness = await start(context);
   const client = await harness.connect();
   assert.deepEqual(await call(client, 'sentinel Get-Master-Addr-By-Name any'), ['127.0.0.1', '9002']);
@@ -54,7 +54,7 @@ test('any master name gets the named node, with the fields of Redis in their ord
   assert.match(await client.reply(), /^%10\r\n/);
 });
 
-test('the other nodes are sentinels, once for all their workers and where the client reaches them', async (context) => {
+test('the other nodes are listed as sentinels, once per node, at addresses that the client can reach', async (context) => {
   const members = [
     { ids: ['n1', 'n1-2'], host: 'one', port: 1 },
     { ids: ['n2', 'n2-2'], host: '0.0.0.0', port: 2 },
@@ -68,7 +68,7 @@ test('the other nodes are sentinels, once for all their workers and where the cl
   );
 });
 
-test('a node that names none answers so that clients ask the next sentinel', async (context) => {
+test('a node that knows no master replies so that clients ask the next sentinel', async (context) => {
   const harness = await start(context);
   harness.name(undefined);
   assert.equal(await harness.call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'any'), '*-1\r\n');
@@ -76,7 +76,7 @@ test('a node that names none answers so that clients ask the next sentinel', asy
   assert.match(await harness.call('SENTINEL', 'MASTER', 'any'), /^-MASTERDOWN /);
 });
 
-test('subscribers hear of a change under each name in use, unless the name could forge an address', async (context) => {
+test('subscribers are notified of a failover under each name in use, unless the name could forge an address', async (context) => {
   const harness = await start(context);
   const [channel, pattern] = [await harness.connect(), await harness.connect()];
   for (const name of ['mymaster 0 0 evil 1', 'jobs']) await harness.call('SENTINEL', 'MASTER', name);
@@ -151,7 +151,7 @@ test('before a login exactly the documented commands are answered', async (conte
     assert.match(await harness.call(...request.split(' ')), /^-NOAUTH /, request);
 });
 
-test('a subscriber without the right to a channel gets the events of the node, and no message of a client', async (context) => {
+test("a subscriber without permission for a channel gets the node's events, but no messages from clients", async (context) => {
   const harness = await start(context, {
     access: createAccess({ guest: {}, ops: { isAdmin: true } }).access,
   });

@@ -1,7 +1,7 @@
 /**
  * `SET` and its options, and `MSETEX`, which has most of these options.
  *
- * `SET` is a blind quorum write unless it depends on the old value. With `NX`, `XX`, `IFEQ`, `IFNE`, `GET` or `KEEPTTL`, it is an atomic
+ * `SET` is a plain write unless it depends on the old value. With `NX`, `XX`, `IFEQ`, `IFNE`, `GET` or `KEEPTTL`, it is an atomic
  * update that uses consensus.
  */
 

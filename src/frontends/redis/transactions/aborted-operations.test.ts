@@ -217,7 +217,7 @@ test('a pop whose reply is too large removes nothing, and the others of its batc
   assert.deepEqual(await send('RPUSH list a', pop, 'RPUSH list b'), [':1025\r\n', tooLarge, ':1026\r\n']);
 });
 
-/** Runs `play` with a long list that n1 does not store. While `pages.areUnavailable` is set, no replica serves its pages. */
+/** Runs `body` with a long list that n1 does not store. While `pages.areUnavailable` is set, no replica serves its pages. */
 function withRemoteList(
   body: (harness: SimHarness, key: string, pages: { areUnavailable: boolean }) => Promise<void>,
 ): Promise<unknown> {

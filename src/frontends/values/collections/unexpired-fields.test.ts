@@ -20,7 +20,7 @@ class CountedPages extends StoredPages {
 
 const [expiredAtMs, nowMs, laterMs] = [1_000, 2_000, 3_000];
 
-/** Stores a large hash with these numbers of fields. `open` reads it anew, as each command does. */
+/** Stores a large hash with these numbers of fields. `open` reads it again, as each command does. */
 function storedHash(counts: Record<'expired' | 'persistent' | 'expiring', number>) {
   const fields = (prefix: keyof typeof counts, atMs: number): (readonly [string, string, number])[] =>
     Array.from({ length: counts[prefix] }, (_, at) => [`${prefix}${at}`, `value of ${prefix}${at}`, atMs]);

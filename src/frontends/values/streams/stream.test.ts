@@ -59,7 +59,7 @@ test('a command on a stream of twenty thousand entries, all pending, reads and w
   }
 });
 
-test('an id is later than all before, whatever the clock says', () => {
+test('a new id is above all earlier ids, whatever the clock says', () => {
   const last = createStreamId(1_000n, 5n);
   assert.equal(formatStreamId(generateStreamId(last, 1_001) ?? minStreamId), '1001-0');
   assert.equal(formatStreamId(generateStreamId(last, 1_000) ?? minStreamId), '1000-6');

@@ -17,7 +17,7 @@ import { MajorityClock } from './majority-clock.ts';
 
 type Ask = (node: number, request: string) => Promise<unknown>;
 
-/** Plays a story on nodes whose clocks have these offsets. Nodes that join have the last offsets. */
+/** Runs a story on nodes whose clocks have these offsets. Nodes that join have the last offsets. */
 function withCluster(
   offsetsMs: readonly number[],
   options: SimHarnessOptions,
@@ -50,7 +50,7 @@ function assertWithin(ms: number, leastMs: number, mostMs: number, what = ''): v
   assert.ok(ms >= leastMs && ms <= mostMs, `${what} was held for ${ms} ms`);
 }
 
-/** A key of which at least two owners are among the nodes up to this number. */
+/** A key of which at least two replicas are among the nodes up to this number. */
 function keyAmongFirst(harness: SimHarness, count: number): string {
   const keys = Array.from({ length: 200 }, (_, index) => `lock:${index}`);
   const isUp = (owner: string): boolean => Number(owner.slice(1)) <= count;
@@ -120,7 +120,7 @@ for (const offsetsMs of [[0], [0, 0], [0, 0, 0], [0, 0, 0, 7_200_000, -7_200_000
     }));
 }
 
-test('with two of five nodes down, a node that restarted 2 s behind hands out whole leases', () =>
+test('with two of five nodes down, a node that restarted 2 s behind grants leases of their full length', () =>
   withCluster([0, 0, 0, 0, 0], {}, async (harness, ask) => {
     for (const number of [4, 5]) kill(harness.machine(number));
     await restart(harness, 3, -2_000);
@@ -182,7 +182,7 @@ test('old readings of a clock that has since been set back do not expire a lease
     assertWithin(ms, 1_000, 1_100);
   }));
 
-test('a lease outlasts a move to owners whose clocks are ahead', () =>
+test('a lease outlasts a move to replicas whose clocks are ahead', () =>
   withCluster([-110, -110, 110, 110, 110], { nodes: 3 }, async (harness, ask) => {
     for (const number of [4, 5]) await join(harness, number);
     const ms = await heldMs(harness, ask, { key: 'lock', taker: 5 }, async () => {

@@ -124,7 +124,7 @@ describe('this node', () => {
     harness.refused(n2, 'ID_IN_USE', own.incarnation - 1);
     assert.deepEqual(harness.told, []);
     harness.refused(n2, 'ID_IN_USE', own.incarnation);
-    assert.equal(harness.told.length, 1, 'a copy that began with the same count is another life');
+    assert.equal(harness.told.length, 1, 'a copy that began with the same count is another incarnation');
   });
 
   test('has no duplicate if its id was in use only until its former process was seen to be dead', () => {

@@ -54,7 +54,7 @@ test('two starts are two distinct incarnations, even from copies of one disk', a
   assert.notEqual(first.self.life, second.self.life);
 });
 
-test('the next life is durable, has a new actor, and is later than the life that a peer knows', async () => {
+test('the next incarnation is durable, has a new actor, and is later than the one that a peer knows', async () => {
   const disk = new SimDisk();
   const first = await open(disk);
   await first.saveClockBound(5_000_000);
@@ -69,7 +69,7 @@ test('the next life is durable, has a new actor, and is later than the life that
   assert.equal(restarted.actor, next.actor);
 });
 
-test('a log belongs to a generation, which outlasts restarts and ends with the next life', async () => {
+test('a log belongs to a generation, which outlasts restarts and ends when the node becomes a new actor', async () => {
   const disk = new SimDisk();
   const first = await open(disk, { logEntries: 30 });
   const { generation } = first.self.log;
@@ -95,7 +95,7 @@ test('a past incarnation does not overwrite the state of the next', async () => 
   assert.equal((await open(disk)).incarnation, incarnation + 1);
 });
 
-test('there is no life after the last incarnation', async () => {
+test('no incarnation follows the highest incarnation number', async () => {
   const identity = await open(new SimDisk());
   await assert.rejects(identity.nextIncarnation({ incarnation: 0xffff_ffff, life: 1 }, 12), {
     code: 'ID_IN_USE',

@@ -29,7 +29,7 @@ test('each peer is probed once in a rotation, and at most six at a heartbeat', (
   }
 });
 
-test('below the level of rumours every heartbeat probes all peers', () => {
+test('below the compatibility level of gossip, every heartbeat probes all peers', () => {
   const { peers, rumours } = createSchedule(30, featureLevels.gossip - 1).nextProbes({
     ...silent,
     hasStatusChanged: true,
@@ -37,7 +37,7 @@ test('below the level of rumours every heartbeat probes all peers', () => {
   assert.deepEqual([peers.length, rumours], [30, []]);
 });
 
-test('a silent peer is named to all once, and probed at each heartbeat until it is down', () => {
+test('a silent peer is reported to all nodes once, and probed at each heartbeat until it is down', () => {
   const schedule = createSchedule(30);
   schedule.nextProbes(healthy);
   schedule.onProbeSent(dead);
@@ -48,7 +48,7 @@ test('a silent peer is named to all once, and probed at each heartbeat until it 
   assert.ok(!schedule.nextProbes({ ...silent, isUp: (peer) => peer !== dead }).peers.includes(dead));
 });
 
-test('a rumour triggers one probe, and is not spread further', () => {
+test('gossip about a peer triggers one probe, and is not spread further', () => {
   const schedule = createSchedule(30);
   assert.deepEqual(schedule.onRumours(other, [dead, self, 'stranger' as NodeId]), [dead]);
   schedule.onProbeSent(dead);
@@ -56,7 +56,7 @@ test('a rumour triggers one probe, and is not spread further', () => {
   assert.deepEqual(schedule.nextProbes(silent).rumours, []);
 });
 
-test('a node with news names itself, and is probed even if a probe is in flight', () => {
+test('a node whose status has changed gossips about itself, and is probed even if a probe is in flight', () => {
   const schedule = createSchedule(30);
   assert.deepEqual(schedule.nextProbes({ ...healthy, hasStatusChanged: true }).rumours, [self]);
   schedule.onProbeSent(other);

@@ -16,7 +16,7 @@ test('a call is found by its number alone, from when it was added until it is de
       for (const step of steps) {
         for (let added = 0; added < step; added++) {
           const call = { sequence: table.nextSequence() };
-          assert.ok(!present.has(call.sequence), 'the number of a call under way is given to no other');
+          assert.ok(!present.has(call.sequence), 'the number of a call in flight is not reused');
           table.add(call);
           present.set(call.sequence, call);
         }

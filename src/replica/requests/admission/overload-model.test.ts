@@ -170,7 +170,7 @@ for (const pool of pools) {
     assert.ok(node.gate.status.limit < 100, 'the limit has come down to what the node can do');
   });
 
-  test(`a second after the load is back at half the capacity requests are quick again: ${name}`, async () => {
+  test(`a second after the load drops to half the capacity, requests are fast again: ${name}`, async () => {
     const node = new ModelNode('gate');
     await overload(node, pool);
     await drive(node, { ...pool, times: 0.5, forMs: 1_000 });
@@ -183,7 +183,7 @@ for (const pool of pools) {
   });
 }
 
-test('without a gate nearly every answer comes after its deadline', async () => {
+test('without admission control nearly every answer comes after its deadline', async () => {
   const pool = { connectionsMax: 1_000, deadlineMs: 350 };
   const { share: without } = await overload(new ModelNode('none'), pool);
   assert.ok(without < 0.1, `${without}`);
@@ -192,7 +192,7 @@ test('without a gate nearly every answer comes after its deadline', async () => 
   assert.ok(share > 0.35, `${share}`);
 });
 
-test('refusing at once instead of letting requests wait leaves less than half of the answers', async () => {
+test('refusing at once, instead of letting requests wait, serves less than half of the capacity', async () => {
   const { share } = await overload(new ModelNode('refuse-at-once'), {
     connectionsMax: 400,
     deadlineMs: 1_000,

@@ -112,7 +112,7 @@ export function toPutMutation(
   return trees === undefined ? { kind: 'put', value, ...fields } : { kind: 'put-trees', trees, ...fields };
 }
 
-/** The `Mutation` that is equivalent to a blind write. */
+/** The `Mutation` that is equivalent to a plain write. */
 export function writeToMutation(
   write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
 ): Mutation {

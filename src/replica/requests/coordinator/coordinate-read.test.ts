@@ -271,7 +271,7 @@ test('a replica that is asked later gets only the remaining time of the read', a
   assert.ok((timesMs[1] ?? 0) <= 995 && (timesMs[1] ?? 0) > 800, `${timesMs[1]} ms`);
 });
 
-test('a holder that does not hand out its record is replaced by another holder', async () => {
+test('a replica that does not send its record is replaced by another that has it', async () => {
   const [older, newer] = [recordAt(1, 'apples'), recordAt(2, 'pears')];
   const handedOut: NodeId[] = [];
   const { store, clock, ask, read } = await startCoordinator((peer, want) => {
@@ -423,7 +423,7 @@ test('while a key moves, a hint for a replica that is down still counts toward t
   await harness.store.close();
 });
 
-test('an owner that comes up during a read is asked too', async () => {
+test('a replica that comes up during a read is asked too', async () => {
   const harness = await startCoordinator(
     (peer) => (peer === n2 ? recordAt(1, 'held') : undefined),
     undefined,

@@ -69,7 +69,7 @@ test('every node shows all keys of the cluster, each once and in token order, wh
     }
   }));
 
-test('a scan of nothing, and of what is deleted, is one page without a key', () =>
+test('a scan of an empty store, or of only deleted keys, returns one empty page', () =>
   withSimCluster({}, async ({ node, world }) => {
     assert.deepEqual(await scanAll(node(1), 10), { entries: [], pages: 1 });
     await writeKeys(node(1), 0, 10);
@@ -84,7 +84,7 @@ test('a scan of nothing, and of what is deleted, is one page without a key', () 
     assert.deepEqual(await scanAll(node(2), 10), { entries: [], pages: 1 });
   }));
 
-test('a record that this node cannot read comes from another owner', () => {
+test('a record that this node cannot read comes from another replica', () => {
   const readTokens: Store['readTokens'] = () => Promise.resolve({ records: [], rest: [] });
   let opened = 0;
   const wrapStore = (store: Store): Store => (++opened === 1 ? withOverrides(store, { readTokens }) : store);
@@ -120,7 +120,7 @@ test('no key is skipped when replies are truncated because values are large', ()
     await writeKeys(node(1), 0, 40, long);
     await world.sleep(second);
     await loseThird(harness);
-    // The third owner lacks these keys, so its lists reach further than those of the others.
+    // The third replica lacks these keys, so its lists reach further than those of the others.
     await writeKeys(node(1), 40, 90, long);
     cluster.start(machine(3));
     assert.equal(await cluster.waitUntil(() => machine(3).isServing, 5 * second), true);

@@ -81,7 +81,7 @@ async function held(node: NodeApi, index: number): Promise<string | undefined> {
   return record === undefined ? undefined : decoder.decode(record.version.value);
 }
 
-test('writes that came together are stored by all owners, each under a dot of its own', () =>
+test('writes of one batch are stored by all replicas, each under a dot of its own', () =>
   withSimCluster({}, async ({ world, node }) => {
     const outcomes = await put(node(1), putsOf(40));
     assert.deepEqual(kindsOf(outcomes), { stored: 40 });
@@ -92,7 +92,7 @@ test('writes that came together are stored by all owners, each under a dot of it
     assert.equal(node(1).hints().count, 0);
   }));
 
-test('reads that came together are answered one by one, found or missing', () =>
+test('reads of one batch are answered one by one, found or missing', () =>
   withSimCluster({}, async ({ node }) => {
     await put(node(1), putsOf(3));
     const outcomes = await get(node(2), keysOf(5));
@@ -100,7 +100,7 @@ test('reads that came together are answered one by one, found or missing', () =>
     for (const outcome of outcomes) assert.ok(outcome.kind !== 'unavailable' && outcome.answered >= 2);
   }));
 
-test('in a larger cluster each key goes to its own owners', () =>
+test('in a larger cluster each key goes to its own replicas', () =>
   withSimCluster({ nodes: 6 }, async ({ node }) => {
     assert.deepEqual(kindsOf(await put(node(1), putsOf(60))), { stored: 60 });
     for (const number of [1, 4, 6]) {
@@ -110,7 +110,7 @@ test('in a larger cluster each key goes to its own owners', () =>
     assert.equal(copies.filter((copy) => copy === 'a').length, 3);
   }));
 
-test('of a key that is written twice at once the later one wins', () =>
+test('if a key is written twice at once, the later write wins', () =>
   withSimCluster({}, async ({ node }) => {
     await put(node(1), [...putsOf(1, 'first'), ...putsOf(1, 'last')]);
     assert.equal(readText((await get(node(3), keysOf(1)))[0]), 'last');
@@ -172,7 +172,7 @@ test('an invalid write is refused without affecting its batch', () =>
     assert.ok(long?.kind === 'found' && long.version.value.length === 50_000);
   }));
 
-test('an owner that hangs gets a hint for each write at the deadline', () =>
+test('a replica that hangs gets a hint for each write at the deadline', () =>
   withSimCluster({}, async ({ world, node, machine }) => {
     machine(3).scope?.pause();
     assert.deepEqual(kindsOf(await put(node(1), putsOf(20))), { stored: 20 });
@@ -194,7 +194,7 @@ test('acknowledgements that come after the deadline cancel the hints', () =>
     assert.deepEqual({ count, written, cancelled }, { count: 0, written: 5, cancelled: 5 });
   }));
 
-test('an owner that is down gets a hint for each write', () =>
+test('a replica that is down gets a hint for each write', () =>
   withSimCluster({}, async ({ world, cluster, node, machine }) => {
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(3 * second);
@@ -215,7 +215,7 @@ test('writes that only one replica acknowledges are unknown, each with its own d
     for (const outcome of outcomes) assert.ok(outcome.kind === 'unknown' && outcome.acknowledged === 1);
   }));
 
-test('an owner that refuses records has not acknowledged them, and the client hears why', () =>
+test('a replica that refuses records has not acknowledged them, and the client is told why', () =>
   withSimCluster({ hintedHandoff: false }, async ({ world, node, machine }) => {
     machine(3).disk.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
     machine(2).scope?.pause();
@@ -249,7 +249,7 @@ test('a node with timestamps far ahead of the others refuses each write, and sto
       );
     };
     await refuseAll();
-    // While an owner is missing, each write is handled by itself.
+    // While a replica is missing, each write is handled by itself.
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(3 * second);
     await refuseAll();
@@ -271,7 +271,7 @@ test('a replica that has lost its disk does not prove that a key is missing', ()
       node(3),
       Array.from({ length: 5 }, (_, index) => ({ key: keyOf(100 + index) })),
     );
-    // Of the two nodes that are up, only n2 can vouch for its records.
+    // Of the two nodes that are up, only n2 is authoritative for its records.
     assert.deepEqual(kindsOf(others), { unavailable: 5 });
   }));
 

@@ -18,7 +18,7 @@ function nodeId(number: number): NodeId {
 }
 
 /**
- * Routes as the first of some nodes plans them. Tests may change which nodes are up, and how quick they are.
+ * Routes as the first of some nodes plans them. Tests may change which nodes are up, and how fast they are.
  */
 function routesOf(nodes: number): {
   readonly routes: RequestRoutes;
@@ -70,9 +70,9 @@ function allRoutes(routes: RequestRoutes): Route[] {
   return [...new Set(tokens.map((token) => routes.routeOf(token)))];
 }
 
-test('keys with the same owners share a route, whichever of them their partitions prefer', () => {
+test('keys with the same replicas share a route, whichever of them their partitions prefer', () => {
   assert.equal(allRoutes(routesOf(3).routes).length, 1);
-  // Three of five owners make ten lists, and all of them occur.
+  // Three of five replicas make ten lists, and all of them occur.
   assert.equal(allRoutes(routesOf(5).routes).length, 10);
 });
 
@@ -85,7 +85,7 @@ test('this node reads from itself first, and rotates among the other replicas', 
   assert.deepEqual(orders.slice(2), orders.slice(0, 2));
 });
 
-test('where this node owns nothing every owner comes first in one of the orders', () => {
+test('if this node is not a replica, each replica comes first in one of the read orders', () => {
   const foreign = allRoutes(routesOf(5).routes).filter(
     ({ replicaSet }) => !replicaSet.replicaIds.includes(nodeId(1)),
   );
@@ -129,7 +129,7 @@ test('a fallback for a replica that is down comes after the replicas', () => {
   }
 });
 
-test('while partitions move, reads ask the owners that stay, whichever node asks', () => {
+test('while partitions move, reads ask the replicas that stay, whichever node asks', () => {
   for (const self of [1, 2, 3, 4]) {
     const moving = allRoutes(routesWhileJoining(self).routes).filter(({ replicaSet }) => replicaSet.isMoving);
     assert.equal(moving.length, 3, `n${self}`);
@@ -140,7 +140,7 @@ test('while partitions move, reads ask the owners that stay, whichever node asks
   }
 });
 
-test('while partitions move, an owner that leaves is asked before one that stays and is suspect', () => {
+test('while partitions move, a replica that leaves is asked before one that stays and is suspect', () => {
   const { routes, ranks } = routesWhileJoining(1);
   ranks.set(nodeId(2), 2).set(nodeId(3), 1);
   for (const { orders, replicaSet } of allRoutes(routes)) {

@@ -22,7 +22,7 @@ const self = 'n1' as NodeId;
 const members = ['n2', 'n3', 'n4'].map((id) => ({ id: id as NodeId, weight: 1, zone: id }));
 const timeoutMs = 1_000;
 
-/** A node that coordinates for three owners, which all refuse writes with one code. */
+/** A node that coordinates for three replicas, which all refuse writes with one code. */
 class Harness {
   readonly clock = new ManualClock();
   readonly finished: ((outcome: WriteOutcome | undefined) => void)[] = [];

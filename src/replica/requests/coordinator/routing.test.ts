@@ -20,7 +20,7 @@ interface Holder {
   readonly isCounted: boolean;
 }
 
-/** The nodes that hold a write: the owners that are up, and a node with a hint for each other owner. */
+/** The nodes that hold a write: the replicas that are up, and a node with a hint for each other replica. */
 function planWrite(options: Omit<Parameters<typeof placeHint>[0], 'replicaId' | 'usedNodes'>): Holder[] {
   const { replicaIds } = options.preference;
   const plan: Holder[] = replicaIds
@@ -34,7 +34,7 @@ function planWrite(options: Omit<Parameters<typeof placeHint>[0], 'replicaId' | 
   return plan;
 }
 
-test('an owner that is down is replaced by the next healthy fallback with a hint that counts', () => {
+test('a replica that is down is replaced by the next healthy fallback with a hint that counts', () => {
   const plan = planWrite({ preference: five, coordinator: node(1), isUp: upExcept(2, 4), strict: false });
   assert.deepEqual(plan.at(-1), { nodeId: 'n5', hintFor: 'n2', isCounted: true });
 });
@@ -44,7 +44,7 @@ test('without a spare node the coordinator keeps the hint, which does not count 
   assert.deepEqual(plan.at(-1), { nodeId: 'n1', hintFor: 'n2', isCounted: false });
 });
 
-test('under strict no hint counts', () => {
+test('under a strict quorum, no hint counts', () => {
   const plan = planWrite({ preference: five, coordinator: node(1), isUp: upExcept(2), strict: true });
   assert.deepEqual(plan.at(-1), { nodeId: 'n4', hintFor: 'n2', isCounted: false });
 });
@@ -75,12 +75,12 @@ test('every replica is served once and no node counts twice, whichever nodes are
   );
 });
 
-test('a read asks the coordinator itself first when it is an owner', () => {
+test('a read asks the coordinator itself first when it is a replica', () => {
   const targets = planRead({ preference: five, coordinator: node(3), isUp: () => true, rank: () => 0 });
   assert.deepEqual(targets, ['n3', 'n1', 'n2']);
 });
 
-test('a read asks fallbacks only in the place of owners that are down', () => {
+test('a read asks fallbacks only in the place of replicas that are down', () => {
   const targets = planRead({ preference: five, coordinator: node(5), isUp: upExcept(1), rank: () => 0 });
   assert.deepEqual(targets, ['n2', 'n3', 'n4']);
 });
@@ -119,7 +119,7 @@ test('where a whole machine is down its hint is kept beside another copy', () =>
   assert.deepEqual(plan.at(-1), { nodeId: 'n21', hintFor: 'n10', isCounted: true });
 });
 
-test('a hint for an owner that did not answer may be kept on its machine, and on no other that has a copy', () => {
+test('a hint for a replica that did not answer may be kept on its machine, and on no other that has a copy', () => {
   const holders = new Set(ids(10, 20, 30));
   assert.equal(
     nextFallback(workers, () => true, holders, node(10)),

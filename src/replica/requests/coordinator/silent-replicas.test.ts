@@ -10,7 +10,7 @@ import {
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
 
-/** Isolates n1, and returns a key that it owns with the other owners. */
+/** Isolates n1, and returns a key that it owns with the other replicas. */
 function isolate(harness: SimHarness): { readonly key: Uint8Array; readonly others: readonly string[] } {
   const node = harness.node(1);
   let index = 0;

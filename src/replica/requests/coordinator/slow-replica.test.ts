@@ -1,4 +1,4 @@
-/** The cost of a slow, silent or overloaded owner for the others, on a simulated cluster of real nodes. */
+/** The cost of a slow, silent or overloaded replica for the others, on a simulated cluster of real nodes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -39,7 +39,7 @@ async function putAll(node: NodeApi, count = 20): Promise<void> {
   }
 }
 
-test('a slow owner costs a few slow reads, makes no write wait, and gets no hint', () =>
+test('a slow replica costs a few slow reads, makes no write wait, and gets no hint', () =>
   withSimCluster({}, async (harness) => {
     const node = harness.node(1);
     await putAll(node);
@@ -146,10 +146,10 @@ test('a replica that is up but always times out gets hints at a limited rate', (
     assert.ok(skipped > 100, String(skipped));
   }));
 
-test('an owner that went down gets a hint for every write that it missed, at any rate', () =>
+test('a replica that went down gets a hint for every write that it missed, at any rate', () =>
   withSimCluster({}, async (harness) => {
     const others = [harness.machine(1).id, harness.machine(2).id];
-    // The owner still counts as up when the writes are sent, but no longer when they time out.
+    // The replica still counts as up when the writes are sent, but no longer when they time out.
     harness.cluster.network.partition(others, [harness.machine(3).id]);
     const node = harness.node(1);
     const writes = replicaLimits.hintsPerSecondWhileUp + 200;
@@ -159,7 +159,7 @@ test('an owner that went down gets a hint for every write that it missed, at any
     assert.equal(node.hints().count, writes);
   }));
 
-test('with hinted handoff switched off no hint is kept, and writes are acknowledged all the same', () =>
+test('with hinted handoff switched off no hint is kept, and writes are still acknowledged', () =>
   withSimCluster({ hintedHandoff: false }, async (harness) => {
     harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await harness.world.sleep(second);

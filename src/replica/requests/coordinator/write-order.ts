@@ -1,13 +1,14 @@
 /**
- * Makes a Paxos write wait until the earlier plain (non-Paxos) writes to its key have finished (rule W6 in docs/internals/consensus.md). If
- * replicas refuse an earlier write, it is retried as a Paxos round, which could otherwise overwrite the later write. The delay ensures that
- * the last of a client's pipelined writes to a key wins.
+ * Ensures that the last of a client's pipelined writes to a key wins (rule W6 in docs/internals/consensus.md).
  *
- * Replicas may also refuse two plain writes in the opposite order, since they answer a batch only once its other writes are durable. The
- * earlier write then starts its Paxos round first, without waiting for its own refusals.
+ * Suppose that a client pipelines `SET k 1` and `SET k 2`. The first is sent as a plain write, and the replicas refuse it because `k` is
+ * under consensus. It is retried as a Paxos round, which gives it a new timestamp, so 1 could overwrite 2. There are three cases:
  *
- * A round stores its write under a new timestamp, so it may overtake a later write that is stored only as hints. Such a write is therefore
- * acknowledged only after the earlier writes' rounds, and needs a round of its own if one of them has overtaken it.
+ * - `SET k 2` goes straight to Paxos. It waits until `SET k 1` has finished.
+ * - `SET k 2` is a plain write, and is refused first, since replicas answer a batch only once its other writes are durable. `SET k 1` then
+ *   starts its round first, without waiting for its own refusals.
+ * - `SET k 2` is stored only as hints. It is acknowledged only after the round of `SET k 1`, and needs a round of its own if that round
+ *   got a later timestamp.
  *
  * Keys are tracked in a fixed-size table, indexed by the low bits of their tokens. A collision only delays a write.
  */

@@ -14,7 +14,7 @@ const moving: Options = { replicaSet: jointReplicaSet(ids('a b c'), ids('a b x')
 const workers: Options = { machines: new Map(ids('x y').map((id) => [id, 'x' as NodeId])) };
 
 /**
- * Plays a list of events. `a+` means that a has stored the write, `a-` that it has failed, `a!` that it has refused because the key is
+ * Runs a list of events. `a+` means that a has stored the write, `a-` that it has failed, `a!` that it has refused because the key is
  * under consensus, and `a~` that it has replied late. `xc?` asks x to store a hint for c, and `xc+` or `xc-` is its reply. `a*` plans the
  * safety hints, with a as the coordinator.
  */
