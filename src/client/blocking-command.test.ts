@@ -8,6 +8,7 @@ import {
   startClientHarness,
   until,
 } from '../../test/support/frontends/client-harness.ts';
+import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { commands } from '../frontends/redis/command/command-table.ts';
 import { connect, type Client, type ClientEnvironment, type CommandOptions } from './client.ts';
 import { findFirstKey } from './command-keys.ts';
@@ -146,8 +147,8 @@ test('the command runs at the node that has reported data, even if the client ha
   assert.deepEqual(await run(worker, 'BLPOP l 0', { block: true }), ['l', 'first']);
 });
 
-test('a wait outlasts timeoutMs while its node sends events, and leaves a silent node', async (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+test('a wait outlasts timeoutMs while its node sends events, and leaves a silent node', async () => {
+  const clock = new ManualClock();
   const waits: ReadableStreamDefaultController<Uint8Array>[] = [];
   const replies = [null, ['l', 'x']];
   const environment: ClientEnvironment = {
@@ -157,18 +158,15 @@ test('a wait outlasts timeoutMs while its node sends events, and leaves a silent
           ? new Response(new ReadableStream<Uint8Array>({ start: (wait) => void waits.push(wait) }))
           : Response.json({ replies: [replies.shift()] }),
       ),
-    now: () => Date.now(),
-    after: (delayMs, callback) => {
-      const timer = setTimeout(callback, delayMs);
-      return () => clearTimeout(timer);
-    },
+    now: () => clock.monotonicNow(),
+    after: (delayMs, callback) => clock.startTimer(delayMs, callback),
     random: () => 0,
   };
   const pass = async (seconds: number, event?: string): Promise<void> => {
     for (let second = 0; second < seconds; second++) {
       if (event !== undefined && second % 3 === 0) waits.at(-1)?.enqueue(Buffer.from(`data: ${event}\n\n`));
       await new Promise((resolve) => setImmediate(resolve));
-      t.mock.timers.tick(1_000);
+      clock.advance(1_000);
     }
   };
   const reply = run(connect('http://node', { environment }), 'BLPOP l 0', { block: true });

@@ -87,8 +87,11 @@ export async function startHarness(
 
   /** Peeks at the first bytes to choose the protocol, as the real shared port does. */
   function handOver(socket: Socket): void {
+    // After an abort, `fetch` opens a connection that it may never use. No frontend closes it, so it must not keep the process alive.
+    socket.unref();
     socket.once('error', () => socket.destroy());
     socket.once('data', (first: Buffer) => {
+      socket.ref();
       socket.pause();
       socket.unshift(first);
       sockets.push(socket);
