@@ -42,8 +42,9 @@ const reasonByErrno: Readonly<Record<string, string>> = {
 export function diskError(operation: DiskOperation, action: string, cause: unknown): StoreError {
   const errno = errnoOf(cause);
   // An fsync of a folder must open the folder first. If that failed (for example, too many open files), no fsync was attempted, so do not
-  // report a failed fsync.
-  const isOpenFailure = isError(cause) && 'syscall' in cause && cause.syscall === 'open';
+  // report a failed fsync. On Windows, the folder is only looked up.
+  const isOpenFailure =
+    isError(cause) && 'syscall' in cause && (cause.syscall === 'open' || cause.syscall === 'access');
   const code = chooseCode(operation === 'sync' && isOpenFailure ? 'write' : operation, errno);
   return new StoreError(code, `cannot ${action}: ${describeCause(errno, cause)}`, {
     cause,
