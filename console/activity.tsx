@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { RecentRequest, ClusterSnapshot } from './cluster.ts';
+import type { RecentRequest, ClusterSnapshot } from './cluster-snapshot.ts';
 import { CommandLine } from './command-line.tsx';
 import { toDisplayName } from './key-names.ts';
 import { errorMessage, send } from './api-client.ts';
@@ -174,8 +174,10 @@ function Request({ onOpen, ...request }: RequestRow): JSX.Element {
 /** Polls for BullMQ queues and their job counts. While the node is unreachable, returns the last known counts. */
 export function useQueues(tab: Tab): QueueScan {
   const [search] = useState(() => new QueueSearch());
+  // Someone who has opened the tab is waiting for the first full scan, even without touching the page.
+  const shouldScan = (): boolean => !isIdle() || (tab === 'queues' && search.progress < 1);
   const read = async (): Promise<QueueScan> => ({
-    queues: await fetchQueueCounts(isIdle() ? search.names : await search.scanNext()),
+    queues: await fetchQueueCounts(shouldScan() ? await search.scanNext() : search.names),
     progress: search.progress,
   });
   const { value } = usePolling(
@@ -201,7 +203,7 @@ function Queues({ queues, progress, onOpen }: QueueScan & Pick<ActivityProps, 'o
       keyOf={({ name }) => name}
       columns={[
         {
-          title: 'Queue',
+          title: progress < 1 ? `Queue (${Math.floor(100 * progress)} % of all keys scanned)` : 'Queue',
           isRowHeader: true,
           cell: ({ name }) => (
             <button type="button" class="plain" onClick={() => onOpen(name)}>

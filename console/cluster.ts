@@ -1,4 +1,4 @@
-/** Polls the cluster state and the recent requests every second while the page is visible. */
+/** Polls the cluster state and the recent requests every second, and the traffic less often, while the page is visible. */
 
 import { useEffect, useState } from 'preact/hooks';
 import type {
@@ -7,44 +7,28 @@ import type {
   RequestsPage,
   UserPage,
 } from '../src/frontends/http/console/console-schemas.ts';
+import type { TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import { UnreachableError, fetchJson, ApiError } from './api-client.ts';
-import { sleepUntilVisible } from './use-polling.ts';
-
-export type Member = ClusterStats['members'][number];
-export type RecentRequest = RequestsPage['failed'][number];
-
-export interface Readiness {
-  readonly read: boolean;
-  readonly write: boolean;
-  readonly message: string;
-}
-
-/** The latest cluster state and request lists received from the node. */
-export interface ClusterSnapshot {
-  /** The cluster state. Undefined before the first reply, or if the user lacks the monitor permission. */
-  readonly cluster: ClusterStats | undefined;
-  readonly requests: RequestsPage;
-  readonly caches: CachesPage['caches'];
-  readonly user: UserPage | undefined;
-  /** Whether reads and writes are available. Fetched only for users who lack the monitor permission. */
-  readonly ready: Readiness | undefined;
-  /** Whether the node that served this page is unreachable. */
-  readonly isUnreachable: boolean;
-  readonly atMs: number;
-}
+import type { ClusterSnapshot } from './cluster-snapshot.ts';
+import { applyFindings, listFindings } from './traffic.ts';
+import { sleepUntilVisible, usePolling } from './use-polling.ts';
 
 const pollIntervalMs = 1_000;
+/** The nodes add a sample of their traffic this often. */
+const trafficIntervalMs = 5_000;
 /** A node that has not replied within this timeout counts as unreachable. */
 const timeoutMs = 5_000;
 const noRequests: RequestsPage = { failed_last_minute: 0, failed: [], slow: [] };
 const emptySnapshot: ClusterSnapshot = {
   cluster: undefined,
+  traffic: undefined,
   requests: noRequests,
   caches: [],
   user: undefined,
   ready: undefined,
   isUnreachable: false,
   atMs: 0,
+  remarksSinceMs: undefined,
 };
 
 export function useCluster(): ClusterSnapshot {
@@ -62,7 +46,18 @@ export function useCluster(): ClusterSnapshot {
       isCancelled = true;
     };
   }, []);
-  return snapshot;
+  const { cluster } = snapshot;
+  const { value: traffic } = usePolling(
+    async () => cluster && (await fetchJson<TrafficPage>('debug/traffic')),
+    [cluster === undefined],
+    trafficIntervalMs,
+  );
+  if (cluster === undefined) return snapshot;
+  return {
+    ...snapshot,
+    traffic,
+    cluster: { ...cluster, members: applyFindings(cluster.members, listFindings(traffic)) },
+  };
 }
 
 async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot> {
@@ -75,7 +70,9 @@ async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot> {
       user.monitor ? fetchJson<CachesPage>('debug/persist', init) : { caches: [] },
       user.monitor ? undefined : fetchReadiness(),
     ]);
-    return { cluster, requests, caches, user, ready, isUnreachable: false, atMs: Date.now() };
+    const atMs = Date.now();
+    const remarksSinceMs = cluster?.remarks[0] === undefined ? undefined : (last.remarksSinceMs ?? atMs);
+    return { ...last, cluster, requests, caches, user, ready, isUnreachable: false, atMs, remarksSinceMs };
   } catch (error) {
     // The user's permissions have changed, or the user must authenticate again.
     if (error instanceof ApiError && error.status < 500) return { ...last, user: undefined };

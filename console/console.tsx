@@ -1,6 +1,7 @@
 /**
  * The web console, which is a single screen. Cluster health is at the top. Below it, from left to right, are the keys, the selected key's
- * value, and that key's replicas and recent writes. Failed requests, slow requests and queues are at the bottom.
+ * value, and that key's replicas and recent writes. While no key is selected, the overview takes the place of the last two. Failed requests,
+ * slow requests and queues are at the bottom.
  */
 
 import { render, type JSX } from 'preact';
@@ -12,6 +13,7 @@ import { Alarm, Header } from './health.tsx';
 import { toDisplayName } from './key-names.ts';
 import { KeyView } from './key-view.tsx';
 import { Keys, useKeyTree } from './keys.tsx';
+import { Overview } from './overview.tsx';
 import { detectIncident } from './incident.ts';
 
 /** The panes of the console. On a phone, only one is shown at a time. */
@@ -21,12 +23,17 @@ const panes = [
   ['about', 'Details'],
   ['activity', 'Activity'],
 ] as const;
+const homePanes = [
+  ['keys', 'Keys'],
+  ['value', 'Overview'],
+  ['activity', 'Activity'],
+] as const;
 type Pane = (typeof panes)[number][0];
 
 function Console(): JSX.Element {
   const snapshot = useCluster();
   const [selected, setSelected] = useState(readKeyFromUrl);
-  const [pane, setPane] = useState<Pane>(selected === '' ? 'keys' : 'value');
+  const [pane, setPane] = useState<Pane>('value');
   const [tab, setTab] = useState<Tab>('commands');
   const [isUnsaved, setUnsaved] = useState(false);
   const [openQueue, setOpenQueue] = useState<string>();
@@ -36,7 +43,7 @@ function Console(): JSX.Element {
   const tree = useKeyTree();
   const queueScan = useQueues(tab);
   const incident = detectIncident(snapshot);
-  const hasIncident = incident !== undefined;
+  const isHome = selected === '';
   const hasFailures = snapshot.requests.failed_last_minute > 0;
   /** True until the user first selects or types something. */
   const isPristine = useRef(true);
@@ -48,7 +55,7 @@ function Console(): JSX.Element {
     // Switch to the Failed tab, unless the user has already interacted with the page.
     if (!isPristine.current || !hasFailures) return;
     setTab('failed');
-    if (selected === '') setPane('activity');
+    if (isHome) setPane('activity');
   }, [hasFailures]);
   useWindowEvents(setSelected);
 
@@ -66,19 +73,17 @@ function Console(): JSX.Element {
   };
   return (
     <div
-      class={`screen${hasIncident ? ' troubled' : ''}`}
+      class={`screen${isHome ? ' home' : ''}${hasFailures ? ' troubled' : ''}`}
       data-part={pane}
       onInput={() => (isPristine.current = false)}
     >
-      <Header snapshot={snapshot} />
+      <Header snapshot={snapshot} onHome={isHome ? undefined : () => select('')} />
       <Alarm snapshot={snapshot} />
       <main>
         <Keys tree={tree} queues={queueScan.queues} selected={selected} onSelect={select} />
-        <section class="value" aria-label="Value">
-          {selected === '' ? (
-            <p class="facts faint">
-              Choose a key on the left, or type its name in the search box and press Enter.
-            </p>
+        <section class="value" aria-label={isHome ? 'Overview' : 'Value'}>
+          {isHome ? (
+            <Overview snapshot={snapshot} onOpen={select} />
           ) : (
             <KeyView
               key={selected}
@@ -94,9 +99,7 @@ function Console(): JSX.Element {
             />
           )}
         </section>
-        {selected === '' ? (
-          <section class="about" aria-label="About this key" />
-        ) : (
+        {!isHome && (
           <KeyDetails
             key={detailsKey}
             name={detailsKey}
@@ -119,7 +122,7 @@ function Console(): JSX.Element {
         />
       </main>
       <nav class="parts" aria-label="Console panes">
-        {panes.map(([name, title]) => (
+        {(isHome ? homePanes : panes).map(([name, title]) => (
           <button key={name} type="button" aria-current={name === pane} onClick={() => openPane(name)}>
             {title}
           </button>
@@ -158,7 +161,7 @@ function readKeyFromUrl(): string {
  */
 const focusTargets = [
   ['.keys', '#key'],
-  ['.value', '.value :is(textarea, input, button)'],
+  ['.value', '.value :is(.overview, textarea, input, button)'],
   ['.about', '.about'],
   ['.activity', '.activity [role=tab][aria-selected=true]'],
 ] as const;
@@ -166,10 +169,9 @@ const focusTargets = [
 function handleShortcut(event: KeyboardEvent): void {
   const isCommand = event.ctrlKey || event.metaKey;
   if (event.key === 'F6') {
-    const at = focusTargets.findIndex(([pane]) =>
-      document.querySelector(pane)?.contains(document.activeElement),
-    );
-    const next = focusTargets.at((at + (event.shiftKey ? -1 : 1)) % focusTargets.length);
+    const targets = focusTargets.filter(([, target]) => document.querySelector(target) !== null);
+    const at = targets.findIndex(([pane]) => document.querySelector(pane)?.contains(document.activeElement));
+    const next = targets.at((at + (event.shiftKey ? -1 : 1)) % targets.length);
     document.querySelector<HTMLElement>(next?.[1] ?? '#key')?.focus();
   } else if (isCommand && event.key === 'k') document.getElementById('key')?.focus();
   else if (isCommand && event.key === 's') document.getElementById('write')?.click();

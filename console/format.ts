@@ -60,6 +60,16 @@ export function formatCount(count: number): string {
   return count.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 }).replace('K', 'k');
 }
 
+/** Formats a rate as `0.4` or `1,204`. */
+export function formatRate(rate: number): string {
+  return formatCount(rate < 10 ? Number(rate.toPrecision(2)) : Math.round(rate));
+}
+
+/** Formats a latency as `0.42 ms` or `1.3 s`. */
+export function formatLatency(ms: number): string {
+  return ms < second ? `${formatRate(ms)} ms` : `${formatRate(ms / second)} s`;
+}
+
 export function formatSize(bytes: number): string {
   const names = ['bytes', 'kB', 'MB', 'GB', 'TB'];
   const power = Math.min(names.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));

@@ -3,13 +3,19 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterStats } from '../src/frontends/http/console/console-schemas.ts';
-import type { Member, ClusterSnapshot } from './cluster.ts';
+import type { Member, ClusterSnapshot } from './cluster-snapshot.ts';
 import { countFailed } from './failure-counts.ts';
 import { Table } from './table.tsx';
 import { formatCount, pluralize, formatSize } from './format.ts';
 import { detectIncident, type AffectedClient } from './incident.ts';
 
-export function Header({ snapshot }: { readonly snapshot: ClusterSnapshot }): JSX.Element {
+interface HeaderProps {
+  readonly snapshot: ClusterSnapshot;
+  /** Opens the overview; undefined while it is open. */
+  readonly onHome: (() => void) | undefined;
+}
+
+export function Header({ snapshot, onHome }: HeaderProps): JSX.Element {
   const { cluster, user } = snapshot;
   return (
     <header class="top">
@@ -33,6 +39,11 @@ export function Header({ snapshot }: { readonly snapshot: ClusterSnapshot }): JS
         <span class="person faint">
           {user.name}, {user.admin ? 'admin' : user.writes ? 'read-write' : 'read-only'}
         </span>
+      )}
+      {onHome !== undefined && cluster !== undefined && (
+        <button type="button" class="plain" onClick={onHome}>
+          Overview
+        </button>
       )}
       <a href="ui/playground/">Playground</a>
     </header>
@@ -166,7 +177,8 @@ export function Alarm({ snapshot }: { readonly snapshot: ClusterSnapshot }): JSX
           <i class="mark down" />
           {cause.title}
         </h2>
-        <p>{cause.text}</p>
+        {/* Its figures change with each poll, which a screen reader should not announce. */}
+        <p aria-live="off">{cause.text}</p>
       </div>
       <div class="hurt">
         <h2>{impact.title}</h2>

@@ -4,10 +4,12 @@
  */
 
 import type { ClusterStats, RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
-import type { Member, RecentRequest, Readiness, ClusterSnapshot } from './cluster.ts';
+import type { Finding, TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
+import type { Member, RecentRequest, Readiness, ClusterSnapshot } from './cluster-snapshot.ts';
 import { countFailed } from './failure-counts.ts';
 import { toDisplayName } from './key-names.ts';
-import { formatDuration, joinNames, pluralize, formatTime } from './format.ts';
+import { listFindings, summariseLastMinute } from './traffic.ts';
+import { formatDuration, formatLatency, joinNames, pluralize, formatTime } from './format.ts';
 
 /** The failed requests of one client. */
 export interface AffectedClient {
@@ -38,6 +40,7 @@ export interface Incident {
 const minuteMs = 60_000;
 /** Failures are reported as ongoing if the latest failure is more recent than this. */
 const ongoingMs = 10_000;
+const symptomsMsMin = 10_000;
 const clientsMax = 3;
 
 /** Advice by error code, for requests that fail although all nodes are up. */
@@ -54,24 +57,16 @@ const advice: readonly (readonly [codes: RegExp, title: string, text: string])[]
 
 /** Returns the alarm to show, or undefined if the cluster is healthy. */
 export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined {
-  const { cluster, requests, isUnreachable } = snapshot;
+  const { cluster, traffic, requests, isUnreachable } = snapshot;
   if (isUnreachable) return describeUnreachableNode(snapshot);
   if (cluster === undefined) return detectIncidentWithoutStats(snapshot);
-  const down = cluster.members.filter(({ state }) => state === 'down');
-  const count = requests.failed_last_minute;
-  if (down.length === 0 && cluster.remarks.length === 0 && count === 0) return undefined;
-  const impact = describeImpact(requests, cluster);
+  const findings = listFindings(traffic);
+  const diagnosis = chooseCause(cluster, findings) ?? describeSymptoms(cluster, snapshot);
+  if (diagnosis === undefined && requests.failed_last_minute === 0) return undefined;
+  const failures = describeImpact(requests, cluster);
+  const impact = traffic === undefined || findings.length === 0 ? failures : addSlowdown(failures, traffic);
   const otherNodes: Incident['otherNodes'] = [];
-  if (down.length > 0)
-    return { cause: describeDownNodes(cluster), impact, action: adviseRestart(cluster), otherNodes };
-  const [remark] = cluster.remarks;
-  if (remark !== undefined)
-    return {
-      cause: describeWarnings(cluster.remarks),
-      impact,
-      action: adviseNextStep(cluster.remarks),
-      otherNodes,
-    };
+  if (diagnosis !== undefined) return { ...diagnosis, impact, otherNodes };
   const [latest] = requests.failed;
   const [, title = 'Look at the requests below', text = latest?.cause ?? ''] =
     advice.find(([codes]) => codes.test(latest?.code ?? '')) ?? [];
@@ -91,6 +86,65 @@ export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined 
         }
       : { title, text, command: undefined, followUp: '' },
     otherNodes,
+  };
+}
+
+/** Chooses the most urgent cause. Findings come after the faults of nodes, but replace the symptoms of load, which they explain. */
+function chooseCause(
+  cluster: ClusterStats,
+  findings: readonly Finding[],
+): Pick<Incident, 'cause' | 'action'> | undefined {
+  const { members, remarks, symptoms = [] } = cluster;
+  const withFindings = ({ title, text }: Incident['cause']): Incident['cause'] => ({
+    title,
+    text: [text, ...findings.map(({ summary }) => summary)].join(' ').trim(),
+  });
+  if (members.some(({ state }) => state === 'down'))
+    return { cause: withFindings(describeDownNodes(cluster)), action: adviseRestart(cluster) };
+  const faults = remarks.filter((remark) => !symptoms.includes(remark));
+  if (faults.length > 0)
+    return { cause: withFindings(describeWarnings(faults)), action: adviseNextStep(faults) };
+  const [finding] = findings;
+  if (finding === undefined) return undefined;
+  const [title, actionTitle] = chooseHeadings(finding);
+  const text = [...new Set(findings.map(({ remedy }) => remedy))].join(' ');
+  return {
+    cause: withFindings({ title, text: '' }),
+    action: { title: actionTitle, text, command: undefined, followUp: '' },
+  };
+}
+
+/** Reports symptoms without a known cause, once they have lasted. A healthy cluster under load shows them for moments. */
+function describeSymptoms(
+  { remarks }: ClusterStats,
+  { atMs, remarksSinceMs = atMs }: ClusterSnapshot,
+): Pick<Incident, 'cause' | 'action'> | undefined {
+  if (atMs - remarksSinceMs < symptomsMsMin) return undefined;
+  return {
+    cause: { ...describeWarnings(remarks), title: 'The cluster is catching up' },
+    action: adviseNextStep(remarks),
+  };
+}
+
+function chooseHeadings({ kind, node = 'A node' }: Finding): readonly [cause: string, action: string] {
+  if (kind === 'hot-key') return ['A key is hot', 'Take load off the key'];
+  if (kind === 'big-value') return ['A value is big', 'Transfer less of it'];
+  if (kind === 'slow-script') return ['A script is slow', 'Shorten the script'];
+  return [`${node} is slow`, `Check the ${kind === 'slow-disk' ? 'disk' : 'machine'} of ${node}`];
+}
+
+/** Adds what clients suffer besides failures. The nodes cannot see a call that its client gave up after waiting or retrying. */
+function addSlowdown(failures: Incident['impact'], traffic: TrafficPage): Incident['impact'] {
+  const { conflicts, p99Ms } = summariseLastMinute(traffic);
+  const sentences = [
+    p99Ms > 0 && `In the last minute, the p99 latency reached ${formatLatency(p99Ms)}.`,
+    conflicts > 0 && `${pluralize(conflicts, 'update')} conflicted.`,
+    'The nodes cannot count the calls that clients gave up.',
+  ];
+  return {
+    title: failures.clients.length === 0 ? 'Clients may wait or time out' : `At least ${failures.title}`,
+    text: sentences.filter(Boolean).join(' '),
+    clients: failures.clients,
   };
 }
 
@@ -195,7 +249,7 @@ function describeWarnings(remarks: readonly string[]): Incident['cause'] {
   const isShort = title.length < 50 && !/^\S+$/.test(title);
   return {
     title: isShort ? title : `${/^[\w-]+(?=:)/.exec(first)?.[0] ?? 'The cluster'} needs attention`,
-    text: remarks.join(' '),
+    text: remarks.map(toSentence).join(' '),
   };
 }
 
@@ -222,7 +276,8 @@ function describeImpact(page: RequestsPage, cluster: ClusterStats | undefined): 
     };
   const nowMs = Date.now();
   const recent = failed.filter(({ at }) => at > nowMs - minuteMs);
-  const byClient = Map.groupBy(recent, ({ client }) => client);
+  const byClient = new Map(recent.map(({ client }): [string, RecentRequest[]] => [client, []]));
+  for (const request of recent) byClient.get(request.client)?.push(request);
   const isLowerBound = count > recent.length && countFailed(page).isLowerBound;
   const clients = [...byClient].sort(([, left], [, right]) => right.length - left.length);
   return {
@@ -299,6 +354,6 @@ function describeOutcomes(requests: readonly RecentRequest[]): string {
 function toSentence(text: string): string {
   if (text === '') return '';
   // Do not capitalise a node id.
-  const first = /^[a-z]+\d/.test(text) ? text.charAt(0) : text.charAt(0).toUpperCase();
+  const first = /^[a-z-]+\d|^[\w-]+:/.test(text) ? text.charAt(0) : text.charAt(0).toUpperCase();
   return `${first}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
 }

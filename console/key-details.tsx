@@ -8,7 +8,7 @@ import { usePolling } from './use-polling.ts';
 import { StateIcon } from './health.tsx';
 import { Table } from './table.tsx';
 import { formatDuration, formatTime } from './format.ts';
-import type { RecentRequest } from './cluster.ts';
+import type { RecentRequest } from './cluster-snapshot.ts';
 
 interface ReplicaCopy {
   readonly deleted: boolean;

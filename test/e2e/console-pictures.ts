@@ -1,12 +1,15 @@
 /**
  * Takes the screenshots of docs/guides/console.md and the README: `node test/e2e/console-pictures.ts`. They show a sample shop's data on a
- * healthy cluster, and then the console while a node is down.
+ * healthy cluster, the overview while a key is hot, and the console while a node is down.
+ *
+ * The pictures ship in the package, so shrink them afterwards: `pngquant --force --ext .png docs/images/console*.png`.
  */
 
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser, Page } from 'playwright-core';
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
+import { forgetDrills, startDrill } from '../support/drills.ts';
 import { openPage, startBrowser } from './browser.ts';
 
 const players =
@@ -31,6 +34,14 @@ try {
     await page.locator('#command').fill('HGETALL user:1042');
     await page.locator('#command').press('Enter');
   });
+  await picture('console-overview', '', async () => {
+    for (const name of ['healthy', 'hot key'] as const) {
+      const drill = await startDrill(cluster, name, 'redis');
+      await sleep(45_000);
+      await drill.stop();
+    }
+  });
+  await forgetDrills(cluster);
   await cluster.kill('n3');
   await keepFailing(12);
   await picture('console-failure', 'invoice/2026-1101', async (page) => {
@@ -97,7 +108,7 @@ async function keepFailing(seconds: number): Promise<void> {
 async function picture(name: string, key: string, act: (page: Page) => Promise<void>): Promise<void> {
   const page = await openPage(browser satisfies Browser, { viewport: { width: 1280, height: 800 } });
   await page.goto(`${cluster.url('n1')}/ui#key=${encodeURIComponent(key)}`);
-  await page.locator('#copies').waitFor();
+  await page.locator('#copies, .overview').waitFor();
   await act(page);
   await page.mouse.move(0, 0);
   await sleep(1_000);

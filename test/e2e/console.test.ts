@@ -145,7 +145,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await outcome('Saved.');
     assert.deepEqual(await db.get('kept/1').then((found) => found?.value), { apples: 3 });
     await page.locator('#delete').click();
-    await page.locator('.value', { hasText: 'Choose a key' }).waitFor();
+    await page.locator('.overview').waitFor();
     assert.equal(await db.get('kept/1'), undefined);
   });
 

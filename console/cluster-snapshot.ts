@@ -1,0 +1,36 @@
+/** What the console knows about the cluster. */
+
+import type {
+  CachesPage,
+  ClusterStats,
+  RequestsPage,
+  UserPage,
+} from '../src/frontends/http/console/console-schemas.ts';
+import type { TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
+
+export type Member = ClusterStats['members'][number];
+export type RecentRequest = RequestsPage['failed'][number];
+
+export interface Readiness {
+  readonly read: boolean;
+  readonly write: boolean;
+  readonly message: string;
+}
+
+/** The latest cluster state and request lists received from the node. */
+export interface ClusterSnapshot {
+  /** The cluster state. Undefined before the first reply, or if the user lacks the monitor permission. */
+  readonly cluster: ClusterStats | undefined;
+  /** Undefined in the same cases as `cluster`. */
+  readonly traffic: TrafficPage | undefined;
+  readonly requests: RequestsPage;
+  readonly caches: CachesPage['caches'];
+  readonly user: UserPage | undefined;
+  /** Whether reads and writes are available. Fetched only for users who lack the monitor permission. */
+  readonly ready: Readiness | undefined;
+  /** Whether the node that served this page is unreachable. */
+  readonly isUnreachable: boolean;
+  readonly atMs: number;
+  /** Since when every reply has had remarks; undefined if the latest had none. */
+  readonly remarksSinceMs: number | undefined;
+}

@@ -1,0 +1,45 @@
+/** Reads the reply of `GET /debug/traffic` for the charts, the header and the alarm. The nodes do the diagnosis. */
+
+import type { Finding, TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
+import type { Member } from './cluster-snapshot.ts';
+
+export type SampleField = keyof TrafficPage['samples'][number];
+type Samples = Pick<TrafficPage, 'samples' | 'every_ms'>;
+
+/** Returns a column of times, and a column of values for each field. A null marks where samples are missing, so that a line breaks there. */
+export function toColumns(
+  { samples, every_ms: everyMs }: Samples,
+  fields: readonly SampleField[],
+): [number[], ...(number | null)[][]] {
+  const byTime = new Map(samples.map((sample) => [sample.at, sample]));
+  const times = samples.flatMap(({ at }, index) =>
+    index === 0 || byTime.has(at - everyMs) ? at : [at - everyMs, at],
+  );
+  return [times, ...fields.map((field) => times.map((at) => byTime.get(at)?.[field] ?? null))];
+}
+
+/** The number of conflicts in the last minute, and the highest p99 of its samples. */
+export function summariseLastMinute({ samples, every_ms: everyMs }: Samples): {
+  readonly conflicts: number;
+  readonly p99Ms: number;
+} {
+  const recent = samples.filter(({ at }) => at > (samples.at(-1)?.at ?? 0) - 60_000);
+  return {
+    conflicts: Math.round(recent.reduce((sum, { conflicts }) => sum + (conflicts * everyMs) / 1_000, 0)),
+    p99Ms: Math.max(0, ...recent.map((sample) => sample.p99_ms ?? 0)),
+  };
+}
+
+/** The causes of slow requests, without nodes that are down: the faster poll of the members reports those. */
+export function listFindings(traffic: TrafficPage | undefined): readonly Finding[] {
+  return traffic?.findings.filter(({ kind }) => kind !== 'unresponsive-node') ?? [];
+}
+
+/** Marks the members that a finding names as slow. Others that seem slow are victims of the culprit, so they count as up. */
+export function applyFindings(members: readonly Member[], findings: readonly Finding[]): Member[] {
+  return members.map((member) =>
+    findings.length === 0 || member.state === 'down'
+      ? member
+      : { ...member, state: findings.some(({ node }) => node === member.id) ? 'slow' : 'up' },
+  );
+}

@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { detectIncident, type Incident } from '../../console/incident.ts';
+import { applyFindings, toColumns } from '../../console/traffic.ts';
+import type { ClusterStats } from '../../src/frontends/http/console/console-schemas.ts';
+import type { Finding } from '../../src/frontends/http/console/traffic-schemas.ts';
+
+const hotKey: Finding = { kind: 'hot-key', summary: 'Hot key: stats.', remedy: 'Split it.' };
+const queued = 'n2: 9 requests are queued';
+const members = ['up', 'slow', 'down'].map((state, at) => ({ id: `n${at + 1}`, state, url: null }));
+const samples = [5_000, 70_000, 75_000].map((at) => ({
+  at,
+  requests: 50,
+  errors: 0,
+  store_errors: 0,
+  conflicts: 20,
+  p50_ms: 1,
+  p99_ms: 1_500,
+}));
+
+function detect(
+  findings: Finding[],
+  overrides: Partial<ClusterStats> = {},
+  atMs = 60_000,
+): Incident | undefined {
+  const none = { keys: [], remedy: '' };
+  return detectIncident({
+    cluster: {
+      id: 'n1',
+      epoch: 1,
+      cluster_level: 6,
+      siblings: [],
+      quorum: { n: 3, r: 2, w: 2 },
+      read: true,
+      write: true,
+      members: members.slice(0, 2),
+      remarks: [queued],
+      symptoms: [queued],
+      ...overrides,
+    },
+    traffic: {
+      every_ms: 5_000,
+      samples,
+      nodes: [],
+      hot_keys: { busiest: none, contended: none, largest: none },
+      findings,
+    },
+    requests: { failed_last_minute: 0, failed: [], slow: [] },
+    caches: [],
+    user: undefined,
+    ready: undefined,
+    isUnreachable: false,
+    atMs,
+    remarksSinceMs: 0,
+  });
+}
+
+test('a hot key is blamed instead of the node that suffers from it, and its conflicts are counted', () => {
+  const incident = detect([hotKey]);
+  assert.doesNotMatch(JSON.stringify(incident), /n2|not affected|No request failed/);
+  assert.equal(incident?.action.text, hotKey.remedy);
+  assert.match(incident.impact.text, /reached 1.5 s. 200 updates conflicted/);
+  assert.deepEqual(
+    applyFindings(members, [hotKey]).map(({ state }) => state),
+    ['up', 'up', 'down'],
+  );
+  assert.deepEqual(applyFindings(members, []), members);
+});
+
+test("a hot key and a node's fault do not hide each other", () => {
+  assert.match(
+    detect([hotKey], { remarks: [queued, 'n1: the disk is full'] })?.cause.text ?? '',
+    /^n1: the disk is full.*Hot key/,
+  );
+  assert.match(JSON.stringify(detect([hotKey], { members })?.cause), /n3 is down.*Hot key/);
+});
+
+test('symptoms raise an alarm only if they last, blame no node, and suggest no npx', () => {
+  assert.equal(detect([], {}, 2_000), undefined);
+  const { cause, action } = detect([]) ?? {};
+  assert.deepEqual([cause?.title, action?.command], ['The cluster is catching up', 'mini-dynamo status']);
+});
+
+test('the line of a chart breaks where samples are missing', () => {
+  assert.deepEqual(toColumns({ every_ms: 5_000, samples }, ['requests']), [
+    [5_000, 65_000, 70_000, 75_000],
+    [50, null, 50, 50],
+  ]);
+});

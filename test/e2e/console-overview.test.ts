@@ -1,0 +1,120 @@
+/** The console's overview and diagnosis in a real browser, against a real cluster. */
+
+import assert from 'node:assert/strict';
+import { after, before, describe, test } from 'node:test';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+
+import { hashToken } from '../../src/frontends/access/password-hash.ts';
+import { statsSchema } from '../../src/frontends/http/console/console-schemas.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
+import { forgetDrills, startDrill } from '../support/drills.ts';
+import { accessibilityFaults, openPage, startBrowser, withoutBrowser } from './browser.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+
+const says = (page: Page, part: string, text: string | RegExp): Promise<void> =>
+  page.locator(part, { hasText: text }).first().waitFor();
+
+/** The nodes, keys and scripts that the page blames. */
+async function listBlamed(page: Page): Promise<readonly string[]> {
+  const texts = await page
+    .locator('.alarm :is(.what, .todo), :is(.nodes, .resources) .trouble')
+    .allInnerTexts();
+  return [...new Set(texts.join(' ').match(/\bn\d\b|\b[a-z]+\/[\w-]+|\b[\da-f]{40}\b/g))];
+}
+
+describe("the console's overview", { skip: withoutBrowser() }, () => {
+  let cluster: TestCluster;
+  let browser: Browser;
+  let page: Page;
+  const errors: string[] = [];
+
+  before(async () => {
+    const users = {
+      default: { admin: true },
+      oncall: { token: hashToken('oncall'), monitor: true, read: ['public/'] },
+    };
+    cluster = await startCluster({ settings: { users } });
+    browser = await startBrowser();
+    page = await open();
+  });
+  after(async () => {
+    await browser?.close();
+    await cluster?.close();
+  });
+
+  async function open(options: BrowserContextOptions = {}): Promise<Page> {
+    const opened = await openPage(browser, { viewport: { width: 1280, height: 800 }, ...options });
+    opened.on('pageerror', (error) => errors.push(String(error)));
+    await opened.goto(`${cluster.url('n1')}/ui`);
+    return opened;
+  }
+
+  test("the console's own requests are not traffic", async () => {
+    const countRequests = async (): Promise<number> =>
+      statsSchema.parse(await (await fetch(`${cluster.url('n1')}/debug/figures`)).json()).operations;
+    const countBefore = await countRequests();
+    await page.locator('#command').fill('SET typed by-hand');
+    await page.keyboard.press('Enter');
+    await page.getByRole('treeitem', { name: 'typed text' }).click();
+    await says(page, '.facts', 'Text, 7 bytes');
+    await page.getByRole('button', { name: 'Overview' }).click();
+    await says(page, '.resources tr', /n3.*\d+ %.*MB.*free/);
+    assert.equal(await countRequests(), countBefore);
+  });
+
+  test('traffic is charted, and a hot key is a link in plain text, for users who may read it', async (t) => {
+    const name = `<img src=x><b>${'long'.repeat(30)}`;
+    const read = (): Promise<unknown> =>
+      Promise.allSettled(
+        [name, 'public/news'].map((key) => fetch(`${cluster.url('n2')}/kv/${encodeURIComponent(key)}`)),
+      );
+    const timer = setInterval(() => void read(), 100);
+    t.after(() => clearInterval(timer));
+    await says(page, '.chart', /[1-9][\d.]* per second/);
+    await says(page, '.chart', /s p50.*s p99/);
+    await says(page, '.hot', name);
+    assert.equal(await page.locator(':is(.overview, .alarm) :is(img, b)').count(), 0);
+    assert.deepEqual(await accessibilityFaults(page), []);
+    await page.locator('.hot').getByRole('button', { name }).first().click();
+    await says(page, '.head h2', name);
+    await page.getByRole('button', { name: 'Overview' }).click();
+
+    const phone = await open({
+      viewport: { width: 390, height: 844 },
+      colorScheme: 'dark',
+      extraHTTPHeaders: { Authorization: 'Bearer oncall' },
+    });
+    await says(phone, '.hot', 'public/news');
+    assert.doesNotMatch(await phone.content(), /longlong/);
+    assert.equal(await phone.evaluate('document.querySelector(".overview").scrollWidth'), 390);
+    assert.deepEqual(await accessibilityFaults(phone), []);
+    await phone.close();
+  });
+
+  for (const [name, title, ...relatedKeys] of [
+    ['hot key', 'A key is hot'],
+    ['big value', 'A value is big'],
+    ['slow script', 'A script is slow', 'report/daily'],
+    ['paused node', 'n2 is slow'],
+  ] as const)
+    test(`in the drill with a ${name}, it names the culprit and no other`, async (t) => {
+      await forgetDrills(cluster);
+      const drill = await startDrill(cluster, name);
+      t.after(() => drill.stop());
+      await says(page, '.alarm h2', title);
+      const expected = [drill.culprit, ...relatedKeys];
+      let blamed: readonly string[] = [];
+      // On a busy machine, a node can be slow for a while by itself.
+      await waitUntil(async () => String((blamed = await listBlamed(page))) === String(expected), {
+        timeoutMs: waitTimeoutMs,
+      });
+      assert.deepEqual(blamed, expected);
+    });
+
+  test('a node that is down is named as missing from the charts', async () => {
+    await cluster.kill('n3');
+    await says(page, '.overview', /n3 down–.*lack the traffic of n3/);
+    assert.deepEqual(errors, []);
+  });
+});
