@@ -29,13 +29,13 @@ function record(
   return listedCount;
 }
 
-test('a periodic hot key is found among millions of keys, by sampling under 1 % of the requests', () => {
+test('a periodic hot key is found among millions of keys, by sampling under 0.2 % of the requests', () => {
   const traffic = new Traffic();
   const listedCount = record(traffic, 3_200_000, (index) => (index % 16 === 0 ? 'hot' : `key/${index}`));
-  assert.ok(listedCount < 32_000, `${listedCount} samples`);
+  assert.ok(listedCount < 6_400, `${listedCount} samples`);
   const [first, second] = traffic.keys.busiest.list();
   assert.equal(first?.name, 'hot');
-  assert.ok(Math.abs(first.sum / 200_000 - 1) < 0.1, `${first.sum} requests`);
+  assert.ok(Math.abs(first.sum / 200_000 - 1) < 0.2, `${first.sum} requests`);
   assert.equal(second?.count, 1);
   assert.equal(traffic.operations.redis.get('get')?.requests, 3_200_000);
 });

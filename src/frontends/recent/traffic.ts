@@ -68,8 +68,8 @@ const delayedMsMin = 100;
  * In each interval, the sampling rate halves after every `samplesPerRate` keys, down to one request in `strideMax`. So a quiet node counts
  * exactly, and a busy node pays little.
  */
-const samplesPerRate = 256;
-const strideMax = 256;
+const samplesPerRate = 64;
+const strideMax = 1_024;
 
 export class Traffic {
   readonly operations = {
@@ -110,9 +110,13 @@ export class Traffic {
 
   /** The part of `record` that finds hot keys. `benchmark/accounting.ts` measures its cost. */
   trackKeys(request: AccountedRequest): void {
-    const isSampled = --this.#untilSample === 0;
+    if (--this.#untilSample === 0 || request.isContended || request.bytes >= largeBytesMin)
+      this.#rankKeys(request);
+  }
+
+  #rankKeys(request: AccountedRequest): void {
+    const isSampled = this.#untilSample === 0;
     const isDelayed = (request.tookMs ?? 0) > delayedMsMin || request.outcome === 'store-error';
-    if (!isSampled && !request.isContended && request.bytes < largeBytesMin) return;
     const { busiest, contended, largest, delayed } = this.keys;
     const uses = request.listKeys();
     for (const { key, bytes, isContended } of uses) {
