@@ -164,7 +164,7 @@ test('values that are misspelt, or would lose founders, are refused', { skip }, 
 });
 
 test(
-  'the first rollout has the right image from the start, as a change of it would wait for one node alone',
+  'the first rollout already has the right image, since a later change would wait for a lone node',
   { skip: withoutPosix },
   () => {
     const [command = '', create] =

@@ -14,7 +14,7 @@ import { parseHealthCheck, replayImage, startInImage } from './replayed-image.ts
 const repository = path.join(import.meta.dirname, '../..');
 const healthCheck = parseHealthCheck(readFileSync(path.join(repository, 'Dockerfile'), 'utf8'));
 
-test('the commands of the Dockerfile build an image whose node starts, without what only developers need', async () => {
+test('the commands of the Dockerfile build an image whose node starts, without development dependencies', async () => {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-image-'));
   try {
     const image = replayImage(repository, folder);

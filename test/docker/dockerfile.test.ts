@@ -22,7 +22,7 @@ test('every stage starts from the official Node image of the major version that 
   assert.deepEqual(new Set(images), new Set([`node:${major}-bookworm-slim`]));
 });
 
-test('the node runs as a user without rights, and says how to ask for its health', () => {
+test('the image runs the node as an unprivileged user, and has a health check', () => {
   const users = dockerfile.getInstructions().filter((instruction) => instruction.getKeyword() === 'USER');
   assert.deepEqual(
     users.map((user) => user.getArgumentsContent()),

@@ -85,7 +85,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
   const press = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click();
   const save = (): Promise<void> => page.locator('#write').click();
 
-  test('it says at once that all is well, and shows keys as a tree that the keyboard reaches', async () => {
+  test('shows a healthy cluster at once, and its keys as a tree that works by keyboard', async () => {
     await page.locator('.health', { hasText: 'All 3 nodes are up, and no request failed' }).waitFor();
     const db = cluster.client();
     await Promise.all(
@@ -114,7 +114,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.keyboard.press('Escape');
   });
 
-  test('a write replaces only the version that was read, keeps its expiry, and asks if somebody else was quicker', async () => {
+  test('a write replaces only the version that was read, keeps its expiry, and asks if another client wrote first', async () => {
     const db = cluster.client();
     await db.put('kept/1', { apples: 1 }, { ttlMs: 600_000 });
     await page.route(/\/kv\//, (route) => route.fulfill({ status: 503, body: '1 of 2 replicas answered' }));
