@@ -80,6 +80,8 @@ test(
   'three instances of an application are a store that survives a crash and a rolling deployment',
   { skip: withoutPosix },
   async (t) => {
+    // Hooks run in order, and the folder can be removed only once no node writes to it.
+    t.after(() => Promise.all(instances.map((instance) => instance.end('SIGKILL'))));
     const folder = await temporaryFolder(t);
     const ports = await findFreePorts(6);
     const stores = ports.slice(3).map((port) => `localhost:${port}`);
@@ -89,7 +91,6 @@ test(
         (own, index) =>
           new Instance({ own, store: ports[index + 3] ?? 0 }, stores.join(), join(folder, String(index))),
       );
-    t.after(() => Promise.all(instances.map((instance) => instance.end('SIGKILL'))));
     for (const instance of instances) instance.start();
     await Promise.all(instances.map((instance) => instance.untilReady()));
 
