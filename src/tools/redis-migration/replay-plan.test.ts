@@ -99,13 +99,7 @@ test('an input in the form of an append-only file is checked as one, unless it i
         `${name}: ${commands}`,
       );
   }
-  const name = 'seed.resp';
-  for (const flush of ['FLUSHDB', 'FLUSHALL'])
-    await assert.rejects(
-      plan(redis, `SELECT 0; ${flush}; INCR a`, { name }),
-      /flushes database 0[^]*--plain/,
-    );
-  assert.deepEqual(await plan(redis, 'SELECT 1; FLUSHDB; FUNCTION FLUSH; INCR a', { name }), [3]);
-  assert.deepEqual(await plan(redis, 'SELECT 0; FLUSHDB; INCR live', { name, isPlain: true }), [1, 2]);
+  for (const input of [{ name: 'seed.resp' }, { name: 'SEED.TXT' }, { name: '', isPlain: true }])
+    assert.deepEqual(await plan(redis, 'SELECT 0; FLUSHDB; INCR live', input), [1, 2]);
   await assert.rejects(plan(redis, 'SELECT 0; FLUSHDB', { isPlain: true }), /persistence file/);
 });

@@ -6,11 +6,10 @@
  * Skipped entries keep their numbers, so an import can resume at any entry. A plain file of commands is sent as it is.
  *
  * Redis writes `SELECT` before the first command on keys. A plain file that does the same cannot be told from an AOF by its content, so its
- * flushes are sent only if the user says that it is plain.
+ * flushes are sent only if its name or the user says that it is plain.
  */
 
 import { toKeyword, type Args } from '../../frontends/redis/command/command-args.ts';
-import { databases } from '../../frontends/redis/databases/database.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { forEachConcurrently } from '../retrying-client.ts';
 import { findKeys, type CommandSender, type RedisEntry, type FileCommand } from './command-sender.ts';
@@ -26,10 +25,9 @@ type ReadEntries = () => AsyncIterable<RedisEntry>;
 /**
  * - `aof`: its name or its beginning proves that Redis wrote it.
  * - `likely-aof`: it has the form of an AOF.
- * - `likely-plain`: it has that form too, but the name of a command file. It may modify existing keys, unless it has a flush.
  * - `plain`: a file of commands.
  */
-type InputKind = 'aof' | 'likely-aof' | 'likely-plain' | 'plain';
+type InputKind = 'aof' | 'likely-aof' | 'plain';
 
 interface InputDescription {
   /** The file name; empty for the standard input. */
@@ -84,7 +82,7 @@ export class ReplayPlan {
   /** Throws `CommandFailure` if the replay would differ from a load by Redis. Call it after `scan`, and before the first write. */
   async verify(read: ReadEntries, sender: CommandSender): Promise<void> {
     if (!this.#hasCommands || this.#kind === 'plain') return;
-    const conflict = (await this.#findAmbiguousFlush(sender)) ?? (await this.#findConflict(read, sender));
+    const conflict = await this.#findConflict(read, sender);
     if (conflict !== undefined) throw this.#refusal(conflict);
   }
 
@@ -103,19 +101,7 @@ export class ReplayPlan {
     }
   }
 
-  /** The author of a plain file expects its flushes to delete the cluster's data. They may be skipped only if there is none. */
-  async #findAmbiguousFlush(sender: CommandSender): Promise<string | undefined> {
-    if (this.#kind !== 'likely-plain') return undefined;
-    for (const { index } of databases) {
-      if (this.#isFlushed(index, 1) && (await sender.runIdempotent(index, 'DBSIZE')) !== 0)
-        return `it flushes database ${index}, which has keys in the cluster`;
-    }
-    const flushesLibraries = this.#isFlushed('function', 1) && (await hasLibrary('*', sender));
-    return flushesLibraries ? "it flushes the cluster's function libraries" : undefined;
-  }
-
   async #findConflict(read: ReadEntries, sender: CommandSender): Promise<string | undefined> {
-    const expectsNewKeys = this.#kind !== 'likely-plain' || this.hasFlushes;
     const existingIds = new Set<string>();
     const batch = new Map<string, RedisKey>();
     const checkBatch = async (): Promise<void> => {
@@ -131,7 +117,7 @@ export class ReplayPlan {
         return `${name()} involves two databases, of which one is flushed later`;
       if (isFlushed === true) continue;
       if (affectsOtherData(command.args)) return `${name()} would affect the cluster's other data`;
-      if (!expectsNewKeys || overwrites(command.args)) continue;
+      if (overwrites(command.args)) continue;
       const library = findModifiedLibrary(command.args);
       if (library !== undefined && (await hasLibrary(library, sender)))
         return `its function library ${library} already exists in the cluster`;
@@ -173,7 +159,7 @@ function classify(head: string, { name, isFolder, isPlain }: InputDescription): 
     return 'aof';
   }
   if (isPlain || !aofHeadPattern.test(head)) return 'plain';
-  return /\.(?:resp|redis|txt)(?:\.gz)?$/i.test(name) ? 'likely-plain' : 'likely-aof';
+  return /\.(?:resp|redis|txt)(?:\.gz)?$/i.test(name) ? 'plain' : 'likely-aof';
 }
 
 /** A key may exist in the cluster if the file first replaces it and does not finally delete it, since a snapshot would replace it too. */
