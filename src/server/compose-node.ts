@@ -98,7 +98,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       for (const address of [settings.listen, settings.peerListen, sentinelListen]) {
         if (address !== undefined) await checkBindable(address);
       }
-      await backupSnapshots.removeAll();
+      await backupSnapshots.open();
       await logPreviousCrash(dataDirectory, observer);
       await writePidFile(dataDirectory, toBoundAddress(settings.listen, settings.node.address));
       closers.add(() => removePidFile(dataDirectory));

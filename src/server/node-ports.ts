@@ -349,7 +349,7 @@ async function readProcessStats(
     ...(await meter.read()),
     version,
     connections,
-    lastBackupWallMs: await backupSnapshots.lastBackupWallMs(),
+    lastBackupWallMs: backupSnapshots.lastBackupWallMs,
   };
 }
 

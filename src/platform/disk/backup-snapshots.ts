@@ -35,14 +35,19 @@ interface RetainedSnapshot extends BackupSnapshot {
 export class BackupSnapshots {
   readonly #dataDirectory: string;
   readonly #snapshots = new Map<string, RetainedSnapshot>();
+  /** Kept in memory, so that the metrics can be read while the disk hangs. */
+  #lastBackupWallMs: number | undefined;
 
   constructor(dataDirectory: string) {
     this.#dataDirectory = resolve(dataDirectory);
   }
 
-  /** Removes copies left behind by an earlier process. The caller must hold the data directory lock. */
-  async removeAll(): Promise<void> {
+  /** Removes copies left behind by an earlier process, and reads the time of the last backup. The caller must hold the data directory lock. */
+  async open(): Promise<void> {
     await rm(join(this.#dataDirectory, snapshotsFolder), { recursive: true, force: true });
+    const text = await readFile(join(this.#dataDirectory, lastBackupFileName), 'utf8').catch(() => '');
+    const wallMs = Date.parse(text.trim());
+    this.#lastBackupWallMs = Number.isNaN(wallMs) ? undefined : wallMs;
   }
 
   /** Records the completion time of a backup. The file is not fsynced, since losing it can at worst cause a false alert. */
@@ -51,16 +56,15 @@ export class BackupSnapshots {
     try {
       await writeFile(`${path}.tmp`, `${new Date(wallMs).toISOString()}\n`);
       await renameWithRetries(`${path}.tmp`, path);
+      this.#lastBackupWallMs = wallMs;
     } catch (error) {
       throw diskError('write', `write ${path}`, error);
     }
   }
 
   /** The time most recently passed to `recordBackup`, even before a restart; undefined if the file is missing or unreadable. */
-  async lastBackupWallMs(): Promise<number | undefined> {
-    const text = await readFile(join(this.#dataDirectory, lastBackupFileName), 'utf8').catch(() => '');
-    const wallMs = Date.parse(text.trim());
-    return Number.isNaN(wallMs) ? undefined : wallMs;
+  get lastBackupWallMs(): number | undefined {
+    return this.#lastBackupWallMs;
   }
 
   /** Creates a copy. `copyTo` must copy the store to the given path, which is relative to the data directory. */
