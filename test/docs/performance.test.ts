@@ -55,9 +55,11 @@ test('docs/reference/performance.md has the figures of collections as they were 
 test('the README has the newest figures', () => {
   const [, writes, reads] =
     /^\| mini-dynamo, HTTP \| ([\d,]+).*?\| ([\d,]+)/m.exec(summaryMarkdown(results)) ?? [];
-  const figures = /(\*\*Speed\*\*: )[\d,]+( durable writes or )[\d,]+/;
+  const [, updates] =
+    /^\| atomic updates .*\n.*\n\| mini-dynamo.*?\|.*?\| ([\d,]+)/m.exec(summaryMarkdown(results)) ?? [];
+  const figures = /(\*\*Speed\*\*: )[\d,]+( durable writes or )[\d,]+( reads .*, and )[\d,]+/;
   const text = readFileSync(readme, 'utf8');
-  const expected = text.replace(figures, `$1${writes}$2${reads}`);
+  const expected = text.replace(figures, `$1${writes}$2${reads}$3${updates}`);
   if (isUpdate) writeFileSync(readme, expected);
   else assert.equal(text, expected);
   assert.match(text, figures);
