@@ -39,7 +39,8 @@ const environment = {
   NODE_COMPILE_CACHE: compileCache,
   ...process.env,
   NODE_OPTIONS: await bundleCli(),
-  // Only end-to-end files are divided between the scopes. Any other file runs whole.
+  MINI_DYNAMO_SWEEPS: testScope() === 'node' ? 'sample' : 'full',
+  // Only end-to-end files are divided between the scopes by their needs.
   MINI_DYNAMO_TESTS: values['end-to-end'] ? testScope() : 'all',
 };
 

@@ -3,7 +3,7 @@
  *
  * `make test` has every test under `src`, and all others that need only Node. `make test-system` has the files listed here, and any file
  * that declares another need through `test/support/skips.ts`. An end-to-end file of that second kind is in both: `make test` leaves out
- * its tests that have such a need, and `make test-system` runs it whole.
+ * its tests that have such a need, and `make test-system` runs it whole. So is a file with a long sweep (`test/support/sweeps.ts`).
  */
 
 import { globSync, readFileSync } from 'node:fs';
@@ -54,7 +54,9 @@ export function listSuite(suite, scope) {
   const needsSystem = (file) =>
     listed.has(file) ||
     (!file.startsWith('src/') && systemNeedPattern.test(readFileSync(path.join(root, file), 'utf8')));
-  if (scope === 'system') return files.filter(needsSystem);
+  /** @param {string} file */
+  const hasSweep = (file) => /^import .*\/sweeps\.ts/m.test(readFileSync(path.join(root, file), 'utf8'));
+  if (scope === 'system') return files.filter((file) => needsSystem(file) || hasSweep(file));
   return files.filter((file) => (suite === 'e2e' ? !listed.has(file) : !needsSystem(file)));
 }
 

@@ -67,9 +67,10 @@ test('make test and make test-system together run every test file, and make test
   assert.deepEqual(filesOf('all').toSorted(), all.toSorted());
   assert.deepEqual(new Set([...filesOf('node'), ...filesOf('system')]), new Set(all));
   assert.deepEqual(
-    filesOf('system').filter((file) => file.startsWith('src/')),
+    [...new Set(all).difference(new Set(filesOf('node')))].filter((file) => file.startsWith('src/')),
     [],
   );
+  assert.ok(filesOf('system').includes('src/sim/regressions/regressions.test.ts'), 'sweeps run in full');
 });
 
 test('make test installs no program, and targets that start nodes install no package that only tests need', () => {

@@ -18,6 +18,7 @@ import {
   type SimulatedRedisClient,
 } from '../support/redis/simulated-redis.ts';
 import { withTwoRegions } from '../support/sim/two-regions.ts';
+import { sweep } from '../support/sweeps.ts';
 
 class Harness {
   readonly world: World;
@@ -97,7 +98,7 @@ async function withCluster(
 
 const idsOf = (nodes: readonly SimNode[]): readonly NodeId[] => nodes.map(({ id }) => id);
 
-for (const nodes of [3, 5, 9, 30]) {
+for (const nodes of sweep([3, 5, 9, 30], 2)) {
   test(`${nodes} nodes report the same healthy master after a kill, a freeze, a partition and a stop`, async () => {
     await withCluster({ nodeCount: nodes }, async (harness, first) => {
       const { cluster } = harness;
@@ -213,7 +214,7 @@ test('a node without a quorum disconnects its clients, but only where Sentinel i
   await inMacrotask(() => runWorld({ seed: 1 }, body));
 });
 
-for (const nodes of [3, 9]) {
+for (const nodes of sweep([3, 9])) {
   test(`forced failovers move the master through all ${nodes} nodes, and each former master disconnects its clients once`, async () => {
     await withCluster({ nodeCount: nodes }, async (harness, first) => {
       const tracker = harness.node('n2').api?.master ?? assert.fail();

@@ -20,6 +20,7 @@ import type { SharedConfig, SimCluster } from '../../src/sim/sim-cluster.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { lost, SimulatedRedis } from '../support/redis/simulated-redis.ts';
 import { areInSync, bytes, kill, second } from '../support/replica/sim-harness.ts';
+import { sweep } from '../support/sweeps.ts';
 
 const timing = { ...defaultTiming, requestTimeoutMs: 1_000, floorMs: 1_000, floorLagMs: 6_000 };
 const value = 'v'.repeat(4_000);
@@ -232,7 +233,7 @@ test('a value is kept until it is well past its expiry', () =>
     assert.equal((await recordOn(one, 'k'))?.isStub, false);
   }));
 
-for (const nodes of [3, 5]) {
+for (const nodes of sweep([3, 5])) {
   test(`one fast clock of ${nodes} drops no live value, not even when its node is cut off or restarts`, () =>
     withOutage({ nodes }, async ({ ask, wait, compact, cluster, survivors, recover }) => {
       const [, fast] = survivors;
@@ -329,7 +330,7 @@ test('below the new compatibility level, values are kept whole', () =>
     assert.equal((await recordOn(outage.survivors[0], 'k'))?.version.value.length, value.length);
   }));
 
-for (const seed of [1, 2, 3, 4]) {
+for (const seed of sweep([1, 2, 3, 4])) {
   test(`under crashes, a lost disk and a wrong clock, keys read as a model says, seed ${seed}`, () =>
     withOutage({ nodes: 5, seed, quorumMode: 'strict' }, async (outage) => {
       const { ask, wait, cluster, survivors } = outage;

@@ -9,8 +9,9 @@ import type { SimCluster } from '../../src/sim/sim-cluster.ts';
 import { apiOf, second } from '../support/replica/sim-harness.ts';
 import { withCountedCluster } from '../support/sim/counted-cluster.ts';
 import { withTwoRegions } from '../support/sim/two-regions.ts';
+import { sweep } from '../support/sweeps.ts';
 
-for (const nodes of [3, 9, 30]) {
+for (const nodes of sweep([3, 9, 30], 2)) {
   test(`${nodes} idle nodes with a cache and a tracking client send few messages, and all know of a silent one within two seconds`, () =>
     withCountedCluster({ nodes, hasTracking: true }, async (counted) => {
       const perSecond = await counted.countIdleMessages(5 * second);

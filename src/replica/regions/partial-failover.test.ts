@@ -18,8 +18,9 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
+import { sweep } from '../../../test/support/sweeps.ts';
 
-for (const nodes of [3, 5]) {
+for (const nodes of sweep([3, 5])) {
   test(`a list that only the former home's clients write keeps every entry, on ${nodes} nodes`, () =>
     withTwoRegions({ nodes }, async (regions) => {
       const { eu, us, world } = regions;
@@ -43,7 +44,7 @@ for (const nodes of [3, 5]) {
     }));
 }
 
-for (const nodes of [3, 5]) {
+for (const nodes of sweep([3, 5])) {
   test(`collections that one update could not copy are applied whole, on ${nodes} nodes`, () =>
     withTwoRegions({ nodes, valueBytesMax: 20_000 }, async (regions) => {
       const { eu, us, until, world } = regions;
@@ -70,7 +71,7 @@ for (const nodes of [3, 5]) {
     }));
 }
 
-for (const nodes of [3, 5]) {
+for (const nodes of sweep([3, 5])) {
   test(`values above the size limit of the new home region are applied, on ${nodes} nodes`, () =>
     withTwoRegions({ nodes, usSettings: { valueBytesMax: 20_000 } }, async (regions) => {
       const { eu, us, until, world } = regions;

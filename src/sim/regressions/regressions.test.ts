@@ -7,8 +7,8 @@ import { describe, test } from 'node:test';
 import { parseScenario } from '../../cli/simulate/scenario-file.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import { runSeed } from '../plans/run-seed.ts';
+import { sweep } from '../../../test/support/sweeps.ts';
 
-const seedsEach = 2;
 const folder = import.meta.dirname;
 const files = readdirSync(folder).filter((name) => name.endsWith('.json'));
 
@@ -26,7 +26,7 @@ describe('bugs that the simulator once found stay fixed', () => {
     test(`${file}: ${why}`, async () => {
       assert.ok((why ?? '').length > 20, 'a scenario says why it is kept');
       let writes = 0;
-      for (let next = seed; next < seed + seedsEach; next++) {
+      for (const next of sweep([seed, seed + 1])) {
         const { violations, acknowledged } = await inMacrotask(() => runSeed(next, { plan }));
         assert.deepEqual(violations, [], `npx mini-dynamo simulate --scenario ${file} --seed ${next}`);
         writes += acknowledged;

@@ -20,6 +20,7 @@ import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { partitionOf } from '../../../core/ring/token.ts';
 import type { SimCluster } from '../../../sim/sim-cluster.ts';
 import type { SimNode } from '../../../sim/sim-node.ts';
+import { sweep } from '../../../../test/support/sweeps.ts';
 
 test('sessions are stored, touched and deleted in both regions, but counters and locks are refused on their keys', () =>
   withTwoRegions({}, async (regions) => {
@@ -93,7 +94,7 @@ async function enableSessions(
     await ((node && redis.connect(node)) ?? assert.fail('the node serves')).call(command);
 }
 
-for (const nodes of [3, 5]) {
+for (const nodes of sweep([3, 5])) {
   test(`an expiry update undoes no write that a long network partition has hidden from it, on ${nodes} nodes`, () =>
     withTwoRegions({ nodes }, async (regions) => {
       const { eu, us, until, world } = regions;
