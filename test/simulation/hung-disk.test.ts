@@ -67,6 +67,7 @@ for (const [nodes, workers] of [
 
 test('without Sentinel clients, a replica withdraws within 5 s of a write through another node', () =>
   withSimCluster({}, async (harness) => {
+    await harness.world.sleep(pastClockBoundMicros);
     harness.machine(3).diskHang.begin('fsyncs');
     assert.equal((await harness.node(1).put(write)).kind, 'stored');
     await harness.world.sleep(5 * second);
