@@ -96,6 +96,8 @@ test(
       .on('pmessage', (_, channel: string) => heard.push(channel))
       .psubscribe('*');
     await until(async () => (await writer.set('a', 'b').catch(String)) === 'OK');
+    // A new cluster accepts writes before its replicas have been compared, and so count toward a read quorum.
+    await until(async () => !String(await reader.get('a').catch(String)).includes('NOQUORUM'));
     assert.equal(await reader.get('a'), 'b');
     assert.notEqual(reader.stream.remotePort, writer.stream.remotePort);
     assert.match(await reader.info(), /redis_mode:standalone[^]*role:master/);
