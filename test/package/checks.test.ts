@@ -30,7 +30,11 @@ function check(
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
       [path.join(scripts, 'run-checks.mjs'), 'test:e2e', ...flags],
-      { cwd: folder, encoding: 'utf8', env: { ...process.env, NODE_TEST_CONTEXT: undefined, CI: ci } },
+      {
+        cwd: folder,
+        encoding: 'utf8',
+        env: { ...process.env, NODE_TEST_CONTEXT: undefined, COSTS: undefined, CI: ci },
+      },
     );
     return { code: status, said: stdout + stderr };
   } finally {
