@@ -66,8 +66,9 @@ test('make test and make test-system together run every test file, and make test
   ];
   assert.deepEqual(filesOf('all').toSorted(), all.toSorted());
   assert.deepEqual(new Set([...filesOf('node'), ...filesOf('system')]), new Set(all));
+  const nodeFiles = new Set(filesOf('node'));
   assert.deepEqual(
-    [...new Set(all).difference(new Set(filesOf('node')))].filter((file) => file.startsWith('src/')),
+    all.filter((file) => file.startsWith('src/') && !nodeFiles.has(file)),
     [],
   );
   assert.ok(filesOf('system').includes('src/sim/regressions/regressions.test.ts'), 'sweeps run in full');
