@@ -228,7 +228,6 @@ export class NodeNetwork {
         allowedOrigins: settings.allowedOrigins,
         processStats: () =>
           readProcessStats({ meter, backupSnapshots: this.#options.backupSnapshots }, version, openPorts),
-        resourceStats: () => meter.read(),
         loopbackNames: loopbackNames(settings),
         access,
         peerClient: createPeerHttpClient(getNodes, dataDirectory),

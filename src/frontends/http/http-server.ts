@@ -36,7 +36,7 @@ import { createHeapBudgets } from './connection/heap-budget.ts';
 import { isKeyPath, parseTarget, type RequestTarget } from './kv/key-path.ts';
 import type { KeyRequestContext, FrontendLoad } from './kv/key-request-context.ts';
 import { KeyHandler } from './kv/key-handler.ts';
-import type { ProcessStats, ResourceStats } from './monitoring/metric-table.ts';
+import type { ProcessStats } from './monitoring/metric-table.ts';
 import { ReplyRecorder } from './kv/reply-recorder.ts';
 import { Router, type RouterOptions } from './router.ts';
 import type { JoinConfig } from './admin/members-routes.ts';
@@ -59,10 +59,8 @@ export interface HttpFrontendConfig {
   readonly clientTls?: ClientTlsStatus | undefined;
   /** Returns the counters of components outside the node, such as the network transport; none by default. */
   readonly componentCounters?: () => Readonly<Record<string, number>>;
-  /** Returns process statistics for `/metrics`; none by default. */
+  /** Returns process statistics for `/metrics` and `/debug/traffic`; none by default. */
   readonly processStats?: () => Promise<ProcessStats>;
-  /** Returns the use of CPU, memory and disk for `/debug/traffic`; none by default. */
-  readonly resourceStats?: () => Promise<ResourceStats>;
   /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   readonly loopbackNames?: readonly string[] | undefined;
   /** The origins allowed to make cross-origin requests, normalised by `parseOrigin`; none by default. */
@@ -233,7 +231,6 @@ function withDefaults(
     peerTls: undefined,
     clientTls: undefined,
     processStats: undefined,
-    resourceStats: undefined,
     backupSnapshots: undefined,
     redis: undefined,
     heap: createHeapBudgets(config.limits?.heapBytes),

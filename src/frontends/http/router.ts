@@ -40,7 +40,7 @@ import { maintenanceRoutes } from './admin/maintenance-routes.ts';
 import { membersRoutes, type JoinConfig } from './admin/members-routes.ts';
 import { regionsRoutes } from './admin/regions-routes.ts';
 import { pubsubRoutes, PubSubStreams } from './pubsub-routes.ts';
-import type { ProcessStats, ResourceStats } from './monitoring/metric-table.ts';
+import type { ProcessStats } from './monitoring/metric-table.ts';
 import { openApiRoutes } from './openapi/openapi.ts';
 import { RecentLoad } from './monitoring/recent-load.ts';
 import { trafficRoutes } from './monitoring/traffic-routes.ts';
@@ -68,7 +68,6 @@ export interface RouterOptions {
   readonly clientTls: ClientTlsStatus | undefined;
   readonly componentCounters: () => Readonly<Record<string, number>>;
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
-  readonly resourceStats: (() => Promise<ResourceStats>) | undefined;
   readonly peerClient: PeerHttpClient;
   readonly backupSnapshots: BackupCopyStore | undefined;
   readonly joinConfig: JoinConfig;

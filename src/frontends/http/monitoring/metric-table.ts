@@ -32,9 +32,6 @@ export interface ProcessStats {
   readonly lastBackupWallMs?: number | undefined;
 }
 
-/** The statistics that can be read even while the disk hangs. */
-export type ResourceStats = Pick<ProcessStats, 'recentCpu' | 'residentBytes' | 'disk'>;
-
 export interface MetricsSources {
   readonly node: NodeApi;
   readonly traffic: Traffic;

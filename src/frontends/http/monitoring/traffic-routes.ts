@@ -20,7 +20,7 @@ import {
 import { json, route, type Route } from '../route.ts';
 import type { PeerHttpClient } from './cluster-routes.ts';
 import { diagnose, type MemberTraffic } from './diagnosis.ts';
-import type { ResourceStats } from './metric-table.ts';
+import type { ProcessStats } from './metric-table.ts';
 import { intervalsMax, roundToPrecision, sampleIntervalMs, toRate, type RecentLoad } from './recent-load.ts';
 
 interface TrafficRoutesOptions {
@@ -28,7 +28,7 @@ interface TrafficRoutesOptions {
   readonly history: RequestHistory;
   readonly recentLoad: RecentLoad;
   readonly peerClient: PeerHttpClient;
-  readonly resourceStats: (() => Promise<ResourceStats>) | undefined;
+  readonly processStats: (() => Promise<ProcessStats>) | undefined;
 }
 
 const reportedKeysMax = 20;
@@ -83,10 +83,10 @@ export function trafficRoutes(options: TrafficRoutesOptions): readonly Route[] {
 }
 
 async function buildReport(
-  { node, history: { traffic }, recentLoad, resourceStats }: TrafficRoutesOptions,
+  { node, history: { traffic }, recentLoad, processStats }: TrafficRoutesOptions,
   user: User | undefined,
 ): Promise<NodeTraffic> {
-  const process = await resourceStats?.();
+  const process = await processStats?.();
   const { logBytes, snapshotBytes } = node.storage();
   const health = node.health();
   const sumLostMs = (kind: string): number =>
