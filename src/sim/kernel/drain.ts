@@ -1,7 +1,7 @@
 /**
  * Runs all pending microtasks synchronously, so that a whole simulation can be a single call.
  *
- * `process._tickCallback` does this in every Node.js version so far. It also runs the `process.nextMacrotask` queue and reports unhandled
+ * `process._tickCallback` does this in every Node.js version so far. It also runs the `process.nextTick` queue and reports unhandled
  * rejections. Because it is undocumented, `findWorkingDrain` tests it on a chain of 40 awaits before every run, and falls back to V8's
  * `%PerformMicrotaskCheckpoint` if the test fails. Neither works inside a microtask, so a simulation must start from a macrotask
  * (`inMacrotask`). This is the only file in this folder that depends on Node.js.
@@ -81,7 +81,7 @@ export function tickCallbackDrain(): DrainMicrotasks | undefined {
 }
 
 /**
- * Returns the fallback drain function, V8's microtask checkpoint. It neither runs the `process.nextMacrotask` queue nor reports unhandled
+ * Returns the fallback drain function, V8's microtask checkpoint. It neither runs the `process.nextTick` queue nor reports unhandled
  * rejections.
  */
 export function checkpointDrain(): DrainMicrotasks | undefined {
