@@ -275,7 +275,7 @@ export const consensusMutations: readonly Mutation[] = [
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (isConsensus && mayHavePromised(state, dot))',
     replace: 'if (mayHavePromised(state, dot))',
-    tests: [runs],
+    tests: ['src/core/consensus/acceptor.test.ts'],
   },
   {
     name: 'quick-changes-confirm-outside-of-the-line',

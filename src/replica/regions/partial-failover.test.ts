@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 
-import { bytes } from '../../../test/support/replica/sim-harness.ts';
+import { bytes, kill } from '../../../test/support/replica/sim-harness.ts';
 import { linked, reconcile, takeOver, type Ask } from '../../../test/support/sim/partial-failover.ts';
 import {
   areInSync,
@@ -44,8 +44,13 @@ for (const nodes of sweep([3, 5])) {
     }));
 }
 
-for (const nodes of sweep([3, 5])) {
-  test(`collections that one update could not copy are applied whole, on ${nodes} nodes`, () =>
+/** A write from before the failover is merged as it is. Only one from after it has to be adopted by a Paxos round. */
+const unreplicatedWrites = sweep([3, 5]).flatMap((nodes) =>
+  (['before', 'after'] as const).map((moment) => ({ nodes, moment })),
+);
+
+for (const { nodes, moment } of unreplicatedWrites) {
+  test(`collections that one update could not copy are applied whole, if written ${moment} the failover, on ${nodes} nodes`, () =>
     withTwoRegions({ nodes, valueBytesMax: 20_000 }, async (regions) => {
       const { eu, us, until, world } = regions;
       const ask = await linked(regions);
@@ -56,9 +61,10 @@ for (const nodes of sweep([3, 5])) {
       for (const key of keys.slice(1)) await push(key, 2);
       await until(() => areInSync(regions));
       regions.partition();
+      if (moment === 'after') await takeOver(regions, 'order:');
       await ask(eu.nodes[0], 'DEL order:recreated');
       for (const key of keys) await push(key, 12);
-      await takeOver(regions, 'order:');
+      if (moment === 'before') await takeOver(regions, 'order:');
       await reconcile(regions);
       for (const key of keys) await ask(us.nodes[0], `RPUSH ${key} ${entry}`);
       // The pages must be in the new home region, and survive its garbage collection.
@@ -71,8 +77,8 @@ for (const nodes of sweep([3, 5])) {
     }));
 }
 
-for (const nodes of sweep([3, 5])) {
-  test(`values above the size limit of the new home region are applied, on ${nodes} nodes`, () =>
+for (const { nodes, moment } of unreplicatedWrites) {
+  test(`values above the size limit of the new home region are applied, if written ${moment} the failover, on ${nodes} nodes`, () =>
     withTwoRegions({ nodes, usSettings: { valueBytesMax: 20_000 } }, async (regions) => {
       const { eu, us, until, world } = regions;
       const ask = await linked(regions);
@@ -80,6 +86,7 @@ for (const nodes of sweep([3, 5])) {
       await ask(eu.nodes[0], 'INCR order:replaced', `APPEND order:contested ${large}`);
       await until(() => areInSync(regions));
       regions.partition();
+      if (moment === 'after') await takeOver(regions, 'order:');
       await ask(
         eu.nodes[0],
         `SET order:plain ${large}`,
@@ -90,7 +97,7 @@ for (const nodes of sweep([3, 5])) {
         `SADD order:set ${large.slice(0, 30_000)}`,
         'APPEND order:contested y',
       );
-      await takeOver(regions, 'order:');
+      if (moment === 'before') await takeOver(regions, 'order:');
       await ask(us.nodes[0], 'SET order:contested small');
       await reconcile(regions);
       regions.partition();
@@ -305,6 +312,33 @@ test('a replica of the former home that is rebuilt during the reconciliation get
     assert.ok(await eu.startAll(10 * second));
     await reconcile(regions);
     await assertOrders(regions, ask);
+  }));
+
+test('during a reconciliation, a rebuilt replica gets the versions below the floor although the other local replica is down', () =>
+  withTwoRegions({ ...singleReplicas, quorum: { n: 2, r: 1, w: 2 } }, async (regions) => {
+    const { eu, until, world } = regions;
+    const [survivor, down, rebuilt] = eu.nodes;
+    assert.ok(survivor !== undefined && down !== undefined && rebuilt !== undefined);
+    const ask = await linked(regions);
+    const listStored = async ({ store }: SimNode): Promise<readonly string[]> => {
+      const records = await Promise.all(
+        orders.map(bytes).map(async (key) => await store?.get(key, murmur3.tokenOf(key))),
+      );
+      return orders.filter((_, at) => records[at] !== undefined);
+    };
+    await ask(survivor, ...orders.map((key) => `INCR ${key}`));
+    await world.sleep(12 * second);
+    const keys = await listStored(rebuilt);
+    assert.notDeepEqual(await listStored(survivor), orders, 'some keys must come from the other region');
+    regions.partition();
+    await takeOver(regions, 'order:');
+    kill(down);
+    regions.heal();
+    await until(() => survivor.api?.members.record.regions?.homes?.[0]?.isReconciling === true);
+    rebuilt.replaceDisk();
+    eu.start(rebuilt);
+    await world.sleep(20 * second);
+    assert.deepEqual(await listStored(rebuilt), keys);
   }));
 
 test('a replica of the new home that is rebuilt after the reconciliation keeps the transactions that had been replicated', () =>

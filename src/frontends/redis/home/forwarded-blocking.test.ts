@@ -86,7 +86,8 @@ test('a user who is removed while blocked in another region receives nothing mor
     access.users = createUsers({ ada: { write: ['jobs'] }, bob: {} });
     await world.sleep(second);
     access.users = createUsers({ bob: {} });
-    assert.match(String(await waiting), /^-NOAUTH /);
+    const reply = await Promise.race([waiting, world.sleep(10 * second)]);
+    assert.match(String(reply), /^-NOAUTH /);
     await world.sleep(second);
     assert.equal(await far.call('RPUSH jobs one'), 1);
     await world.sleep(second);
