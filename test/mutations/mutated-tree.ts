@@ -4,7 +4,7 @@
  * The checkout itself is never modified, so a killed run leaves only that directory behind.
  */
 
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { Mutation } from './mutation.ts';
@@ -26,6 +26,8 @@ export class MutatedTree {
       cpSync(path.join(repository, name), path.join(this.root, name), { recursive: true });
     }
     symlinkSync(path.join(repository, 'node_modules'), path.join(this.root, 'node_modules'), 'junction');
+    // For the temporary files of tests, which are killed before they can clean up.
+    mkdirSync(path.join(this.root, 'tmp'));
   }
 
   /** Applies a mutation, and returns a function that reverts it. Throws unless the `find` text occurs exactly once. */

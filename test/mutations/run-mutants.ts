@@ -2,7 +2,7 @@
  * `npm run mutants`: applies each mutation in turn, and reports which test catches it.
  *
  * Exits with code 1 if a mutant survives or fails to load, or if a mutation no longer matches the source. `npm run mutants -- --only NAME`
- * runs only the mutations whose name contains NAME.
+ * runs only the mutations whose name contains NAME. The option can be repeated.
  */
 
 import { availableParallelism } from 'node:os';
@@ -12,15 +12,15 @@ import { MutatedTree } from './mutated-tree.ts';
 import type { Mutation } from './mutation.ts';
 import { mutations } from './mutation-list.ts';
 
-const { values } = parseArgs({ options: { only: { type: 'string', default: '' } } });
-const chosen = mutations.filter((mutation) => mutation.name.includes(values.only));
+const { values } = parseArgs({ options: { only: { type: 'string', multiple: true, default: [''] } } });
+const chosen = mutations.filter(({ name }) => values.only.some((part) => name.includes(part)));
 
 process.exitCode = await main();
 
 async function main(): Promise<number> {
   if (chosen.length === 0) {
     console.error(
-      `no mutation is called ${values.only}; there are ${mutations.map(({ name }) => name).join(', ')}`,
+      `no mutation is called ${values.only.join(' or ')}; there are ${mutations.map(({ name }) => name).join(', ')}`,
     );
     return 2;
   }

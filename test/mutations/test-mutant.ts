@@ -3,15 +3,20 @@
  *
  * A mutant may loop forever or exhaust memory, so each run has its own process group, a deadline and a heap limit. A run that has to be
  * killed counts as caught, since it would also hang `make test`.
+ *
+ * Test files run in the worker process of `make test`, so property-based tests use the same fixed seed in both.
  */
 
 import { spawn } from 'node:child_process';
 import { constants, setPriority } from 'node:os';
+import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import type { Mutation } from './mutation.ts';
 
 const deadlineMs = 60_000;
 const heapMiB = 1_024;
+/** The complete TAP report of a failed test. */
+const failureReportPattern = /^ *not ok \d+ [^]*?^ *\.\.\.$/m;
 
 export type MutantResult =
   | { readonly kind: 'caught'; readonly by: string }
@@ -20,22 +25,31 @@ export type MutantResult =
   | { readonly kind: 'broken'; readonly output: string };
 
 interface RunResult {
-  /** The exit code; undefined if the run had to be killed. */
+  /** The exit code; undefined if the run missed its deadline. */
   readonly exitCode: number | undefined;
   readonly output: string;
 }
 
+interface Command {
+  /** The arguments of Node. */
+  readonly args: readonly string[];
+  /** The test file to assign to the process, if it is a test worker. */
+  readonly file?: string;
+}
+
 export async function testMutant(root: string, mutation: Mutation): Promise<MutantResult> {
   const { tests = [], seeds } = mutation;
-  const loading = await run(root, ['--input-type=module', '--eval', `await import('./${mutation.file}')`]);
+  const loading = await run(root, {
+    args: ['--input-type=module', '--eval', `await import('./${mutation.file}')`],
+  });
   if (loading.exitCode !== 0) return { kind: 'broken', output: loading.output };
   for (const file of tests) {
-    const { exitCode, output } = await run(root, ['--test', '--test-reporter=tap', file]);
+    const { exitCode, output } = await run(root, testCommand(file));
     if (exitCode === undefined) return { kind: 'caught', by: `\`${file}\` (does not end)` };
     if (exitCode !== 0) return { kind: 'caught', by: `\`${file}\`: ${firstFailure(output)}` };
   }
   if (seeds !== undefined) {
-    const { exitCode, output } = await run(root, seedArguments(seeds));
+    const { exitCode, output } = await run(root, seedCommand(seeds));
     if (exitCode !== 0) return { kind: 'caught', by: exitCode === undefined ? 'a seed' : brokenSeed(output) };
   }
   return { kind: 'survived' };
@@ -47,45 +61,56 @@ export async function testBaseline(
   mutations: readonly Mutation[],
 ): Promise<string> {
   const files = new Set(mutations.flatMap((mutation) => mutation.tests ?? []));
-  const commands = [...files].map((file) => ['--test', '--test-reporter=tap', file]);
+  const commands = [...files].map(testCommand);
   const ranges = mutations.flatMap((mutation) => mutation.seeds ?? []);
   const widest = ranges.sort((one, other) => other.count - one.count)[0];
-  if (widest !== undefined) commands.push(seedArguments(widest));
+  if (widest !== undefined) commands.push(seedCommand(widest));
   const queue = commands.values();
   const failures: string[] = [];
   await Promise.all(
     roots.map(async (root) => {
       for (const command of queue) {
         const { exitCode, output } = await run(root, command);
-        if (exitCode !== 0) failures.push(`${command.join(' ')}\n${output}`);
+        if (exitCode !== 0) failures.push(`${command.file ?? command.args.join(' ')}\n${output}`);
       }
     }),
   );
   return failures.join('\n');
 }
 
-function seedArguments({ from, count }: { readonly from: number; readonly count: number }): string[] {
-  const range = ['--seed', String(from), '--seeds', String(count)];
-  return ['src/cli/main.ts', 'simulate', '--jobs', '1', ...range];
+function testCommand(file: string): Command {
+  return { args: ['--test-reporter=tap', 'scripts/test/worker-process.mjs'], file };
 }
 
-function run(root: string, args: readonly string[]): Promise<RunResult> {
+function seedCommand({ from, count }: { readonly from: number; readonly count: number }): Command {
+  const range = ['--seed', String(from), '--seeds', String(count)];
+  return { args: ['src/cli/main.ts', 'simulate', '--jobs', '1', ...range] };
+}
+
+function run(root: string, { args, file }: Command): Promise<RunResult> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [`--max-old-space-size=${heapMiB}`, ...args], {
       cwd: root,
       detached: true,
-      stdio: ['ignore', 'pipe', 'pipe'],
+      // The cache checks each file's content, so a mutated file is compiled again.
+      env: { ...process.env, NODE_COMPILE_CACHE: path.join(root, 'cache'), TMPDIR: path.join(root, 'tmp') },
+      stdio: ['ignore', 'pipe', 'pipe', file === undefined ? 'ignore' : 'ipc'],
     });
+    const files = [file];
+    // The callback ignores the error of sending to a process that has been killed.
+    child.on('message', () => child.send({ file: files.shift() }, () => {}));
     const { pid } = child;
     if (pid !== undefined) setPriority(pid, constants.priority.PRIORITY_LOW);
     let output = '';
-    let isKilled = false;
+    let isOverdue = false;
     const gather = (text: string): void => {
       output = (output + text).slice(-200_000);
+      // One failure decides the run. An end-to-end test must still stop its nodes, which have their own process groups.
+      if (!file?.startsWith('test/e2e/') && failureReportPattern.test(output)) killGroup();
     };
-    child.stdout.setEncoding('utf8').on('data', gather);
-    child.stderr.setEncoding('utf8').on('data', gather);
-    // Kill the whole process group, because the test runner starts a child process for each file.
+    child.stdout?.setEncoding('utf8').on('data', gather);
+    child.stderr?.setEncoding('utf8').on('data', gather);
+    // Kill the whole process group, because tests start child processes.
     const killGroup = (): void => {
       if (pid === undefined) return;
       try {
@@ -96,7 +121,7 @@ function run(root: string, args: readonly string[]): Promise<RunResult> {
       }
     };
     const timer = setTimeout(() => {
-      isKilled = true;
+      isOverdue = true;
       killGroup();
     }, deadlineMs);
     const onInterrupt = (): never => {
@@ -108,7 +133,7 @@ function run(root: string, args: readonly string[]): Promise<RunResult> {
     child.on('close', (code) => {
       clearTimeout(timer);
       process.off('SIGINT', onInterrupt);
-      resolve({ exitCode: isKilled ? undefined : (code ?? 1), output });
+      resolve({ exitCode: isOverdue ? undefined : (code ?? 1), output });
     });
   });
 }
