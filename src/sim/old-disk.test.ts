@@ -15,6 +15,7 @@ import { inMacrotask } from './kernel/drain.ts';
 import { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 import { runWorld, type World } from './kernel/simulation.ts';
+import { seedSweep } from '../../test/support/sweeps.ts';
 
 const second = 1_000_000;
 const heartbeatMicros = defaultTiming.heartbeatMs * 1_000;
@@ -396,7 +397,7 @@ test('a restarted peer is admitted even while its previous process still seems c
   }));
 
 describe('an old disk never makes an acknowledged write read as missing', () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (const seed of seedSweep(12, 2)) {
     test(`seed ${seed}: a read finds it or fails as unavailable`, () => withFixture(runOldDisk, { seed }));
   }
 });

@@ -14,6 +14,7 @@ import { withOverrides } from '../../src/sim/with-overrides.ts';
 import type { Store } from '../../src/storage/store.ts';
 import { collectPushes, SimulatedRedis } from '../support/redis/simulated-redis.ts';
 import { withSimCluster, second, someValue } from '../support/replica/sim-harness.ts';
+import { sweep } from '../support/sweeps.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -79,7 +80,7 @@ function countScanned(): { readonly aroundStore: (store: Store) => Store; readon
   };
 }
 
-for (const nodes of [3, 9]) {
+for (const nodes of sweep([3, 9])) {
   test(`on ${nodes} nodes, expiry events read only keys with a TTL, and after a gap only recently written ones`, () => {
     const { aroundStore: wrapStore, take } = countScanned();
     const timing = { floorMs: 2_000, floorLagMs: 6_000 };
@@ -243,5 +244,5 @@ async function listThroughUpgrade(world: World): Promise<void> {
 }
 
 test('listings stay complete through power losses, compactions and the upgrade of the index', async () => {
-  for (const seed of [1, 2]) await inMacrotask(() => runWorld({ seed }, listThroughUpgrade));
+  for (const seed of sweep([1, 2])) await inMacrotask(() => runWorld({ seed }, listThroughUpgrade));
 });

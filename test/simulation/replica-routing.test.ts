@@ -12,6 +12,7 @@ import { buildClientRing } from '../../src/frontends/http/admin/ring-route.ts';
 import { apiOf, bytes, kill, second } from '../support/replica/sim-harness.ts';
 import { withCountedCluster, type CountedCluster } from '../support/sim/counted-cluster.ts';
 import { createResponse, lostConnection } from '../support/sim/simulated-fetch.ts';
+import { sweep } from '../support/sweeps.ts';
 
 /** The network as clients see it. Node `n1` is at `http://n1`, and `http://proxy` passes requests on to it. */
 class Clients {
@@ -65,11 +66,12 @@ async function warmUp(client: Client, { world }: CountedCluster): Promise<void> 
   await world.sleep(1_000);
 }
 
-for (const [nodes, partitioner] of [
+const clusters = [
   [9, 'murmur3'],
   [9, 'redis-slots'],
   [30, 'murmur3'],
-] as const) {
+] as const;
+for (const [nodes, partitioner] of sweep(clusters, 2)) {
   test(`on ${nodes} nodes with ${partitioner}, at least 95 of 100 INCRs take one round trip`, () =>
     withCountedCluster({ nodes, config: { partitioner }, roundTripMs: 4 }, async (counted) => {
       const client = new Clients(counted).connect('n1');

@@ -4,3 +4,9 @@
 export function sweep<Case>(cases: readonly Case[], sampleSize = 1): readonly Case[] {
   return process.env['MINI_DYNAMO_SWEEPS'] === 'sample' ? cases.slice(0, sampleSize) : cases;
 }
+
+/** A `sweep` of the seeds from 1 to `count`. */
+export function seedSweep(count: number, sampleSize = 1): readonly number[] {
+  const seeds = Array.from({ length: count }, (_, index) => index + 1);
+  return sweep(seeds, sampleSize);
+}

@@ -21,6 +21,7 @@ import type { SimNode } from '../../sim/sim-node.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { Store } from '../../storage/store.ts';
 import { LruRenewer } from './lru-renewer.ts';
+import { sweep } from '../../../test/support/sweeps.ts';
 
 const cachesOf = new Map<Store | undefined, StoreCaches | undefined>();
 const withCache: SimHarnessOptions = {
@@ -47,7 +48,7 @@ async function evict(nodes: readonly SimNode[], agoMs = 0): Promise<void> {
   for (const node of nodes) await cachesOf.get(node.store)?.raiseCutoffs([{ prefix: 'cache:', cutMs }]);
 }
 
-for (const nodes of [3, 5, 9]) {
+for (const nodes of sweep([3, 5, 9], 2)) {
   test(`a renewal beside a delete never revives the key, on ${nodes} nodes`, () =>
     withSimCluster({ nodes, ...withCache }, async (harness) => {
       const keys = Array.from({ length: 40 }, (_, at) => bytes(`cache:${at}`));

@@ -16,6 +16,7 @@ import { ancestorsMax } from '../../core/record/history.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
+import { seedSweep } from '../../../test/support/sweeps.ts';
 
 const hits = bytes('hits');
 
@@ -44,7 +45,7 @@ async function increment(
 }
 
 test('increments of a hot counter through all nodes never end unknown', async () => {
-  for (let seed = 1; seed <= 30; seed++) {
+  for (const seed of seedSweep(30, 3)) {
     await withSimCluster({ seed }, async (harness) => {
       assert.deepEqual((await increment(harness, [1, 2, 3, 1, 2, 3])).errors, [], `seed ${seed}`);
     });

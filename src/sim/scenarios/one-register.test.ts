@@ -16,6 +16,7 @@ import { KeyRegister } from '../linearizability/key-register.ts';
 import { createStoreOpener, derivePlan } from '../plans/run-seed.ts';
 import { runWorld } from '../kernel/simulation.ts';
 import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { seedSweep } from '../../../test/support/sweeps.ts';
 
 /** Without a write quorum, or without write-back, some of these seeds violate a guarantee. */
 const seeds = 4;
@@ -36,7 +37,7 @@ function strictPlan(seed: number): SwarmPlan {
 }
 
 async function assertLinearizable(discipline: WriteDiscipline): Promise<void> {
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (const seed of seedSweep(seeds)) {
     const history = await historyOf(seed, strictPlan(seed), discipline);
     assert.deepEqual(checkKeysAreRegisters({ history, timestampsFollowTime: true }), [], `seed ${seed}`);
   }
@@ -61,7 +62,7 @@ describe('a key under strict quorums', () => {
   });
 
   test('has no write overtaken by more than a millisecond while all clocks are exact', async () => {
-    for (let seed = 1; seed <= seeds; seed++) {
+    for (const seed of seedSweep(seeds)) {
       const history = await historyOf(seed, withPerfectClocks(strictPlan(seed)), 'anywhere');
       for (const operations of groupByKey(history).values()) {
         for (const { dot, newerVersion } of new KeyRegister(operations).overtakenWrites()) {

@@ -16,6 +16,7 @@ import { murmurHash } from '../../../core/ring/token.ts';
 import { replicaLimits } from '../../../replica/replica-limits.ts';
 import { SimRandom } from '../../../sim/kernel/sim-random.ts';
 import { healthyLink } from '../../../sim/network/link-conditions.ts';
+import { seedSweep } from '../../../../test/support/sweeps.ts';
 
 const reading = `EVAL "return redis.call('MGET', unpack(KEYS))"`;
 /** Its text names a write command, so it gets no trial read. */
@@ -123,7 +124,7 @@ async function injectFaults(
   }
 }
 
-for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 3); seed++) {
+for (const seed of seedSweep(Number(process.env['SEEDS'] ?? 3))) {
   test(`under faults, reading scripts see whole transactions, and never go back in time: seed ${seed}`, () =>
     withHarness({ seed, nodes: seed % 3 === 0 ? 5 : 3 }, async (harness) => {
       const { world, nodes, send } = harness;
