@@ -17,7 +17,7 @@ export const releases: readonly Release[] = [
   { commit: 'db3acec4', level: 3 },
   { commit: '4a021705', level: 4 },
   { commit: 'c19ced35', level: 5 },
-  { commit: '1eae66eb', level: 6 },
+  { commit: '9ba9293b', level: 6 },
 ];
 
 /** The releases that are guaranteed to work in the same cluster as the current release. */
