@@ -107,6 +107,22 @@ export const pipelineMutations: readonly Mutation[] = [
     tests: merges,
   },
   {
+    name: 'forwarded-merge-is-prepared',
+    guarantee: 'a worker loads the functions of a merge that is forwarded to it',
+    file: 'src/frontends/redis/pipeline/run-merge.ts',
+    find: "if (!(await tryPrepare(session, calls))) return 'declined';",
+    replace: '',
+    tests: merges,
+  },
+  {
+    name: 'unprepared-function-aborts',
+    guarantee: 'a transaction never commits without a function that exists',
+    file: 'src/frontends/redis/functions/function-commands.ts',
+    find: 'librariesByCall.has(args)',
+    replace: 'true',
+    tests: merges,
+  },
+  {
     name: 'simulator-finds-early-scripts',
     guarantee: 'the simulator sees a script overtake an earlier write of its connection',
     file: 'src/frontends/redis/pipeline/classify-call.ts',

@@ -3,12 +3,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { lookupCommand } from '../../src/frontends/redis/command/command-table.ts';
+import { splitArgs } from '../support/redis/command-keys.ts';
 import type { SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
 import { bytes, second } from '../support/replica/sim-harness.ts';
 
 interface Harness extends Workers {
   readonly client: SimulatedRedisClient;
+  /** The events that the client's worker has counted during the last `send`. */
+  readonly counted: readonly string[];
   /** Pipelines the requests behind a write of another key. Resolves to their replies, and to the merges that committed or were refused. */
   readonly send: (...requests: string[]) => Promise<{ replies: unknown[]; merged: number; refused: number }>;
 }
@@ -27,11 +31,12 @@ function withClient(workers: number, run: (harness: Harness) => Promise<void>): 
       );
       return { replies, merged: count('redis.merges'), refused: count('redis.merges_refused') };
     };
-    await run({ ...harness, client, send });
+    await run({ ...harness, client, send, counted });
   });
 }
 
 const increment = (key: string): string => `EVAL "return redis.call('INCR', KEYS[1])" 1 ${key}`;
+const loadBump = `FUNCTION LOAD "#!lua name=counters\\nredis.register_function('bump', function(keys) return redis.call('INCR', keys[1]) end)"`;
 const pushes = (...keys: string[]): string[] => keys.map((key) => `RPUSH ${key} x`);
 
 test('each member of a merge gets its own reply, in any database', () =>
@@ -142,4 +147,33 @@ test("the workers of one node do not mistake each other's writes for contention"
         merged: 1,
         refused: 0,
       });
+  }));
+
+test('merged transactions that call a function commit whole, on whichever worker they run', () =>
+  withClient(2, async ({ client, send, count, counted }) => {
+    assert.equal(await client.call(loadBump), 'counters');
+    const tags = ['a', 'b', 'c', 'd', 'e', 'f'];
+    const forwardedCounts = new Set<number>();
+    for (const tag of tags) {
+      const before = count('workers.forwarded');
+      const credit = `FCALL bump 1 {${tag}}to`;
+      assert.deepEqual(await send(credit, 'MULTI', `DECR {${tag}}from`, credit, 'EXEC', credit), {
+        replies: [1, 'OK', 'QUEUED', 'QUEUED', [-1, 2], 3],
+        merged: 1,
+        refused: 0,
+      });
+      assert.ok(!counted.includes('redis.updates_handed_back'));
+      forwardedCounts.add(count('workers.forwarded') - before);
+    }
+    assert.equal(forwardedCounts.size, 2);
+  }));
+
+test('a function call that was not prepared aborts its transaction', (context) =>
+  withClient(1, async ({ client, send }) => {
+    await client.call(loadBump);
+    const fcall = lookupCommand(splitArgs('FCALL bump 0')) as { prepare: (...args: never[]) => unknown };
+    context.mock.method(fcall, 'prepare', () => undefined);
+    const { replies } = await send('MULTI', 'DECR from', 'FCALL bump 1 to', 'EXEC', 'MGET from to');
+    assert.match(String(replies[3]), /^-ERR .*must be prepared.*nothing was changed/);
+    assert.deepEqual(replies[4], [null, null]);
   }));

@@ -98,6 +98,8 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
   const redis = new SimRedis(world, { storeErrors, isMemoryScarce: plan.isMemoryScarce, drawDelayMicros });
   const workload = new PipelineWorkload({ world, cluster, redis, workload: plan.workload });
   const errors = (await startCluster(context)) ? [] : ['the cluster did not become ready'];
+  if (!(await retryWithoutLoss(cluster, () => workload.loadFunctions())))
+    errors.push('the function library could not be loaded');
   await workload.subscribe();
   const sendBursts = async (): Promise<void> => {
     for (let sent = 0; sent < plan.workload.operationsPerClient; sent += requestsPerBurst) {

@@ -1,5 +1,6 @@
 /** `FUNCTION`, which manages cluster-wide libraries of Lua functions, and `FCALL` and `FCALL_RO`, which call those functions. */
 
+import { assert } from '../../../core/errors.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
@@ -63,6 +64,8 @@ export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceCla
     const resolveFunction = (args: Args): LibraryFunction | undefined =>
       findFunction(librariesByCall.get(args) ?? new Map(), argToText(args[1]).toLowerCase());
     const parseCall = (args: Args): ScriptCall => {
+      // Unlike "Function not found", this error aborts the whole transaction.
+      assert(librariesByCall.has(args), 'a function call must be prepared before it runs');
       const target = resolveFunction(args);
       if (target === undefined) throw scriptError('Function not found');
       const count = tryParseInt64(args[2]);

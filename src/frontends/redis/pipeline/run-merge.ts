@@ -23,10 +23,7 @@ export async function runMerge(
   members: readonly PendingRequest[],
 ): Promise<readonly Reply[] | 'refused'> {
   const calls = members.flatMap(listCalls);
-  const preparations = await Promise.allSettled(
-    calls.flatMap(({ command, args }) => command.prepare?.(session, args) ?? []),
-  );
-  if (preparations.some(({ status }) => status === 'rejected')) return 'refused';
+  if (!(await tryPrepare(session, calls))) return 'refused';
   // A fetched script may turn out to be read-only, and a region may have been added since the merge was planned.
   if (!members.every((member) => isMergeable(session, member))) return 'refused';
   const reply = await runMergedCalls(session, calls, members[0]);
@@ -41,8 +38,27 @@ export async function runMerge(
   });
 }
 
-/** Runs the calls of all members, here or on another worker. Resolves to the array of their replies, or to an error. */
-export async function runMergedCalls(
+/** Runs a merge that another worker has forwarded. What that worker has prepared, such as function libraries, stays in its process. */
+export async function runForwardedMerge(
+  session: Session,
+  calls: readonly Call[],
+  request: MeteredRequest,
+): Promise<Reply | 'declined'> {
+  if (!(await tryPrepare(session, calls))) return 'declined';
+  const reply = await runMergedCalls(session, calls, request);
+  return isRefusal(reply) ? 'declined' : reply;
+}
+
+/** Resolves to whether all calls are ready to run. A member that is not reports its error when it runs alone. */
+async function tryPrepare(session: Session, calls: readonly Call[]): Promise<boolean> {
+  const preparations = await Promise.allSettled(
+    calls.flatMap(({ command, args }) => command.prepare?.(session, args) ?? []),
+  );
+  return preparations.every(({ status }) => status === 'fulfilled');
+}
+
+/** Runs the prepared calls of all members, here or on another worker. Resolves to the array of their replies, or to an error. */
+async function runMergedCalls(
   session: Session,
   calls: readonly Call[],
   request: MeteredRequest | undefined,

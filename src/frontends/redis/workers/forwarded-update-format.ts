@@ -6,8 +6,8 @@
 
 import type { RequestHeader } from '../home/forwarded-call-format.ts';
 
-/** The name changes with the format. A worker of another release then declines the updates, and their sender runs them. */
-export const updatesService = 'redis-2';
+/** The name changes with the format or its handling. A worker of another release then declines the updates, and their sender runs them. */
+export const updatesService = 'redis-3';
 
 export interface UpdatesHeader extends RequestHeader {
   /** The sender's `notify-keyspace-events`. A change of that setting reaches the other workers a moment later. */

@@ -11,18 +11,17 @@ import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../forwarding/forwarded-message.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
-import type { Call } from '../command/command.ts';
 import {
   decodeCalls,
   encodeReplies,
   findScriptErrors,
   ForwardedSessions,
 } from '../home/serve-forwarded-calls.ts';
-import { runMergedCalls } from '../pipeline/run-merge.ts';
+import { runForwardedMerge } from '../pipeline/run-merge.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { DatabaseContext, Session } from '../session.ts';
-import { errorToReply, isRefusal } from '../engine/store-replies.ts';
+import { errorToReply } from '../engine/store-replies.ts';
 import {
   updatesService,
   type ResultsHeader,
@@ -53,12 +52,8 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
     const reservation = new SmallReservation(session, header.steps.length);
     const request = { reservation, order: 0, usedBytes: 0 };
     const messages: ChannelMessage[] = (session.returnedMessages = []);
-    const runMerge = async (calls: readonly Call[]): Promise<Reply | 'declined'> => {
-      const reply = await runMergedCalls(session, calls, request);
-      return isRefusal(reply) ? 'declined' : reply;
-    };
     const pendingResults = decodeCalls(session, header, parts).map(({ run, listCalls }, index) =>
-      (header.merges.includes(index) ? runMerge(listCalls()) : run(request))
+      (header.merges.includes(index) ? runForwardedMerge(session, listCalls(), request) : run(request))
         .catch((error: unknown) => (error === needsMemoryError ? ('declined' as const) : errorToReply(error)))
         .finally(() => reservation.pendingCount--),
     );

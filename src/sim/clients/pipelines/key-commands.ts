@@ -74,6 +74,16 @@ export function createPublish(channel: string, id: number): KeyCommand {
   return { command: ['PUBLISH', channel, formatValue(id)], access: { key: channel, kind: 'write' } };
 }
 
+/** The library that `wrapInFunction` needs. */
+export const functionLibrary = `#!lua name=pipelines
+redis.register_function('run', function(_, args) return redis.call(unpack(args)) end)`;
+
+/** Returns an `FCALL` with the same effect and reply as the command. */
+export function wrapInFunction(part: KeyCommand): KeyCommand {
+  const [, key = ''] = part.command;
+  return { ...part, command: ['FCALL', 'run', '1', key, ...part.command] };
+}
+
 export function drawWrite(key: WorkloadKey, value: string, random: SimRandom): KeyCommand {
   if (!isAppendOnly(key) && random.below(6) === 0) return createDelete(key);
   const { name, type } = key;

@@ -20,6 +20,7 @@ import {
   createSet,
   drawWrite,
   formatValue,
+  functionLibrary,
   isAppendOnly,
   parseEntries,
   parseId,
@@ -34,6 +35,7 @@ const unlockScript =
   "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
 const protectedKey: WorkloadKey = { database: 0, name: 'log', type: 'log' };
 const lockAttemptsMax = 4;
+const loadAttemptsMax = 10;
 const pipelinesPerBurst = 2;
 const observerCount = 2;
 const observationsPerBurstMax = 10;
@@ -62,6 +64,17 @@ export class PipelineWorkload implements PipelineHistory {
   constructor(context: PipelineContext) {
     this.#context = context;
     this.#random = context.world.random.fork('pipelines');
+  }
+
+  /** Resolves to whether the writers' function library has been stored. */
+  async loadFunctions(): Promise<boolean> {
+    for (let attempt = 0; attempt < loadAttemptsMax; attempt++) {
+      const { client } = this.#connect() ?? {};
+      const reply = await client?.call(['FUNCTION', 'LOAD', 'REPLACE', functionLibrary]);
+      client?.close();
+      if (reply === 'pipelines') return true;
+    }
+    return false;
   }
 
   /** Starts the subscriber. It never reconnects, since messages are ordered only within one subscription. */

@@ -13,6 +13,7 @@ import {
   formatValue,
   idBytes,
   isAppendOnly,
+  wrapInFunction,
   type KeyCommand,
   type WorkloadKey,
 } from './key-commands.ts';
@@ -83,6 +84,11 @@ export class RandomPipelines {
     () => this.connection.sendScript([...this.#drawCommands(1), this.#createPublish()]),
     () => this.connection.sendScript(this.#drawCommands(this.#random.between(2, 3))),
     () => this.#sendUndeclaredScript(),
+    () => this.#sendFunctionCalls(),
+    () =>
+      this.connection.sendTransaction(
+        this.#drawCommands(2).map((part, index) => (index === 0 ? part : wrapInFunction(part))),
+      ),
     () => this.connection.sendTransaction(this.#drawCommands(this.#random.between(1, 3))),
     () => this.connection.sendTransaction(this.#drawKeys(4).map(createRead)),
     () => this.#sendWatchedTransaction(),
@@ -97,6 +103,13 @@ export class RandomPipelines {
     () => this.connection.select(1 - this.connection.database),
     () => this.connection.sendBarrier(this.#random.pick(barriers)),
   ];
+
+  /** The calls share a key, since only a merge within one record is forwarded to another worker. */
+  #sendFunctionCalls(): void {
+    const key = this.#drawKey();
+    for (let count = this.#random.between(1, 4); count > 0; count--)
+      this.connection.sendCommand(wrapInFunction(this.#drawCommand(key)));
+  }
 
   /** Only append-only keys are undeclared, because later commands may overtake the script on such a key. */
   #sendUndeclaredScript(): void {

@@ -16,6 +16,12 @@ while at <= #ARGV do
 end
 return replies`;
 
+const kindsByCommand: Readonly<Record<string, RequestKind>> = {
+  RPUSH: 'waking write',
+  PUBLISH: 'publish',
+  FCALL: 'one-key script',
+};
+
 interface Request {
   readonly kind: RequestKind;
   /** The reply to the last command is the result. */
@@ -58,8 +64,8 @@ export class RecordingConnection {
   }
 
   sendCommand(part: KeyCommand): PipelinedRequest {
-    const [name] = part.command;
-    const kind = name === 'RPUSH' ? 'waking write' : name === 'PUBLISH' ? 'publish' : 'command';
+    const [name = ''] = part.command;
+    const kind = kindsByCommand[name] ?? 'command';
     return this.send({ kind, commands: [part.command], parts: [part] });
   }
 
