@@ -206,6 +206,8 @@ export const clientLimits = {
    * This is enough to outlast a short network partition.
    */
   redisPopGraceMs: 10_000,
+  /** The grace period for requests in flight at a step-down. It is enough for a healthy write, and lets every reply leave within 250 ms. */
+  redisDrainMs: 200,
   /** Maximum pages of keys that one `SCAN` reads while it searches for a live key. */
   redisScanPagesMax: 16,
   /**

@@ -83,7 +83,7 @@ export const homeMutations: readonly Mutation[] = [
     name: 'home-judges-who-waits',
     guarantee: 'a user who is removed while blocked in another region receives nothing more',
     file: 'src/frontends/redis/home/forward-calls.ts',
-    find: 'if (refusal !== undefined) cancel(() => refusal);',
+    find: 'if (refusal !== undefined) cancel(refusal);',
     replace: '',
     tests: ['src/frontends/redis/home/forwarded-blocking.test.ts'],
   },

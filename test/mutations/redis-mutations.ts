@@ -159,8 +159,8 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-pipeline-bound',
     guarantee: 'the number of requests in flight on one Redis connection is limited',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'if (this.#isWriteBlocked || this.#queue.length >= limits.pipelineMax) return undefined;',
-    replace: 'if (this.#isWriteBlocked) return undefined;',
+    find: 'this.#isWriteBlocked || this.#queue.length >= limits.pipelineMax',
+    replace: 'this.#isWriteBlocked',
     tests: [connections],
   },
   {

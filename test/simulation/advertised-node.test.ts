@@ -189,7 +189,7 @@ test('a node without a quorum disconnects its clients, but only where Sentinel i
     const hungUp = new Set<string>();
     const connect = (name: string): SimulatedRedisClient => {
       const client = harness.connect(harness.node('n1'));
-      client.session.hangUp = () => hungUp.add(name);
+      client.session.drain = () => hungUp.add(name);
       return client;
     };
     const cutOff = async (forMicros: number): Promise<void> => {
@@ -220,7 +220,7 @@ for (const nodes of sweep([3, 9])) {
       const tracker = harness.node('n2').api?.master ?? assert.fail();
       const hungUp: string[] = [];
       for (const node of harness.cluster.nodes)
-        harness.connect(node).session.hangUp = () => hungUp.push(node.id);
+        harness.connect(node).session.drain = () => hungUp.push(node.id);
       const former: NodeId[] = [];
       let master = first;
       while (former.length < nodes) {
@@ -274,7 +274,7 @@ test('a follower node that alone has lost its link to the home region is not rep
     // A node serves forwarded Redis commands once it has a Redis frontend.
     for (const node of eu.nodes) harness.connect(node);
     let hangUps = 0;
-    for (const node of us.nodes) harness.connect(node).session.hangUp = () => hangUps++;
+    for (const node of us.nodes) harness.connect(node).session.drain = () => hangUps++;
     regions.partition();
     await harness.keep(us.nodes, 15_000, master);
     regions.heal();

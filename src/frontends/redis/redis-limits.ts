@@ -27,6 +27,8 @@ export interface RedisLimits extends RequestLimits {
   readonly stallMs: number;
   /** How long the server keeps reading and discarding a rejected client's input before it closes the connection. */
   readonly lingerMs: number;
+  /** How long accepted requests may still run after the node has stepped down. */
+  readonly drainMs: number;
 }
 
 /**
@@ -70,5 +72,6 @@ export function computeRedisLimits(valueBytesMax: number): RedisLimits {
     unreadReplyTimeoutMs: clientLimits.clientReadStallMs,
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,
+    drainMs: clientLimits.redisDrainMs,
   };
 }

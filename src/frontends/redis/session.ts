@@ -130,8 +130,6 @@ export interface SessionWaiter {
   /** Unblocks the client with this reply. If a pop for the client is in flight, the reply is used only if that pop finds nothing. */
   unblock(reply: Reply): void;
   onDisconnect(): void;
-  /** Unblocks the client by closing its connection, so that the client retries at another node. */
-  hangUp(): void;
 }
 
 /** Statistics for `INFO`. */
@@ -193,6 +191,8 @@ export class Session implements WaitingClient {
   push: (reply: Reply) => void = () => {};
   /** Closes the connection immediately. The connection installs this function. */
   hangUp: (reason: string) => void = () => {};
+  /** Answers every received request within `drainMs`, and closes the connection. The connection installs this function. */
+  drain: () => void = () => {};
   /** Called when the client has closed its side of the connection. */
   disconnectHook: (() => void) | undefined = undefined;
   /** If set, the connection closes after replying to the current command and all earlier ones. */

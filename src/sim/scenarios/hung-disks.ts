@@ -3,6 +3,7 @@
  * throughout: one follows the sentinels, one stays with the hung node, and one with another node.
  *
  * The clients must make progress (`clients-make-progress.ts`), and their counter must hold every acknowledged increment and no refused one.
+ * After the hang, clients that resend push jobs through the hung node, and no job may be queued twice.
  */
 
 import {
@@ -11,6 +12,7 @@ import {
   type Routing,
   type TimedRequest,
 } from '../checkers/clients-make-progress.ts';
+import { JobProducers } from '../clients/job-producers.ts';
 import { findErrorText, type RedisCommand, type SimRedisClient } from '../clients/sim-redis-client.ts';
 import { SimRedis } from '../clients/sim-redis.ts';
 import { hangScopes } from '../disk/disk-hang.ts';
@@ -23,6 +25,8 @@ import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 
 const pauseMicrosMax = 300_000;
 const routingPollMicros = 500_000;
+/** Long enough for a recovered node to disconnect its clients several times. */
+const afterHangMicros = 1_500_000;
 /** An atomic update gets half a timeout more to learn its outcome, and may first wait that long for another client's update of its key. */
 const replyTimeoutsMax = 3;
 
@@ -72,7 +76,8 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
   const [hangsAll, scope, hangMs] = [
     random.below(4) === 0,
     random.pick(hangScopes),
-    stepDownMsMax + random.between(2_000, 10_000),
+    // After a short hang, the node commits writes again while it still disconnects its clients.
+    stepDownMsMax + random.pick([-1_000, random.between(2_000, 10_000)]),
   ];
   world.coverage.count(hangsAll ? 'hung-disks.all' : 'hung-disks.one');
   const before = await clients.readRouting();
@@ -80,9 +85,11 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
   const during: Routing[] = [];
   for (; clients.nowMs < hangMs; await world.sleep(routingPollMicros))
     during.push(await clients.readRouting());
+  const producers = new JobProducers(world, () => clients.connect(victim));
   for (const { diskHang } of cluster.nodes) diskHang.end();
   clients.stop();
-  await work;
+  await world.sleep(afterHangMicros);
+  await Promise.all([work, producers.stop()]);
 
   errors.push(...(await awaitQuiescence(context)));
   const { requests } = clients;
@@ -90,6 +97,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     violations: [
       ...toViolations('changes-come-to-rest', errors),
       ...toViolations('acknowledged-writes-survive', await clients.checkCounter(victim)),
+      ...toViolations('acknowledged-writes-survive', await producers.check()),
       ...checkClientsMakeProgress({
         ...{ requests, before, during, after: await clients.readRouting() },
         hung: hangsAll ? 'all' : workers.map(({ id }) => id),
@@ -136,6 +144,10 @@ class Clients {
       this.requests.push({ route, name: command.slice(0, 2).join(' '), startMs, endMs: this.nowMs, error });
     }
     client?.close();
+  }
+
+  connect(node: SimNode): SimRedisClient | undefined {
+    return this.#redis.connect(node);
   }
 
   stop(): void {

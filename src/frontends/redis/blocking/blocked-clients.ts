@@ -28,8 +28,8 @@ import { timeoutReply, UnblockingError, type TakeResult, type TakeRequest } from
 import { newestVersionOf } from '../../../replica/requests/api/request-outcomes.ts';
 
 /**
- * An empty (zero-byte) reply for a client that half-closed its connection while blocked. If the client is still reading, it sees the
- * connection close, and may retry on a new connection.
+ * An empty (zero-byte) reply for a blocked client that has half-closed its connection, or whose node is stopping. If the client is still
+ * reading, it sees the connection close, and may retry on a new connection.
  */
 export const disconnectedReply: Reply = { kind: 'sequence', replies: [] };
 
@@ -90,21 +90,12 @@ export class Waiter implements SessionWaiter {
 
   /** Unblocks the client with this reply. If a pop for the client is in flight, the reply is used only if that pop finds nothing. */
   unblock(reply: Reply): void {
-    this.#unblockWith(() => this.sendReply(reply));
+    this.#pendingUnblock ??= () => this.sendReply(reply);
+    if (!this.isPopping) this.#pendingUnblock();
   }
 
   onDisconnect(): void {
     this.unblock(disconnectedReply);
-  }
-
-  /** Unblocks the client by closing its connection, so that the client retries at another node. */
-  hangUp(): void {
-    this.#unblockWith(() => this.session.hangUp('waits_elsewhere'));
-  }
-
-  #unblockWith(unblock: () => void): void {
-    this.#pendingUnblock ??= unblock;
-    if (!this.isPopping) this.#pendingUnblock();
   }
 
   /** Called when a queue's update has popped nothing for this client. */

@@ -225,20 +225,15 @@ async function sendBlocking(
   operations: readonly ForwardedOperation[],
 ): Promise<readonly Reply[]> {
   const controller = new AbortController();
-  /** Each cancellation adds a function here. If the call popped nothing, the first function builds the client's reply. */
-  const cancellations: (() => Reply)[] = [];
-  const cancel = (getReply: () => Reply): void => {
-    cancellations.push(getReply);
+  /** Each cancellation adds a reply here. If the call popped nothing, the client gets the first one. */
+  const cancellations: Reply[] = [];
+  const cancel = (reply: Reply): void => {
+    cancellations.push(reply);
     controller.abort();
   };
   session.waiter = {
-    unblock: (reply) => cancel(() => reply),
-    onDisconnect: () => cancel(() => disconnectedReply),
-    hangUp: () =>
-      cancel(() => {
-        session.hangUp('waits_elsewhere');
-        return disconnectedReply;
-      }),
+    unblock: cancel,
+    onDisconnect: () => cancel(disconnectedReply),
   };
   // The client may have disconnected while an earlier command was in flight.
   if (session.isDisconnected) return [disconnectedReply];
@@ -248,11 +243,11 @@ async function sendBlocking(
   const unsubscribe = access.onUsersChange(() => {
     const [call] = operations.flatMap(({ calls }) => calls);
     const refusal = call && authorizeCall(session, call);
-    if (refusal !== undefined) cancel(() => refusal);
+    if (refusal !== undefined) cancel(refusal);
   });
   const replies = await sendBatch(session, operations, controller.signal).finally(unsubscribe);
   session.waiter = undefined;
-  const [getReply] = cancellations;
+  const [cancellation] = cancellations;
   // Prefer the home region's reply, since the call may have popped an element just before it was cancelled.
-  return replies[0] === disconnectedReply && getReply !== undefined ? [getReply()] : replies;
+  return replies[0] === disconnectedReply && cancellation !== undefined ? [cancellation] : replies;
 }

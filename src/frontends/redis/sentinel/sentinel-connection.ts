@@ -52,7 +52,6 @@ export class SentinelConnection implements ClientSocket {
     this.#context = context;
     this.#lastUsedAtMs = session.connectedAtMs;
     session.push = (event) => this.#push(event);
-    session.hangUp = (reason) => this.#disconnect(reason);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('end', () => this.#onEnd());
     socket.on('timeout', () => this.#disconnect(socket.writableNeedDrain ? 'not_reading' : 'silent'));

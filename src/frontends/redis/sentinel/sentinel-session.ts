@@ -44,8 +44,6 @@ export class SentinelSession implements SentinelClient {
   isClosing = false;
   /** Sends an event. The connection installs this function. */
   push: (reply: Reply) => void = () => {};
-  /** Closes the connection immediately. The connection installs this function. */
-  hangUp: (reason: string) => void = () => {};
 
   constructor(options: Pick<SentinelSession, 'id' | 'server' | 'address' | 'localAddress'>) {
     this.id = options.id;

@@ -18,7 +18,8 @@ import { isSentinelChannel } from './sentinel-channels.ts';
 export interface SentinelClient extends ClientAddresses {
   readonly subscriptions: { readonly total: number; listNames(kind: SubscriptionKind): readonly Buffer[] };
   push(reply: Reply): void;
-  hangUp(reason: string): void;
+  /** Answers the received requests, and closes the connection. Only the clients of the client port are drained. */
+  drain?(): void;
 }
 
 interface Server {
@@ -141,13 +142,13 @@ export class Sentinel {
     }
   }
 
-  /** Closes all client connections, except those that use this node as a sentinel. */
+  /** Drains all client connections, except those that use this node as a sentinel. */
   #disconnectClients(): void {
     for (const client of this.#server.sessions) {
       const isSubscribed = (['channels', 'patterns'] as const).some((kind) =>
         client.subscriptions.listNames(kind).some((name) => isSentinelChannel(kind, name)),
       );
-      if (!isSubscribed && !this.#sentinelClients.has(client)) client.hangUp('failover');
+      if (!isSubscribed && !this.#sentinelClients.has(client)) client.drain?.();
     }
   }
 }

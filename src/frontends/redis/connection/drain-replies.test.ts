@@ -1,0 +1,138 @@
+/** The drain of a connection at a step-down, on real sockets. `test/simulation/step-down.test.ts` has its timing and its effect on the data. */
+
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
+import { suspendReads, suspendWrites } from '../../../../test/support/frontends/suspended-operations.ts';
+import { until } from '../../../../test/support/frontends/test-harness.ts';
+import {
+  call,
+  multibulk,
+  startRedisHarness,
+  type RawRedisClient,
+  type RedisHarness,
+} from '../../../../test/support/redis/test-harness.ts';
+import type { MasterListener } from '../../../replica/advertised-node/master-tracker.ts';
+
+const neverMs = 3_600_000;
+
+interface DrainHarness extends RedisHarness {
+  readonly client: RawRedisClient;
+  readonly writes: ReturnType<typeof suspendWrites>;
+  /** Sends the requests in one write, and waits until the node has read from the socket. */
+  readonly send: (...requests: readonly string[]) => Promise<void>;
+  readonly stepDown: () => void;
+  /** The first word of each reply up to the end of the connection. */
+  readonly readCodes: () => Promise<string[]>;
+}
+
+async function start(context: TestContext, drainMs: number): Promise<DrainHarness> {
+  const node = new MemoryNode();
+  const listeners: MasterListener[] = [];
+  node.master.follow = (listener) => void listeners.push(listener);
+  const harness = await startRedisHarness(context, {
+    node,
+    limits: { drainMs, lingerMs: neverMs, stopGraceMs: 1 },
+  });
+  const client = await harness.connect();
+  const { stats } = harness.frontend;
+  return {
+    ...harness,
+    client,
+    writes: suspendWrites(node),
+    send: async (...requests) => {
+      const { inputBytes } = stats;
+      client.send(Buffer.concat(requests.map((request) => multibulk(...request.split(' ')))));
+      await until(() => stats.inputBytes > inputBytes);
+    },
+    stepDown: () => {
+      for (const listener of listeners) listener.onStepDown?.();
+    },
+    readCodes: async () => (await client.ended()).match(/^\S+/gm) ?? [],
+  };
+}
+
+test('accepted requests get their results, and later ones a refusal that no client resends after', async (context) => {
+  const { send, stepDown, writes, readCodes, counts } = await start(context, neverMs);
+  await send('SET a 1', 'INCR b');
+  stepDown();
+  await send('SET c 1', 'PING');
+  stepDown();
+  await until(() => writes.length === 1);
+  writes[0]?.complete();
+  assert.deepEqual(await readCodes(), ['+OK', ':1', '-BUSY', '-BUSY']);
+  assert.equal(writes.length, 1);
+  assert.equal(counts.get('redis.disconnected.failover'), 1);
+});
+
+test('at the deadline, a started write is unknown, and a waiting one is refused and never runs', async (context) => {
+  const harness = await start(context, 1);
+  const { send, stepDown, writes, readCodes } = harness;
+  await send('SET a 1', 'NOSUCH', 'INCR a', 'MULTI', 'INCR a', 'EXEC');
+  await until(() => writes.length === 1);
+  stepDown();
+  assert.deepEqual(await readCodes(), ['-UNKNOWN', '-ERR', '-BUSY', '+OK', '+QUEUED', '-BUSY']);
+  writes[0]?.complete();
+  assert.equal(await harness.call('INCR', 'a'), ':1\r\n');
+});
+
+test('an unfinished read may be retried', async (context) => {
+  const { node, send, stepDown, readCodes } = await start(context, 1);
+  suspendReads(node);
+  await send('GET a');
+  stepDown();
+  assert.deepEqual(await readCodes(), ['-TRYAGAIN']);
+});
+
+test('suppressed replies stay suppressed', async (context) => {
+  const { send, stepDown, readCodes } = await start(context, 1);
+  await send('CLIENT REPLY OFF', 'SET a 1', 'PING');
+  stepDown();
+  assert.deepEqual(await readCodes(), []);
+});
+
+test('a blocked client is released without waiting for the deadline', async (context) => {
+  const { node, send, stepDown, readCodes } = await start(context, neverMs);
+  await send('BLPOP a 0', 'INCR b');
+  await until(() => node.watchers.size === 1);
+  stepDown();
+  assert.deepEqual(await readCodes(), ['-UNBLOCKED', '-BUSY']);
+});
+
+test('the rest of a half-received pipeline is refused', async (context) => {
+  const { client, stepDown, readCodes } = await start(context, neverMs);
+  client.send('INCR a\r\nINC');
+  assert.equal(await client.reply(), ':1\r\n');
+  stepDown();
+  client.send('R a\r\nINCR a\r\n');
+  assert.deepEqual(await readCodes(), ['-BUSY', '-BUSY']);
+});
+
+test('input after the last reply is discarded, so that no reset destroys unread replies', async (context) => {
+  const { client, sockets, send, stepDown, readCodes } = await start(context, 1);
+  client.socket.pause();
+  await send('SET a 1');
+  stepDown();
+  const socket = sockets[0] ?? assert.fail();
+  await until(() => socket.writableEnded);
+  client.send('INCR b\r\n'.repeat(100_000));
+  await until(() => socket.destroyed || socket.bytesRead === client.socket.bytesWritten);
+  assert.equal(socket.destroyed, false);
+  client.socket.resume();
+  assert.deepEqual(await readCodes(), ['-UNKNOWN']);
+});
+
+test('CLIENT KILL closes a draining connection at once', async (context) => {
+  const harness = await start(context, neverMs);
+  await harness.send('SET a 1');
+  harness.stepDown();
+  assert.equal(await call(await harness.connect(), 'CLIENT KILL TYPE normal'), 1);
+  assert.deepEqual(await harness.readCodes(), []);
+});
+
+test('a stopping node answers a write that outlasts its grace period', async (context) => {
+  const { frontend, send, readCodes } = await start(context, neverMs);
+  await send('SET a 1');
+  await frontend.stop();
+  assert.deepEqual(await readCodes(), ['-UNKNOWN']);
+});
