@@ -21,6 +21,8 @@ export interface DiskFile {
   size(): Promise<number>;
   /** Whether the file has another hard link, for example from a backup. Writing to it would then change the backup too. */
   isShared(): Promise<boolean>;
+  /** Whether `path` still names this file: false once the file has been removed, renamed or replaced. */
+  isLinked(): Promise<boolean>;
   /**
    * Reads `target.length` bytes at `position` into `target`, or fewer at the end of the file. Resolves to
    * the number of bytes read.

@@ -126,6 +126,9 @@ export const storageLimits = {
    * up all free space.
    */
   diskProbeIntervalMs: 5_000,
+  /** The pause between checks for deleted segment files. Each file takes one `stat`, so a log of over 1,000 segments gets longer pauses. */
+  unlinkCheckMs: 1_000,
+  unlinkCheckMsPerSegment: 1,
   /** The bytes that a trial on a full disk writes in one call. */
   diskProbeBytes: 256 * kibibyte,
   /** The disk space reserved for small files such as `node-state.json`. */

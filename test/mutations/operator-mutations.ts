@@ -124,4 +124,20 @@ export const operatorMutations: readonly Mutation[] = [
     replace: 'if (reply === undefined) return true;',
     tests: ['src/replica/operator/key-trace.test.ts'],
   },
+  {
+    name: 'unlinked-log-is-noticed',
+    guarantee: 'a node whose log files are deleted turns unhealthy',
+    file: 'src/storage/log-store.ts',
+    find: 'void this.#writer.unlinkDetector.poll();',
+    replace: '',
+    tests: ['src/storage/log/unlink-detector.test.ts'],
+  },
+  {
+    name: 'unlinked-log-takes-no-writes',
+    guarantee: 'no write is stored in a log that is known to be deleted',
+    file: 'src/storage/log/log-writer.ts',
+    find: 'if (this.#unlinkedReason !== undefined) throw',
+    replace: 'if (false) throw',
+    tests: ['src/storage/log/unlink-detector.test.ts'],
+  },
 ];

@@ -18,10 +18,11 @@ import {
   writev,
   type Stats,
 } from 'node:fs';
+import { stat } from 'node:fs/promises';
 import { StoreError } from '../../core/errors.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { DiskFile } from '../../ports/disk.ts';
-import { closedFileError, diskError, type DiskOperation } from './disk-error.ts';
+import { closedFileError, diskError, errnoOf, type DiskOperation } from './disk-error.ts';
 import { fromVoidCallback, fromCallback } from './from-callback.ts';
 
 /** The result of a write that has finished synchronously. */
@@ -62,6 +63,16 @@ export class OpenFile implements DiskFile {
 
   async isShared(): Promise<boolean> {
     return (await this.#fstat()).nlink > 1;
+  }
+
+  async isLinked(): Promise<boolean> {
+    // The link count would not do: a backup keeps a deleted file linked, and NFS renames it.
+    const named = await stat(this.#fullPath).catch((cause: unknown) => {
+      if (errnoOf(cause) === 'ENOENT') return undefined;
+      throw diskError('read', `stat ${this.#fullPath}`, cause);
+    });
+    // Some file systems, such as FAT, change the inode number of an open file.
+    return named !== undefined && (named.ino === this.inode || named.ino === (await this.#fstat()).ino);
   }
 
   read(target: Uint8Array, position: number): Promise<number> {

@@ -177,6 +177,10 @@ export class DiskSession implements Disk, FileSession {
     return this.#options.ignoresSync(path);
   }
 
+  isLinked({ path, inode }: SimFile): boolean {
+    return this.#options.namespace.findFile(path) === inode;
+  }
+
   isShared(inode: SimInode): boolean {
     return this.#options.namespace.linkCount(inode) > 1;
   }

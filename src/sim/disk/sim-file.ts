@@ -23,6 +23,7 @@ export interface FileSession {
   /** Free space on the disk. */
   readonly freeBytes: number;
   isShared(inode: SimInode): boolean;
+  isLinked(file: SimFile): boolean;
   /** Whether an fsync of this file reports success without making anything durable. */
   ignoresSync(path: string): boolean;
   perform<Result>(step: DiskStep<Result>): Promise<Result>;
@@ -52,6 +53,11 @@ export class SimFile implements DiskFile {
 
   isShared(): Promise<boolean> {
     return this.#run({ operation: 'size', effect: () => this.#session.isShared(this.inode) });
+  }
+
+  /** Takes no time and never fails, since a kernel has the names of open files in memory. */
+  isLinked(): Promise<boolean> {
+    return Promise.resolve(this.#session.isLinked(this));
   }
 
   read(target: Uint8Array, position: number): Promise<number> {

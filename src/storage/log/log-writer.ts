@@ -7,6 +7,7 @@
  *   any bytes after the last good batch.
  * - Failed fsync: all further writes are refused. Nothing is retried, because the page cache may differ from the disk (Rebello et al. 2020,
  *   "Can applications recover from fsync failures?"). The node must restart and recover from the disk.
+ * - Deleted segment file: all writes are refused while it is missing. The node keeps running, since its open file may be the last copy.
  *
  * After a full disk or a failed write, the state stays `full` or `read-only` until `probeDisk` finds enough free space. To avoid flapping,
  * the state is not reset when a small batch succeeds in the meantime.
@@ -35,6 +36,7 @@ import type { LogTail } from './log-tail.ts';
 import { Preallocator } from './preallocator.ts';
 import { Segment, type BatchLocation, type SegmentTable } from './segment.ts';
 import type { SpareFiles } from './spare-files.ts';
+import { UnlinkDetector } from './unlink-detector.ts';
 
 export interface LogWriterOptions {
   readonly disk: Disk;
@@ -63,6 +65,7 @@ export interface LogWriterOptions {
 }
 
 export class LogWriter {
+  readonly unlinkDetector: UnlinkDetector;
   readonly #options: LogWriterOptions;
   #activeSegment: Segment | undefined;
   /** Preallocates the active segment's file by writing zeros ahead of the last batch. */
@@ -74,6 +77,8 @@ export class LogWriter {
   #sequence: number;
   #state: 'open' | 'full' | 'read-only' | 'failed' = 'open';
   #reason = '';
+  /** Set while a segment's file is missing. It overrides every state but `failed`. */
+  #unlinkedReason: string | undefined;
   /** The monotonic time of the last failed write or failed disk probe (`probeDisk`). */
   #refusedAtMs = 0;
   /** The size of the largest batch that was refused since the disk was last writable. Each failed disk probe halves this number. */
@@ -89,14 +94,18 @@ export class LogWriter {
     this.#preallocate();
     this.#lastSegmentId = options.lastSegmentId;
     this.#sequence = options.sequence;
+    this.unlinkDetector = new UnlinkDetector({
+      ...options,
+      onChecked: (segment) => this.#setUnlinked(segment),
+    });
   }
 
   get state(): 'open' | 'full' | 'read-only' | 'failed' {
-    return this.#state;
+    return this.#unlinkedReason === undefined || this.#state === 'failed' ? this.#state : 'read-only';
   }
 
   get reason(): string {
-    return this.#reason;
+    return this.#state === 'failed' ? this.#reason : (this.#unlinkedReason ?? this.#reason);
   }
 
   /** Number of entries ever appended to the log. */
@@ -114,6 +123,7 @@ export class LogWriter {
    */
   async write(batch: Batch, freesSpace: () => boolean): Promise<BatchLocation> {
     if (this.#state === 'failed') throw this.failedError();
+    if (this.#unlinkedReason !== undefined) throw new StoreError('DISK_WRITE_FAILED', this.#unlinkedReason);
     let segment: Segment;
     try {
       segment = this.#segmentWithCapacity(batch.bytes) ?? (await this.#rotateSegment());
@@ -383,6 +393,18 @@ export class LogWriter {
       cause: error,
       retryable: isFull,
     });
+  }
+
+  #setUnlinked(segment: Segment | undefined): void {
+    const reason =
+      segment &&
+      `the data file ${segment.path} was deleted, moved or replaced while in use. ` +
+        'Restart this node to fetch its data from other replicas; if there are none, run `export` first';
+    if (reason === this.#unlinkedReason) return;
+    this.#unlinkedReason = reason;
+    const { observer } = this.#options;
+    if (reason === undefined) observer.log('info', 'log.files-restored', 'no data file is missing any more');
+    else observer.log('error', 'log.file-missing', `writes are refused: ${reason}`);
   }
 
   #enterFailedState(problem: string, error: unknown): StoreError {

@@ -8,6 +8,7 @@ export function observeDisk(disk: Disk, onStep: () => void): Disk {
     path: file.path,
     size: () => file.size(),
     isShared: () => file.isShared(),
+    isLinked: () => file.isLinked(),
     read: (target, position) => file.read(target, position),
     readSync: (target, position) => file.readSync(target, position),
     truncate: (length) => file.truncate(length),

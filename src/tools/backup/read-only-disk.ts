@@ -27,6 +27,7 @@ function readOnlyFile(path: string, file: DiskFile | undefined): DiskFile {
     path,
     size: () => file?.size() ?? Promise.resolve(0),
     isShared: () => Promise.resolve(false),
+    isLinked: () => Promise.resolve(true),
     read: (target, position) => file?.read(target, position) ?? Promise.resolve(0),
     readSync: (target, position) => file?.readSync(target, position) ?? 0,
     write: noop,

@@ -66,6 +66,17 @@ export function testDiskNames(
       await file.close();
     });
 
+    contract('a file is linked as long as its own path names it', async (disk) => {
+      const file = await disk.open('a', 'create');
+      await disk.link('a', 'backup');
+      assert.equal(await file.isLinked(), true);
+      await disk.remove('a');
+      assert.equal(await file.isLinked(), false);
+      await (await disk.open('a', 'create')).close();
+      assert.equal(await file.isLinked(), false);
+      await file.close();
+    });
+
     contract('an open file still works after it is renamed', async (disk) => {
       const file = await disk.open('a', 'create');
       await file.write([text('12')], 0);
