@@ -39,6 +39,12 @@ export const networkLimits = {
   connectionLogSourcesMax: 512,
   /** Maximum client and peer connections per node. Each uses about 10 KiB of memory. */
   connectionsMax: 10_000,
+  /** Further connections, for peers and monitoring. Refused clients take a place too until their first request, so a burst of them must fit. */
+  reserveConnectionsMax: 512,
+  /** A connection is not evicted before this age, so that it has time for its first request. */
+  evictionAgeMsMin: 1_000,
+  /** Minimum interval between log lines about the connection limit, which a leak can keep reaching for days. */
+  connectionLimitLogIntervalMs: 60_000,
   /** Idle time after which the kernel sends TCP keepalive probes to a client, as in Redis. */
   tcpKeepAliveMs: 300_000,
   /**

@@ -24,13 +24,16 @@ import { preloadLua } from '../frontends/redis/command/command-table.ts';
 import { createRedisFrontend, type RedisFrontendConfig } from '../frontends/redis/redis-server.ts';
 import { compileLua } from '../frontends/redis/scripts/lua-machine.ts';
 import { SentinelPort } from '../frontends/redis/sentinel/sentinel-port.ts';
+import { isMonitoringRequest } from '../frontends/sockets/monitoring-requests.ts';
 import { createCertificateRefusalHandlers, tlsRequiredHandlers } from '../frontends/sockets/tls-required.ts';
 import { containerGateway } from '../platform/network/container-gateway.ts';
 import {
   canReusePort,
+  dropProtocol,
   httpProtocol,
   SharedPort,
   type PortProtocol,
+  type SharedPortOptions,
 } from '../platform/network/shared-port.ts';
 import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
@@ -78,10 +81,14 @@ interface NodeNetworkOptions {
 
 type CredentialsLoader = (options: TlsCredentialsOptions) => TlsCredentials;
 
+type ProtocolFactory = (
+  getPort: () => SharedPort,
+) => Pick<SharedPortOptions, 'protocols' | 'reserveProtocols'>;
+
 /** Binds an address, and resolves to the port that was bound. */
 type ListenFunction = (
   address: Address,
-  createProtocols: (getPort: () => SharedPort) => readonly PortProtocol[],
+  createProtocols: ProtocolFactory,
   reusePort?: boolean,
 ) => Promise<number>;
 
@@ -242,28 +249,22 @@ export class NodeNetwork {
     this.#drainRequests = () => Promise.all([httpFrontend.stop(), redis.stop()]);
 
     const listenOn = this.#createListenFunction(closers, openPorts);
-    const clientProtocols: readonly PortProtocol[] = [
-      {
-        matches: (_, firstBytes) => redis.matches(firstBytes),
+    const frontends = {
+      redis: {
+        matches: (_: number, firstBytes: Uint8Array) => redis.matches(firstBytes),
         accept: withLuaPreload(redis.accept, clock),
         closeIdle: redis.closeIdle,
       },
-      httpProtocol(httpFrontend.server, httpFrontend),
-    ];
+      http: httpProtocol(httpFrontend.server, httpFrontend),
+    };
     // If peers have their own address, do not accept peer connections on the client address: the operator may want the two isolated.
     const peerProtocols = peerListen === undefined ? transport.protocols : [];
-    const port = await listenOn(this.#listenAddress, (port) =>
-      this.#clientPortProtocols(clientProtocols, port, peerProtocols),
-    );
+    const port = await listenOn(this.#listenAddress, this.#createClientPort(frontends, peerProtocols));
     this.#listenAddress = { ...this.#listenAddress, port };
-    if (peerListen !== undefined) await listenOn(peerListen, () => transport.protocols);
+    if (peerListen !== undefined) await listenOn(peerListen, () => ({ protocols: transport.protocols }));
     if (sharedListen !== undefined && !listensOnSharedPort(settings, observer)) return;
     if (sharedListen !== undefined)
-      await listenOn(
-        sharedListen,
-        (port) => this.#clientPortProtocols(clientProtocols, port, []),
-        reusesPorts(settings),
-      );
+      await listenOn(sharedListen, this.#createClientPort(frontends, []), reusesPorts(settings));
     await this.#openSentinelPort(node, closers, listenOn);
   }
 
@@ -283,7 +284,7 @@ export class NodeNetwork {
     closers.add(() => sentinel.stop());
     const sentinelPort = await listenOn(
       settings.sentinel.listen,
-      (port) => this.#clientPortProtocols(sentinel.protocols, port, []),
+      (port) => ({ protocols: this.#clientPortProtocols(sentinel.protocols, port, []) }),
       reusesPorts(settings),
     );
     node.master.advertiseSentinelPort(sentinelPort);
@@ -295,7 +296,7 @@ export class NodeNetwork {
       const protocols = createProtocols(() => port);
       const port: SharedPort = new SharedPort({
         ...address,
-        protocols,
+        ...protocols,
         reusePort,
         clock: this.#options.clock,
         observer: this.#counters,
@@ -305,6 +306,21 @@ export class NodeNetwork {
       closers.add(() => Promise.resolve(port.close()));
       return boundPort;
     };
+  }
+
+  /** The protocols of a port for HTTP and Redis clients, below the connection limit and in the reserve. */
+  #createClientPort(
+    { redis, http }: Readonly<Record<'redis' | 'http', PortProtocol>>,
+    peerProtocols: readonly PortProtocol[],
+  ): ProtocolFactory {
+    const monitoringOnly: readonly PortProtocol[] = [
+      { matches: (_, firstBytes) => isMonitoringRequest(firstBytes), accept: http.accept },
+      dropProtocol(this.#counters),
+    ];
+    return (getPort) => ({
+      protocols: this.#clientPortProtocols([redis, http], getPort, peerProtocols),
+      reserveProtocols: this.#clientPortProtocols(monitoringOnly, getPort, peerProtocols),
+    });
   }
 
   /**

@@ -147,4 +147,20 @@ export const overloadMutations: readonly Mutation[] = [
     replace: 'ageMsMax',
     tests: ['src/replica/request-handler.test.ts'],
   },
+  {
+    name: 'connection-limit-spares-newcomers',
+    guarantee: 'new clients do not evict each other',
+    file: 'src/platform/network/shared-port.ts',
+    find: 'arrivedAtMs < networkLimits.evictionAgeMsMin',
+    replace: 'arrivedAtMs < 0',
+    tests: ['src/platform/network/shared-port.test.ts'],
+  },
+  {
+    name: 'connection-limit-has-a-reserve',
+    guarantee: 'a probe gets through at the connection limit',
+    file: 'src/platform/network/shared-port.ts',
+    find: 'if (reserveProtocols === undefined) return undefined;',
+    replace: 'return undefined;',
+    tests: ['src/platform/network/shared-port.test.ts'],
+  },
 ];

@@ -4,16 +4,20 @@ import { once } from 'node:events';
 import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { test } from 'node:test';
+import { until } from '../../../test/support/frontends/test-harness.ts';
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { unsupported } from '../../../test/support/skips.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodePreface } from './handshake-codec.ts';
 import {
   canReusePort,
+  dropProtocol,
   httpProtocol,
   SharedPort,
   type PortProtocol,
   type SharedPortOptions,
 } from './shared-port.ts';
+import { networkLimits } from '../network-limits.ts';
 import { SystemClock } from '../system-clock.ts';
 import { RecordingObserver } from '../../../test/support/platform/transport-contract-members.ts';
 
@@ -215,11 +219,14 @@ test('at the connection limit, new connections replace silent connections first,
     },
     closeIdle: () => accepted.shift()?.destroy() !== undefined,
   };
-  await withPort({ protocols: [protocol], connectionsMax: 3 }, async (port) => {
+  const clock = new ManualClock();
+  await withPort({ protocols: [protocol], connectionsMax: 3, clock }, async (port, shared) => {
     const idle = await open(port);
     idle.write('x');
     await once(idle, 'data');
     const silent = [await open(port), await open(port)];
+    await until(() => shared.connectionCount === 3);
+    clock.advance(networkLimits.evictionAgeMsMin);
     for (const [index, next] of [silent[0], silent[1], idle].entries()) {
       const closed = once(next?.resume() ?? assert.fail(), 'end');
       const socket = await open(port);
@@ -229,6 +236,59 @@ test('at the connection limit, new connections replace silent connections first,
       await once(socket, 'data');
     }
     for (const socket of accepted) socket.destroy();
+  });
+});
+
+/** Whether the port answers `text`, rather than closing the connection. */
+function isServed(socket: Socket, text: string): Promise<boolean> {
+  if (socket.readableEnded) return Promise.resolve(false);
+  return new Promise((resolve) => {
+    socket.on('data', (chunk: Buffer) => chunk.includes(text) && resolve(true));
+    for (const event of ['end', 'error']) socket.on(event, () => resolve(false));
+    socket.write(text);
+  });
+}
+
+test('at the connection limit, new clients do not evict each other, and the limit is logged once a minute', async (context) => {
+  const [clock, log] = [new ManualClock(), new RecordingObserver()];
+  const protocols = [{ ...echoProtocol('any', () => true), closeIdle: () => true }];
+  await withPort({ protocols, connectionsMax: 1, clock, observer: log }, async (port) => {
+    const burst = [await open(port), await open(port), await open(port)];
+    context.after(() => burst.map((socket) => socket.destroy()));
+    await log.untilCounted('connections.closed_idle', 2);
+    for (const socket of burst) assert.ok(await isServed(socket, '1'));
+    assert.equal(log.messages('connections.limit-reached').length, 1);
+    clock.advance(60_000);
+    await exchange(port, ['1']);
+    assert.equal(log.messages('connections.limit-reached').length, 2);
+  });
+});
+
+test('if no connection is idle, probes and peers get through, and a full reserve evicts only an old probe', async (context) => {
+  const clock = new ManualClock();
+  const reserveProtocols: PortProtocol[] = [
+    { ...echoProtocol('peer', (firstByte) => firstByte === 0), hasOwnLimit: true },
+    echoProtocol('probe', (firstByte) => firstByte === 0x47),
+    dropProtocol(observer),
+  ];
+  const options = { reserveProtocols, connectionsMax: 1, reserveConnectionsMax: 1, clock };
+  await withPort({ ...options, protocols: [echoProtocol('any', () => true)] }, async (port, shared) => {
+    const arrive = async (text: string, outcome: 'served' | 'closed'): Promise<Socket> => {
+      const socket = await open(port);
+      context.after(() => socket.destroy());
+      assert.equal(await isServed(socket, text), outcome === 'served', text);
+      return socket;
+    };
+    const client = await arrive('*', 'served');
+    await arrive('*', 'closed');
+    await until(() => shared.connectionCount === 1);
+    const peer = await arrive('\0', 'served');
+    const probe = await arrive('GET', 'served');
+    await arrive('GET', 'closed');
+    clock.advance(networkLimits.evictionAgeMsMin);
+    await arrive('GET', 'served');
+    const served = await Promise.all([client, peer, probe].map((socket) => isServed(socket, '1')));
+    assert.deepEqual(served, [true, true, false]);
   });
 });
 

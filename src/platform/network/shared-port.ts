@@ -5,7 +5,8 @@
  * protocol in the list, HTTP. The inspected bytes are pushed back, so the protocol handler reads the connection from its first byte.
  *
  * A connection whose first bytes stay ambiguous for too long is closed. A connection that has sent nothing stays open, since clients may
- * connect before they have a request. At the connection limit, idle connections are closed to make room for new ones.
+ * connect before they have a request. At the connection limit, idle connections are closed to make room for new ones. If none is idle,
+ * a new connection enters a small reserve, which serves only peers and monitoring. Otherwise a full node would fail its liveness probe.
  */
 
 import { createServer, type Server, type Socket } from 'node:net';
@@ -30,6 +31,8 @@ export interface PortProtocol {
   readonly accept: (socket: Socket) => void;
   /** Set if `accept` reads the socket directly rather than through `data` events. The socket then stays paused, so no bytes are lost. */
   readonly acceptsPaused?: true;
+  /** Set if the protocol limits its connections itself. They then leave the reserve, where they could be evicted. */
+  readonly hasOwnLimit?: true;
   /** Called at the connection limit to close idle connections. Returns false if there are none. */
   readonly closeIdle?: () => boolean;
 }
@@ -47,18 +50,27 @@ export interface SharedPortOptions {
   /** `networkLimits.sniffTimeoutMs` by default. */
   readonly sniffTimeoutMs?: number;
   /**
-   * Maximum open connections; `networkLimits.connectionsMax` by default. At the limit, a new connection evicts an idle one, or is closed
-   * immediately if none is idle.
+   * Maximum open connections; `networkLimits.connectionsMax` by default. At the limit, a new connection evicts an idle one, or enters
+   * the reserve if none is idle.
    */
   readonly connectionsMax?: number;
+  /** The protocols of the connections in the reserve. Without them, the port has no reserve. */
+  readonly reserveProtocols?: readonly PortProtocol[] | undefined;
+  /** The size of the reserve; `networkLimits.reserveConnectionsMax` by default. */
+  readonly reserveConnectionsMax?: number;
 }
+
+/** Sockets with the monotonic times of their arrival, the oldest first. */
+type Arrivals = Map<Socket, number>;
 
 export class SharedPort {
   readonly #options: SharedPortOptions;
   readonly #server: Server;
-  /** Connections whose protocol is still unknown, the oldest first. */
-  readonly #sniffingSockets = new Set<Socket>();
+  /** Connections whose protocol is still unknown. */
+  readonly #sniffingSockets: Arrivals = new Map();
+  readonly #reserve: Arrivals = new Map();
   #connectionCount = 0;
+  #limitLoggedAtMs = -Infinity;
 
   constructor(options: SharedPortOptions) {
     this.#options = options;
@@ -94,19 +106,46 @@ export class SharedPort {
   /** Stops accepting connections. Each protocol closes the connections that it has accepted. */
   close(): void {
     this.#server.close();
-    for (const socket of this.#sniffingSockets) socket.destroy();
+    for (const socket of this.#sniffingSockets.keys()) socket.destroy();
   }
 
   #onConnection(socket: Socket): void {
-    const { observer, protocols, connectionsMax = networkLimits.connectionsMax } = this.#options;
-    if (this.#connectionCount >= connectionsMax && !this.#evictIdle()) {
-      observer.count('connections.dropped');
-      socket.destroy();
-      return;
-    }
+    const protocols = this.#admit(socket);
+    if (protocols === undefined) return dropProtocol(this.#options.observer).accept(socket);
     this.#connectionCount++;
-    socket.once('close', () => this.#connectionCount--);
+    socket.once('close', () => {
+      this.#connectionCount--;
+      this.#reserve.delete(socket);
+    });
     this.detectProtocol(socket, protocols);
+  }
+
+  /** Makes room for a new connection, and returns the protocols that it may use; undefined if there is no room. */
+  #admit(socket: Socket): readonly PortProtocol[] | undefined {
+    const { clock, protocols, reserveProtocols } = this.#options;
+    const {
+      connectionsMax = networkLimits.connectionsMax,
+      reserveConnectionsMax = networkLimits.reserveConnectionsMax,
+    } = this.#options;
+    const excess = this.#connectionCount - this.#reserve.size - connectionsMax;
+    if (excess < 0) return protocols;
+    this.#logLimit(connectionsMax);
+    // The evicted connection may have been in the reserve, so the excess needs a bound of its own.
+    if (this.#evictIdle() && excess < reserveConnectionsMax) return protocols;
+    if (reserveProtocols === undefined) return undefined;
+    if (this.#reserve.size >= reserveConnectionsMax && !this.#evictOldest(this.#reserve)) return undefined;
+    this.#reserve.set(socket, clock.monotonicNow());
+    return reserveProtocols;
+  }
+
+  #logLimit(connectionsMax: number): void {
+    const { clock, observer, port } = this.#options;
+    if (clock.monotonicNow() - this.#limitLoggedAtMs < networkLimits.connectionLimitLogIntervalMs) return;
+    this.#limitLoggedAtMs = clock.monotonicNow();
+    const message =
+      `the limit of ${connectionsMax} connections is reached, so new clients replace idle ones, or are refused if none is idle. ` +
+      'Look for a connection leak with CLIENT LIST';
+    observer.log('warn', 'connections.limit-reached', message, { port });
   }
 
   /**
@@ -117,7 +156,7 @@ export class SharedPort {
     const { clock, sniffTimeoutMs = networkLimits.sniffTimeoutMs } = this.#options;
     let cancelTimer: CancelTimer | undefined;
     let firstBytes: Buffer | undefined;
-    this.#sniffingSockets.add(socket);
+    this.#sniffingSockets.set(socket, clock.monotonicNow());
     const stopSniffing = (): void => {
       cancelTimer?.();
       this.#sniffingSockets.delete(socket);
@@ -137,6 +176,7 @@ export class SharedPort {
         socket.destroy();
         return;
       }
+      if (protocol.hasOwnLimit === true) this.#reserve.delete(socket);
       protocol.accept(socket);
       if (protocol.acceptsPaused !== true) socket.resume();
     };
@@ -147,16 +187,34 @@ export class SharedPort {
 
   /** Closes an idle connection to make room for a new one. Returns false if none is idle. */
   #evictIdle(): boolean {
-    const [oldest] = this.#sniffingSockets;
-    if (oldest !== undefined) {
-      this.#sniffingSockets.delete(oldest);
-      oldest.destroy();
-    } else if (!this.#options.protocols.some(({ closeIdle }) => closeIdle?.())) {
+    const { protocols } = this.#options;
+    if (!this.#evictOldest(this.#sniffingSockets) && !protocols.some(({ closeIdle }) => closeIdle?.()))
       return false;
-    }
     this.#options.observer.count('connections.closed_idle');
     return true;
   }
+
+  /** Closes the oldest of the sockets, unless it has just arrived. Returns whether it did. */
+  #evictOldest(arrivals: Arrivals): boolean {
+    const [oldest] = arrivals;
+    if (oldest === undefined) return false;
+    const [socket, arrivedAtMs] = oldest;
+    if (this.#options.clock.monotonicNow() - arrivedAtMs < networkLimits.evictionAgeMsMin) return false;
+    arrivals.delete(socket);
+    socket.destroy();
+    return true;
+  }
+}
+
+/** Closes and counts the connections for which there is no room. It claims every connection, so it must be last in its list. */
+export function dropProtocol(observer: Observer): PortProtocol {
+  return {
+    matches: () => true,
+    accept: (socket) => {
+      observer.count('connections.dropped');
+      socket.destroy();
+    },
+  };
 }
 
 /**

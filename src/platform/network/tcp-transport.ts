@@ -145,12 +145,14 @@ export class TcpTransport implements Transport {
     const { tls } = this.#options;
     const plaintextProtocol: PortProtocol = {
       matches: (firstByte) => firstByte === prefaceFirstByte,
+      hasOwnLimit: true,
       accept: (socket) =>
         this.#accept(tls === undefined ? acceptPlaintext(socket) : tls.acceptPlaintext(socket)),
     };
     if (tls === undefined) return [plaintextProtocol];
     const tlsProtocol: PortProtocol = {
       matches: (firstByte) => firstByte === tlsFirstByte,
+      hasOwnLimit: true,
       accept: (socket) => tls.accept(socket),
       acceptsPaused: true,
     };
