@@ -163,4 +163,12 @@ export const overloadMutations: readonly Mutation[] = [
     replace: 'return undefined;',
     tests: ['src/platform/network/shared-port.test.ts'],
   },
+  {
+    name: 'slow-subscriber-counts-once',
+    guarantee: 'a slow subscriber is logged and counted once',
+    file: 'src/frontends/redis/connection/redis-connection.ts',
+    find: 'if (!this.#socket.destroyed) {',
+    replace: '{',
+    tests: ['src/frontends/redis/pubsub/pubsub-commands.test.ts'],
+  },
 ];

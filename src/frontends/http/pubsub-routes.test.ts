@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../test/support/access/known-users.ts';
 import { startHarness, type Harness } from '../../../test/support/frontends/test-harness.ts';
@@ -125,4 +126,16 @@ test('a subscriber fails over when its node stops, and reports the gap', async (
   assert.deepEqual(heard, ['news: {"apples":2}', 'news: back']);
   subscription.end();
   assert.equal(await subscription.ended, undefined);
+});
+
+test('a subscriber that does not read is logged and counted once', async (context) => {
+  const harness = await startHarness(context);
+  const { socket } = await harness.connect();
+  socket.write('GET /messages?channel=a HTTP/1.1\r\nHost: localhost\r\n\r\n');
+  await once(socket, 'data');
+  socket.pause();
+  const message = { channel: Buffer.from('a'), content: Buffer.alloc(1 << 19, 'x'), isSharded: false };
+  await Promise.all(Array.from({ length: 100 }, () => harness.node.messages.publish(message)));
+  assert.equal(harness.counts.get('http.disconnected.messages_not_read'), 1);
+  assert.match(harness.logged.join('\n'), new RegExp(`^warn client.too-slow .*:${socket.localPort},.*$`));
 });

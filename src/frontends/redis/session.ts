@@ -193,6 +193,8 @@ export class Session implements WaitingClient {
   hangUp: (reason: string) => void = () => {};
   /** Answers every received request within `drainMs`, and closes the connection. The connection installs this function. */
   drain: () => void = () => {};
+  /** Returns the size of the replies and messages that wait to be sent. The connection installs this function. */
+  countUnsentBytes: () => number = () => 0;
   /** Called when the client has closed its side of the connection. */
   disconnectHook: (() => void) | undefined = undefined;
   /** If set, the connection closes after replying to the current command and all earlier ones. */

@@ -28,6 +28,8 @@ export interface RedisHarness {
   readonly frontend: RedisFrontend;
   /** The counters that the frontend has reported, by name. */
   readonly counts: ReadonlyMap<string, number>;
+  /** The lines that the frontend has logged. */
+  readonly logged: readonly string[];
   /** The server-side socket of each connection, oldest first. */
   readonly sockets: readonly Socket[];
   connect(): Promise<RawRedisClient>;
@@ -47,6 +49,7 @@ export async function startRedisHarness(
     SiblingOptions & { readonly groups?: readonly string[]; readonly node?: MemoryNode } = {},
 ): Promise<RedisHarness> {
   const counts = new Map<string, number>();
+  const logged: string[] = [];
   const frontend = createRedisFrontend({
     node: groups === undefined ? node : withGroups(node, groups),
     config: {
@@ -56,7 +59,10 @@ export async function startRedisHarness(
       ...config,
       limits: { lingerMs: 100, stopGraceMs: 500, ...config.limits },
     },
-    observer: { log: () => {}, count: (name, by = 1) => counts.set(name, (counts.get(name) ?? 0) + by) },
+    observer: {
+      log: (level, event, message) => void logged.push(`${level} ${event} ${message}`),
+      count: (name, by = 1) => counts.set(name, (counts.get(name) ?? 0) + by),
+    },
     random: new SimRandom(1),
     wallNow: () => node.wallMs,
   });
@@ -91,7 +97,7 @@ export async function startRedisHarness(
     listener.close();
     await frontend.stop();
   });
-  return { node, port, frontend, counts, sockets, connect: connectClient, call };
+  return { node, port, frontend, counts, logged, sockets, connect: connectClient, call };
 }
 
 /** Encodes a request as a RESP array of bulk strings, as client libraries do. */

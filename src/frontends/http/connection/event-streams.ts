@@ -10,6 +10,8 @@ import type { Observer } from '../../../ports/observer.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { ReplyAccount } from '../../memory/reservation.ts';
+import { logSlowReader } from '../../sockets/slow-readers.ts';
+import { findProgramName } from '../client-name.ts';
 import type { ClientReply } from './client-reply.ts';
 import { heapCosts, type HeapBudget } from './heap-budget.ts';
 
@@ -94,11 +96,18 @@ export class EventStreams {
 
   send(reply: ClientReply, events: string | Uint8Array): void {
     const stream = this.#streams.get(reply);
-    if (stream === undefined || reply.destroyed || reply.writableEnded) return;
+    const { socket, headers } = reply.req;
+    if (stream === undefined || socket.destroyed || reply.destroyed || reply.writableEnded) return;
     const isOverdrawn = this.#account.budget.isOverdrawn;
     if (reply.writableLength > (isOverdrawn ? overdrawnBacklogBytesMax : clientLimits.clientOutputBytesMax)) {
       this.#observer.count('http.disconnected.messages_not_read');
-      reply.req.socket.destroy();
+      const address = `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`;
+      logSlowReader(this.#observer, {
+        address,
+        name: findProgramName(headers),
+        unsentBytes: reply.writableLength,
+      });
+      socket.destroy();
       return;
     }
     // A `Buffer` keeps queued bytes outside the heap.

@@ -180,6 +180,21 @@ test('a subscriber that does not read is disconnected, and delays no publisher',
   assert.equal(await send(writer, 'PUBLISH a 1'), 0);
 });
 
+test('a slow subscriber shows its backlog in CLIENT LIST, and is logged and counted once', async (context) => {
+  const { harness, reader, writer } = await twoClients(context, { limits: { outputBytesMax: 2_000 } });
+  await send(reader, 'CLIENT SETNAME sleeper');
+  await send(reader, 'SUBSCRIBE a');
+  // As if the kernel's buffer were full.
+  harness.sockets[0]?.cork();
+  const request = `PUBLISH a ${'x'.repeat(1_000)}`;
+  await send(writer, request);
+  assert.match(String(await send(writer, 'CLIENT LIST')), /name=sleeper .* omem=1033 /);
+  writer.send(`${request}\r\n`.repeat(10));
+  await writer.replies(10);
+  assert.equal(harness.counts.get('redis.disconnected.messages_not_read'), 1);
+  assert.match(harness.logged.join('\n'), /^warn client.too-slow .* 127.0.0.1:\d+,.*$/);
+});
+
 test('a user can use only the channels with the prefixes in its permissions', async (context) => {
   const { access } = createAccess({
     ada: { channels: ['chat/'], write: [''] },

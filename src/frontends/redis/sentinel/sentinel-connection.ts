@@ -7,6 +7,7 @@
 
 import type { Socket } from 'node:net';
 import type { Observer } from '../../../ports/observer.ts';
+import { logSlowReader } from '../../sockets/slow-readers.ts';
 import type { ClientSocket } from '../../sockets/idle-connections.ts';
 import { toKeyword, type Args } from '../command/command-args.ts';
 import type { ReplyEncoder } from '../protocol/reply-encoder.ts';
@@ -155,8 +156,11 @@ export class SentinelConnection implements ClientSocket {
   #push(event: Reply): void {
     // The subscriber's user may have been removed since it subscribed.
     if (this.#session.mustAuthenticate) return this.#disconnect('not_allowed');
-    if (this.#socket.writableLength > unsentBytesMax) return this.#disconnect('messages_not_read');
-    this.#write(event);
+    const { destroyed, writableLength: unsentBytes } = this.#socket;
+    if (destroyed || unsentBytes <= unsentBytesMax) return this.#write(event);
+    const { address, name } = this.#session;
+    logSlowReader(this.#context.observer, { address, name, unsentBytes });
+    this.#disconnect('messages_not_read');
   }
 
   #write(reply: Reply): void {
