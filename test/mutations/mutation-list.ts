@@ -27,6 +27,7 @@ import { quorumWriteMutations } from './quorum-write-mutations.ts';
 import { redisMutations } from './redis-mutations.ts';
 import { regionMutations } from './region-mutations.ts';
 import { replicaMutations } from './replica-mutations.ts';
+import { scriptMutations } from './script-mutations.ts';
 import { siblingMutations } from './sibling-mutations.ts';
 import { spareFileMutations } from './spare-file-mutations.ts';
 import { transactionMutations } from './transaction-mutations.ts';
@@ -65,6 +66,7 @@ export const mutations: readonly Mutation[] = [
   ...accessMutations,
   ...redisMutations,
   ...pipelineMutations,
+  ...scriptMutations,
   ...streamMutations,
   ...batchMutations,
   ...workerMutations,

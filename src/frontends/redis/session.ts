@@ -31,6 +31,7 @@ import { currentSpan } from './command/command-span.ts';
 import { SessionSubscriptions } from './pubsub/session-subscriptions.ts';
 import type { ScanCursors } from './keys/scan-cursor.ts';
 import type { DecodedValueCache } from './engine/decoded-value-cache.ts';
+import type { MicrosecondClock } from './engine/microsecond-clock.ts';
 import type { MeteredRequest, OperationMeter } from './memory/operation-meter.ts';
 import type { EventPartitioner } from './pubsub/event-partitioner.ts';
 import type { ClientPause } from './connection/client-pause.ts';
@@ -82,6 +83,7 @@ export interface DatabaseContext extends NodeAccess, KeyNotifiers {
     open(server: DatabaseContext, request: Pick<GatewayRequest, 'user' | 'address' | 'client'>): Session;
   };
   readonly stats: ServerStats;
+  readonly microsecondClock: MicrosecondClock;
   readonly valueCache: DecodedValueCache;
   readonly scanCursors: ScanCursors;
   readonly keySampler: KeySampler;

@@ -130,7 +130,7 @@ export const serverCommands: readonly Command[] = [
     'time',
     'server fast loading stale 2.6.0 nondeterministic_output needs:user',
     "Returns this node's wall-clock time in seconds and microseconds.",
-    { keyless: ({ nowMs }) => timeReply(nowMs) },
+    { keyless: (context) => timeReply(context.nextTimeMicros()) },
   ),
   defineCommand(
     'role',
@@ -154,10 +154,10 @@ export const serverCommands: readonly Command[] = [
   ),
 ];
 
-function timeReply(nowMs: number): Reply {
+function timeReply(nowMicros: number): Reply {
   return arrayReply([
-    textReply(String(Math.floor(nowMs / 1_000))),
-    textReply(String((nowMs % 1_000) * 1_000)),
+    textReply(String(Math.floor(nowMicros / 1_000_000))),
+    textReply(String(nowMicros % 1_000_000)),
   ]);
 }
 

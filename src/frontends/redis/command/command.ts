@@ -72,8 +72,8 @@ export interface KeySpec {
  * context is built from the client's session.
  */
 export interface KeylessContext {
-  /** The current wall-clock time in milliseconds. */
-  readonly nowMs: number;
+  /** Returns the wall-clock time in microseconds. Each call gets a different time. */
+  nextTimeMicros(): number;
   /** The index of the selected database. */
   readonly database: number;
   /** Collects the pub/sub messages that the command publishes. */

@@ -44,6 +44,8 @@ export interface OperationContext {
   readonly random: () => number;
   /** Returns a seed for Lua's `math.random`. Each script of an operation gets a different seed, but a retry gets the same seeds again. */
   nextSeed?(): number;
+  /** Returns a time for `TIME`, which no other script or command on this node gets. */
+  nextTimeMicros?(): number;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
@@ -154,6 +156,10 @@ export class KeyHandle {
 
   get nowMs(): number {
     return this.operation.time.nowMs;
+  }
+
+  nextTimeMicros(): number {
+    return this.operation.nextTimeMicros?.() ?? this.nowMs * 1_000;
   }
 
   get time(): TimeBounds {

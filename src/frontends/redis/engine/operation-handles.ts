@@ -80,6 +80,8 @@ export interface OperationState {
   readonly seed: number;
   /** The key listings that earlier runs requested. */
   readonly listings: ReadonlyMap<string, KeyListing> | undefined;
+  /** The results of `TIME` so far. A rerun in the same millisecond repeats them, since a script may have named an undeclared key by one. */
+  issuedTimes?: { readonly nowMs: number; readonly micros: number[] };
 }
 
 export interface HandleMutation extends KeyMutation {
@@ -119,6 +121,7 @@ export class OperationHandles implements OperationContext {
   #otherEntries: Map<string, HandleEntry> | undefined;
   #random: (() => number) | undefined;
   #seedCount = 0;
+  #timeCount = 0;
 
   /** Throws `CommandError` if the operation may not access its first key. */
   constructor(operation: OperationState, getStored: KeyValues, time: TimeBounds) {
@@ -144,6 +147,14 @@ export class OperationHandles implements OperationContext {
   nextSeed(): number {
     // Step by the 32-bit golden ratio constant, which spreads the seeds evenly.
     return (this.#operation.seed + Math.imul(this.#seedCount++, 0x9e37_79b9)) | 0;
+  }
+
+  nextTimeMicros(): number {
+    const operation = this.#operation;
+    const { nowMs } = this.time;
+    if (operation.issuedTimes?.nowMs !== nowMs) operation.issuedTimes = { nowMs, micros: [] };
+    const { micros } = operation.issuedTimes;
+    return (micros[this.#timeCount++] ??= operation.server.microsecondClock.next(nowMs, micros.at(-1)));
   }
 
   recordLongScript({ sha, source, kind }: Script, progress: ScriptProgress, key: Buffer | undefined): void {

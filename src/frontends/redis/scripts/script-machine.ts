@@ -65,7 +65,7 @@ const unreservedBytesMax = 1024 * 1024;
 export class ScriptMachine {
   readonly #lookupCommand: CommandLookup;
   readonly lua: LuaMachine;
-  #currentRun: { readonly call: ScriptCall; readonly handle: KeyHandle } | undefined;
+  #currentRun: { readonly call: ScriptCall; readonly handle: KeyHandle; timeReply?: Reply } | undefined;
   #protocol: ProtocolVersion = 2;
   readonly #json = new JsonLibrary();
 
@@ -214,7 +214,10 @@ export class ScriptMachine {
     if (isWrite) handle.operation.beforeWrite?.();
     if (handle.operation.isMonitored === true) handle.outbox.addMonitorLine({ command, args });
     const { keyless, onKey, event, keyIndex } = command;
-    if (keyless !== undefined) return keyless(handle, args);
+    if (keyless !== undefined) {
+      if (command.name !== 'time') return keyless(handle, args);
+      return (this.#currentRun.timeReply ??= keyless(handle, args));
+    }
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
     // Fast path for single-key commands, since a script may run dozens of them.
     const onlyKey = keyIndex === undefined ? undefined : args[keyIndex];

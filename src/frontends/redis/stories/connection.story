@@ -31,8 +31,8 @@ TIME
     *2
     $10
     1700000000
-    $1
-    0
+    $3
+    288
 READONLY
     +OK
 READWRITE

@@ -1,0 +1,30 @@
+/** Mutations of the lines that make a script behave as if it ran alone, on a 64-bit Redis. */
+
+import type { Mutation } from './mutation.ts';
+
+export const scriptMutations: readonly Mutation[] = [
+  {
+    name: 'script-time-is-unique',
+    guarantee: 'scripts that run together get different times',
+    file: 'src/frontends/redis/engine/microsecond-clock.ts',
+    find: 'this.#counters.set(atMs, micros + 1);',
+    replace: 'this.#counters.set(atMs, micros);',
+    tests: ['test/simulation/script-time.test.ts'],
+  },
+  {
+    name: 'script-time-is-constant',
+    guarantee: 'the time is constant within a script',
+    file: 'src/frontends/redis/scripts/script-machine.ts',
+    find: 'timeReply ??=',
+    replace: 'timeReply =',
+    tests: ['test/simulation/script-time.test.ts'],
+  },
+  {
+    name: 'script-time-survives-rerun',
+    guarantee: 'a rerun in the same millisecond finds the same undeclared keys',
+    file: 'src/frontends/redis/engine/operation-handles.ts',
+    find: '[this.#timeCount++] ??=',
+    replace: '[this.#timeCount++] =',
+    tests: ['test/simulation/script-time.test.ts'],
+  },
+];
