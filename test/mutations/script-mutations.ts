@@ -27,4 +27,12 @@ export const scriptMutations: readonly Mutation[] = [
     replace: '[this.#timeCount++] =',
     tests: ['test/simulation/script-time.test.ts'],
   },
+  {
+    name: 'script-events-keep-order',
+    guarantee: 'the keyspace events of an operation come in the order of its commands',
+    file: 'src/frontends/redis/engine/key-handle.ts',
+    find: 'this.operation.eventCount = order + 1;',
+    replace: '',
+    tests: ['test/simulation/pipeline-merges.test.ts'],
+  },
 ];

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { lookupCommand } from '../../src/frontends/redis/command/command-table.ts';
 import { splitArgs } from '../support/redis/command-keys.ts';
-import type { SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
+import { collectPushes, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
 import { bytes, second } from '../support/replica/sim-harness.ts';
 
@@ -176,4 +176,28 @@ test('a function call that was not prepared aborts its transaction', (context) =
     const { replies } = await send('MULTI', 'DECR from', 'FCALL bump 1 to', 'EXEC', 'MGET from to');
     assert.match(String(replies[3]), /^-ERR .*must be prepared.*nothing was changed/);
     assert.deepEqual(replies[4], [null, null]);
+  }));
+
+test('the keyspace events of a merge come in the order of its commands', () =>
+  withClient(2, async ({ client, send, connect, nodes, world }) => {
+    await client.call('CONFIG SET notify-keyspace-events Egl');
+    const subscriber = connect(nodes[0]);
+    await subscriber.call('PSUBSCRIBE __keyevent@0__:*');
+    await world.sleep(second);
+    const messages = collectPushes(subscriber);
+    for (const tag of ['', '{a}', '{b}', '{c}', '{d}']) {
+      const [x, y] = [`${tag}x`, `${tag}y`];
+      const { merged } = await send(
+        ...['MULTI', ...pushes(x, y), `RENAME ${x} ${y}`, 'EXEC'],
+        ...['MULTI', `RENAME ${y} ${x}`, `LMOVE ${x} ${y} LEFT LEFT`, 'EXEC'],
+      );
+      await world.sleep(second / 10);
+      const events = messages
+        .splice(0)
+        .map((message) => message.slice(2).join(' ').replace(/.*:/, '').replace(tag, ''));
+      assert.deepEqual(
+        [merged, events.join()],
+        [1, 'rpush x,rpush y,rename_from x,rename_to y,rename_from y,rename_to x,lpush y,lpop x,del x'],
+      );
+    }
   }));

@@ -185,9 +185,9 @@ function moveElement([, , destination = Buffer.alloc(0)]: Args, from: ListEnd, t
     // Push before popping. Otherwise, rotating a one-item list would delete the key and lose its expiry.
     pushItems(target, popped, to);
     popListItems(handle, 1, from);
-    target.events.push(pushEventName(to));
-    handle.events.push(popEventName(from));
-    if (!handle.exists) handle.events.push('del');
+    target.raise(pushEventName(to));
+    handle.raise(popEventName(from));
+    if (!handle.exists) handle.raise('del');
     const restore = (source: KeyHandle): void => {
       const list = source.forKey(destination);
       const items = list.as('list');

@@ -218,5 +218,6 @@ function putExpiries(handle: KeyHandle, hash: Hash, expiry: NewExpiry): void {
 }
 
 function emitEvents(handle: KeyHandle, hash: Hash, events: readonly string[]): void {
-  handle.events.push(...events, ...(hash.size === 0 ? ['del'] : []));
+  for (const event of events) handle.raise(event);
+  if (hash.size === 0) handle.raise('del');
 }

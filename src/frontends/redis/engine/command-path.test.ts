@@ -10,8 +10,8 @@ import { test } from 'node:test';
  */
 const most = {
   GET: { files: 21, steps: 71 },
-  INCR: { files: 34, steps: 110 },
-  EVAL: { files: 43, steps: 158 },
+  INCR: { files: 34, steps: 111 },
+  EVAL: { files: 43, steps: 159 },
 };
 
 test('a command has a short code path through the frontends', () => {

@@ -71,7 +71,7 @@ test('many elements are added in parts, which together raise one event', () => {
     assert.ok(work !== undefined);
     let parts = 1;
     if (isSliced(work)) while (work.next().done !== true) parts++;
-    return { parts, events: handle.events };
+    return { parts, events: handle.events.map((event) => event.name) };
   };
   assert.deepEqual(partsOf('sadd', `sadd k ${names.slice(0, 4_000).join(' ')}`), {
     parts: 1,

@@ -58,8 +58,8 @@ function* runChunks(
     handle.flushEdits();
   }
   // Each part has raised the same keyspace events, so remove the duplicates.
-  const uniqueEvents = new Set(handle.events.splice(initialEventCount));
-  handle.events.push(...uniqueEvents);
+  const uniqueEvents = new Set(handle.events.splice(initialEventCount).map(({ name }) => name));
+  for (const event of uniqueEvents) handle.raise(event);
   const [last = integerReply(0)] = replies.slice(-1);
   if (mergeMode === 'last' || last.kind !== 'integer') return last;
   return integerReply(

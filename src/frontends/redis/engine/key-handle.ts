@@ -46,6 +46,8 @@ export interface OperationContext {
   nextSeed?(): number;
   /** Returns a time for `TIME`, which no other script or command on this node gets. */
   nextTimeMicros?(): number;
+  /** The number of keyspace events that have been raised, for all keys. */
+  eventCount?: number;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
@@ -68,6 +70,12 @@ export interface OperationContext {
   forKey?(key: Buffer, database: number, use?: 'once'): KeyHandle;
   /** The meter of the command, script or transaction that is running; absent if its memory is not limited. */
   meter?: OperationMeter | undefined;
+}
+
+/** A keyspace event. `order` is its position among the events of all keys of the operation. */
+export interface KeyEvent {
+  readonly name: string;
+  readonly order: number;
 }
 
 /** A query for about `count` keys that match a pattern, starting at a `SCAN` cursor. */
@@ -128,7 +136,7 @@ export class KeyHandle {
   /** The index of the key's database. */
   readonly database: number;
   /** The keyspace notification events, such as `del`, that commands have raised for this key so far. */
-  events: string[] = [];
+  events: KeyEvent[] = [];
   readonly #stored: CurrentValue | undefined;
   /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
   #isDecoded = false;
@@ -367,6 +375,13 @@ export class KeyHandle {
     this.#ownedBuffer = undefined;
   }
 
+  /** Raises a keyspace event for this key. It is published once the key's change has taken effect. */
+  raise(name: string): void {
+    const { eventCount: order = 0 } = this.operation;
+    this.operation.eventCount = order + 1;
+    this.events = append(this.events, { name, order });
+  }
+
   /**
    * Runs one command on this key. If the command changes the key but raises no keyspace event itself, this method raises `event`. Pass an
    * empty `event` to disable this.
@@ -384,13 +399,13 @@ export class KeyHandle {
     const result = run(this, args);
     if (this.#changeCount === changeCount || this.events.length > eventCount) return result;
     if (this.#value !== undefined) {
-      this.events = append(this.events, event);
+      this.raise(event);
       if (event === 'set' && this.#expiresAtMs !== 0 && this.#expiresAtMs !== expiresAtMs)
-        this.events.push('expire');
+        this.raise('expire');
     } else if (exists) {
       // A `…STORE` command with an empty result only deletes its destination, so it raises only `del`.
-      if (!/^(?:del|expire|\w*store)$/.test(event)) this.events.push(event);
-      this.events.push('del');
+      if (!/^(?:del|expire|\w*store)$/.test(event)) this.raise(event);
+      this.raise('del');
     }
     return result;
   }

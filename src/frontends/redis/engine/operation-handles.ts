@@ -112,6 +112,7 @@ export class OperationHandles implements OperationContext {
   messages: Outbox | undefined;
   meter: OperationMeter | undefined = undefined;
   returnedMessages: ChannelMessage[] | undefined = undefined;
+  eventCount = 0;
   readonly #operation: OperationState;
   /** Whether the access path can handle several keys atomically. */
   readonly #isAtomic: boolean;
@@ -328,6 +329,13 @@ export class OperationHandles implements OperationContext {
     });
     throw new CommandError('NOPERM No permissions to access a key');
   }
+}
+
+/** Publishes the keyspace events of changes that have taken effect, in the order of their commands. */
+export function emitEvents({ keyspaceEvents }: DatabaseContext, mutations: readonly HandleMutation[]): void {
+  const raised = mutations.flatMap(({ handle }) => handle.events.map((event) => ({ handle, event })));
+  raised.sort((left, right) => left.event.order - right.event.order);
+  for (const { handle, event } of raised) keyspaceEvents.emit(handle.name, [event.name], handle.database);
 }
 
 function toMapKey(key: Uint8Array): string {

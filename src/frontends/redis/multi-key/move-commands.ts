@@ -52,8 +52,8 @@ export const moveCommands: readonly Command[] = [
         if (!handle.exists || target.exists) return integerReply(0);
         checkDestinationLength(target.name, target.database);
         moveValue(handle, target);
-        handle.events.push('move_from');
-        target.events.push('move_to');
+        handle.raise('move_from');
+        target.raise('move_to');
         return integerReply(1);
       },
     },
@@ -86,8 +86,8 @@ function rename(handle: KeyHandle, args: Args): void {
   const target = handle.forKey(args[2] ?? emptyBuffer);
   if (target === handle) return;
   moveValue(handle, target);
-  handle.events.push('rename_from');
-  target.events.push('rename_to');
+  handle.raise('rename_from');
+  target.raise('rename_to');
 }
 
 function moveValue(source: KeyHandle, target: KeyHandle): void {
@@ -119,7 +119,7 @@ function copy(handle: KeyHandle, args: Args): Reply {
   if (value === undefined || (target.exists && !allowsReplace)) return integerReply(0);
   if (target.database !== handle.database) checkDestinationLength(target.name, target.database);
   replaceValue(target, cloneValue(value, handle.treeThresholdBytes), expiresAtMs);
-  target.events.push('copy_to');
+  target.raise('copy_to');
   return integerReply(1);
 }
 

@@ -54,7 +54,7 @@ export function touchConsumer(
   name: BinaryText,
   activity: 'active' | 'idle',
 ): Consumer {
-  if (group.consumer(name) === undefined) handle.events.push('xgroup-createconsumer');
+  if (group.consumer(name) === undefined) handle.raise('xgroup-createconsumer');
   return group.touchConsumer(name, handle.nowMs, activity);
 }
 

@@ -60,7 +60,7 @@ function runXgroup(handle: KeyHandle, args: Args): Reply {
     entriesRead,
   });
   const saveAndReply = (reply: Reply): Reply => {
-    handle.events.push(`xgroup-${subcommand}`);
+    handle.raise(`xgroup-${subcommand}`);
     handle.put(stream);
     return reply;
   };

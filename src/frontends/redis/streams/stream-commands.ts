@@ -126,8 +126,8 @@ function add(handle: KeyHandle, args: Args): Reply {
     );
   }
   stream.add({ id, fields });
-  handle.events.push('xadd');
-  if (trim !== undefined && trimStream(stream, trim) > 0) handle.events.push('xtrim');
+  handle.raise('xadd');
+  if (trim !== undefined && trimStream(stream, trim) > 0) handle.raise('xtrim');
   handle.put(stream);
   return idReply(id);
 }

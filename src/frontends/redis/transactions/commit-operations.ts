@@ -24,7 +24,7 @@ import { lookupCommand } from '../command/command-table.ts';
 import { extractKeys, type Call, type Command } from '../command/command.ts';
 import { distinct } from '../engine/key-batches.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
-import { OperationHandles } from '../engine/operation-handles.ts';
+import { emitEvents, OperationHandles } from '../engine/operation-handles.ts';
 import { runOnHandle } from '../engine/run-call.ts';
 import { seedLimit } from '../engine/seeded-random.ts';
 import { TimeSlicedOperation } from '../engine/time-sliced-operation.ts';
@@ -97,9 +97,7 @@ export class CommitOperations implements PreparedOperations {
     }
     const { mutations } = handles;
     const onCommitted = (): void => {
-      if (!server.keyspaceEvents.isEnabled) return;
-      for (const { handle } of mutations)
-        server.keyspaceEvents.emit(handle.name, handle.events, handle.database);
+      if (server.keyspaceEvents.isEnabled) emitEvents(server, mutations);
     };
     return { kind: 'applied', mutations, onCommitted };
   }
