@@ -35,4 +35,12 @@ export const scriptMutations: readonly Mutation[] = [
     replace: '',
     tests: ['test/simulation/pipeline-merges.test.ts'],
   },
+  {
+    name: 'script-ends-with-refusal',
+    guarantee: 'a script whose merge was refused no longer counts as running',
+    file: 'src/frontends/redis/engine/operation.ts',
+    find: "this.#isPaused = decision === 'unfinished';",
+    replace: '',
+    tests: ['src/frontends/redis/scripts/scripts.test.ts'],
+  },
 ];

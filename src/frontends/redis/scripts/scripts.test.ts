@@ -16,6 +16,7 @@ import { exactTime } from '../../../core/clock/time-bounds.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { Mutation } from '../../../replica/requests/api/update-request.ts';
 import { createSeededRandom } from '../engine/seeded-random.ts';
+import { operationClock } from '../engine/time-sliced-operation.ts';
 import { ScriptCache } from './script-cache.ts';
 import { ScriptMachine } from './script-machine.ts';
 import { ScriptRunner } from './script-runner.ts';
@@ -374,5 +375,21 @@ test('a read-only script sees the writes sent before it, and none sent after it'
     };
     client.send(Buffer.concat([multibulk(...reader), multibulk(...writer)]));
     assert.deepEqual(await client.replies(2), ['$3\r\nold\r\n', '+OK\r\n'], reader.join(' '));
+  }
+});
+
+test('a paused script stops running when the store refuses or fails its update', async (context) => {
+  const { node, call } = await startRedisHarness(context);
+  let nowMs = 0;
+  context.mock.method(operationClock, 'monotonicMs', () => (nowMs += clientLimits.timeSliceMsMax));
+  for (const ending of ['refused', 'thrown'] as const) {
+    node.updateKeys = async ({ decide }) => {
+      const current = Object.assign(() => undefined, { fingerprint: () => 'version' });
+      assert.equal(decide(current, exactTime(1), someDot), 'unfinished');
+      if (ending === 'thrown') throw new Error(ending);
+      return { kind: ending, code: 'OVERLOADED', message: ending };
+    };
+    assert.match(await call('EVAL', 'while true do end', '1', 'key'), new RegExp(`^-\\w+ ${ending}`));
+    assert.match(await call('SCRIPT', 'KILL'), /^-NOTBUSY /, ending);
   }
 });
