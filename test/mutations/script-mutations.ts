@@ -43,4 +43,12 @@ export const scriptMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/frontends/redis/scripts/scripts.test.ts'],
   },
+  {
+    name: 'script-error-is-its-own',
+    guarantee: "a script's own error is neither logged nor listed as a failure of the store",
+    file: 'src/frontends/redis/connection/call-diagnostics.ts',
+    find: "isFromScript === true ? 'ERR'",
+    replace: "false ? 'ERR'",
+    tests: ['src/frontends/http/monitoring/recent-routes.test.ts'],
+  },
 ];

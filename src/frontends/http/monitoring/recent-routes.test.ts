@@ -69,6 +69,27 @@ test('a transaction or script with too many keys is logged, and shown to users w
   assert.deepEqual((await read<RequestsPage>('/debug/requests', 'alice')).failed, []);
 });
 
+test("a script's own error is never taken for the store's, whatever its code", async (context) => {
+  const { node, redis, read } = await startWithUsers(context);
+  const accept = context.mock.method(redis.frontend, 'accept');
+  await redis.call('PING');
+  const log = context.mock.method(accept.mock.calls[0]?.result?.server.observer ?? assert.fail(), 'log');
+  const client = await redis.connect();
+  const update = context.mock.method(node, 'updateKeys');
+  for (const code of ['LIMIT_EXCEEDED', 'UNKNOWN', 'BUSY', 'DISK_FULL'])
+    for (const ending of ['return', 'error']) {
+      const script = (name: string): string =>
+        `EVAL "redis.call('${name}', KEYS[1]) ${ending}({err = '${code} for ada'})" 1 quota\r\n`;
+      update.mock.resetCalls();
+      client.send(script('GET'));
+      assert.match(await client.reply(), /for ada/);
+      assert.equal(update.mock.callCount(), 0, 'a script that only reads is not repeated as an update');
+      client.send(`${script('INCR')}MULTI\r\n${script('INCR')}EXEC\r\n`);
+      assert.equal((await client.replies(4)).filter((reply) => reply.includes(`-${code} for ada`)).length, 2);
+    }
+  assert.deepEqual([(await read<RequestsPage>('/debug/requests')).failed, log.mock.calls], [[], []]);
+});
+
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
   const { node, http, redis, read } = await startWithUsers(context);
   node.peers = () => [

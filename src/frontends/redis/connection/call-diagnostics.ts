@@ -81,8 +81,8 @@ export function recordCall(session: Session, finished: FinishedCall): void {
       toFinishedRequest(session, finished),
     );
   if (error !== undefined && code === overLimitCode) recordOverLimit(session, error, finished);
-  // Record the writer even if the outcome is unknown, since the write may have been applied.
-  if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN')) {
+  // Record the writer even if the outcome is unknown or a script has failed, since the write may have been applied.
+  if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN' || reply.isFromScript === true)) {
     if (token !== undefined) activity.recordWriter(token, session.label);
     if (token === undefined || activity.isWatching) recordChange(session, getCall());
   }
@@ -119,9 +119,9 @@ function findStoreFault(reply: Reply): ErrorReply | undefined {
   return faults.find((error) => parseErrorCode(error) === 'UNKNOWN') ?? faults[0];
 }
 
-/** In the Redis protocol the first word of an error is its code. */
-function parseErrorCode({ text }: ErrorReply): string {
-  return text.split(' ', 1)[0] ?? '';
+/** In the Redis protocol the first word of an error is its code. A script can return any word, so its own errors count as `ERR`. */
+function parseErrorCode({ text, isFromScript }: ErrorReply): string {
+  return isFromScript === true ? 'ERR' : (text.split(' ', 1)[0] ?? '');
 }
 
 /** Classifies an error. Only `UNKNOWN` means that the outcome is unknown (`store-replies.ts`). */

@@ -104,6 +104,7 @@ export function isTemporary({ text }: ErrorReply): boolean {
 
 /** Whether the error reports a condition of the store, such as a missing quorum or a full disk, and not a fault of the request. */
 export function isStoreFailure(reply: ErrorReply): boolean {
+  if (reply.isFromScript === true) return false;
   const [code = ''] = reply.text.split(' ', 1);
   return isTemporary(reply) || code === 'UNKNOWN' || isErrorCode(code);
 }
