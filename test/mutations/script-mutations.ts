@@ -51,4 +51,28 @@ export const scriptMutations: readonly Mutation[] = [
     replace: "false ? 'ERR'",
     tests: ['src/frontends/http/monitoring/recent-routes.test.ts'],
   },
+  {
+    name: 'lua-hashes-all-bytes',
+    guarantee: 'similar long strings do not collide in Lua',
+    file: 'src/frontends/redis/scripts/lua-patches.ts',
+    find: '[hashAllBytes]',
+    replace: '[]',
+    tests: ['src/frontends/redis/scripts/lua-libraries.test.ts'],
+  },
+  {
+    name: 'lua-wraps-integers',
+    guarantee: 'integer arguments from 2^31 on stay distinct',
+    file: 'src/frontends/redis/scripts/lua-patches.ts',
+    find: '[wrapInteger]',
+    replace: '[]',
+    tests: ['src/frontends/redis/scripts/lua-libraries.test.ts'],
+  },
+  {
+    name: 'lua-clamps-positions',
+    guarantee: 'a large position lies past the end of a string',
+    file: 'src/frontends/redis/scripts/lua-patches.ts',
+    find: '[clampPosition, clampOptionalPosition]',
+    replace: '[]',
+    tests: ['src/frontends/redis/scripts/lua-libraries.test.ts'],
+  },
 ];

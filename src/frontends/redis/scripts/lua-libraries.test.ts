@@ -1,12 +1,14 @@
 /**
  * Lua's libraries on typical script arguments: strings from `ARGV`, and millisecond timestamps, which exceed 32 bits. The expected results
- * come from Redis 7.0.15.
+ * come from Redis 7.0 and 7.4 on x86-64.
  */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { parseReply } from '../../../../test/support/redis/command-keys.ts';
+import { operationClock } from '../engine/time-sliced-operation.ts';
+import { patchLuaFunction } from './lua-patches.ts';
 
 /** `ARGV` is 7 and 1700000000000. Only the first three results are shown. */
 const results: Readonly<Record<string, string>> = {
@@ -43,6 +45,21 @@ const results: Readonly<Record<string, string>> = {
   "string.format('%016x', 1700000000000)": '0000018bcfe56800 nil nil',
   "string.format('%x', -7)": 'fffffffffffffff9 nil nil',
   "string.format('%5d|%05d', 42, 42)": '   42|00042 nil nil',
+  "('hello'):sub(2, 2^31)": 'ello nil nil',
+  "('hello'):sub(2^32 + 2)": ' nil nil',
+  "('hello'):sub(-2^32 + 2, -2)": 'hell nil nil',
+  "('hello'):sub(2, math.huge)": ' nil nil',
+  "('hello'):byte(4, 2^32)": '108 111 nil',
+  "('hello'):byte(2^32 + 2)": 'nil nil nil',
+  "('hello'):find('l', 2^32 + 2)": 'nil nil nil',
+  "('hello'):match('.*', ARGV[2])": ' nil nil',
+  "('aaaa'):gsub('a', 'b', 2^32 + 2)": 'bbaa 2 nil',
+  "('a'):rep(2^32 + 2)": 'aa nil nil',
+  "select(2^32 + 2, 'a', 'b', 'c')": 'b c nil',
+  'table.remove({ 1, 2, 3 }, 2^32 + 2)': '2 nil nil',
+  'math.random(1e10) > 0': 'true nil nil',
+  "string.format('%o|%u', 2^32, -2)": '40000000000|18446744073709551614 nil nil',
+  "string.format('%x|%#14x|%.12d', 2^31, 2^32, 2^32)": '80000000|   0x100000000|004294967296 nil nil',
   "tonumber('ffffffffff', 16)": '1099511627775 nil nil',
   "tonumber('0xffffffffff', 16)": '1099511627775 nil nil',
   "tonumber('ffffffff', 16)": '4294967295 nil nil',
@@ -62,4 +79,37 @@ test('the libraries of scripts read their arguments as those of Redis do', async
     const reply = await call('EVAL', source, '0', '7', '1700000000000');
     assert.equal(parseReply(reply), expected, expression);
   }
+});
+
+test('different timestamps as seeds give different draws, and equal ones the same', async (context) => {
+  const { call } = await startRedisHarness(context);
+  const draws = new Set<string>();
+  for (let index = 0; index < 20; index++)
+    draws.add(
+      await call(
+        'EVAL',
+        'math.randomseed(ARGV[1]) return math.random(1e9)',
+        '0',
+        String(1.7e12 + (index % 10)),
+      ),
+    );
+  assert.equal(draws.size, 10);
+});
+
+test('long strings cost the same wherever they differ', async (context) => {
+  const { call } = await startRedisHarness(context);
+  // The VM reads this clock after a fixed number of loop iterations, so the reads measure its work.
+  const { mock } = context.mock.method(operationClock, 'monotonicMs', () => 0);
+  const source = `local jobs, head, tail = {}, ('x'):rep(500 - ARGV[1]), ('x'):rep(ARGV[1])
+    for id = 1001, 1500 do jobs[#jobs + 1] = head .. id .. tail end
+    return #jobs`;
+  for (const tailBytes of ['0', '1', '250', '500']) {
+    mock.resetCalls();
+    assert.equal(await call('EVAL', source, '0', tailBytes), ':500\r\n');
+    assert.ok(mock.callCount() < 200, `${mock.callCount()} reads with a tail of ${tailBytes} bytes`);
+  }
+});
+
+test('another build of the VM is refused rather than left unpatched', () => {
+  assert.throws(() => patchLuaFunction(48, Uint8Array.of(0x0b)), /install the pinned wasmoon-lua5.1/);
 });

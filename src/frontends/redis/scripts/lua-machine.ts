@@ -14,6 +14,7 @@ import { fileURLToPath } from 'node:url';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { operationClock } from '../engine/time-sliced-operation.ts';
+import { patchLuaFunction } from './lua-patches.ts';
 import { LuaError, LuaMemory, LuaStack, outOfMemoryError, type LuaApi } from './lua-stack.ts';
 import { instrumentModule } from './metered-module.ts';
 
@@ -312,7 +313,9 @@ export class LuaMachine {
 export function compileLua(): LuaModule {
   if (compiledModule !== undefined) return compiledModule;
   const file = fileURLToPath(import.meta.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
-  compiledModule = new WebAssembly.Module(instrumentModule(readFileSync(file), timeCheckImport));
+  compiledModule = new WebAssembly.Module(
+    instrumentModule(readFileSync(file), timeCheckImport, patchLuaFunction),
+  );
   return compiledModule;
 }
 

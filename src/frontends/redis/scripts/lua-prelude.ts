@@ -28,35 +28,8 @@ json._NAME, json._VERSION = 'cjson', '2.1.0'
 -- This setting has no effect, because the encoder never reuses a buffer.
 function json.encode_keep_buffer(keep) return keep ~= false end
 
--- A C long has 64 bits in Redis but 32 here, too few for millisecond timestamps. So string.format and tonumber emulate 64 bits.
-local format, floor, tonumber, rawSelect = string.format, math.floor, tonumber, select
-local function formatInt64(flags, kind, value)
-  if kind == 'd' or kind == 'i' or kind == 'u' then
-    return format('%' .. flags .. '.0f', value < 0 and -floor(-value) or floor(value))
-  end
-  local digits = format('%' .. kind .. '%08' .. kind, floor(value / 2^32) % 2^32, value % 2^32)
-  return ('0'):rep((tonumber(flags:match('^0(%d+)')) or 0) - #digits) .. digits
-end
-local function formatInt64Args(text, ...)
-  if type(text) ~= 'string' or not text:find('%%[-+ #%d.]*[diuxX]') then return text, ... end
-  local values, index = { ... }, 0
-  text = text:gsub('%%([-+ #%d.]*)([%a%%])', function(flags, kind)
-    if kind == '%' then return end
-    index = index + 1
-    local value = kind:find('[diuxX]') and tonumber(values[index])
-    local min = kind:find('[di]') and -2^31 or 0
-    if not value or (value < 2^31 and value >= min) or value >= 2^63 or not (value >= -2^63) then return end
-    values[index] = formatInt64(flags:match('^[^.]*'), kind, value)
-    return '%s'
-  end)
-  return text, unpack(values, 1, rawSelect('#', ...))
-end
-function string.format(...)
-  local ok, text = rawPcall(format, formatInt64Args(...))
-  if not ok then error((text:gsub("'%?'", "'format'")), 2) end
-  return text
-end
-
+-- A C long has 64 bits in Redis but 32 here, too few for millisecond timestamps. So tonumber emulates 64 bits.
+local tonumber, rawSelect = tonumber, select
 function _G.tonumber(...)
   local value = tonumber(...)
   if value ~= 2^32 - 1 or rawSelect('#', ...) < 2 then return value end

@@ -16,11 +16,17 @@ const i32 = 0x7f;
 /** The name under which the counter is exported. The counter starts at 1, so the first loop iteration calls the import. */
 const iterationsLeftExport = 'iterationsLeft';
 
+type CodePatcher = (functionIndex: number, code: Uint8Array) => Uint8Array;
+
 /**
  * Returns the module with its loops instrumented. `importName` names the import to call when the counter reaches zero. That function must take no
- * parameters and return one number, which is ignored.
+ * parameters and return one number, which is ignored. `patch` may first replace the instructions of each function.
  */
-export function instrumentModule(module: Uint8Array, importName: string): Uint8Array<ArrayBuffer> {
+export function instrumentModule(
+  module: Uint8Array,
+  importName: string,
+  patch: CodePatcher,
+): Uint8Array<ArrayBuffer> {
   const reader = new Reader(module, 8);
   const sections: { readonly id: number; readonly start: number; readonly end: number }[] = [];
   while (reader.offset < module.length) {
@@ -59,7 +65,9 @@ export function instrumentModule(module: Uint8Array, importName: string): Uint8A
         ...encodeLeb128(counterIndex),
       ]);
     } else if (id === sectionIds.code) {
-      content = instrumentCode(section, Uint8Array.from(checkCode));
+      content = instrumentCode(section, Uint8Array.from(checkCode), (index, code) =>
+        patch(imports.functions.length + index, code),
+      );
     }
     parts.push(Uint8Array.from([id, ...encodeLeb128(content.length)]), content);
   }
@@ -102,24 +110,25 @@ function appendEntry(section: Reader, end: number, entry: readonly number[]): Ui
   ]);
 }
 
-function instrumentCode(reader: Reader, checkCode: Uint8Array): Uint8Array {
+function instrumentCode(reader: Reader, checkCode: Uint8Array, patch: CodePatcher): Uint8Array {
   const count = reader.readUnsigned();
   const parts: Uint8Array[] = [Uint8Array.from(encodeLeb128(count))];
-  for (let remaining = count; remaining > 0; remaining--) {
+  for (let index = 0; index < count; index++) {
     const size = reader.readUnsigned();
     const end = reader.offset + size;
-    const body: Uint8Array[] = [];
-    let copiedEnd = reader.offset;
+    const start = reader.offset;
     for (let localGroups = reader.readUnsigned(); localGroups > 0; localGroups--) {
       reader.readUnsigned();
       reader.byte();
     }
-    const start = reader.offset;
-    for (const loopOffset of findLoops(reader.bytes.subarray(start, end))) {
-      body.push(reader.bytes.subarray(copiedEnd, start + loopOffset), checkCode);
-      copiedEnd = start + loopOffset;
+    const body = [reader.bytes.subarray(start, reader.offset)];
+    const code = patch(index, reader.bytes.subarray(reader.offset, end));
+    let copiedEnd = 0;
+    for (const loopOffset of findLoops(code)) {
+      body.push(code.subarray(copiedEnd, loopOffset), checkCode);
+      copiedEnd = loopOffset;
     }
-    body.push(reader.bytes.subarray(copiedEnd, end));
+    body.push(code.subarray(copiedEnd));
     parts.push(Uint8Array.from(encodeLeb128(body.reduce((sum, part) => sum + part.length, 0))), ...body);
     reader.offset = end;
   }
