@@ -173,7 +173,7 @@ function rewriteImportMeta(text, file) {
 /** @param {string[]} names the packages whose code is in the bundles */
 function collectLicenses(...names) {
   const texts = names.map((name) => readFileSync(path.join(root, 'node_modules', name, 'LICENSE'), 'utf8'));
-  // The Lua VM is compiled from Lua's own sources, whose notice its npm package lacks.
+  // The Lua VM is compiled from the sources of Lua, Emscripten and musl, whose notices its npm package lacks.
   const lua = readFileSync(path.join(import.meta.dirname, 'lua-license.txt'), 'utf8');
-  return [...names.map((name, index) => `${name}\n\n${texts[index]}`), `Lua 5.1.5\n\n${lua}`].join('\n');
+  return [...names.map((name, index) => `${name}\n\n${texts[index]}`), `liblua5.1.wasm\n\n${lua}`].join('\n');
 }

@@ -106,6 +106,8 @@ test('the licences of all bundled code come with it', () => {
     /^uplot$/m,
     /^wasmoon-lua5.1$/m,
     /Lua\.org, PUC-Rio/,
+    /Emscripten authors/,
+    /^musl: .* Rich Felker/m,
   ])
     assert.match(text, name);
 });
