@@ -11,6 +11,7 @@
 import type { NodeId } from '../core/config.ts';
 import type { IncarnationWithLog, IncarnationId } from '../core/ring/incarnation.ts';
 import type { ClusterRecord, ClusterRecordHeader } from '../core/ring/cluster-record.ts';
+import type { LineageReport } from '../core/ring/lineage.ts';
 
 /**
  * The identity that a peer presented in its handshake. A node gets a new incarnation at every start, and replies addressed to its earlier
@@ -57,6 +58,26 @@ export interface ClusterAdmission {
   offerClusterId(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean;
 }
 
+/** What a member of this region has said about itself in a handshake. */
+export interface MemberIntroduction extends Pick<PeerInfo, 'id' | 'log'> {
+  readonly clusterId?: string | undefined;
+  /** Absent if the member runs a release before 0.6.0. */
+  readonly report?: LineageReport | undefined;
+}
+
+/** Keeps members of different lineages (`core/ring/lineage.ts`) apart. */
+export interface LineageAdmission {
+  readonly report: LineageReport;
+  /** Resolves once the lineage in `report` is durable; undefined if it already is. Never rejects. */
+  readonly pendingSave: Promise<void> | undefined;
+  /** Called before the member's cluster id is offered or compared. */
+  introduce(member: MemberIntroduction): void;
+  /** Returns the reason to refuse a member that was just introduced, or undefined to admit it. Called if the cluster ids are equal. */
+  check(peer: NodeId, direction: 'inbound' | 'outbound'): string | undefined;
+  /** True if this node has founded a cluster without the peer. What the peer remembers of this node is then about an earlier disk. */
+  isForeign(peer: NodeId): boolean;
+}
+
 /**
  * Decides which incarnations of peers may connect, and is notified of whether peers accept this node's incarnation. Both ends run the check
  * during the handshake, and a connection carries frames only if both accept it.
@@ -64,6 +85,7 @@ export interface ClusterAdmission {
 export interface PeerAdmission {
   /** If this is undefined, the node has no cluster id and never adopts one. */
   readonly cluster?: ClusterAdmission | undefined;
+  readonly lineage?: LineageAdmission | undefined;
   /**
    * Returns the reason to refuse `peer`, or undefined to admit it. `isAlive` returns whether an incarnation is connected to this node and
    * was heard from recently.

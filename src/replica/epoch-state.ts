@@ -42,6 +42,7 @@ import { PageExchange } from './pages/page-exchange.ts';
 import { PageSweep } from './pages/page-sweep.ts';
 import { TreeCompleteness } from './pages/tree-completeness.ts';
 import { BatchedCalls } from './peers/rpc/batched-calls.ts';
+import type { LineageGuard } from './peers/identity/lineage-guard.ts';
 import type { PeerHealth } from './peers/liveness/peer-health.ts';
 import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { RequestAge } from './peers/rpc/request-age.ts';
@@ -67,6 +68,7 @@ export interface NodeServices extends Omit<
   readonly incarnationStartMs: number;
   readonly store: Store;
   readonly clusterFile: ClusterFile;
+  readonly lineage: LineageGuard;
   readonly transport: Transport;
   readonly observer: Counters;
   readonly health: PeerHealth;

@@ -19,6 +19,7 @@ import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { TimeBounds } from '../core/clock/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
 import type { AdmissionStatus, WaitingClient } from './requests/admission/admission-gate.ts';
+import type { Divergence } from './peers/identity/lineage-guard.ts';
 import type { AntiEntropyStatus, RepairReport } from './repair/anti-entropy-status.ts';
 import type { ScrubStatus } from './repair/scrub-loop.ts';
 import type { MessagesApi } from './pubsub/message-exchange.ts';
@@ -98,6 +99,8 @@ export interface PeerStatus {
   /** Milliseconds since the last message from the peer; undefined if there has been none. */
   readonly silentMs: number | undefined;
   readonly hintsPending: number;
+  /** Set if the peer's data can't be merged with this node's. */
+  readonly divergence?: Divergence;
 }
 
 export type Health =

@@ -6,7 +6,7 @@
  * exercise the same sequence as in production.
  *
  * One process may run several incarnations of its node. When a peer reveals that the disk was lost or rolled
- * back, the store stays open, but the node and its connections are re-created. So no message of the old incarnation can be mistaken for a
+ * back, or has data of an older lineage, the store stays open, but the node and its connections are re-created. So no message of the old incarnation can be mistaken for a
  * message of the new incarnation.
  */
 
@@ -34,7 +34,7 @@ import type { RegionNode } from '../core/ring/regions.ts';
 import { checkPartitioner } from '../storage/node-files/partitioner-marker.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { PeerAdmission, PeerInfo, PeerEndpoint, Transport } from '../ports/transport.ts';
-import { ClusterFile, type ClusterState } from '../storage/node-files/cluster-file.ts';
+import { ClusterFile, getClusterId, type ClusterState } from '../storage/node-files/cluster-file.ts';
 import { KnownPeers } from '../storage/node-files/known-peers.ts';
 import { beginGeneration } from '../storage/node-files/node-state.ts';
 import type { Store } from '../storage/store.ts';
@@ -43,6 +43,7 @@ import type { NodeOptions } from './node-options.ts';
 import { DynamoNode } from './node.ts';
 import { ClusterIdentity } from './peers/identity/cluster-identity.ts';
 import { IncarnationCheck } from './peers/identity/incarnation-check.ts';
+import { LineageGuard } from './peers/identity/lineage-guard.ts';
 import { loadVerifiedState, NodeIdentity } from './peers/identity/node-identity.ts';
 
 /** The connections to peers and clients, which are re-created for each incarnation. */
@@ -100,12 +101,14 @@ export class NodeProcess {
   readonly #knownPeers: KnownPeers;
   readonly #clusterFile: ClusterFile;
   readonly #clusterIdentity: ClusterIdentity;
+  readonly #lineage: LineageGuard;
   /** Components that stay open until the process stops. */
   readonly #processClosers: CloserStack;
   /** Components of the current incarnation. */
   readonly #incarnationClosers = new CloserStack();
+  #identity: NodeIdentity;
   #node: DynamoNode | undefined;
-  /** Resolves when any switch to the next incarnation has finished. Never rejects. */
+  /** Resolves when the first start, and any switch to the next incarnation, has finished. Never rejects. */
   #pendingRestart: Promise<void> = Promise.resolve();
   #isStopping = false;
 
@@ -113,13 +116,28 @@ export class NodeProcess {
     environment: NodeEnvironment,
     processClosers: CloserStack,
     storage: { readonly store: Store; readonly knownPeers: KnownPeers; readonly clusterFile: ClusterFile },
+    identity: NodeIdentity,
   ) {
+    this.#identity = identity;
     this.#environment = environment;
     this.#processClosers = processClosers;
     this.#store = storage.store;
     this.#knownPeers = storage.knownPeers;
     this.#clusterFile = storage.clusterFile;
-    this.#clusterIdentity = new ClusterIdentity(storage.knownPeers, environment.observer);
+    this.#lineage = new LineageGuard({
+      ...environment,
+      ...storage,
+      restart: (change) =>
+        this.#restart(async () => {
+          await change();
+          // Peers take the length of the log for durable.
+          await this.#store.sync();
+          return await this.#identity.restart(this.#store.status().logEntries);
+        }),
+    });
+    this.#clusterIdentity = new ClusterIdentity(storage.knownPeers, environment.observer, (peer) =>
+      this.#lineage.mayAdoptFrom(peer),
+    );
   }
 
   /** Resolves once the node is serving. If the start fails, the lock is released and all ports are closed. */
@@ -169,6 +187,7 @@ export class NodeProcess {
         await clusterFile.update((state) => ({ ...state, head }));
       }
       const identity = await NodeIdentity.open({ disk, config, random, previous: previousState, logEntries });
+      await beginLineage(config, { store, clusterFile }, identity);
       const { record } = clusterFile.state ?? {};
       const memberIds = (record === undefined ? config.members : listAdmittedNodes(record)).map(
         (member) => member.id,
@@ -182,9 +201,18 @@ export class NodeProcess {
         onRemoved: onPeersDropped,
       });
       processClosers.add(() => knownPeers.close());
-      const nodeProcess = new NodeProcess(environment, processClosers, { store, knownPeers, clusterFile });
+      const nodeProcess = new NodeProcess(
+        environment,
+        processClosers,
+        { store, knownPeers, clusterFile },
+        identity,
+      );
       processClosers.add(() => nodeProcess.#stopIncarnation());
+      const startup = createDeferred<void>();
+      // A peer may call for the next incarnation during start-up. The switch then waits until the start-up is complete.
+      nodeProcess.#pendingRestart = startup.promise;
       await nodeProcess.#startIncarnation(identity);
+      startup.resolve();
       return nodeProcess;
     } catch (error) {
       await processClosers.closeAll();
@@ -216,19 +244,16 @@ export class NodeProcess {
       this.#clusterIdentity,
     ];
     const { self } = identity;
-    // A peer may reject this incarnation during start-up. The switch to the next incarnation then waits until the start-up is complete.
-    const startup = createDeferred<void>();
+    const lineage = this.#lineage;
     const incarnationCheck = new IncarnationCheck({
       self,
       store: knownPeers,
       cluster: clusterIdentity,
+      lineage,
       monotonicNow: () => clock.monotonicNow(),
       events: {
-        onRolledBack: (reporterId, knownIncarnation) => {
-          this.#pendingRestart = startup.promise.then(() =>
-            this.#restartAsNewIncarnation(identity, reporterId, knownIncarnation),
-          );
-        },
+        onRolledBack: (reporterId, knownIncarnation) =>
+          void this.#restart(() => this.#recoverFromRollback(reporterId, knownIncarnation)),
         onIdInUse: onFatal,
       },
     });
@@ -242,6 +267,7 @@ export class NodeProcess {
     );
     const record = clusterFile.state?.record ?? initialRecord;
     clusterIdentity.applyRecord(record);
+    lineage.applyRecord(record);
     await this.#saveAuthoritativePartitions(record);
     const listPeers = (current: ClusterRecord): PeerEndpoint[] => [
       ...[...current.members, ...(current.removed ?? [])]
@@ -260,6 +286,7 @@ export class NodeProcess {
     const node = new DynamoNode({
       ...this.#environment,
       identity,
+      lineage,
       isNew: clusterFile.state?.head?.version === initialVersion,
       store: this.#store,
       transport,
@@ -271,6 +298,7 @@ export class NodeProcess {
         adoptedClusterId: () => clusterIdentity.id,
         onClusterRecord: (next) => {
           clusterIdentity.applyRecord(next);
+          lineage.applyRecord(next);
           knownPeers.setMembers(listAdmittedNodes(next).map(({ id }) => id));
           transport.setPeers(listPeers(next), next);
         },
@@ -281,7 +309,6 @@ export class NodeProcess {
     await node.start();
     await startFrontends(node, this.#incarnationClosers);
     this.#node = node;
-    startup.resolve();
   }
 
   /** Stops this node permanently. Marks the disk as unusable, because restarting from it would resurrect deleted keys. */
@@ -315,29 +342,37 @@ export class NodeProcess {
   async #stopIncarnation(): Promise<void> {
     this.#node = undefined;
     await this.#incarnationClosers.closeAll();
+    await this.#lineage.pendingSave;
   }
 
   /**
    * Handles a disk that was lost or rolled back. The node restarts under a new actor id, and is authoritative for no
    * partition.
    */
-  async #restartAsNewIncarnation(
-    identity: NodeIdentity,
-    reporterId: NodeId,
-    knownIncarnation: IncarnationId,
-  ): Promise<void> {
-    if (this.#isStopping) return;
-    const { observer, onFatal } = this.#environment;
-    observer.log(
+  #recoverFromRollback(reporterId: NodeId, knownIncarnation: IncarnationId): Promise<NodeIdentity> {
+    const identity = this.#identity;
+    this.#environment.observer.log(
       'error',
       'node.rolled-back',
       `the data directory was lost or rolled back to an older copy: this is ${describeIncarnation(identity.self)}, ` +
         `but ${reporterId} has already seen ${describeKnownIncarnation(knownIncarnation, identity.self)}. This node restarts as a new incarnation. Its ` +
         'replies do not count toward read quorums until it is in sync with the other replicas',
     );
+    return startNextIncarnation(identity, this.#store, knownIncarnation);
+  }
+
+  /** Queues a switch to the next incarnation. `prepare` runs while no node does, and returns the next identity. */
+  #restart(prepare: () => Promise<NodeIdentity>): Promise<void> {
+    this.#pendingRestart = this.#pendingRestart.then(() => this.#switchIncarnation(prepare));
+    return this.#pendingRestart;
+  }
+
+  async #switchIncarnation(prepare: () => Promise<NodeIdentity>): Promise<void> {
+    if (this.#isStopping) return;
+    const { observer, onFatal } = this.#environment;
     try {
       await this.#stopIncarnation();
-      const next = await startNextIncarnation(identity, this.#store, knownIncarnation);
+      const next = (this.#identity = await prepare());
       if (this.#isStopping) return;
       await this.#startIncarnation(next);
       observer.log(
@@ -352,6 +387,20 @@ export class NodeProcess {
       onFatal(`failed to restart as a new incarnation: ${errorMessageOf(error)}`);
     }
   }
+}
+
+/** Gives an empty disk a lineage of its own, unless its cluster is settled: by a cluster id, or by the simulator's `foundingLevel`. */
+async function beginLineage(
+  config: NodeConfig,
+  { store, clusterFile }: { readonly store: Store; readonly clusterFile: ClusterFile },
+  { self }: NodeIdentity,
+): Promise<void> {
+  const { state } = clusterFile;
+  const isEmpty = self.log.entries === 0 && store.status().lossReason === 'fresh';
+  const isSettled = getClusterId(state) !== undefined || config.foundingLevel !== undefined;
+  if (!isEmpty || isSettled || state?.lineage !== undefined) return;
+  const lineage = { phase: 'empty', founders: [self.log.generation], foundedAtMs: 0 } as const;
+  await clusterFile.update((current) => ({ ...current, lineage }));
 }
 
 /**

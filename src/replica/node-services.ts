@@ -62,6 +62,7 @@ export function createNodeServices(
     incarnationStartMs: clock.monotonicNow(),
     store,
     clusterFile: members.file,
+    lineage: options.lineage,
     transport: options.transport,
     clock,
     nodeClock,

@@ -39,6 +39,7 @@ interface Setup {
   /** Partitions that are saved as authoritative; all by default. */
   readonly saved?: readonly number[];
   readonly isRemoved?: boolean;
+  readonly lineage?: Partial<PartitionAuthorityOptions['lineage']>;
   readonly beyond?: PartitionAuthorityOptions['remoteReplicas'];
   /** The replicas by default. */
   readonly members?: readonly NodeId[];
@@ -90,6 +91,13 @@ function createAuthority(setup: Setup): {
         notes.push({ vouched: [...state.vouched] });
         return Promise.resolve();
       },
+    },
+    lineage: {
+      isFenced: false,
+      hasJoined: false,
+      isCofounder: () => false,
+      markFounded: () => undefined,
+      ...setup.lineage,
     },
     observer: silentObserver,
     incarnationStartMs: 1_000,
@@ -214,17 +222,25 @@ test('a partition that the nodes file gave to a node is complete once no member 
   }
 });
 
-test('where W members have each write, W - 1 of them may be down when the nodes file gives away partitions', async () => {
-  const isAuthoritative = async (...up: readonly NodeId[]): Promise<boolean> => {
+test('only a founder leaves W - 1 members unchecked, since a former owner may have the only copy', async () => {
+  const isAuthoritative = async (setup: Partial<Setup>, ...up: readonly NodeId[]): Promise<boolean> => {
     const members = [n1, n2, n3, n4, node(5)];
-    const { authority } = createAuthority({ w: 2, saved: [], members });
+    const { authority } = createAuthority({ w: 2, ...setup, members });
     for (const peer of [n2, n3])
       authority.recordComparison(0, { peer, peerAuthority: 'no', startedAtMs: 1_500 });
     for (let look = 0; look < 2; look++) await authority.promoteSynced((id) => up.includes(id));
     return authority.isAuthoritative(0);
   };
-  assert.equal(await isAuthoritative(n2, n3), false);
-  assert.equal(await isAuthoritative(n2, n3, n4), true);
+  assert.equal(await isAuthoritative({ cause: 'fresh' }, n2, n3), false);
+  assert.equal(await isAuthoritative({ cause: 'fresh' }, n2, n3, n4), true);
+  for (const setup of [{ saved: [] }, { cause: 'fresh', lineage: { hasJoined: true } }] as const) {
+    assert.equal(await isAuthoritative(setup, n2, n3, n4), false);
+    assert.equal(await isAuthoritative(setup, n2, n3, n4, node(5)), true);
+  }
+});
+
+test('a fenced founder is authoritative for no partition', () => {
+  assert.equal(createAuthority({ w: 2, lineage: { isFenced: true } }).authority.isAuthoritative(0), false);
 });
 
 test('a node waits for a comparison with every replica that is up', async () => {

@@ -18,8 +18,10 @@
  *
  * **An edited nodes file** reassigns partitions in one go, while all nodes are stopped. Acknowledged writes may then be on former owners,
  * which hand them over (repair/misplaced-data.ts). So if too few replicas are authoritative, this node checks the other members too. A member counts
- * as checked once it has been compared with this node, or has reported that it has no records in the partition. At most W - 1 members may
- * remain unchecked. Workers count singly here, because the former cluster may have been the workers of one machine.
+ * as checked once it has been compared with this node, or has reported that it has no records in the partition. The former W is unknown,
+ * so every member must be checked. Only the founders of a new cluster leave up to W - 1 members unchecked, and their lineage
+ * (core/ring/lineage.ts) protects the data that those may have. Workers count singly here, because the former cluster may have been the
+ * workers of one machine.
  *
  * **Other regions** (core/ring/regions.ts) may have data that this region has lost, so empty disks do not prove that the cluster is new. If
  * too few local replicas are authoritative for a partition, this node is also compared with N - W + 1 authoritative replicas, or all
@@ -37,6 +39,7 @@ import type { Observer } from '../ports/observer.ts';
 import type { AuthorityState } from '../protocol/anti-entropy-messages.ts';
 import type { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import type { LossReason, Store } from '../storage/store.ts';
+import type { LineageGuard } from './peers/identity/lineage-guard.ts';
 
 export interface PartitionAuthorityOptions {
   readonly config: Pick<NodeConfig, 'id' | 'members' | 'quorum' | 'antiEntropy'> & {
@@ -45,6 +48,7 @@ export interface PartitionAuthorityOptions {
   readonly placement: PlacementTable;
   readonly store: Pick<Store, 'status' | 'setAuthoritative' | 'clearLoss'>;
   readonly clusterFile: Pick<ClusterFile, 'state' | 'update'>;
+  readonly lineage: Pick<LineageGuard, 'isFenced' | 'hasJoined' | 'isCofounder' | 'markFounded'>;
   readonly observer: Observer;
   /** When this incarnation of the node began, in monotonic time. */
   readonly incarnationStartMs: number;
@@ -108,6 +112,7 @@ export class PartitionAuthority {
     this.#options = { ...options, previous: undefined };
     const { config, placement, store, clusterFile, incarnationStartMs, previous, remoteReplicas } = options;
     const { quorum } = config;
+    const { isFenced, hasJoined } = options.lineage;
     const owned = ownedPartitions(placement, config.id);
     this.#ownedPartitions = owned.map(({ partition }) => partition);
     this.#authorityFlags = new Uint8Array(placement.partitions);
@@ -124,9 +129,10 @@ export class PartitionAuthority {
       const isGained = savedPartitions?.has(partition) !== true;
       if (isGained) this.#gainedCount++;
       const isIntact = this.#lossReason === undefined || previous?.isAuthoritative(partition) === true;
-      // A partition gained in an online rebalance must be fetched, even if anti-entropy is disabled.
-      const mustFetch = isNewReplica || remoteReplicas !== undefined || config.antiEntropy !== false;
-      if (isIntact && !(isGained && mustFetch)) {
+      // A partition gained in an online rebalance, or from an older lineage, must be fetched even if anti-entropy is disabled.
+      const mustFetch =
+        isNewReplica || hasJoined || remoteReplicas !== undefined || config.antiEntropy !== false;
+      if (isIntact && !isFenced && !(isGained && mustFetch)) {
         this.#authorityFlags[partition] = 1;
         continue;
       }
@@ -217,13 +223,14 @@ export class PartitionAuthority {
   ): void {
     const syncingPartition = this.#syncingPartitions.get(partition);
     if (syncingPartition === undefined || comparison.startedAtMs < this.#comparisonsValidFromMs) return;
-    const { remoteReplicas } = this.#options;
+    const { remoteReplicas, lineage } = this.#options;
     const isReplica =
       syncingPartition.peers.includes(comparison.peer) ||
       remoteReplicas?.(partition)?.some((replicaIds) => replicaIds.includes(comparison.peer)) === true;
     if (!isReplica) return;
     syncingPartition.comparisons.set(comparison.peer, comparison.peerAuthority);
-    if (comparison.peerAuthority === 'fresh') syncingPartition.freshPeers.add(comparison.peer);
+    const isCofounder = this.#lossReason === 'fresh' && lineage.isCofounder(comparison.peer);
+    if (comparison.peerAuthority === 'fresh' || isCofounder) syncingPartition.freshPeers.add(comparison.peer);
   }
 
   /** Records a comparison that may have missed a version that the peer cannot read. */
@@ -247,10 +254,12 @@ export class PartitionAuthority {
    * state is saved to disk. `isUp` reports which other replicas could still be compared. Rejects if the save fails; the next call retries.
    */
   async promoteSynced(isUp: (node: NodeId) => boolean): Promise<void> {
-    const { store, clusterFile, observer } = this.#options;
+    const { store, clusterFile, lineage, observer } = this.#options;
     let promotedCount = 0;
     for (const [partition, syncingPartition] of this.#syncingPartitions) {
       if (!this.#hasEnoughComparisons(partition, syncingPartition, isUp)) continue;
+      const pendingSave = lineage.markFounded();
+      if (pendingSave !== undefined) return await pendingSave.then(() => this.promoteSynced(isUp));
       this.#syncingPartitions.delete(partition);
       this.#authorityFlags[partition] = 1;
       store.setAuthoritative(partition, true);
@@ -313,7 +322,7 @@ export class PartitionAuthority {
     { peers, comparisons }: SyncingPartition,
     isUp: (node: NodeId) => boolean,
   ): boolean {
-    const { config } = this.#options;
+    const { config, lineage } = this.#options;
     const unconfirmedMembers = config.members.filter(
       ({ id }) =>
         id !== config.id &&
@@ -323,6 +332,7 @@ export class PartitionAuthority {
     const reachableMembers = unconfirmedMembers.filter(({ id }) => isUp(id));
     for (const { id } of reachableMembers) void this.#refreshForeignPartitions(id);
     if (reachableMembers.length > 0) return false;
+    if (this.#lossReason !== 'fresh' || lineage.hasJoined) return unconfirmedMembers.length === 0;
     // If all unconfirmed members are current owners, read quorums will find their writes.
     return (
       unconfirmedMembers.length < config.quorum.w || unconfirmedMembers.every(({ id }) => peers.includes(id))

@@ -16,6 +16,7 @@ import { interactionMutations } from './interaction-mutations.ts';
 import { lateWriteMutations } from './late-write-mutations.ts';
 import { membersMutations } from './members-mutations.ts';
 import type { Mutation } from './mutation.ts';
+import { lineageMutations } from './lineage-mutations.ts';
 import { logTailMutations } from './log-tail-mutations.ts';
 import { namingMutations } from './naming-mutations.ts';
 import { operatorMutations } from './operator-mutations.ts';
@@ -49,6 +50,7 @@ export const mutations: readonly Mutation[] = [
   ...clockMutations,
   ...membersMutations,
   ...clusterIdMutations,
+  ...lineageMutations,
   ...regionMutations,
   ...homeMutations,
   ...interactionMutations,

@@ -43,6 +43,9 @@ export function statusAdvice(
   nowMs: number,
   causes: readonly Finding[] = [],
 ): readonly string[] {
+  // Any other advice, such as to remove an unreachable node, could cost one side its data.
+  const divergence = divergenceAdvice(members);
+  if (divergence !== undefined) return [divergence];
   const reachability = reachabilityAdvice(members, command, causes);
   const perMember = members.flatMap((member) => [
     ...healthAdvice(member),
@@ -64,6 +67,23 @@ export function statusAdvice(
   return [
     'No persistent cause was found. Run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
   ];
+}
+
+function divergenceAdvice(members: readonly MemberState[]): string | undefined {
+  const sides = { older: new Set<string>(), newer: new Set<string>() };
+  for (const { id, peers } of members) {
+    for (const { id: peerId, diverged } of peers?.peers ?? []) {
+      if (diverged === undefined) continue;
+      sides[diverged].add(peerId);
+      sides[diverged === 'older' ? 'newer' : 'older'].add(id);
+    }
+  }
+  if (sides.older.size === 0) return undefined;
+  const list = (ids: ReadonlySet<string>): string => [...ids].toSorted().join(', ');
+  return (
+    `${list(sides.newer)} founded a new cluster on empty disks, without the older data on ${list(sides.older)}. A merge would lose writes, ` +
+    'so the two sides stay apart and keep their data. Choose one: docs/operations/membership.md#new-nodes-started-first'
+  );
 }
 
 function hasBlockers({ floor, safeToStop }: MemberState): boolean {

@@ -3,7 +3,7 @@
  *
  *   preface  0  u32  00 'M' 'D' 'N' (no HTTP request or Redis command starts with a zero byte)
  *            4  u8   the highest protocol version that the sender supports
- *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known incarnation, 5 record version, 6 cluster offer
+ *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known incarnation, 5 record version, 6 cluster offer, 7 lineage
  *            1  u16  length of the body, at most 600
  *            3       body
  *   hello    0  u32  incarnation counter
@@ -31,6 +31,8 @@
  *            0  u8   1 if the sender has seen the receiver before with the same disk generation, else 0
  *            1       the sender's cluster id, 32 hexadecimal digits
  *           33       the sender's disk generation
+ *   lineage          follows the hello, once the sender knows that both ends support protocol version 14
+ *            0       a `LineageReport` as JSON; empty if the sender has none
  *
  * Each side sends its preface once, before its first message. The connection uses the lower of the two versions, provided that both sides
  * support it. This allows rolling upgrades. Once a cluster's compatibility level has been raised, its nodes refuse nodes that don't support
@@ -46,6 +48,7 @@ import { isClusterId } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel, featureLevels } from '../../core/ring/cluster-level.ts';
 import { isPartitionerName, type PartitionerName } from '../../core/ring/partitioner.ts';
 import { isGenerationId, type IncarnationWithLog, type IncarnationId } from '../../core/ring/incarnation.ts';
+import { isLineageReport, type LineageReport } from '../../core/ring/lineage.ts';
 import type { ClusterOffer } from '../../ports/transport.ts';
 
 export interface ProtocolRange {
@@ -58,17 +61,25 @@ export interface ProtocolRange {
  * to the version.
  */
 const versionOfFirstLevel = 8;
+/** The version that added the lineage message. It has the level of the version before it, so later levels are shifted by one. */
+export const lineageMinProtocol = 14;
 
 /** The range of protocol versions that this release supports in a cluster at this compatibility level. */
 export function protocolRangeAt(level: number): ProtocolRange {
-  const toVersion = (compatibilityLevel: number): number =>
-    versionOfFirstLevel + compatibilityLevel - firstLevel;
-  return { oldest: level === firstLevel ? 7 : toVersion(level), latest: toVersion(latestLevel) };
+  const firstVersionOf = (compatibilityLevel: number): number => {
+    const version = versionOfFirstLevel + compatibilityLevel - firstLevel;
+    return version < lineageMinProtocol ? version : version + 1;
+  };
+  return {
+    oldest: level === firstLevel ? 7 : firstVersionOf(level),
+    latest: firstVersionOf(latestLevel + 1) - 1,
+  };
 }
 
 /** The highest compatibility level that this protocol version supports. */
 export function levelForProtocol(version: number): number {
-  return Math.max(firstLevel, firstLevel + version - versionOfFirstLevel);
+  const shift = version < lineageMinProtocol ? 0 : 1;
+  return Math.max(firstLevel, firstLevel + version - shift - versionOfFirstLevel);
 }
 
 export const supportedProtocols = protocolRangeAt(firstLevel);
@@ -94,6 +105,7 @@ const kindRefusal = 3;
 const kindKnownIncarnation = 4;
 const kindRecordVersion = 5;
 const kindClusterOffer = 6;
+const kindLineage = 7;
 
 /** Reasons for refusing a connection. The array index is the code on the wire, so new reasons must be appended. */
 const refusalCodes = [
@@ -140,11 +152,14 @@ export interface Hello extends IncarnationWithLog {
   readonly siblings: string;
   /** Absent for `murmur3`. */
   readonly partitioner?: PartitionerName;
+  /** The content of the lineage message, which travels separately. */
+  readonly report?: LineageReport | undefined;
 }
 
 export type HandshakeMessage =
   | { readonly kind: 'preface'; readonly version: number }
   | { readonly kind: 'hello'; readonly hello: Hello }
+  | { readonly kind: 'lineage'; readonly report: LineageReport | undefined }
   | { readonly kind: 'welcome' }
   | { readonly kind: 'refusal'; readonly refusal: HandshakeRefusal };
 
@@ -177,6 +192,13 @@ export function encodeHello(hello: Hello): Uint8Array {
   writer.uint32(epoch).uint32(fingerprint).uint48(log.entries).uint32(log.since);
   for (const text of texts) writer.uint8(text.length).bytes(text);
   return encodeMessage(kindHello, writer.output);
+}
+
+export function encodeLineage(report: LineageReport | undefined): Uint8Array {
+  return encodeMessage(
+    kindLineage,
+    new TextEncoder().encode(report === undefined ? '' : JSON.stringify(report)),
+  );
 }
 
 export function encodeWelcome(): Uint8Array {
@@ -268,6 +290,8 @@ export class HandshakeReader {
     switch (bytes[0]) {
       case kindHello:
         return { kind: 'hello', hello: decodeHello(body) };
+      case kindLineage:
+        return { kind: 'lineage', report: body.length === 0 ? undefined : decodeLineage(body) };
       case kindWelcome:
         return { kind: 'welcome' };
       case kindRefusal:
@@ -289,6 +313,17 @@ export class HandshakeReader {
         throw invalidFrameError(`received a handshake message of unknown kind ${bytes[0]}`);
     }
   }
+}
+
+function decodeLineage(body: Uint8Array): LineageReport {
+  let report: unknown;
+  try {
+    report = JSON.parse(new TextDecoder().decode(body));
+  } catch {
+    throw invalidFrameError('the lineage in the handshake is not JSON');
+  }
+  if (!isLineageReport(report)) throw invalidFrameError('the lineage in the handshake is invalid');
+  return report;
 }
 
 function decodeHello(body: Uint8Array): Hello {

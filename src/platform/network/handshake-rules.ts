@@ -11,7 +11,13 @@ import type { NodeId } from '../../core/config.ts';
 import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
 import { describeKnownIncarnation, describeIncarnation } from '../../core/ring/incarnation.ts';
-import type { ClusterAdmission, PeerInfo, IncarnationRefusal, PeerIdentity } from '../../ports/transport.ts';
+import type {
+  ClusterAdmission,
+  LineageAdmission,
+  PeerInfo,
+  IncarnationRefusal,
+  PeerIdentity,
+} from '../../ports/transport.ts';
 import { clusterWideSiblings } from './siblings-setting.ts';
 import type { Hello, HandshakeRefusal, RefusalCode, ProtocolRange } from './handshake-codec.ts';
 
@@ -21,6 +27,7 @@ export interface HandshakeContext {
   readonly self: Omit<Hello, 'clusterId'>;
   /** This node's cluster id. A node without one may adopt one during the handshake. */
   readonly cluster?: Pick<ClusterAdmission, 'id' | 'knowsPeer'> | undefined;
+  readonly lineage?: LineageAdmission | undefined;
   /**
    * Called before a hello is validated, provided that its sender has a cluster id, has the right cluster name, and passes `checkChannel`.
    */
@@ -68,6 +75,7 @@ export function checkHello(hello: Hello, context: HandshakeContext): HandshakeRe
         `${JSON.stringify(hello.clusterName)}: check the addresses and both nodes' cluster names`,
     );
   }
+  if (isLocalMember(hello, context)) context.lineage?.introduce(hello);
   if (hello.clusterId !== undefined) context.onClusterId?.({ ...hello, clusterId: hello.clusterId });
   const rejection = checkClusterId(hello, context) ?? checkNode(hello, context);
   if (rejection === undefined || cluster?.id === undefined) return rejection;
@@ -146,6 +154,12 @@ function checkNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
       `dialled ${dialledId} but reached ${hello.id}: correct the address of ${dialledId} in the node list`,
     );
   }
+  // The lineage is checked in either direction, since a refused dialler doesn't see the acceptor's. This refusal makes the acceptor dial back.
+  const lineageProblem =
+    isLocalMember(hello, context) && hello.fingerprint === self.fingerprint
+      ? context.lineage?.check(hello.id, dialledId === undefined ? 'inbound' : 'outbound')
+      : undefined;
+  if (lineageProblem !== undefined) return refusal('NO_CLUSTER_ID', lineageProblem);
   // A node that the cluster record does not list is never dialled, so the rule that the smaller id dials does not apply to it.
   if (dialledId === undefined && isMember && shouldDial(self.id, hello.id)) {
     return refusal(
@@ -187,6 +201,11 @@ function checkNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
   }
   const incarnationRefusal = context.checkIncarnation(toPeerInfo(hello));
   return incarnationRefusal === undefined ? undefined : refuseIncarnation(self.id, hello, incarnationRefusal);
+}
+
+/** Whether the hello is from a member of this region. */
+function isLocalMember({ id }: Hello, context: HandshakeContext): boolean {
+  return context.isMember(id) && context.remoteFingerprint?.(id) === undefined;
 }
 
 /** Extracts from a hello the peer identity that the transport reports to its handler. */

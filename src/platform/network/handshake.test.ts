@@ -2,12 +2,14 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../../core/config.ts';
+import { errorCodeOf } from '../../core/errors.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import { Handshake, type HandshakeOutcome, type PersistPause } from './handshake.ts';
 import {
   encodeHello,
+  encodeLineage,
   encodePreface,
   encodeRefusal,
   encodeWelcome,
@@ -127,11 +129,18 @@ describe('two nodes of the same cluster', () => {
 
   test('bytes after the handshake belong to the first frame', () => {
     const dialler = new End(context(hello(n1)));
-    dialler.receive([...encodePreface(), ...encodeHello(hello(n2)), 1, 2, 3]);
+    dialler.receive([...encodePreface(), ...encodeHello(hello(n2)), ...encodeLineage(undefined), 1, 2, 3]);
     assert.ok(dialler.outcome?.kind === 'open');
     assert.deepEqual([...dialler.outcome.leftoverBytes], [1, 2, 3]);
     const acceptor = new End(context(hello(n2)));
-    acceptor.receive([...encodePreface(), ...encodeHello(hello(n1)), ...encodeWelcome(), 4, 5]);
+    acceptor.receive([
+      ...encodePreface(),
+      ...encodeHello(hello(n1)),
+      ...encodeLineage(undefined),
+      ...encodeWelcome(),
+      4,
+      5,
+    ]);
     assert.ok(acceptor.outcome?.kind === 'open');
     assert.deepEqual([...acceptor.outcome.leftoverBytes], [4, 5]);
   });
@@ -166,6 +175,8 @@ describe('two nodes of the same cluster', () => {
     const dialler = new End(context(hello(n1), { persistIncarnation }));
     const acceptor = new End(context(hello(n2), { persistIncarnation }));
     acceptor.receive(dialler.sent.splice(0));
+    dialler.receive(acceptor.sent.splice(0));
+    acceptor.receive(dialler.sent.splice(0));
     assert.deepEqual(kept, ['n1 5 50']);
     assert.deepEqual(acceptor.sent, [], 'the dialler is not told anything before');
     acceptor.remembered();
@@ -189,7 +200,7 @@ describe('two nodes of the same cluster', () => {
             : undefined,
       }),
     );
-    acceptor.receive([...encodePreface(), ...encodeHello(hello(n1))]);
+    acceptor.receive([...encodePreface(), ...encodeHello(hello(n1)), ...encodeLineage(undefined)]);
     newest = 6;
     acceptor.remembered();
     assert.ok(acceptor.outcome?.kind === 'refused');
@@ -450,7 +461,7 @@ describe('bytes that are not a handshake', () => {
       refusalOf(acceptor, withByte(good.length - 1, 0x2f)),
       /the disk generation in the handshake is invalid/,
     );
-    assert.match(refusalOf(acceptor, withByte(0, 7)), /unknown kind 7/);
+    assert.match(refusalOf(acceptor, withByte(0, 8)), /unknown kind 8/);
     assert.match(refusalOf(acceptor, [...encodePreface(), 1, 0, 0]), /do not add up/);
     assert.match(
       refusalOf(acceptor, [...encodePreface(), 4, 0, 2, 1, 1]),
@@ -518,4 +529,29 @@ test('cluster ids in hellos and refusals are read as they were written', () => {
     }),
     { seed: 1 },
   );
+});
+
+test('a lineage survives its encoding, and a changed byte gives a valid lineage or an invalid frame', () => {
+  const lineages = fc.record({
+    phase: fc.constantFrom('empty', 'founded', 'fenced', 'diverged', 'established'),
+    founders: fc.array(fc.stringMatching(/^[a-z0-9]{1,32}$/), { maxLength: 8 }),
+    foundedAtMs: fc.maxSafeNat(),
+  });
+  const decode = (bytes: Uint8Array): unknown => {
+    const reader = new HandshakeReader();
+    reader.push(Uint8Array.from([...encodePreface(), ...bytes]));
+    reader.next();
+    return reader.next();
+  };
+  const property = fc.property(lineages, fc.nat(), fc.nat(255), (lineage, position, byte) => {
+    const report = { lineage: { ...lineage }, floorMs: position, groupsChecksum: byte };
+    const bytes = encodeLineage(report);
+    assert.deepEqual(decode(bytes), { kind: 'lineage', report });
+    try {
+      decode(bytes.with(position % bytes.length, byte));
+    } catch (error) {
+      assert.equal(errorCodeOf(error), 'FRAME_INVALID');
+    }
+  });
+  fc.assert(property, { seed: 14 });
 });

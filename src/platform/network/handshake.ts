@@ -3,8 +3,10 @@
  *
  *   dialler                              acceptor
  *   preface, hello                 →
+ *                                  ←     preface
+ *   lineage                        →
  *                                        (persists the dialler's incarnation)
- *                                  ←     preface, then hello or refusal
+ *                                  ←     hello and lineage, or refusal
  *   (persists the acceptor's incarnation)
  *   welcome and frames, or refusal →
  *                                  ←     frames
@@ -12,16 +14,20 @@
  * Each end validates the other's hello before the connection opens, so no frame is sent to a node that would refuse it. Each end also
  * persists the other's incarnation; `storage/node-files/known-peers.ts` explains why. While
  * one end is persisting, the other end sends nothing.
+ *
+ * compat(0.5.0): earlier releases reject a lineage message, so the dialler waits for the acceptor's version before it sends one.
  */
 
 import { StoreError } from '../../core/errors.ts';
 import type { PeerInfo, PeerIdentity } from '../../ports/transport.ts';
 import {
   encodeHello,
+  encodeLineage,
   encodePreface,
   encodeRefusal,
   encodeWelcome,
   HandshakeReader,
+  lineageMinProtocol,
   type HandshakeMessage,
   type Hello,
   supportedProtocols,
@@ -68,6 +74,8 @@ export class Handshake {
   /** The negotiated protocol version: the highest that both ends support. */
   #version = 0;
   #peerHello: Hello | undefined;
+  /** The peer's hello, while its lineage has yet to arrive. */
+  #partialHello: Hello | undefined;
   #hasSentPreface = false;
   #isPersisting = false;
 
@@ -126,13 +134,22 @@ export class Handshake {
     switch (message.kind) {
       case 'preface':
         this.#version = Math.min(message.version, this.#protocolRange.latest);
-        return this.#version < this.#protocolRange.oldest ? this.#refuseVersion(message.version) : undefined;
+        if (this.#version < this.#protocolRange.oldest) return this.#refuseVersion(message.version);
+        if (this.#isDialler) this.#sendLineage();
+        return undefined;
       case 'refusal':
         return { kind: 'refused-by-peer', refusal: message.refusal, peer: this.#peerIdentity };
       case 'hello':
-        return this.#peerHello === undefined
-          ? this.#onHello(message.hello)
-          : this.#refuseUnexpected('a second hello message');
+        if ((this.#peerHello ?? this.#partialHello) !== undefined)
+          return this.#refuseUnexpected('a second hello message');
+        if (this.#version < lineageMinProtocol) return this.#onHello(message.hello);
+        this.#partialHello = message.hello;
+        this.#sendPreface();
+        return undefined;
+      case 'lineage':
+        return this.#partialHello === undefined || this.#peerHello !== undefined
+          ? this.#refuseUnexpected('an unexpected lineage message')
+          : this.#onHello({ ...this.#partialHello, report: message.report });
       case 'welcome':
         // Only the dialler sends a welcome, after the acceptor's hello.
         return this.#peerHello === undefined || this.#isDialler
@@ -158,6 +175,7 @@ export class Handshake {
   #admit(hello: Hello): HandshakeOutcome | undefined {
     if (!this.#isDialler) {
       this.#sendHello();
+      this.#sendLineage();
       return undefined;
     }
     this.#sendMessage(encodeWelcome());
@@ -175,6 +193,10 @@ export class Handshake {
   #sendHello(): void {
     const { self, cluster } = this.#context;
     this.#sendMessage(encodeHello(cluster?.id === undefined ? self : { ...self, clusterId: cluster.id }));
+  }
+
+  #sendLineage(): void {
+    if (this.#version >= lineageMinProtocol) this.#sendMessage(encodeLineage(this.#context.lineage?.report));
   }
 
   #refuseVersion(version: number): HandshakeOutcome {
@@ -199,9 +221,13 @@ export class Handshake {
     return { kind: 'refused', refusal, peer: this.#peerIdentity };
   }
 
-  #sendMessage(message: Uint8Array): void {
+  #sendPreface(): void {
     if (!this.#hasSentPreface) this.#send(encodePreface(this.#protocolRange.latest));
     this.#hasSentPreface = true;
+  }
+
+  #sendMessage(message: Uint8Array): void {
+    this.#sendPreface();
     this.#send(message);
   }
 }

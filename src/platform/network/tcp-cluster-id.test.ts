@@ -35,7 +35,7 @@ function withClusters(
 }
 
 async function start(member: TcpMember, id: string | undefined): Promise<RecordingHandler> {
-  const identity = new ClusterIdentity(member.admission, member.observer);
+  const identity = new ClusterIdentity(member.admission, member.observer, () => true);
   if (id !== undefined) identity.applyRecord({ id });
   member.admission.cluster = identity;
   const handler = new RecordingHandler();

@@ -5,9 +5,10 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { networkLimits } from '../network-limits.ts';
-import { encodeHello, encodePreface, encodeWelcome } from './handshake-codec.ts';
+import { encodePreface, encodeWelcome } from './handshake-codec.ts';
 import {
   createHello,
+  encodeGreeting,
   lengthPrefix,
   nodeId,
   RawPeer,
@@ -74,8 +75,8 @@ test('a peer that connects and sends half a handshake is closed at the timeout',
       const beginnings = [
         encodePreface().subarray(0, 1),
         encodePreface(),
-        Buffer.concat([encodePreface(), encodeHello(createHello(n1)).subarray(0, 9)]),
-        Buffer.concat([encodePreface(), encodeHello(createHello(n1))]),
+        Buffer.concat([encodePreface(), encodeGreeting(createHello(n1)).subarray(0, 9)]),
+        Buffer.concat([encodePreface(), encodeGreeting(createHello(n1))]),
       ];
       for (const beginning of beginnings) {
         const peer = await RawPeer.connect(node.port);
@@ -116,7 +117,9 @@ test('a refused peer that does not disconnect is closed at the timeout', async (
       const peer = await RawPeer.connect(node.port);
       peer.socket.resume();
       peer.socket.allowHalfOpen = true;
-      await peer.write(Buffer.concat([encodePreface(), encodeHello(createHello(n1, { clusterName: 'x' }))]));
+      await peer.write(
+        Buffer.concat([encodePreface(), encodeGreeting(createHello(n1, { clusterName: 'x' }))]),
+      );
       await once(peer.socket, 'end');
       // It keeps sending. The node must neither believe nor keep these bytes.
       await peer.write(Buffer.concat([encodeWelcome(), lengthPrefix(0xffff_ffff), randomBytes(100_000)]));
@@ -137,7 +140,7 @@ test('a slow sender is understood, byte by byte', async () => {
     const frame = Uint8Array.from({ length: 70 }, (_, index) => index);
     const stream = Buffer.concat([
       encodePreface(),
-      encodeHello(createHello(n1)),
+      encodeGreeting(createHello(n1)),
       encodeWelcome(),
       lengthPrefix(frame.length),
       frame,
@@ -158,7 +161,7 @@ test('the handshake and frames are read correctly when split at any byte', async
   await withConnectedPeer(async (node, handler) => {
     const stream = Buffer.concat([
       encodePreface(),
-      encodeHello(createHello(n1)),
+      encodeGreeting(createHello(n1)),
       encodeWelcome(),
       lengthPrefix(5),
       Uint8Array.of(1, 2, 3, 4, 5),
@@ -265,7 +268,7 @@ test('a connection closed by the handler delivers nothing more, not even the res
 test('a refusal arrives even if the refused peer has sent much more data', async () => {
   await withConnectedPeer(async (node) => {
     const peer = await RawPeer.connect(node.port);
-    const hello = Buffer.concat([encodePreface(), encodeHello(createHello(n1, { clusterName: 'other' }))]);
+    const hello = Buffer.concat([encodePreface(), encodeGreeting(createHello(n1, { clusterName: 'other' }))]);
     peer.socket.write(Buffer.concat([hello, randomBytes(400_000)]));
     await node.observer.untilCounted('peers.refused', 1);
     assert.equal((await peer.nextMessage()).kind, 'preface');

@@ -5,9 +5,10 @@ import { test } from 'node:test';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
 import { refusingPort } from '../../../test/support/platform/refusing-port.ts';
 import type { PeerEndpoint } from '../../ports/transport.ts';
-import { encodeHello, encodePreface, encodeWelcome, supportedProtocols } from './handshake-codec.ts';
+import { encodePreface, encodeWelcome, supportedProtocols } from './handshake-codec.ts';
 import {
   createHello,
+  encodeGreeting,
   lengthPrefix,
   nodeId,
   RawPeer,
@@ -94,7 +95,7 @@ test('a node that is unknown, or has our own id, is told so', () =>
     ] as const) {
       const peer = await RawPeer.connect(node.port);
       await peer.write(encodePreface());
-      await peer.write(encodeHello(createHello(id)));
+      await peer.write(encodeGreeting(createHello(id)));
       assert.equal((await peer.nextMessage()).kind, 'preface');
       const answer = await peer.nextMessage();
       assert.ok(answer.kind === 'refusal');
@@ -136,7 +137,7 @@ test('a past incarnation is refused and the current connection stays open', () =
     await handler.untilCount('disconnected', 1);
     const late = await RawPeer.connect(node.port);
     await late.write(encodePreface());
-    await late.write(encodeHello(createHello(n1, { incarnation: 4 })));
+    await late.write(encodeGreeting(createHello(n1, { incarnation: 4 })));
     assert.equal((await late.nextMessage()).kind, 'preface');
     const answer = await late.nextMessage();
     assert.ok(answer.kind === 'refusal', 'nor after it is gone');
@@ -151,7 +152,7 @@ test('of two processes whose handshakes overlap, the newer incarnation stays', (
     await node.transport.start(handler);
     const older = await RawPeer.connect(node.port);
     await older.write(encodePreface());
-    await older.write(encodeHello(createHello(n1, { incarnation: 5 })));
+    await older.write(encodeGreeting(createHello(n1, { incarnation: 5 })));
     assert.equal((await older.nextMessage()).kind, 'preface');
     assert.equal((await older.nextMessage()).kind, 'hello');
     const newer = await RawPeer.join(node.port, createHello(n1, { incarnation: 6 }));
@@ -262,7 +263,7 @@ test('a new member is dialled, and a removed member is disconnected', () =>
     await handler.untilCount('disconnected', 1);
     assert.deepEqual([first.transport.isConnected(n2), first.transport.isConnected(third.id)], [true, false]);
     const stranger = await RawPeer.connect(first.port);
-    await stranger.write(Buffer.concat([encodePreface(), encodeHello(createHello(third.id))]));
+    await stranger.write(Buffer.concat([encodePreface(), encodeGreeting(createHello(third.id))]));
     await first.observer.untilLogged('peer.refused', /n1 does not know node n3/);
     first.transport.setPeers([placeOf(second), placeOf(third)], { version: 3, level: 1 });
     await handler.untilCount('connected', 3);

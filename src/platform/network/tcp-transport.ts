@@ -393,6 +393,7 @@ export class TcpTransport implements Transport {
       },
       protocolRange: () => this.#protocolRange,
       cluster: this.#admission.cluster,
+      lineage: this.#admission.lineage,
       onClusterId: ({ id, clusterId, log }) => {
         const offer = { clusterId, disk: log.generation, knowsPeer: false };
         if (dialledId === undefined) this.#considerClusterOffer(id, offer, 'inbound');

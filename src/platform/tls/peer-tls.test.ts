@@ -13,7 +13,7 @@ import type { NodeId } from '../../core/config.ts';
 import { networkLimits } from '../network-limits.ts';
 import { silentObserver, type Observer } from '../../ports/observer.ts';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
-import { encodeHello, encodePreface, encodeWelcome } from '../network/handshake-codec.ts';
+import { encodePreface, encodeWelcome } from '../network/handshake-codec.ts';
 import { TlsCredentials } from './tls-credentials.ts';
 import type { PeerTls } from './peer-tls.ts';
 import { SystemClock } from '../system-clock.ts';
@@ -26,7 +26,12 @@ import {
   type MemberOptions,
   type TcpMember,
 } from '../../../test/support/platform/transport-contract-members.ts';
-import { createHello, nodeId, RawPeer } from '../../../test/support/platform/transport-contract-raw-peer.ts';
+import {
+  createHello,
+  encodeGreeting,
+  nodeId,
+  RawPeer,
+} from '../../../test/support/platform/transport-contract-raw-peer.ts';
 import {
   readSecureContext,
   loadCredentials,
@@ -63,7 +68,7 @@ function withNode(
 
 /** The reply to a peer that sends the rest of the handshake directly after its hello, without waiting. */
 async function refusalOf(peer: RawPeer): Promise<string> {
-  const hello = encodeHello(createHello(n1));
+  const hello = encodeGreeting(createHello(n1));
   await peer.write(Buffer.concat([encodePreface(), hello, encodeWelcome(), Uint8Array.of(0, 0, 0, 1, 9)]));
   assert.equal((await peer.nextMessage()).kind, 'preface');
   const message = await peer.nextMessage();
@@ -125,7 +130,7 @@ test('a peer learns nothing about the cluster before its certificate is verified
   withNode(async (node) => {
     const peer = await RawPeer.overTls(node.port, {});
     await peer.write(
-      Buffer.concat([encodePreface(), encodeHello(createHello(n1, { clusterName: 'guess' }))]),
+      Buffer.concat([encodePreface(), encodeGreeting(createHello(n1, { clusterName: 'guess' }))]),
     );
     await peer.nextMessage();
     const message = await peer.nextMessage();
@@ -148,7 +153,7 @@ test('sessions cannot be resumed, so each connection presents a certificate', ()
     const sessions: Buffer[] = [];
     peer.socket.on('session', (session: Buffer) => sessions.push(session));
     await peer.write(
-      Buffer.concat([encodePreface(), encodeHello(createHello(n1, { clusterName: 'other' }))]),
+      Buffer.concat([encodePreface(), encodeGreeting(createHello(n1, { clusterName: 'other' }))]),
     );
     await peer.nextMessage();
     assert.equal((await peer.nextMessage()).kind, 'refusal');
@@ -268,7 +273,7 @@ describe('input that is not a complete TLS handshake', () => {
         }
         await stalled[0]?.closed;
         const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
-        await peer.write(Buffer.concat([encodePreface(), encodeHello(createHello(n1))]));
+        await peer.write(Buffer.concat([encodePreface(), encodeGreeting(createHello(n1))]));
         assert.equal((await peer.nextMessage()).kind, 'preface');
         assert.equal((await peer.nextMessage()).kind, 'hello');
         await peer.write(encodeWelcome());

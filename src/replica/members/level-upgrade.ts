@@ -39,6 +39,8 @@ export interface LevelUpgradeOptions {
   readonly commonLevel: (member: NodeId) => number | undefined;
   /** Whether a member started from an empty disk, on this release or a later one. Undefined while the member is unreachable. */
   readonly isNew: (member: NodeId) => boolean | undefined;
+  /** Whether other members founded the cluster before this node met them. They may have a cluster record already. */
+  readonly hasJoined: () => boolean;
   /** The key groups to enable when a new cluster is bootstrapped. */
   readonly groups?: readonly string[] | undefined;
   /** Asks each live peer for its state. An entry is undefined if the peer did not reply. */
@@ -125,9 +127,9 @@ export class LevelUpgrade {
 
   /** The members that are not known to support a higher level than the current one. */
   #findLaggingMembers(record: ClusterRecord): readonly NodeId[] {
-    const { clock, commonLevel } = this.#options;
+    const { clock, commonLevel, hasJoined } = this.#options;
     const { members, level } = record;
-    const hasWaited = clock.monotonicNow() - this.#startedAtMs >= bootstrapWaitMs;
+    const hasWaited = !hasJoined() && clock.monotonicNow() - this.#startedAtMs >= bootstrapWaitMs;
     const assumedLevel = hasWaited && this.#isBootstrapping(record) ? latestLevel : 0;
     return members.map(({ id }) => id).filter((id) => (commonLevel(id) ?? assumedLevel) <= level);
   }

@@ -69,6 +69,7 @@ class Cluster {
       timing: defaultTiming,
     };
     const membership = new Membership({
+      hasJoined: () => false,
       adoptedClusterId: () => undefined,
       config,
       initialRecord: createInitialRecord(initialMembers, { partitions: 4, replicas: 3, ...file.state?.head }),

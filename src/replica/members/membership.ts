@@ -73,6 +73,7 @@ export interface MembershipOptions {
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly commonLevel: LevelUpgradeOptions['commonLevel'];
   readonly isNew: LevelUpgradeOptions['isNew'];
+  readonly hasJoined: LevelUpgradeOptions['hasJoined'];
   readonly adoptedClusterId: LevelUpgradeOptions['adoptedClusterId'];
   /** The key groups listed in the nodes file. */
   readonly groups?: readonly string[] | undefined;
@@ -385,8 +386,13 @@ export class Membership {
       const placement = toPlacement(record, config.quorum.n);
       // A region that starts empty must fetch all its data.
       const needsFullSync = record.regions?.beganEmpty === true && this.#record.regions === undefined;
-      const toNextState = ({ vouched: authoritativePartitions }: ClusterState): ClusterState => ({
+      const toNextState = ({
+        vouched: authoritativePartitions,
+        lineage,
+        hasJoined,
+      }: ClusterState): ClusterState => ({
         ...toStoredFields(record),
+        ...(lineage && { lineage, hasJoined }),
         vouched: needsFullSync ? new Set() : retainAuthority(authoritativePartitions, placement, config.id),
       });
       const save = async (): Promise<void> => {

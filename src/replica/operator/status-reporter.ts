@@ -90,6 +90,8 @@ export class StatusReporter implements StatusApi {
   /** Why this node refuses some or all requests; undefined if it accepts them. */
   get refusal(): string | undefined {
     if (this.#dependencies.isStopping()) return 'this node is stopping';
+    if (this.#services.lineage.isFenced)
+      return 'a member has older data, and this node waits for all members to be up before it fetches that data';
     return this.#dependencies.pipeline().groups.isAwaitingGroups
       ? 'this cluster is new, and its key groups are not enabled yet'
       : undefined;
@@ -123,9 +125,13 @@ export class StatusReporter implements StatusApi {
   }
 
   peers(): readonly PeerStatus[] {
-    const { clock, health, suspicion, store } = this.#services;
+    const { clock, health, suspicion, store, lineage } = this.#services;
     const sources = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
-    return listPeers(this.#epochState().config).map((id) => buildPeerStatus(id, sources));
+    return listPeers(this.#epochState().config).map((id) => {
+      const status = buildPeerStatus(id, sources);
+      const divergence = status.up ? undefined : lineage.divergenceOf(id);
+      return divergence === undefined ? status : { ...status, divergence };
+    });
   }
 
   storage(): StoreStatus {

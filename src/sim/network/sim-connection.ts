@@ -10,7 +10,14 @@ import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
-import type { ClusterOffer, PeerInfo, IncarnationRefusal, TransportConfig } from '../../ports/transport.ts';
+import type {
+  ClusterOffer,
+  LineageAdmission,
+  MemberIntroduction,
+  PeerInfo,
+  IncarnationRefusal,
+  TransportConfig,
+} from '../../ports/transport.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -42,6 +49,8 @@ export interface Endpoint {
   readonly record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
   readonly scope: Pick<ProcessScope, 'enter'>;
   readonly isListening: boolean;
+  readonly introduction: MemberIntroduction;
+  lineageFor(peer: Endpoint): LineageAdmission | undefined;
   isMember(id: NodeId): boolean;
   classifyNonMember(nonMember: Endpoint): UnknownPeerInfo;
   isCompatibleWith(peer: Endpoint): boolean;
@@ -134,10 +143,13 @@ export class SimConnection {
    */
   #sendHello(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, onAccepted: () => void): void {
     const { scheduler } = this.#network;
+    const { introduction } = from.endpoint;
     scheduler.after(delayMicros, () => {
       const { endpoint } = to;
       if (!this.#canConnect(to)) return this.#failHandshake();
       const delay = this.#network.drawDelayMicros(endpoint.id, from.endpoint.id);
+      const lineage = endpoint.lineageFor(from.endpoint);
+      lineage?.introduce(introduction);
       if (to === this.ends[1])
         endpoint.considerOffer(from.endpoint, from.endpoint.createOffer(endpoint), 'inbound');
       if (!endpoint.isSameCluster(from.endpoint)) {
@@ -154,6 +166,8 @@ export class SimConnection {
         return this.#failHandshake();
       }
       if (!endpoint.isCompatibleWith(from.endpoint)) return this.#failHandshake();
+      if (lineage?.check(from.endpoint.id, to === this.ends[1] ? 'inbound' : 'outbound') !== undefined)
+        return this.#failHandshake();
       const refusal = endpoint.checkIncarnation(from.endpoint.self);
       if (refusal !== undefined) {
         scheduler.after(delay, () => from.endpoint.onRefused(endpoint.id, refusal));

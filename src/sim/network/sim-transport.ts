@@ -13,6 +13,8 @@ import { isSameIncarnation } from '../../core/ring/incarnation.ts';
 import type {
   PeerAdmission,
   ClusterOffer,
+  LineageAdmission,
+  MemberIntroduction,
   PeerInfo,
   IncarnationRefusal,
   PeerIdentity,
@@ -166,6 +168,17 @@ export class SimTransport implements Transport, Endpoint {
     const { cluster } = this.#admission;
     if (cluster?.id === undefined) return undefined;
     return { clusterId: cluster.id, disk: this.self.log.generation, knowsPeer: cluster.knowsPeer(peer.self) };
+  }
+
+  get introduction(): MemberIntroduction {
+    const { cluster, lineage } = this.#admission;
+    return { ...this.self, clusterId: cluster?.id, report: lineage?.report };
+  }
+
+  /** This node's lineage rules, if they apply to the peer: only to a member of this region. */
+  lineageFor(peer: Endpoint): LineageAdmission | undefined {
+    const isLocalMember = this.isMember(peer.id) && peer.record.founding === this.record.founding;
+    return isLocalMember ? this.#admission.lineage : undefined;
   }
 
   /** If this node has no cluster id yet, considers adopting the id that another member has announced. */

@@ -8,6 +8,7 @@
  * - The partitions for which the node is authoritative, provided that its store has lost no data. After a membership change, the node may own new
  *   partitions whose data is still on other nodes. It must not be authoritative for those partitions until it has fetched that data, even across a
  *   restart.
+ * - The lineage of its data (`core/ring/lineage.ts`). Releases before 0.6.0 ignore and drop it.
  * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
  *
  * These fields are updated atomically, since the cluster record determines the partitions for which the node is authoritative.
@@ -30,6 +31,7 @@ import {
   type ClusterRecordHeader,
 } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import type { Lineage } from '../../core/ring/lineage.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -61,6 +63,9 @@ export interface ClusterState {
   /** The cluster record without its members. It is stored instead of `record` as long as the nodes file defines the membership. */
   readonly head?: ClusterRecordHeader | undefined;
   readonly vote?: Vote | undefined;
+  readonly lineage?: Lineage | undefined;
+  /** True if the node has taken its lineage from a peer, instead of founding it. */
+  readonly hasJoined?: boolean | undefined;
   /** The reason why this node is no longer a member; undefined while it is a member. */
   readonly gone?: string | undefined;
 }
@@ -163,6 +168,8 @@ function serializeState({
   record,
   head,
   vote,
+  lineage,
+  hasJoined,
   gone: departureReason,
 }: ClusterState): string {
   const accepted = vote?.accepted;
@@ -177,6 +184,8 @@ function serializeState({
           `"ballot":${JSON.stringify(accepted.ballot)}`,
           `"accepted":${serializeClusterRecord(accepted.record)}`,
         ]),
+    ...(lineage === undefined ? [] : [`"lineage":${JSON.stringify(lineage)}`]),
+    ...(hasJoined === true ? ['"hasJoined":true'] : []),
     ...(departureReason === undefined ? [] : [`"gone":${JSON.stringify(departureReason)}`]),
   ];
   return `{${fields.join(',')}}`;
@@ -184,13 +193,17 @@ function serializeState({
 
 function parseState(content: string): ClusterState {
   // The checksum matches, so `serializeState` produced this content and the cast is safe.
-  const { vouched, record, head, promised, ballot, accepted, gone } = JSON.parse(content) as {
+  const { vouched, record, head, promised, ballot, accepted, lineage, hasJoined, gone } = JSON.parse(
+    content,
+  ) as {
     readonly vouched: string;
     readonly record?: unknown;
     readonly head?: ClusterRecordHeader;
     readonly promised?: Ballot;
     readonly ballot?: Ballot;
     readonly accepted?: unknown;
+    readonly lineage?: Lineage;
+    readonly hasJoined?: boolean;
     readonly gone?: string;
   };
   const toRecord = (value: unknown): ClusterRecord => parseClusterRecord(JSON.stringify(value));
@@ -201,6 +214,8 @@ function parseState(content: string): ClusterState {
     ...(promised === undefined
       ? {}
       : { vote: { promised, ...(ballot && { accepted: { ballot, record: toRecord(accepted) } }) } }),
+    ...(lineage === undefined ? {} : { lineage }),
+    ...(hasJoined === undefined ? {} : { hasJoined }),
     ...(gone === undefined ? {} : { gone }),
   };
 }

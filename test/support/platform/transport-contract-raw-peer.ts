@@ -8,6 +8,7 @@ import { writeUint32 } from '../../../src/core/bytes/bytes.ts';
 import { isNodeId, type NodeId } from '../../../src/core/config.ts';
 import {
   encodeHello,
+  encodeLineage,
   encodePreface,
   encodeWelcome,
   HandshakeReader,
@@ -71,9 +72,10 @@ export class RawPeer {
   static async join(port: number, hello: Hello): Promise<RawPeer> {
     const peer = await RawPeer.connect(port);
     await peer.write(encodePreface());
-    await peer.write(encodeHello(hello));
+    await peer.write(encodeGreeting(hello));
     assert.equal((await peer.nextMessage()).kind, 'preface');
     assert.equal((await peer.nextMessage()).kind, 'hello');
+    assert.equal((await peer.nextMessage()).kind, 'lineage');
     await peer.write(encodeWelcome());
     return peer;
   }
@@ -93,4 +95,9 @@ export class RawPeer {
       this.#reader.push(chunk);
     }
   }
+}
+
+/** A hello, and the lineage message that must follow it. */
+export function encodeGreeting(hello: Hello): Uint8Array {
+  return Buffer.concat([encodeHello(hello), encodeLineage(hello.report)]);
 }

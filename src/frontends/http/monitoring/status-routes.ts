@@ -265,6 +265,7 @@ function peersJson(
       incarnation: peer.incarnation ?? null,
       silent_ms: roundMs(peer.silentMs),
       hints_pending: peer.hintsPending,
+      ...(peer.divergence && { diverged: peer.divergence }),
     })),
   };
 }

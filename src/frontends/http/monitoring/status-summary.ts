@@ -177,7 +177,14 @@ export const peersSchema = z.object({
   id: z.string(),
   tls: z.object({ mode: z.string(), certificate_expires_ms: z.number() }).nullable(),
   client_tls: z.object({ certificate_expires_ms: z.number() }).nullish(),
-  peers: z.array(z.object({ id: z.string(), up: z.boolean(), encrypted: z.boolean() })),
+  peers: z.array(
+    z.object({
+      id: z.string(),
+      up: z.boolean(),
+      encrypted: z.boolean(),
+      diverged: z.enum(['older', 'newer']).optional(),
+    }),
+  ),
 });
 export type PeersPage = z.infer<typeof peersSchema>;
 

@@ -10,7 +10,7 @@
  *   two directions would work.
  *
  * This node does not join if it remembers a different disk generation for that member, and the member does not know this node. In that
- * case, this node's data belongs to another cluster.
+ * case, this node's data belongs to another cluster. Nor does it join before the member's lineage allows it (`lineage-guard.ts`).
  *
  * An adopted id is persisted only later, when the cluster record that contains it arrives. If the node crashes before then, it adopts the
  * id again.
@@ -25,13 +25,19 @@ import type { IncarnationStore } from './incarnation-check.ts';
 export class ClusterIdentity implements ClusterAdmission {
   readonly #knownPeers: Pick<IncarnationStore, 'get'>;
   readonly #observer: Observer;
+  readonly #mayAdoptFrom: (peer: NodeId) => boolean;
   #id: string | undefined;
   /** The latest cluster id offered by each member, on inbound and on outbound connections. */
   readonly #offeredIds = { inbound: new Map<NodeId, string>(), outbound: new Map<NodeId, string>() };
   /** Members whose cluster id this node has declined. Used to log the warning only once per member. */
   readonly #declinedPeers = new Set<NodeId>();
 
-  constructor(knownPeers: Pick<IncarnationStore, 'get'>, observer: Observer) {
+  constructor(
+    knownPeers: Pick<IncarnationStore, 'get'>,
+    observer: Observer,
+    mayAdoptFrom: (peer: NodeId) => boolean,
+  ) {
+    this.#mayAdoptFrom = mayAdoptFrom;
     this.#knownPeers = knownPeers;
     this.#observer = observer;
   }
@@ -52,6 +58,7 @@ export class ClusterIdentity implements ClusterAdmission {
   offerClusterId(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean {
     if (this.#id !== undefined) return false;
     const { clusterId } = offer;
+    this.#offeredIds[direction].set(peer, clusterId);
     const knownGeneration = this.#knownPeers.get(peer)?.log.generation;
     if (!offer.knowsPeer && knownGeneration !== offer.disk) {
       if (knownGeneration !== undefined) {
@@ -59,9 +66,9 @@ export class ClusterIdentity implements ClusterAdmission {
         if (direction === 'outbound') this.#logDeclined(peer, clusterId);
         return false;
       }
-      this.#offeredIds[direction].set(peer, clusterId);
       if (this.#offeredIds.inbound.get(peer) !== this.#offeredIds.outbound.get(peer)) return false;
     }
+    if (!this.#mayAdoptFrom(peer)) return false;
     this.#id = clusterId;
     this.#observer.log('info', 'cluster-id.adopted', `adopted the cluster id ${clusterId} from ${peer}`, {
       peer,

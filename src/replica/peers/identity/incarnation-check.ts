@@ -26,6 +26,7 @@ import {
 import type {
   PeerAdmission,
   ClusterAdmission,
+  LineageAdmission,
   PeerInfo,
   IncarnationRefusal,
   PeerIdentity,
@@ -54,12 +55,14 @@ export interface IncarnationCheckOptions {
   readonly self: PeerInfo;
   readonly store: IncarnationStore;
   readonly cluster?: ClusterAdmission;
+  readonly lineage?: LineageAdmission;
   readonly events: IncarnationEvents;
   readonly monotonicNow: () => number;
 }
 
 export class IncarnationCheck implements PeerAdmission {
   readonly cluster: ClusterAdmission | undefined;
+  readonly lineage: LineageAdmission | undefined;
   readonly #options: IncarnationCheckOptions | undefined;
   readonly #store: IncarnationStore;
   readonly #acceptingPeers = new Set<NodeId>();
@@ -71,6 +74,7 @@ export class IncarnationCheck implements PeerAdmission {
   constructor(options?: IncarnationCheckOptions) {
     this.#options = options;
     this.cluster = options?.cluster;
+    this.lineage = options?.lineage;
     this.#store = options?.store ?? new InMemoryIncarnationStore();
   }
 
@@ -86,7 +90,8 @@ export class IncarnationCheck implements PeerAdmission {
   }
 
   persist(peer: PeerInfo): Promise<void> | undefined {
-    return this.#store.persist(peer.id, peer);
+    const save = this.#store.persist(peer.id, peer);
+    return this.lineage?.pendingSave?.then(() => save) ?? save;
   }
 
   /** Records the number of durable entries in a peer's log, from a heartbeat. */
@@ -117,7 +122,7 @@ export class IncarnationCheck implements PeerAdmission {
           `${seenText}. Each node needs its own id and data directory. Do not run a copy of a data ` +
           'directory at the same time as the original',
       );
-    } else if (code === 'ROLLED_BACK') {
+    } else if (code === 'ROLLED_BACK' && this.lineage?.isForeign(peer) !== true) {
       this.#hasEmittedEvent = true;
       events.onRolledBack(peer, knownIncarnation);
     }

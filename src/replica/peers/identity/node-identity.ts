@@ -110,15 +110,23 @@ export class NodeIdentity {
    * further saves.
    */
   async nextIncarnation(knownIncarnation: IncarnationId, logEntries: number): Promise<NodeIdentity> {
-    this.#isSuperseded = true;
-    await this.#pendingSave;
     const incarnation = incrementIncarnation(Math.max(knownIncarnation.incarnation, this.incarnation));
-    const state: NodeState = {
-      ...this.#state,
+    return await this.#supersede(logEntries, {
       generation: randomGeneration(this.#random),
       generationSince: incarnation,
       incarnation,
-    };
+    });
+  }
+
+  /** Like `nextIncarnation`, but for a disk that has lost nothing, as after an ordinary restart. */
+  restart(logEntries: number): Promise<NodeIdentity> {
+    return this.#supersede(logEntries, { incarnation: incrementIncarnation(this.incarnation) });
+  }
+
+  async #supersede(logEntries: number, changes: Partial<NodeState>): Promise<NodeIdentity> {
+    this.#isSuperseded = true;
+    await this.#pendingSave;
+    const state: NodeState = { ...this.#state, ...changes };
     await saveNodeState(this.#disk, state);
     return new NodeIdentity(this.#disk, this.#random, state, logEntries);
   }

@@ -1,0 +1,297 @@
+/**
+ * Keeps this node's lineage (`core/ring/lineage.ts`) in `cluster.json`, and carries out the verdicts on the members that it meets.
+ *
+ * A change that takes authority away, or gives it back, is made between two incarnations of the node. No request or connection is open
+ * then, so the store can't gain a write between its check and the change.
+ */
+
+import type { NodeConfig, NodeId } from '../../../core/config.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
+import { errorMessageOf } from '../../../core/errors.ts';
+import { firstLevel } from '../../../core/ring/cluster-level.ts';
+import { initialVersion, type ClusterRecord } from '../../../core/ring/cluster-record.ts';
+import { isSameLineage, judgeLineage, type Lineage, type LineageReport } from '../../../core/ring/lineage.ts';
+import { allTokens, type Token } from '../../../core/ring/token.ts';
+import { sleep, type Clock } from '../../../ports/clock.ts';
+import type { Observer } from '../../../ports/observer.ts';
+import type { LineageAdmission, MemberIntroduction } from '../../../ports/transport.ts';
+import type { ClusterFile, ClusterState } from '../../../storage/node-files/cluster-file.ts';
+import type { Store } from '../../../storage/store.ts';
+import type { IncarnationStore } from './incarnation-check.ts';
+
+export interface LineageGuardOptions {
+  readonly config: Pick<NodeConfig, 'id' | 'quorum' | 'antiEntropy' | 'upgrade'>;
+  readonly clusterFile: ClusterFile;
+  readonly store: Store;
+  readonly knownPeers: Pick<IncarnationStore, 'get'>;
+  readonly clock: Clock;
+  readonly observer: Observer;
+  /** Stops the node, runs `change`, and starts the next incarnation. Never rejects: the process exits instead. */
+  readonly restart: (change: () => Promise<void>) => Promise<void>;
+}
+
+/** Why a member's data is kept apart from this node's: the member's is `older`, or stems from a `newer` founding. */
+export type Divergence = 'older' | 'newer';
+
+/** A member's report, with a lineage even if its disk has none. */
+type PeerReport = LineageReport & { readonly lineage: Lineage };
+
+const runbook = 'docs/operations/membership.md#new-nodes-started-first';
+const versionsPerPage = 1_000;
+
+export class LineageGuard implements LineageAdmission {
+  readonly #options: LineageGuardOptions;
+  #lineage: Lineage | undefined;
+  #hasJoined: boolean;
+  #peerIds: readonly NodeId[] = [];
+  #groupsChecksum = 0;
+  /** The latest introduction of each member, whether or not it was admitted. */
+  readonly #introductions = new Map<NodeId, MemberIntroduction>();
+  readonly #admittedPeers = new Set<NodeId>();
+  readonly #loggedPeers = new Set<NodeId>();
+  #pendingSave: Promise<void> | undefined;
+  #isChanging = false;
+
+  constructor(options: LineageGuardOptions) {
+    this.#options = options;
+    this.#lineage = options.clusterFile.state?.lineage;
+    this.#hasJoined = options.clusterFile.state?.hasJoined === true;
+  }
+
+  get report(): LineageReport {
+    const { floorMaxMs: floorMs } = this.#options.store.status();
+    return { lineage: this.#lineage, floorMs, groupsChecksum: this.#groupsChecksum };
+  }
+
+  get isFenced(): boolean {
+    return this.#lineage?.phase === 'fenced';
+  }
+
+  /** True if this node has taken its lineage from a peer. It then knows that the cluster is not new. */
+  get hasJoined(): boolean {
+    return this.#hasJoined;
+  }
+
+  get pendingSave(): Promise<void> | undefined {
+    return this.#pendingSave;
+  }
+
+  applyRecord({ id, members, settings }: ClusterRecord): void {
+    this.#peerIds = members.map((member) => member.id).filter((peer) => peer !== this.#options.config.id);
+    this.#groupsChecksum = crc32(new TextEncoder().encode(settings?.groups?.toSorted().join('\n') ?? ''));
+    if (this.#lineage !== undefined && (id !== undefined || this.#peerIds.length === 0))
+      this.#update({ ...this.#lineage, phase: 'established' });
+  }
+
+  /** Must be called, and its result awaited, before the node becomes authoritative for a partition. */
+  markFounded(): Promise<void> | undefined {
+    if (this.#lineage !== undefined) this.#update(this.#asFounded(this.#lineage));
+    return this.#pendingSave;
+  }
+
+  /** True if this node is founding the cluster with the peer, which must then have started on an empty disk too. */
+  isCofounder(peerId: NodeId): boolean {
+    return !this.#hasJoined && this.#lineage?.phase !== 'established' && this.#admittedPeers.has(peerId);
+  }
+
+  introduce(member: MemberIntroduction): void {
+    this.#introductions.set(member.id, member);
+    if (this.divergenceOf(member.id) === undefined || this.#loggedPeers.has(member.id)) return;
+    this.#loggedPeers.add(member.id);
+    this.#options.observer.log('error', 'lineage.diverged', this.#explain(member.id), { peer: member.id });
+  }
+
+  check(peerId: NodeId, direction: 'inbound' | 'outbound'): string | undefined {
+    return this.#admit(peerId, direction) ? undefined : this.#explain(peerId);
+  }
+
+  /** Whether this node may adopt a member's cluster id. The same rules apply as to a connection. */
+  mayAdoptFrom(peerId: NodeId): boolean {
+    if (this.#lineage === undefined || this.#lineage.phase === 'established') return true;
+    return this.#introductions.get(peerId)?.clusterId !== undefined && this.#admit(peerId, 'outbound');
+  }
+
+  isForeign(peerId: NodeId): boolean {
+    const phase = this.#lineage?.phase ?? 'established';
+    return phase !== 'empty' && phase !== 'established' && this.#options.knownPeers.get(peerId) === undefined;
+  }
+
+  /** Undefined unless the founders on one side have decided against a merge with the other. */
+  divergenceOf(peerId: NodeId): Divergence | undefined {
+    const [own, peer] = [this.#lineage, this.#reportOf(peerId)?.lineage];
+    if (peer === undefined || own?.phase === 'empty' || (own !== undefined && isSameLineage(own, peer)))
+      return undefined;
+    if (peer.phase === 'diverged') return 'newer';
+    return own?.phase === 'diverged' && peer.phase !== 'empty' ? 'older' : undefined;
+  }
+
+  #admit(peerId: NodeId, direction: 'inbound' | 'outbound'): boolean {
+    const [own, peer] = [this.#lineage, this.#reportOf(peerId)];
+    if (this.#isChanging) return false;
+    if (own === undefined || peer === undefined) return !this.isFenced;
+    const verdict = judgeLineage({ own, peer: peer.lineage }, direction);
+    switch (verdict.kind) {
+      case 'admit':
+        this.#admittedPeers.add(peerId);
+        this.#update(this.#advancePhase(verdict.lineage));
+        return true;
+      case 'yield':
+        return this.#yield(own, peerId, peer);
+      case 'resume':
+        this.#change(() => this.#options.restart(() => this.#commit(verdict.lineage)));
+        return false;
+      case 'refuse':
+        return false;
+    }
+  }
+
+  /** Moves on by the number of members that this node has met. It counts as a founder as soon as any of them may become authoritative. */
+  #advancePhase(lineage: Lineage): Lineage {
+    const { w } = this.#options.config.quorum;
+    const absentCount = this.#peerIds.filter((id) => !this.#admittedPeers.has(id)).length;
+    if (absentCount === 0) return { ...lineage, phase: 'established' };
+    return absentCount < w && this.#admittedPeers.size + 1 >= w ? this.#asFounded(lineage) : lineage;
+  }
+
+  #asFounded(lineage: Lineage): Lineage {
+    if (lineage.phase !== 'empty') return lineage;
+    return { ...lineage, phase: 'founded', foundedAtMs: this.#options.clock.wallNow() };
+  }
+
+  /** Takes the next step towards the lineage of `older`. Returns true if this node has joined it. */
+  #yield(own: Lineage, peerId: NodeId, older: PeerReport): boolean {
+    const { config, restart } = this.#options;
+    // A node that has met no peer has no authority to give up. Without anti-entropy, though, it is authoritative from its start.
+    if (own.phase === 'empty' && own.founders.length === 1 && config.antiEntropy !== false) {
+      this.#hasJoined = true;
+      this.#update(older.lineage);
+      return true;
+    }
+    if (own.phase === 'empty' || own.phase === 'founded') this.#change(() => this.#vote(peerId, older));
+    else if (own.phase === 'fenced' && this.#areAllFenced(own))
+      this.#change(() => restart(() => this.#join(peerId, older)));
+    return false;
+  }
+
+  async #vote(peerId: NodeId, older: PeerReport): Promise<void> {
+    const { restart, observer } = this.#options;
+    // The first check spares the clients a restart. Only the second is sure to see every write.
+    if (await this.#divergeIfUnmergeable(older)) return;
+    await restart(async () => {
+      if (await this.#divergeIfUnmergeable(older)) return;
+      if (this.#lineage?.phase === 'empty') await this.#join(peerId, older);
+      else if (this.#lineage?.phase === 'founded') {
+        await this.#commit({ ...this.#lineage, phase: 'fenced' });
+        observer.log('warn', 'lineage.fenced', this.#explain(peerId), { peer: peerId });
+      }
+    });
+  }
+
+  async #divergeIfUnmergeable(older: PeerReport): Promise<boolean> {
+    const { clusterFile } = this.#options;
+    const hasOtherGroups = older.groupsChecksum !== 0 && older.groupsChecksum !== this.#groupsChecksum;
+    // Nor can two histories of the membership be merged.
+    const hasOwnMembership = this.#lineage?.phase === 'founded' && clusterFile.state?.record !== undefined;
+    if (
+      !hasOwnMembership &&
+      !(await hasUnmergeableWrite(this.#options, hasOtherGroups ? Infinity : older.floorMs))
+    )
+      return false;
+    const own = this.#lineage;
+    if (own !== undefined && own.phase !== 'established')
+      await this.#commit({ ...this.#asFounded(own), phase: 'diverged' });
+    return true;
+  }
+
+  /** True once every member is known to be fenced, or not to belong to this lineage. */
+  #areAllFenced(own: Lineage): boolean {
+    return this.#peerIds.every((id) => {
+      const peer = this.#reportOf(id)?.lineage;
+      if (peer === undefined) return this.#introductions.has(id);
+      return peer.phase === 'fenced' || !isSameLineage(own, peer);
+    });
+  }
+
+  /** Gives up all authority in one write, along with the founders' cluster record, which must not replace the older side's settings. */
+  async #join(peerId: NodeId, { lineage }: PeerReport): Promise<void> {
+    const { config, observer } = this.#options;
+    const head = config.upgrade === 'manual' ? undefined : { version: initialVersion, level: firstLevel };
+    await this.#commit(lineage, ({ record }) => ({
+      ...(record === undefined ? { head } : { record }),
+      vouched: new Set(),
+      hasJoined: true,
+    }));
+    this.#hasJoined = true;
+    this.#admittedPeers.clear();
+    const message = `${peerId} has older data, so the cluster is not new. This node is authoritative for no partition until it has fetched that data`;
+    observer.log('info', 'lineage.joined', message, { peer: peerId });
+  }
+
+  /** Undefined if the member has no lineage, and can't have older data: this node has admitted it before, or its log is empty. */
+  #reportOf(peerId: NodeId): PeerReport | undefined {
+    const member = this.#introductions.get(peerId);
+    if (member === undefined) return undefined;
+    const { report = { floorMs: 0, groupsChecksum: 0 }, clusterId, log } = member;
+    if (report.lineage !== undefined) return { ...report, lineage: report.lineage };
+    const isEmpty = clusterId === undefined && log.entries === 0;
+    if (isEmpty || this.#options.knownPeers.get(peerId) !== undefined) return undefined;
+    return { ...report, lineage: { phase: 'established', founders: [log.generation], foundedAtMs: 0 } };
+  }
+
+  #explain(peerId: NodeId): string {
+    const { id } = this.#options.config;
+    const divergence = this.divergenceOf(peerId);
+    if (divergence === undefined)
+      return `${id} and ${peerId} can't connect yet: nodes with empty disks started before a member with older data, and are deciding whether to merge. This needs all members to be up. See ${runbook}`;
+    const [founder, older] = divergence === 'older' ? [id, peerId] : [peerId, id];
+    return `${founder} founded a new cluster on an empty disk, but ${older} has older data. A merge would lose writes, so the two stay apart and keep their data. See ${runbook}`;
+  }
+
+  /** Refuses all peers while `work` runs. If it fails, the next handshake starts it again. */
+  #change(work: () => Promise<void>): void {
+    this.#isChanging = true;
+    void work()
+      .catch((error: unknown) => this.#logFailure(error))
+      .finally(() => (this.#isChanging = false));
+  }
+
+  /** Changes the lineage once it is durable. */
+  async #commit(lineage: Lineage, transform = (state: ClusterState): ClusterState => state): Promise<void> {
+    await this.#options.clusterFile.update((state) => ({ ...transform(state), lineage }));
+    this.#lineage = lineage;
+  }
+
+  /** Changes the lineage now, and saves it in the background. As with known peers, a full disk must not isolate the node. */
+  #update(lineage: Lineage): void {
+    const own = this.#lineage;
+    if (lineage.phase === own?.phase && lineage.founders.join() === own.founders.join()) return;
+    this.#lineage = lineage;
+    const save: Promise<void> = this.#options.clusterFile
+      .update((state) => ({ ...state, lineage, hasJoined: this.#hasJoined }))
+      .catch((error: unknown) => this.#logFailure(error))
+      .finally(() => {
+        if (this.#pendingSave === save) this.#pendingSave = undefined;
+      });
+    this.#pendingSave = save;
+  }
+
+  #logFailure(error: unknown): void {
+    this.#options.observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`);
+  }
+}
+
+/** Whether the store has a version that consensus wrote, or any write with a timestamp up to `lostUpToMs`. Reads only the index. */
+async function hasUnmergeableWrite(
+  { store, clock }: LineageGuardOptions,
+  lostUpToMs: number,
+): Promise<boolean> {
+  if (store.oldestHints().some(({ wallMs }) => wallMs <= lostUpToMs)) return true;
+  for (let first: Token | undefined = allTokens.first; first !== undefined;) {
+    const { versions, next } = await store.listVersions({ ...allTokens, first }, versionsPerPage);
+    if (versions.some(({ token, wallMs }) => wallMs <= lostUpToMs || store.consensusDot(token) !== undefined))
+      return true;
+    first = next;
+    await sleep(clock, 0);
+  }
+  return false;
+}

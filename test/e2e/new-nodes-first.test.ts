@@ -1,0 +1,100 @@
+/** One real node becomes three, and the two empty nodes start first. */
+
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { promisify } from 'node:util';
+
+import { formatAddress } from '../../src/program/address.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
+import { withoutProgram } from '../support/skips.ts';
+import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
+import { runCli } from './small-region.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+
+const withoutLineages = { commit: '9ba9293b', level: 6 };
+
+async function until(condition: () => Promise<boolean>, what: string): Promise<void> {
+  assert.ok(await waitUntil(condition, { timeoutMs: waitTimeoutMs }), what);
+}
+
+/** Repeats a request until the node gives a definite answer, and returns its body. */
+async function request(
+  cluster: TemporaryCluster,
+  id: string,
+  key: string,
+  init?: RequestInit,
+): Promise<string> {
+  let body = '';
+  await until(async () => {
+    const url = `http://${formatAddress(cluster.node(id).address)}/kv/${key}`;
+    const response = await fetch(url, init).catch(() => undefined);
+    body = (await response?.text()) ?? '';
+    return response !== undefined && response.status < 500;
+  }, key);
+  return body;
+}
+
+/** Gives `older` the key `jobs:1` as a cluster of its own, run by `main`, and then starts only the other two nodes. */
+async function growWithout(t: TestContext, older: string, main = mainPath): Promise<TemporaryCluster> {
+  const settings = { groups: ['jobs:'], partitions: 64 };
+  const cluster = await TemporaryCluster.create({ nodes: 3, settings });
+  t.after(() => cluster.remove());
+  const nodes = [{ id: older, addr: formatAddress(cluster.node(older).address) }];
+  await writeFile(join(cluster.folder, 'one.json'), JSON.stringify({ ...settings, nodes, n: 1, r: 1, w: 1 }));
+  const { code, stderr } = await runCommand(['up', '--config', 'one.json'], { cwd: cluster.folder, main });
+  assert.equal(code, 0, stderr);
+  await request(cluster, older, 'jobs:1', { method: 'PUT', body: 'old' });
+  await cluster.stop(older);
+  await cluster.start(...cluster.ids.filter((id) => id !== older));
+  return cluster;
+}
+
+test(
+  'founders with a grouped write stay apart and say so, and the runbook keeps the writes of both sides',
+  { skip: withoutProgram('sh') },
+  async (t) => {
+    const cluster = await growWithout(t, 'n1');
+    await request(cluster, 'n2', 'jobs:2', { method: 'PUT', body: 'new' });
+    await cluster.start('n1');
+    for (const id of cluster.ids) {
+      const path = join(cluster.dataDirectory(id), 'node.log');
+      await until(async () => /lineage\.diverged.*n1 has older data/.test(await readFile(path, 'utf8')), id);
+    }
+    assert.match(
+      await runCli(cluster, 'status'),
+      /n2, n3 founded a new cluster .* older data on n1\..*#new-nodes-started-first/,
+    );
+
+    const manual = await readFile(join(repositoryRoot, 'docs/operations/membership.md'), 'utf8');
+    const [, section = ''] = /^### New nodes started first$(.*?)^#/ms.exec(manual) ?? [];
+    const script = Array.from(section.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block)
+      .join('')
+      .replaceAll('mini-dynamo', `'${process.execPath}' '${mainPath}'`)
+      .replaceAll('127.0.0.1:9002', formatAddress(cluster.node('n2').address));
+    await promisify(execFile)('sh', ['-ec', script], { cwd: cluster.folder });
+    assert.equal(await request(cluster, 'n3', 'jobs:1'), 'old');
+    assert.equal(await request(cluster, 'n1', 'jobs:2'), 'new');
+  },
+);
+
+// n2 dials one founder, and is dialled by the other.
+for (const isUpgraded of [true, false]) {
+  const title = `founders with plain writes fetch the data that 0.5.0 wrote, from ${isUpgraded ? 'an upgraded node' : 'that release'}`;
+  test(title, { skip: withoutRelease(withoutLineages) }, async (t) => {
+    const { main, folder } = await extractPreviousProgram(withoutLineages);
+    const cluster = await growWithout(t, 'n2', main);
+    t.after(() => rm(folder, { recursive: true, force: true }));
+    await request(cluster, 'n1', 'session', { method: 'PUT', body: 'new' });
+    assert.notEqual(await request(cluster, 'n1', 'jobs:1'), 'old');
+    await runCommand(['start', 'n2'], { cwd: cluster.folder, main: isUpgraded ? mainPath : main });
+    await cluster.waitForPeers();
+    await request(cluster, 'n1', 'jobs:2', { method: 'PUT', body: 'new' });
+    assert.equal(await request(cluster, 'n3', 'jobs:1'), 'old');
+    assert.equal(await request(cluster, 'n2', 'session'), 'new');
+  });
+}

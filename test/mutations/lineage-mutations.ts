@@ -1,0 +1,49 @@
+/** Lines that keep founders with empty disks from erasing a member's older data. */
+
+import type { Mutation } from './mutation.ts';
+
+const file = 'src/replica/peers/identity/lineage-guard.ts';
+const tests = ['src/replica/peers/identity/lineage-guard.test.ts'];
+
+export const lineageMutations: readonly Mutation[] = [
+  {
+    name: 'lineage-before-cluster-id',
+    guarantee: 'founders adopt no cluster id before they have decided to merge',
+    file: 'src/replica/peers/identity/cluster-identity.ts',
+    find: 'if (!this.#mayAdoptFrom(peer)) return false;',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'lineage-atomic-updates',
+    guarantee: 'an atomic update that started from nothing replaces no older value',
+    file,
+    find: ' || store.consensusDot(token) !== undefined',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'lineage-all-fenced',
+    guarantee: 'founders yield only together',
+    file,
+    find: ' && this.#areAllFenced(own)',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'lineage-gives-up-authority',
+    guarantee: 'a founder that has yielded is authoritative for nothing until it has the older data',
+    file,
+    find: 'vouched: new Set(),',
+    replace: 'vouched: this.#options.clusterFile.state?.vouched ?? new Set(),',
+    tests,
+  },
+  {
+    name: 'lineage-waits-for-former-owners',
+    guarantee: 'a moved partition waits for every member that may have its only copy',
+    file: 'src/replica/partition-authority.ts',
+    find: "if (this.#lossReason !== 'fresh' || lineage.hasJoined) return unconfirmedMembers.length === 0;",
+    replace: '',
+    tests: ['src/replica/partition-authority.test.ts'],
+  },
+];
