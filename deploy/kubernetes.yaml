@@ -218,8 +218,11 @@ spec:
               memory: 512Mi
           volumeMounts:
             - { name: data, mountPath: /data }
+            # The root is read-only, and `import` and `follow` spool snapshots to a temporary file.
+            - { name: tmp, mountPath: /tmp }
             - { name: config, mountPath: /etc/mini-dynamo, readOnly: true }
       volumes:
+        - { name: tmp, emptyDir: {} }
         - name: config
           configMap: { name: mini-dynamo }
   volumeClaimTemplates:

@@ -34,6 +34,12 @@ test('kubernetes.yaml is the rendered chart', { skip }, () => {
   assert.deepEqual(linesOf(plain), linesOf(render()), 'CONTRIBUTING.md has the command that renders it');
 });
 
+test('a pod has a temporary folder, in which a piped import is spooled', () => {
+  const { containers, volumes } = findManifest(plain, 'StatefulSet').spec.template.spec;
+  const mount = containers[0].volumeMounts.find(({ mountPath }) => mountPath === '/tmp');
+  assert.deepEqual(volumes.find(({ name }) => name === mount?.name)?.emptyDir, {});
+});
+
 test('the founding pods are the nodes of their file, and find each other before they are ready', () => {
   const { nodes, warnings } = parseNodesFile(
     findManifest(plain, 'ConfigMap').data['nodes.json'] ?? '',

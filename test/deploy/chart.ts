@@ -39,6 +39,7 @@ const podSchema = z.object({
   ]),
   volumes: z.array(
     named.extend({
+      emptyDir: z.object({}).optional(),
       configMap: named.optional(),
       secret: z
         .object({

@@ -171,7 +171,7 @@ export class PodRunbook {
       const folder = this.machines.pathOn(id, mountPath);
       const volume = volumes.find((each) => each.name === name);
       const files = this.#filesOf(volume);
-      mkdirSync(folder);
+      mkdirSync(folder, { recursive: true });
       if (files === undefined) chownSync(folder, runAsUser, fsGroup);
       for (const [file, text] of Object.entries(files ?? {})) {
         writeFileSync(`${folder}/${file}`, text, { mode: volume?.secret?.defaultMode ?? 0o644 });

@@ -99,8 +99,11 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }
+            # The root is read-only, and `import` and `follow` spool snapshots to a temporary file.
+            - { name: tmp, mountPath: /tmp }
             {{- include "mini-dynamo.mounts" . | nindent 12 }}
       volumes:
+        - { name: tmp, emptyDir: {} }
         {{- include "mini-dynamo.volumes" . | nindent 8 }}
         {{- with .Values.tls.secretName }}
         - name: tls
