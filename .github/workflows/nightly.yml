@@ -93,12 +93,12 @@ jobs:
   applications:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    # The pinned rspamd is that of Debian 12. Network namespaces need a privileged container.
+    # The pinned rspamd is that of Debian 12. Network namespaces need a privileged container, and Node needs libatomic.
     container:
       image: debian:12
       options: --privileged
     steps:
-      - run: apt-get update && apt-get install --yes bzip2 ca-certificates git make sudo
+      - run: apt-get update && apt-get install --yes bzip2 ca-certificates git libatomic1 make sudo
       - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare
       - run: node scripts/test/install-test-tools.mjs --applications
