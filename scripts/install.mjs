@@ -1,6 +1,7 @@
 /**
  * `npm run setup`: installs the packages that a checkout needs to run and to build. `--tooling` adds those of the checks, the tests and the
- * benchmarks (`tooling/package.json`). This runs on the machine's own Node, and no package's install script runs.
+ * benchmarks (`tooling/package.json`). `--if-missing` leaves an installed checkout alone. This runs on the machine's own Node, and
+ * no package's install script runs.
  */
 
 import { spawnSync } from 'node:child_process';
@@ -10,6 +11,7 @@ import { npmCommand } from '../bin/runtime.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const isInstalled = existsSync(`${root}node_modules/.package-lock.json`);
+if (isInstalled && process.argv.includes('--if-missing')) process.exit(0);
 const hasTooling = existsSync(`${root}node_modules/mini-dynamo-tooling`);
 const workspaces =
   hasTooling || process.argv.includes('--tooling') ? [] : ['--workspace=runtime', '--include-workspace-root'];
