@@ -1,6 +1,6 @@
 /**
  * `mini-dynamo import [file]`: imports keys from JSON Lines in the format of `export`, or from Redis data: a snapshot (`dump.rdb`), an
- * append-only file or folder, or commands in the format of `redis-cli --pipe`.
+ * append-only file or folder, or commands as for `redis-cli --pipe`, in the Redis protocol or as text.
  */
 
 import { createReadStream, fstatSync } from 'node:fs';
@@ -17,8 +17,9 @@ import { splitJsonEntries } from '../../tools/json-entries.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { listAofFiles } from '../../tools/redis-migration/append-only-folder.ts';
+import { detectCommandText } from '../../tools/redis-migration/command-text.ts';
 import { DeferredExpiries } from '../../tools/redis-migration/deferred-expiries.ts';
-import { readRedisFile, isRedisFile } from '../../tools/redis-migration/redis-file.ts';
+import { readCommandText, readRedisFile, isRedisFile } from '../../tools/redis-migration/redis-file.ts';
 import { ReplayPlan, replayHeadBytes } from '../../tools/redis-migration/replay-plan.ts';
 import { CommandSender, type RedisEntry } from '../../tools/redis-migration/command-sender.ts';
 import { SpooledSnapshot } from '../../tools/redis-migration/spooled-snapshot.ts';
@@ -40,7 +41,7 @@ interface ImportOptions extends ClientOptions {
 export const importCommand = withExamples(
   clientCommand('import')
     .description(
-      'import keys from JSON Lines (such as an export), or a Redis RDB or AOF file; gzip is accepted',
+      'import keys from JSON Lines (such as an export), Redis commands, or an RDB or AOF file; gzip is accepted',
     )
     .argument('[file]', 'the file to import (default: the standard input)')
     .option(
@@ -116,8 +117,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
       readRedisFile(allChunks, { sender, expiries, onWarning: (message) => void warnings.add(message) }),
     );
   } else {
-    const bytesMax = programLimits.importLineBytesMax;
-    entries = toImportEntries(splitJsonEntries(readLines(firstPass.all, bytesMax), bytesMax));
+    entries = readTextEntries(firstPass.all, sender, description);
   }
   const errors: string[] = [];
   const result = await importKeys({
@@ -145,6 +145,19 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
     counts.refused === 1 ? '1 entry was not imported.' : `${counts.refused} entries were not imported.`;
   if (options.skip !== true) throw new CommandFailure(text);
   printDiagnostic(text);
+}
+
+/** Yields the entries of a text file, which holds JSON or Redis commands. */
+async function* readTextEntries(
+  input: Chunks,
+  sender: CommandSender,
+  options: { readonly isPlain: boolean },
+): AsyncGenerator<ImportEntry> {
+  const bytesMax = programLimits.importLineBytesMax;
+  const { isCommandText, lines } = await detectCommandText(readLines(input, bytesMax), options);
+  yield* isCommandText
+    ? readCommandText(lines, { sender, expiries: new DeferredExpiries() })
+    : toImportEntries(splitJsonEntries(lines, bytesMax));
 }
 
 /** Copies piped input to a temporary file, so that it can be read several times. */

@@ -29,13 +29,30 @@ const transientErrorPattern = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
  * Commands that are not sent, because they change no data or are handled in this file. `XIDMPRECORD` and `XCFGSET` only configure the
  * deduplication of stream entries.
  */
-const skippedCommands = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xidmprecord', 'xcfgset']);
+const skippedCommands = new Set([
+  'multi',
+  'exec',
+  'discard',
+  'ping',
+  'publish',
+  'replconf',
+  'xidmprecord',
+  'xcfgset',
+]);
 
 export interface FileCommand {
   readonly database: number;
   readonly args: readonly Buffer[];
   /** Whether the file has not selected a database yet. */
   readonly precedesSelect?: boolean;
+}
+
+/** A command as a file has it. */
+export interface SourceCommand {
+  /** Undefined if the command is truncated. */
+  readonly args: readonly Buffer[] | undefined;
+  /** The line number, in a text file. */
+  readonly line?: number;
 }
 
 export interface RedisEntry extends ImportEntry {
@@ -52,6 +69,11 @@ export function findKeys(args: readonly Buffer[]): readonly Buffer[] {
     if (error instanceof CommandError) return [];
     throw error;
   }
+}
+
+/** Yields the commands of an input in the Redis protocol. Throws `CommandFailure` if it is corrupt. */
+export async function* readRespCommands(input: IncrementalReader): AsyncGenerator<SourceCommand> {
+  while (!(await input.isAtEnd())) yield { args: await nextCommand(input) };
 }
 
 /** Reads the next command; undefined if it is truncated. */
@@ -111,15 +133,14 @@ export class CommandSender implements Disposable {
    * `EXEC` is dropped. A final entry then reports the truncation.
    */
   async *readEntries(
-    input: IncrementalReader,
+    commands: AsyncIterable<SourceCommand>,
     from: number,
     expiries: DeferredExpiries,
   ): AsyncGenerator<RedisEntry> {
     let [database, number, precedesSelect] = [0, from, true];
     /** The entries of the current transaction, buffered until its `EXEC`. */
     let transactionEntries: RedisEntry[] | undefined;
-    while (!(await input.isAtEnd())) {
-      const args = await nextCommand(input);
+    for await (const { args, line } of commands) {
       if (args === undefined) {
         yield unreadableEntry(
           number,
@@ -130,6 +151,7 @@ export class CommandSender implements Disposable {
       const name = toKeyword(args[0]);
       if (name === 'select') [database, precedesSelect] = [Number(args[1]), false];
       if (name === 'multi') transactionEntries = [];
+      if (name === 'discard') transactionEntries = undefined;
       if (name === 'exec' && transactionEntries !== undefined) {
         yield* transactionEntries;
         transactionEntries = undefined;
@@ -140,6 +162,7 @@ export class CommandSender implements Disposable {
         const entry = this.#toEntry(command, {
           name: toKeyword(rewritten[0]),
           number: number++,
+          place: line === undefined ? '' : `Line ${line}: `,
         });
         if (transactionEntries === undefined) yield entry;
         else transactionEntries.push(entry);
@@ -151,7 +174,7 @@ export class CommandSender implements Disposable {
 
   #toEntry(
     command: FileCommand,
-    { name, number }: { readonly name: string; readonly number: number },
+    { name, number, place }: { readonly name: string; readonly number: number; readonly place: string },
   ): RedisEntry {
     const { database, args } = command;
     return {
@@ -159,7 +182,7 @@ export class CommandSender implements Disposable {
       command,
       bytes: args.reduce((sum, arg) => sum + arg.length, 0),
       name: () =>
-        `${name.toUpperCase()} ${formatKey({ database, key: findKeys(args)[0] ?? args[1] ?? Buffer.alloc(0) })}`,
+        `${place}${name.toUpperCase()} ${formatKey({ database, key: findKeys(args)[0] ?? args[1] ?? Buffer.alloc(0) })}`,
       parse: () => this.#toExecutable(args, database),
     };
   }

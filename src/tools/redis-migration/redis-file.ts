@@ -4,11 +4,12 @@
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
-import type { Chunks } from '../line-reader.ts';
+import type { Chunks, InputLine } from '../line-reader.ts';
+import { parseCommandText } from './command-text.ts';
 import type { DeferredExpiries } from './deferred-expiries.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { eofMarkerBytes } from './replication-client.ts';
-import { unreadableEntry, type CommandSender, type RedisEntry } from './command-sender.ts';
+import { readRespCommands, unreadableEntry, type CommandSender, type RedisEntry } from './command-sender.ts';
 import {
   readSnapshot,
   UnknownValueTypeError,
@@ -40,11 +41,29 @@ interface RedisFileOptions {
  * Yields the import entries of a file. If the end of the file is unreadable, an entry reports that as an error. The last entry applies the
  * expiries that were deferred during the import.
  */
-export async function* readRedisFile(chunks: Chunks, options: RedisFileOptions): AsyncGenerator<RedisEntry> {
+export function readRedisFile(chunks: Chunks, options: RedisFileOptions): AsyncGenerator<RedisEntry> {
+  return withDeferredExpiries(readEntries(new IncrementalReader(chunks), options), options);
+}
+
+/** Like `readRedisFile`, for a text file of commands. */
+export function readCommandText(
+  lines: AsyncIterable<InputLine>,
+  options: RedisFileOptions,
+): AsyncGenerator<RedisEntry> {
+  return withDeferredExpiries(
+    options.sender.readEntries(parseCommandText(lines), 1, options.expiries),
+    options,
+  );
+}
+
+async function* withDeferredExpiries(
+  entries: AsyncIterable<RedisEntry>,
+  options: RedisFileOptions,
+): AsyncGenerator<RedisEntry> {
   let number = 0;
   let corruption: CommandFailure | undefined;
   try {
-    for await (const entry of readEntries(new IncrementalReader(chunks), options)) {
+    for await (const entry of entries) {
       number = Math.max(number, entry.number);
       yield entry;
     }
@@ -95,7 +114,8 @@ async function* readEntries(
     yield unreadableEntry(number, error.message);
     return;
   }
-  if (section === 'commands' || !isSnapshot) yield* sender.readEntries(input, number, expiries);
+  if (section === 'commands' || !isSnapshot)
+    yield* sender.readEntries(readRespCommands(input), number, expiries);
   else if (section === 'other') {
     const trailerOffset = input.position;
     while (!(await input.isAtEnd()))
