@@ -33,7 +33,7 @@ export interface Incident {
     readonly command: string | undefined;
     readonly followUp: string;
   };
-  /** Links to the consoles of other nodes, shown while the node that served this page is unreachable. */
+  /** Links to the consoles of other nodes, shown while the node that served this page is unreachable, or reaches no other node. */
   readonly otherNodes: readonly { readonly id: string; readonly url: string }[];
 }
 
@@ -65,7 +65,8 @@ export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined 
   if (diagnosis === undefined && requests.failed_last_minute === 0) return undefined;
   const failures = describeImpact(requests, cluster);
   const impact = traffic === undefined || findings.length === 0 ? failures : addSlowdown(failures, traffic);
-  const otherNodes: Incident['otherNodes'] = [];
+  const otherNodes: Incident['otherNodes'] =
+    cluster.alone === true ? toLinks(cluster.members.filter(({ state }) => state === 'down')) : [];
   if (diagnosis !== undefined) return { ...diagnosis, impact, otherNodes };
   const [latest] = requests.failed;
   const [, title = 'Look at the requests below', text = latest?.cause ?? ''] =
@@ -99,6 +100,8 @@ function chooseCause(
     title,
     text: [text, ...findings.map(({ summary }) => summary)].join(' ').trim(),
   });
+  if (cluster.alone === true)
+    return { cause: withFindings(describeIsolation(cluster)), action: adviseNetworkCheck(cluster) };
   if (members.some(({ state }) => state === 'down'))
     return { cause: withFindings(describeDownNodes(cluster)), action: adviseRestart(cluster) };
   const faults = remarks.filter((remark) => !symptoms.includes(remark));
@@ -156,7 +159,7 @@ function detectIncidentWithoutStats({ ready, requests }: ClusterSnapshot): Incid
     cause:
       failureTitle === ''
         ? { title: 'Requests have failed', text: toSentence(requests.failed[0]?.cause ?? '') }
-        : { title: failureTitle, text: 'Too few replicas are up.' },
+        : { title: failureTitle, text: 'This node reaches too few replicas.' },
     impact: describeImpact(requests, undefined),
     action: {
       title: 'Tell an operator',
@@ -176,8 +179,8 @@ function describeFailing({ read, write }: Pick<Readiness, 'read' | 'write'>): st
 
 function describeUnreachableNode({ cluster, atMs }: ClusterSnapshot): Incident {
   const localId = cluster?.id ?? 'This node';
-  const otherNodes = (cluster?.members ?? []).flatMap(({ id, url, state }) =>
-    id === localId || state === 'down' || url === null ? [] : [{ id, url }],
+  const otherNodes = toLinks(
+    (cluster?.members ?? []).filter(({ id, state }) => id !== localId && state !== 'down'),
   );
   const member = cluster?.members.find(({ id }) => id === localId);
   return {
@@ -197,6 +200,32 @@ function describeUnreachableNode({ cluster, atMs }: ClusterSnapshot): Incident {
       followUp: '',
     },
     otherNodes,
+  };
+}
+
+function toLinks(members: readonly Member[]): Incident['otherNodes'] {
+  return members.flatMap(({ id, url }) => (url === null ? [] : [{ id, url }]));
+}
+
+/** A node that reaches no other node cannot tell whether they have stopped, or its own network has failed. */
+function describeIsolation(cluster: ClusterStats): Incident['cause'] {
+  const down = cluster.members.filter(({ state }) => state === 'down').map(({ id }) => id);
+  const failureTitle = describeFailing(cluster);
+  return {
+    title: `${cluster.id} reaches no other node`,
+    text:
+      `It may be cut off itself, or ${joinNames(down)} may have stopped.` +
+      (failureTitle === '' ? '' : ` ${failureTitle} on this node.`),
+  };
+}
+
+function adviseNetworkCheck(cluster: ClusterStats): Incident['action'] {
+  const { command, text } = adviseRestart(cluster);
+  return {
+    title: `Check the network of ${cluster.id}`,
+    text: 'See whether the other nodes are running:',
+    command,
+    followUp: `Start them only if they have stopped. ${text.replace(/:$/, '.')}`.trim(),
   };
 }
 

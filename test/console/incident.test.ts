@@ -76,6 +76,17 @@ test("a hot key and a node's fault do not hide each other", () => {
   assert.match(JSON.stringify(detect([hotKey], { members })?.cause), /n3 is down.*Hot key/);
 });
 
+test('a node that reaches no other node claims no crash, and links to their consoles', () => {
+  const peers = ['n2', 'n3'].map((id) => ({ id, state: 'down', url: `http://${id}` }));
+  const incident = detect([], { alone: true, members: [...members.slice(0, 1), ...peers] });
+  assert.equal(incident?.cause.text, 'It may be cut off itself, or n2 and n3 may have stopped.');
+  assert.deepEqual(
+    incident.otherNodes.map(({ url }) => url),
+    ['http://n2', 'http://n3'],
+  );
+  assert.doesNotMatch(JSON.stringify(incident), /crash|are down/);
+});
+
 test('symptoms raise an alarm only if they last, blame no node, and suggest no npx', () => {
   assert.equal(detect([], {}, 2_000), undefined);
   const { cause, action } = detect([]) ?? {};

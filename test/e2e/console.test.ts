@@ -475,7 +475,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await cluster.kill('n2');
     await says(
       '.alarm',
-      /^n2 and n3 are down.*Reads and writes are failing.*start n2 && (npx )?mini-dynamo start n3/,
+      /^n1 reaches no other node.*cut off itself.*Reads and writes are failing.*start n2 && (npx )?mini-dynamo start n3/,
     );
     const reader = await open('', { extraHTTPHeaders: { Authorization: 'Bearer reports' } });
     await says('.alarm', /^Reads and writes are failing.*Tell an operator/, reader);

@@ -15,7 +15,7 @@ const inSync = {
 function member(id: string, changes: Partial<MemberState> = {}, unheard = ''): MemberState {
   const peers = ids
     .filter((other) => other !== id)
-    .map((other) => ({ id: other, up: other !== unheard, encrypted: false }));
+    .map((other) => ({ id: other, up: !unheard.includes(other), encrypted: false }));
   return { id, node: id, isUp: true, peers: { id, tls: null, peers }, antiEntropy: inSync, ...changes };
 }
 
@@ -46,6 +46,12 @@ test('the advice never suggests removing a running member', () => {
     /^Other nodes can reach n3, but this command cannot: [^\n]*$/,
   );
   assert.match(adviceFor(silent), /^Start the nodes, or check the network/);
+});
+
+test('a node that reaches no other node may be cut off itself, even if it reaches its own workers', () => {
+  const expected = /^n1 reaches no other node, so it may be cut off itself.*\nIf n\d has stopped, start it/;
+  assert.match(adviceFor(member('n1', {}, 'n2 n3'), silent), expected);
+  assert.match(adviceFor(member('n1', {}, 'n3'), member('n2', { node: 'n1' }, 'n3'), silent), expected);
 });
 
 test('a member that accepts connections is not told to start', () => {

@@ -109,7 +109,13 @@ function reachabilityAdvice(
   const downIds = [...members.filter(({ id, isUp }) => !isUp && !pausedIds.has(id)), ...brokenLinks].map(
     ({ id }) => id,
   );
-  return [...new Set(downIds)].map((id) => {
+  const isolatedNodes = members.flatMap(({ id, node, peers }) => {
+    const others = (peers?.peers ?? []).filter((peer) => findMember(peer.id)?.node !== node);
+    const isAlone = !others.some(({ up }) => up) && others.some((peer) => downIds.includes(peer.id));
+    return isAlone && !pausedIds.has(id) ? [node] : [];
+  });
+  const hasOnlyIsolatedViews = members.every(({ isUp, node }) => !isUp || isolatedNodes.includes(node));
+  const perMember = [...new Set(downIds)].map((id) => {
     const { isUp = false, isHanging = false, node = id } = findMember(id) ?? {};
     const unreachableFrom = brokenLinks.filter((entry) => entry.id === id).map(({ from }) => from);
     if (unreachableFrom.length > 0 && (isUp || isSeenByPeer(id))) {
@@ -121,8 +127,14 @@ function reachabilityAdvice(
       return 'Start the nodes, or check the network and the certificates between this machine and the nodes.';
     if (isHanging)
       return `${id} accepts connections, but does not answer: its process is paused or hangs, or is down behind a proxy. Resume or restart ${node}.`;
-    return `Start ${node}. If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
+    const start = hasOnlyIsolatedViews ? `If ${node} has stopped, start it` : `Start ${node}`;
+    return `${start}. If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
   });
+  const isolation = isolatedNodes.map(
+    (node) =>
+      `${node} reaches no other node, so it may be cut off itself: check its network, and run status on another machine.`,
+  );
+  return [...isolation, ...perMember];
 }
 
 function healthAdvice({ id, healthCode }: MemberState): readonly string[] {

@@ -81,6 +81,11 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
   }
   if (unreachableHome !== undefined) reasons.push(`the home region, ${unreachableHome}, is unreachable`);
   if (replicas < w) reasons.push(`only ${replicas} of the required ${w} nodes can store a write`);
+  if (
+    countMachines(liveMembers, placement.machines) === 1 &&
+    countMachines(memberIds, placement.machines) > 1
+  )
+    reasons.push('this node reaches no other node, so it may be cut off itself');
   const isReady = canRead && writeRefusal === undefined && liveCount >= w;
   return {
     ready: isReady,

@@ -170,6 +170,7 @@ export const clusterStatsSchema = z.object({
   quorum: z.object({ n: z.number(), r: z.number(), w: z.number() }),
   read: z.boolean(),
   write: z.boolean(),
+  alone: z.boolean().optional().describe('this node reaches no other node, so it may be cut off itself'),
   members: z.array(memberSchema),
   remarks: z.array(z.string()),
   symptoms: z.array(z.string()).optional().describe('those remarks that load alone can cause'),

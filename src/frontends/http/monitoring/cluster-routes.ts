@@ -128,6 +128,7 @@ async function buildClusterStats(
   );
   const { ready, read, write, message } = node.readiness();
   const { quorum, epoch } = node.ring();
+  const isAlone = reachesNoOtherNode(node, peers);
   return {
     id: node.id,
     epoch,
@@ -136,6 +137,7 @@ async function buildClusterStats(
     quorum,
     read,
     write,
+    ...(isAlone && { alone: true }),
     members: members.map(({ id, state, stats, silentMs }) => {
       const { remarks: _, symptoms: __, ...memberStats } = stats ?? { remarks: [], symptoms: [] };
       const start = state === 'up' ? undefined : peerClient.startCommand?.(id);
@@ -149,7 +151,7 @@ async function buildClusterStats(
       };
     }),
     remarks: [
-      ...(ready ? [] : [`${node.id}: ${message}`]),
+      ...(ready && !isAlone ? [] : [`${node.id}: ${message}`]),
       ...peers.flatMap((peer) => unreachableWarnings(peer, members)),
       ...members.flatMap(({ stats }) => stats?.remarks ?? []),
     ],
@@ -157,6 +159,14 @@ async function buildClusterStats(
       member.state === 'silent' ? unreachableWarnings(member, members) : (member.stats?.symptoms ?? []),
     ),
   };
+}
+
+/** Whether there are other nodes, and all of them seem down. The workers of this node do not count. */
+function reachesNoOtherNode({ id: localId, members }: NodeApi, peers: readonly MemberView[]): boolean {
+  const nodeOf = (id: NodeId): NodeId =>
+    members.record.members.find((member) => member.id === id)?.node ?? id;
+  const others = peers.filter(({ id }) => nodeOf(id) !== nodeOf(localId));
+  return others.length > 0 && others.every(({ state }) => state === 'down');
 }
 
 async function fetchMemberView(
