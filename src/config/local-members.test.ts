@@ -10,7 +10,7 @@ import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { readLocalMembers } from './local-members.ts';
 import { parseNodesFile } from './nodes-file.ts';
-import { describeMemberMismatch, toReachableNodes } from './record-nodes.ts';
+import { describeMemberMismatch, toAnnouncedAddresses, toReachableNodes } from './record-nodes.ts';
 
 const nodes = [1, 2, 3].map((number) => ({ id: `n${number}`, addr: `127.0.0.1:900${number}` }));
 const file = parseNodesFile(JSON.stringify({ nodes }), 'nodes.json');
@@ -80,4 +80,13 @@ test('members in containers are reached where their ports are published', () => 
     address: `${member.id}:80`,
   }));
   assert.equal(addresses(onMachines).at(-1), 'n4:80');
+});
+
+test('a node announces the address in its nodes file, unless other machines cannot reach it', () => {
+  const [self = assert.fail(), peer = assert.fail()] = file.nodes;
+  const remote = { ...peer, address: { host: 'n2.example', port: 1 } };
+  assert.equal(toAnnouncedAddresses(self, file.nodes)?.clients, '127.0.0.1:9001');
+  assert.equal(toAnnouncedAddresses(remote, [self, remote])?.address, 'n2.example:1');
+  assert.equal(toAnnouncedAddresses(self, [self, remote]), undefined);
+  assert.equal(toAnnouncedAddresses(self, [peer]), undefined);
 });

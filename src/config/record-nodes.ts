@@ -2,12 +2,13 @@
  * Converts the members of a cluster record to nodes with addresses.
  *
  * For a node that is listed in the nodes file, the address in the file takes precedence. An operator can edit the file at any time, but
- * updating the record needs a majority, so the record may still have the old address.
+ * updating the record needs a majority, so the record has the old address until the node has announced its new one.
  */
 
 import { createInitialRecord, type ClusterMember, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { SharedSettings } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
+import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
 import { describeSiblings } from '../platform/network/siblings-setting.ts';
 import { formatAddress, parseAddress, type Address } from '../program/address.ts';
 import { clientAddressOf, withClientTls, type ClusterSettings } from './cluster-settings.ts';
@@ -136,6 +137,20 @@ export function toClusterMember(node: ClusterNode): ClusterMember {
 export function toMemberAddresses(node: ClusterNode): Pick<ClusterMember, 'address' | 'clients'> {
   const address = formatAddress(node.peerAddress ?? node.address);
   return { address, clients: formatAddress(clientAddressOf(node)) };
+}
+
+/**
+ * The addresses that a node writes to the cluster record. Undefined unless its nodes file lists it, since `--join` announces the others.
+ * Also undefined for a loopback address in a cluster of several machines, which would replace an address that the other members can reach.
+ */
+export function toAnnouncedAddresses(
+  node: ClusterNode,
+  listedNodes: readonly ClusterNode[] = [],
+): Pick<ClusterMember, 'address' | 'clients'> | undefined {
+  const isLocal = ({ peerAddress, address }: ClusterNode): boolean =>
+    isLoopbackName((peerAddress ?? address).host);
+  const isReachable = !isLocal(node) || listedNodes.every(isLocal);
+  return isReachable && listedNodes.some(({ id }) => id === node.id) ? toMemberAddresses(node) : undefined;
 }
 
 function toClusterNode(member: ClusterMember): ClusterNode {

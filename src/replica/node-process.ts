@@ -64,6 +64,8 @@ export interface NodeEnvironment extends Pick<
   readonly config: NodeConfig;
   /** Returns a member's configured addresses, which take precedence over the addresses in the cluster record. */
   readonly addressesOf: (id: NodeId) => Pick<ClusterMember, 'address' | 'clients'> | undefined;
+  /** The addresses that this node announces to the cluster. */
+  readonly ownAddresses?: Pick<ClusterMember, 'address' | 'clients'> | undefined;
   /** The cluster record that this node received when it joined. Ignored if the disk already has a cluster record. */
   readonly joinRecord?: ClusterRecord | undefined;
   readonly disk: Disk;
@@ -293,6 +295,7 @@ export class NodeProcess {
       members: {
         file: clusterFile,
         initialRecord,
+        ownAddresses: this.#environment.ownAddresses,
         onRemoved: (reason) => void this.#leave(reason),
         diskIdOf: (peer) => knownPeers.get(peer)?.log.generation,
         adoptedClusterId: () => clusterIdentity.id,

@@ -26,7 +26,7 @@ import { NodeNetwork } from './node-ports.ts';
 import { checkCluster } from './cluster-check.ts';
 import type { ServeSettings } from './serve-settings.ts';
 import { ServiceLog } from './service-log.ts';
-import { toMemberAddresses } from '../config/record-nodes.ts';
+import { toAnnouncedAddresses, toMemberAddresses } from '../config/record-nodes.ts';
 
 export interface RunningNode {
   /** The current node instance. Throws `NOT_READY` during an in-process restart. */
@@ -109,6 +109,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
         openLogStore({ ...storeOptions, segmentBytesMax: segmentBytesForDisk(await disk.sizeBytes()) }),
       ),
     createNetwork: (incarnation) => network.createNetwork(incarnation),
+    ownAddresses: toAnnouncedAddresses(settings.node, settings.listedNodes),
     addressesOf: (id) => {
       const node = settings.nodes.find((candidate) => candidate.id === id);
       return node && toMemberAddresses(node);

@@ -81,6 +81,8 @@ export class SimNode {
   readonly hardware: SimClockHardware;
   diskLatency: DiskLatency = typicalDisk;
   readonly diskHang: DiskHang;
+  /** The addresses that the node announces after its next start. The simulated network ignores them. */
+  ownAddresses: { readonly address: string; readonly clients: string } | undefined;
   /** Every power loss of this machine, including those while the process was down. */
   readonly powerLosses: PowerLoss[] = [];
   readonly #world: World;
@@ -278,6 +280,7 @@ export class SimNode {
       maxLevel,
       serialStart: this.#serialStart,
       addressesOf: () => undefined,
+      ownAddresses: this.ownAddresses,
       joinRecord: this.#joinRecord,
       lockDisk: async (closers) => closers.add(await disk.lock()),
       openStore: async () => {

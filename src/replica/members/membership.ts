@@ -23,6 +23,7 @@ import {
   type Voter,
 } from '../../core/ring/ballot.ts';
 import {
+  addMembers,
   forgetRemovedMember,
   hasVoterMajority,
   findGainingMembers,
@@ -34,6 +35,7 @@ import {
   withDisks,
   withFormerNodes,
   withNextVersion,
+  type ClusterMember,
   type ClusterRecord,
 } from '../../core/ring/cluster-record.ts';
 import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
@@ -61,6 +63,8 @@ export interface MembershipOptions {
   readonly file: ClusterFile;
   /** The initial cluster record, derived from the nodes file. It applies until the members choose a new version. */
   readonly initialRecord: ClusterRecord;
+  /** The addresses that the cluster record should have for this node; undefined to leave them as they are. */
+  readonly ownAddresses?: Pick<ClusterMember, 'address' | 'clients'> | undefined;
   /** This node's identity in Paxos votes. */
   readonly voter: Voter & { readonly incarnation: number };
   readonly clock: Clock;
@@ -541,6 +545,8 @@ export class Membership {
     };
     const regionEdit = this.#options.findRegionEdit?.(record);
     if (regionEdit !== undefined) return ifUnchanged(regionEdit);
+    if (this.#withOwnAddresses(record) !== record && hasVoterMajority(record, isUp))
+      return (current) => this.#withOwnAddresses(current);
     if (next === undefined) {
       if (this.levelUpgrade.canAssignClusterId(record))
         return ifUnchanged((current) => this.levelUpgrade.assignClusterId(current));
@@ -565,6 +571,14 @@ export class Membership {
     });
     // The members of the new placement must have a live majority, so that they can decide on later changes.
     return areAllFetched && hasVoterMajority(next, isUp) ? ifUnchanged(finishRebalance) : undefined;
+  }
+
+  /** Updates this node's addresses, which members without its nodes file know only from the record. Returns `record` if they are current. */
+  #withOwnAddresses(record: ClusterRecord): ClusterRecord {
+    const { ownAddresses, voter } = this.#options;
+    if (ownAddresses === undefined || record.followsFile) return record;
+    const self = record.members.find(({ id }) => id === voter.id);
+    return self === undefined ? record : addMembers(record, [{ ...self, ...ownAddresses }]);
   }
 
   /**

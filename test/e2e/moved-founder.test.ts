@@ -1,0 +1,40 @@
+/** A founder moves to another address, which only its own nodes file has. */
+
+import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { temporaryFolder } from '../support/frontends/stored-node.ts';
+import { startCommand } from './run-command.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+
+async function untilRingHas(node: string, address: string): Promise<void> {
+  const readRing = async (): Promise<string> => await (await fetch(`http://${node}/ring`)).text();
+  const hasAddress = async (): Promise<boolean> => (await readRing().catch(String)).includes(`"${address}"`);
+  assert.ok(await waitUntil(hasAddress, { timeoutMs: waitTimeoutMs }), `${node} hands out ${address}`);
+}
+
+test("a joined node hands out a founder's new address", async (t) => {
+  const folder = await temporaryFolder(t);
+  const [former = '', moved = '', joined = ''] = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const config = join(folder, 'nodes.json');
+  const serve = (id: string, ...options: readonly string[]): AsyncDisposable => {
+    const { child, result } = startCommand(['serve', '--id', id, '--data-dir', join(folder, id), ...options]);
+    return {
+      async [Symbol.asyncDispose]() {
+        child.kill('SIGKILL');
+        await result;
+      },
+    };
+  };
+  for (const addr of [former, moved]) {
+    await writeFile(config, JSON.stringify({ n: 1, r: 1, w: 1, nodes: [{ id: 'n1', addr }] }));
+    await using _founder = serve('n1', '--config', config);
+    await untilRingHas(addr, addr);
+    await using _joiner = serve('n2', '--listen', joined, '--join', former);
+    await untilRingHas(joined, addr);
+  }
+});
