@@ -191,8 +191,8 @@ describe('atomic updates', () => {
       [method, url.slice(8), headers.get('if-none-match') ?? headers.get('if-match') ?? ''].join(' '),
     );
     assert.deepEqual(sent, [
-      'PUT /kv/k?ttl=5 *',
-      'DELETE /kv/k "7-0-n1.a"',
+      'POST /kv/k?method=PUT&ttl=5 *',
+      'POST /kv/k?method=DELETE "7-0-n1.a"',
       'POST /kv/n?add=1 ',
       'POST /kv/n?add=2&least=0&ttl=9 ',
     ]);
@@ -668,4 +668,18 @@ test('credentials are sent as a header, and neither the URL nor an error shows t
   });
   await token.db.put('a', 'b');
   assert.equal(token.seen[0]?.headers.get('authorization'), 'Bearer mdt_1');
+});
+
+test('behind a single address, a stream outwaits the five seconds after which a proxy leaves a frozen node', async () => {
+  const delaysMs: number[] = [];
+  const after = (delayMs: number): (() => void) => {
+    delaysMs.push(delayMs);
+    return () => undefined;
+  };
+  const fetch = (): Promise<Response> => Promise.resolve(new Response('', { status: 403 }));
+  for (const nodes of [['http://a'], ['http://a', 'http://b']]) {
+    const db = connect(nodes, { environment: { fetch, after, now: () => 0, random: () => 0 } });
+    await assert.rejects(db.subscribe('news', () => undefined));
+    assert.equal(delaysMs.splice(0)[0], nodes.length === 1 ? 6_000 : 3_000);
+  }
 });

@@ -51,6 +51,8 @@ export interface ClientRequest {
   readonly isRead?: boolean;
   /** Extracts an error from the body of a response with a success status. */
   readonly extractFailure?: (response: ClientResponse) => Failure | undefined;
+  /** Returns another form of the request, to send to the same node after it has refused this one with `error`. */
+  readonly fallback?: (error: StoreError) => ClientRequest | undefined;
 }
 
 /** A successful response: 2xx, and for a read also 404, 304, or 300 (several siblings). */
@@ -323,7 +325,7 @@ export class ClientSession {
     attempt: Attempt,
   ): Promise<ClientResponse | Failure> {
     if (!isWriteRequest(request) || !this.#liveness.needsProbe(node.baseUrl, this.#environment.now()))
-      return await this.#sendOnce(node, request, attempt);
+      return await this.#sendWithFallback(node, request, attempt);
     const { remainingMs, round } = attempt;
     const deadline = this.deadlineAfter(remainingMs);
     const probe = { method: 'GET', path: '/health', signal: request.signal };
@@ -332,7 +334,28 @@ export class ClientSession {
     // writes. A 4xx may mean only that a proxy does not forward `/health`.
     if ('error' in response && response.isRetryable && !isNodeError(response.error))
       return { error: withOutcome(response.error, 'not-applied'), isRetryable: true };
-    return await this.#sendOnce(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
+    return await this.#sendWithFallback(node, request, {
+      ...attempt,
+      remainingMs: this.remainingMs(deadline),
+    });
+  }
+
+  async #sendWithFallback(
+    node: Node,
+    request: ClientRequest,
+    attempt: Attempt,
+  ): Promise<ClientResponse | Failure> {
+    const deadline = this.deadlineAfter(attempt.remainingMs);
+    const response = await this.#sendOnce(node, request, attempt);
+    const isRefused =
+      'error' in response && !response.isRetryable && response.error.outcome === 'not-applied';
+    const fallback = isRefused ? request.fallback?.(response.error) : undefined;
+    if (fallback === undefined) return response;
+    request.signal?.throwIfAborted();
+    return await this.#sendWithFallback(node, fallback, {
+      ...attempt,
+      remainingMs: this.remainingMs(deadline),
+    });
   }
 
   async #sendOnce(
@@ -348,10 +371,15 @@ export class ClientSession {
     const abort = (): void => controller.abort();
     const removeAbortListener = onAbort(signal, abort);
     const deadline = this.deadlineAfter(remainingMs);
+    // A single address may be a proxy, which learns that a stream's node is frozen only if its own timeout comes first.
+    const waitsForProxy = request.isStream === true && this.#nodes.every((each) => each === node);
     const timeoutMs =
       isWrite && !isIdempotent
         ? remainingMs
-        : Math.min(remainingMs, computeAttemptTimeoutMs(body?.length ?? 0, round));
+        : Math.min(
+            remainingMs,
+            computeAttemptTimeoutMs(body?.length ?? 0, waitsForProxy ? round + 1 : round),
+          );
     let cancelTimer = this.#environment.after(timeoutMs, abort);
     const deadlineHeader = isWrite ? this.#createDeadlineHeader(timeoutMs) : {};
     try {

@@ -1,5 +1,6 @@
 /** Builds a `/kv` request: its path, its conditions, and whether it is safe to retry. */
 
+import { isConditionalWrite, toPost } from './conditional-write.ts';
 import type { ClientSession, ClientResponse } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
@@ -31,7 +32,8 @@ export async function sendKeyRequest(session: ClientSession, request: KeyRequest
   // because they replace only the siblings in that context.
   const isIdempotent =
     request.isIdempotent ?? (headers['If-Match'] !== undefined || options.context !== undefined);
-  return await session.send({ method, path, key, headers, body, signal, timeoutMs, isIdempotent });
+  const plain = { method, path, key, headers, body, signal, timeoutMs, isIdempotent };
+  return await session.send(isConditionalWrite(plain) ? toPost(plain) : plain);
 }
 
 /** The headers for the conditions of a write. Throws a `TypeError` for options that contradict each other. */

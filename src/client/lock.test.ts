@@ -74,13 +74,13 @@ class LockStore {
     const isLost = this.isDown || this.random() * 1_000 < this.lost;
     if (isLost && (this.isDown || this.random() < 0.5)) throw new TypeError('fetch failed');
     signal?.throwIfAborted();
-    const answer = this.#carryOut(String(method), new Headers(headers), body as string);
+    const answer = this.#carryOut(String(method), new Headers(headers), body as string | undefined);
     await this.sleep(1 + this.random() * 5);
     if (isLost) throw new TypeError('fetch failed');
     return answer;
   }
 
-  #carryOut(method: string, headers: Headers, name: string): Response {
+  #carryOut(method: string, headers: Headers, name: string | undefined): Response {
     if (this.held !== undefined && this.held.endsAtMs <= this.nowMs) this.held = undefined;
     const { held } = this;
     const tag = { 'X-Replicas-Answered': '2', ...(held === undefined ? {} : { ETag: held.tag }) };
@@ -92,7 +92,7 @@ class LockStore {
       match === null ? headers.get('if-none-match') === '*' && held === undefined : match === held?.tag;
     if (!isMet) return Response.json({ code: 'CONDITION_FAILED', outcome: 'not-applied' }, { status: 412 });
     const version = `"${Math.floor(this.nowMs)}-${++this.#versions}-n1.a"`;
-    this.held = method === 'DELETE' ? undefined : { name, tag: version, endsAtMs: this.nowMs + ttlMs };
+    this.held = name === undefined ? undefined : { name, tag: version, endsAtMs: this.nowMs + ttlMs };
     return new Response(null, { status: 204, headers: { ETag: version } });
   }
 }

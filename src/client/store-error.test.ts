@@ -9,13 +9,13 @@ test('an applied write whose reply is lost never has a code that means that noth
   const unknown = { code: 'UNKNOWN', outcome: 'unknown', key: 'balance' };
   await db.put('balance', 100);
   await assert.rejects(
-    connectLosing(url, 'PUT /kv/balance').update<number>('balance', (value = 0) => value - 10),
+    connectLosing(url, 'POST /kv/balance').update<number>('balance', (value = 0) => value - 10),
     unknown,
   );
   const { value, version } = (await db.get('balance')) ?? assert.fail();
   assert.equal(value, 90);
   await assert.rejects(
-    connectLosing(url, 'DELETE /kv/balance').delete('balance', { ifVersion: version }),
+    connectLosing(url, 'POST /kv/balance').delete('balance', { ifVersion: version }),
     unknown,
   );
 });

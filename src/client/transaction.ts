@@ -195,7 +195,7 @@ function encodeWrite(
     numbers,
   });
   return {
-    ...(typeof body === 'string' ? { value: body } : { value_base64: encodeBase64(body) }),
+    ...toValueFields(body),
     content_type: contentType,
     ttl: toTtlParameter(ttlMs),
     expires_at: expiresAtMs,
@@ -205,4 +205,9 @@ function encodeWrite(
 /** The JSON fields that identify a key in a request. */
 export function toKeyFields(key: Key): object {
   return typeof key === 'string' ? { key } : { key_base64: encodeBase64(key) };
+}
+
+/** The JSON fields that hold a value in a request. */
+export function toValueFields(body: string | Uint8Array): object {
+  return typeof body === 'string' ? { value: body } : { value_base64: encodeBase64(body) };
 }

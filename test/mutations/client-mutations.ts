@@ -67,4 +67,28 @@ export const clientMutations: readonly Mutation[] = [
     replace: 'if (false) {',
     tests: ['src/client/store-error.test.ts'],
   },
+  {
+    name: 'client-conditional-post',
+    guarantee: 'an update is not applied twice behind a proxy that resends PUT',
+    file: 'src/client/key-request.ts',
+    find: 'isConditionalWrite(plain) ? toPost(plain) : plain',
+    replace: 'plain',
+    tests: ['src/client/conditional-write.test.ts'],
+  },
+  {
+    name: 'client-conditional-older-node',
+    guarantee: 'an older node gets a conditional write as POST too',
+    file: 'src/client/conditional-write.ts',
+    find: 'toTransaction(write) ?? write',
+    replace: 'write',
+    tests: ['src/client/conditional-write.test.ts'],
+  },
+  {
+    name: 'client-moved-founder',
+    guarantee: "a joined node gives clients a founder's current address",
+    file: 'src/replica/members/membership.ts',
+    find: 'this.#withOwnAddresses(record) !== record',
+    replace: 'false',
+    tests: ['src/replica/members/moved-member.test.ts'],
+  },
 ];

@@ -36,6 +36,7 @@ import { createHeapBudgets } from './connection/heap-budget.ts';
 import { isKeyPath, parseTarget, type RequestTarget } from './kv/key-path.ts';
 import type { KeyRequestContext, FrontendLoad } from './kv/key-request-context.ts';
 import { KeyHandler } from './kv/key-handler.ts';
+import { parseMethodOverride } from './kv/method-override.ts';
 import type { ProcessStats } from './monitoring/metric-table.ts';
 import { ReplyRecorder } from './kv/reply-recorder.ts';
 import { Router, type RouterOptions } from './router.ts';
@@ -141,7 +142,7 @@ export function createHttpFrontend(options: {
     // `OPTIONS *` asks for the capabilities of the server as a whole (RFC 9110, §9.3.7).
     if (method === 'OPTIONS' && exchange.req.url === '*')
       return exchange.send(204, ['Allow', serverMethods.join(', ')]);
-    const target = parseTargetOrRefuse(exchange, exchange.req.url ?? '');
+    const target = resolveTarget(exchange);
     if (target === undefined) return;
     if (!admitBrowser(exchange, target, config)) return;
     const isKeyRequest = isKeyPath(target.path);
@@ -254,6 +255,17 @@ function routeForwardedRequests(
     if (isKeyPath(target.path)) keyHandler.handleLocally(exchange, target);
     else void serveForwardedTransaction(services, exchange);
   });
+}
+
+/** Like `parseTargetOrRefuse`, but also rewrites a `POST` to a key that stands for another method. */
+function resolveTarget(exchange: ClientReply): RequestTarget | undefined {
+  const target = parseTargetOrRefuse(exchange, exchange.url);
+  if (target === undefined || exchange.method !== 'POST' || !isKeyPath(target.path)) return target;
+  const override = parseMethodOverride(exchange.url);
+  if (override === undefined) return target;
+  exchange.req.method = override.method;
+  exchange.req.url = override.target;
+  return parseTarget(override.target);
 }
 
 /** Parses a request's path and query. If they are invalid, sends an error reply and returns undefined. */

@@ -3,7 +3,12 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 
-import { connect, type Client, type ConnectOptions } from '../../../src/client/client.ts';
+import {
+  connect,
+  type Client,
+  type ClientEnvironment,
+  type ConnectOptions,
+} from '../../../src/client/client.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import { waitTimeoutMs } from '../../e2e/wait-timeout.ts';
 import { startCommandHarness, type CommandHarness } from './command-harness.ts';
@@ -34,15 +39,25 @@ export function connectObserved(
   onResponse: (request: string) => unknown,
   options: ConnectOptions = {},
 ): Client {
+  const send: ClientEnvironment['fetch'] = async (url, init) => {
+    const response = await fetch(url, init);
+    await onResponse(`${init.method} ${new URL(url).pathname}`);
+    init.signal?.throwIfAborted();
+    return response;
+  };
+  return connectThrough(urls, send, options);
+}
+
+/** A client that uses `send` as its `fetch`. */
+export function connectThrough(
+  urls: string | readonly string[],
+  send: ClientEnvironment['fetch'],
+  options: ConnectOptions = {},
+): Client {
   return connect(urls, {
     ...options,
     environment: {
-      fetch: async (url, init) => {
-        const response = await fetch(url, init);
-        await onResponse(`${init.method} ${new URL(url).pathname}`);
-        init.signal?.throwIfAborted();
-        return response;
-      },
+      fetch: send,
       now: () => performance.now(),
       after: (delayMs, callback) => {
         const timer = setTimeout(callback, delayMs);

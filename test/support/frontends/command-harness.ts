@@ -19,6 +19,7 @@ export async function startCommandHarness(
   test: TestContext,
   node = new MemoryNode(),
   config: Pick<HttpFrontendConfig, 'access' | 'replyBudget' | 'limits'> & {
+    readonly valueBytesMax?: number;
     readonly groups?: readonly string[];
   } = {},
 ): Promise<CommandHarness> {

@@ -13,6 +13,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { clientLimits } from '../../client-limits.ts';
 import { mayBeBrowser } from '../access/cross-origin-guard.ts';
+import { parseMethodOverride } from '../kv/method-override.ts';
 import { isValidHost } from './request-framing.ts';
 
 export interface FastPathRequest {
@@ -93,8 +94,9 @@ export class FastPathRequestReader {
     if (!(this.#isCached && block === this.#headerBlock) && !this.#parseHeaders(block)) return undefined;
     const bodyStart = end + headEnd.length;
     if (packet.length - bodyStart !== this.#bodyBytes) return undefined;
-    if (method !== 'PUT' && this.#bodyBytes > 0) return undefined;
-    return { method, target, headers: this.#headers, body: packet.subarray(bodyStart) };
+    const request = { method, target, headers: this.#headers, body: packet.subarray(bodyStart) };
+    if (method === 'POST') Object.assign(request, parseMethodOverride(target));
+    return request.method !== 'PUT' && this.#bodyBytes > 0 ? undefined : request;
   }
 
   /**

@@ -3,7 +3,7 @@
  *
  * - GET, PUT and DELETE accept `r`, `w`, `mode` and `timeout`.
  * - GET also accepts `read=home`, and PUT accepts `ttl` or `expires_at`.
- * - POST accepts `add`, `least`, `ttl` and `timeout`.
+ * - POST accepts `add`, `least`, `ttl` and `timeout`. A valid `method` has been removed by now (`method-override.ts`).
  * - All writes accept `regions`.
  *
  * An unknown or repeated parameter is refused instead of ignored. Otherwise a misspelt `?W=3` would silently use the default quorum, a
@@ -65,6 +65,8 @@ export function parseRequestOptions(query: string, context: RequestParseContext)
   const options: { -readonly [Field in keyof KeyRequestOptions]: KeyRequestOptions[Field] } = {};
   const allowed = allowedParameters(method);
   for (const [name, value] of new URLSearchParams(query)) {
+    if (name === 'method')
+      throw badRequest('query parameter "method" must be PUT or DELETE, and is valid only once, in a POST');
     if (!allowed.includes(name)) {
       const text = JSON.stringify(name.slice(0, 64));
       const problem = allParameters.has(name)

@@ -122,9 +122,11 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
       status: 204,
     },
     post: {
-      summary: 'Atomically adds to an integer, and returns the sum.',
+      summary:
+        'Atomically adds to an integer, and returns the sum. With `method`, stands for a PUT or DELETE.',
       query: z.object({
-        add: z.string(),
+        add: optionalString.describe('required without `method`'),
+        method: optionalString.describe('PUT or DELETE, whose parameters and body then apply'),
         least: optionalString.describe('the minimum allowed result; a lower result fails with 412'),
         ttl: optionalInt,
         timeout: writeParameters.timeout,
@@ -133,7 +135,8 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
       response: z.unknown().meta({ type: 'integer', format: 'int64' }),
       otherResponses: {
         204: {
-          description: 'The request had a Content-Range, and its items were appended to the collection.',
+          description:
+            'The request had `method`, or it had a Content-Range and its items were appended to the collection.',
         },
       },
     },

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import {
+  connectObserved,
+  connectThrough,
+  startClientHarness,
+} from '../../test/support/frontends/client-harness.ts';
+import { assertAppliedOnce, assertSizeLimit } from '../../test/support/frontends/resent-writes.ts';
+import type { ClientEnvironment } from './client.ts';
+
+const valueBytesMax = 200_000;
+const refusal = { code: 'BAD_REQUEST', message: 'unknown query parameter "method"', outcome: 'not-applied' };
+const fetchFromOlderNode: ClientEnvironment['fetch'] = async (url, init) =>
+  url.includes('method=') ? Response.json(refusal, { status: 400 }) : await fetch(url, init);
+
+for (const [name, send] of Object.entries({ current: fetch, older: fetchFromOlderNode })) {
+  test(`conditional writes apply once behind a proxy that resends, and have the size limit of PUT: ${name} node`, async (t) => {
+    const { url } = await startClientHarness(t, { valueBytesMax });
+    await assertAppliedOnce(url, send);
+    await assertSizeLimit(url, valueBytesMax, send);
+  });
+}
+
+test('a conditional write of any size is one POST, and plain writes are PUT and DELETE', async (t) => {
+  const { url } = await startClientHarness(t, { valueBytesMax });
+  const requests: string[] = [];
+  const db = connectObserved(url, (request) => requests.push(request));
+  await db.put('k', 1);
+  await db.delete('k');
+  const { version } = await db.put('k', 1, { ifAbsent: true });
+  await db.put('k', new Uint8Array(valueBytesMax), { ifVersion: version });
+  assert.deepEqual(requests, ['PUT /kv/k', 'DELETE /kv/k', 'POST /kv/k', 'POST /kv/k']);
+});
+
+test("an update whose reply an older node loses is unknown, although that node refuses the retry's first form", async (t) => {
+  const { url, db } = await startClientHarness(t);
+  await db.put('balance', 100);
+  const losing = connectThrough(url, async (target, init) => {
+    const response = await fetchFromOlderNode(target, init);
+    if (response.status === 204) throw new TypeError('fetch failed');
+    return response;
+  });
+  await assert.rejects(
+    losing.update<number>('balance', (balance = 0) => balance - 10),
+    { outcome: 'unknown' },
+  );
+  assert.equal((await db.get('balance'))?.value, 90);
+});
+
+test('a conditional write follows a redirect that turns POST into GET', async (t) => {
+  const { url } = await startClientHarness(t);
+  const db = connectThrough(url, (target, init) =>
+    fetch(target, init.method === 'POST' ? { ...init, method: 'GET', body: null } : init),
+  );
+  const { version } = await db.put('k', 1, { ifAbsent: true });
+  assert.deepEqual(await db.get('k'), { value: 1, version });
+});

@@ -1,0 +1,39 @@
+/** The present client library with a node of each supported release. */
+
+import assert from 'node:assert/strict';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { assertAppliedOnce, assertSizeLimit } from '../support/frontends/resent-writes.ts';
+import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
+import { supportedReleases } from '../support/releases/release-list.ts';
+import { Program } from './failover/client-port-clients.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+
+const valueBytesMax = 1024 * 1024;
+
+for (const release of supportedReleases) {
+  test(`conditional writes apply once on ${release.commit}`, { skip: withoutRelease(release) }, async (t) => {
+    const { main, folder } = await extractPreviousProgram(release);
+    const addr = `127.0.0.1:${String(await findFreePorts(1))}`;
+    const config = join(folder, 'nodes.json');
+    const settings = { n: 1, r: 1, w: 1, valueBytesMax, timing: { requestTimeoutMs: 10_000 } };
+    await writeFile(config, JSON.stringify({ ...settings, nodes: [{ id: 'n1', addr }] }));
+    const options = ['--id', 'n1', '--config', config, '--data-dir', join(folder, 'data')];
+    const node = new Program('n1', [process.execPath, main, 'serve', ...options]);
+    t.after(() => node.end().then(() => rm(folder, { recursive: true })));
+    const isReady = (): Promise<boolean> => {
+      node.assertRunning();
+      return fetch(`http://${addr}/ready`).then(
+        ({ ok }) => ok,
+        () => false,
+      );
+    };
+    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), node.output);
+    await assertAppliedOnce(addr);
+    await assertSizeLimit(addr, valueBytesMax);
+  });
+}
