@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 
 import {
@@ -55,4 +56,15 @@ test('a conditional write follows a redirect that turns POST into GET', async (t
   );
   const { version } = await db.put('k', 1, { ifAbsent: true });
   assert.deepEqual(await db.get('k'), { value: 1, version });
+});
+
+test('in a Bun that resends POST, a conditional write does not reuse a connection', () => {
+  const program = `
+    process.versions.bun = process.argv[1];
+    globalThis.fetch = async (_, { keepalive }) => (console.log(String(keepalive)), new Response(null));
+    const { connect } = await import(${JSON.stringify(new URL('client.ts', import.meta.url))});
+    await connect('http://a', { routeToReplicas: false }).put('k', 1, { ifAbsent: true });`;
+  const run = (version: string): string =>
+    execFileSync(process.execPath, ['--input-type=module', '--eval', program, version], { encoding: 'utf8' });
+  assert.deepEqual(['1.3.11', '1.10.0'].map(run), ['false\n', 'undefined\n']);
 });

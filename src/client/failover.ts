@@ -13,7 +13,7 @@
 
 import { NodeLiveness } from './node-liveness.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
-import { isolatesRequests, reportsConnectionRefused } from './runtime.ts';
+import { isolatesRequests, reportsConnectionRefused, resendsPost } from './runtime.ts';
 import { StoreError, withKey, withUnknownOutcome, withOutcome } from './store-error.ts';
 import { UpdateQueues } from './update-queues.ts';
 import { parseKeyFields } from './value-encoding.ts';
@@ -396,6 +396,7 @@ export class ClientSession {
           ...(context === undefined ? {} : { 'X-Causal-Context': context }),
         },
         ...(body === undefined ? {} : { body }),
+        ...(resendsPost && isWrite && method === 'POST' ? { keepalive: false } : {}),
         signal: controller.signal,
       });
       this.#responseCount++;

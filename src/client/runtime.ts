@@ -2,7 +2,7 @@
 
 const { navigator, process, Deno } = globalThis as {
   readonly navigator?: { readonly userAgent?: string };
-  readonly process?: { readonly versions?: { readonly node?: string } };
+  readonly process?: { readonly versions?: { readonly node?: string; readonly bun?: string } };
   readonly Deno?: unknown;
 };
 
@@ -15,3 +15,6 @@ export const isolatesRequests: boolean = navigator?.userAgent === 'Cloudflare-Wo
 /** Whether `fetch` distinguishes a refused connection from a broken one. True in Node, Bun and Deno, but not in workerd or browsers. */
 export const reportsConnectionRefused: boolean =
   !isolatesRequests && (process?.versions?.node !== undefined || Deno !== undefined);
+
+/** Whether `fetch` resends even a `POST` if a reused connection breaks. True in Bun before 1.4 (oven-sh/bun#28706). */
+export const resendsPost: boolean = /^1\.[0-3]\./.test(process?.versions?.bun ?? '');
