@@ -32,9 +32,10 @@ test("a joined node hands out a founder's new address", async (t) => {
   };
   for (const addr of [former, moved]) {
     await writeFile(config, JSON.stringify({ n: 1, r: 1, w: 1, nodes: [{ id: 'n1', addr }] }));
-    await using _founder = serve('n1', '--config', config);
+    await using nodes = new AsyncDisposableStack();
+    nodes.use(serve('n1', '--config', config));
     await untilRingHas(addr, addr);
-    await using _joiner = serve('n2', '--listen', joined, '--join', former);
+    nodes.use(serve('n2', '--listen', joined, '--join', former));
     await untilRingHas(joined, addr);
   }
 });
