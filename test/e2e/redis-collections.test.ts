@@ -9,6 +9,7 @@ import { listCommands } from '../../src/frontends/redis/collections/list-command
 import { setCommands } from '../../src/frontends/redis/collections/set-commands.ts';
 import { sortedSetCommands } from '../../src/frontends/redis/collections/sorted-set-commands.ts';
 import { toKeyword } from '../../src/frontends/redis/command/command-args.ts';
+import { formatDouble } from '../../src/frontends/redis/command/numbers.ts';
 import { createSeededRandom } from '../../src/frontends/redis/engine/seeded-random.ts';
 import { CommandKeys, parseReply } from '../support/redis/command-keys.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
@@ -143,7 +144,7 @@ const words: Readonly<Record<string, string>> = {
   N: '0 1 -1 0.5 -2.25 1e2 5. .5 +3 inf -inf nan a 1e5000',
   C: '0 1 2 99 -1 -3 a -9223372036854775808 9223372036854775807',
   P: '* a* ? [ab] [^a]*',
-  S: '0 1 -1 1.5 -2.25 3 1e3 inf -inf x nan +.5',
+  S: '0 1 -1 1.5 -2.25 19.99 0.1 1e-7 1e23 3 1e3 inf -inf x nan +.5',
   A: 'nx xx gt lt ch incr',
   B: '-inf +inf 0 1 (1 (0 3 -1 (-2.25 1.5 x (x',
   L: '- + [a (a [b (ab [1 (2 a [',
@@ -194,6 +195,34 @@ test(
         const name = toKeyword(Buffer.from(line[0] ?? ''));
         assert.deepEqual(comparable(name, ours), comparable(name, theirs), history.slice(-30).join('\n'));
       }
+    }
+  },
+);
+
+test(
+  'scores of every magnitude and length have the text that Redis gives them',
+  { skip: withoutReferenceRedis() },
+  async (context) => {
+    const client = await connectToReferenceRedis(context);
+    const random = createSeededRandom(7);
+    const draw = (): number => 1 + random() + random() / 2 ** 30;
+    for (let exponent = -1_074; exponent <= 1_023; exponent++) {
+      const scores = Array.from({ length: 10 }, (_, places) => [
+        draw() * 2 ** exponent,
+        -draw() * 2 ** (exponent % 90),
+        Number((draw() * 2 ** Math.abs(exponent % 50)).toFixed(places)),
+        Number(`${1 + places}e${exponent % 300}`),
+      ]).flat();
+      scores.push(2 ** exponent);
+      const members = scores.map(String);
+      client.send(
+        Buffer.concat([
+          multibulk('zadd', 'z', ...members.flatMap((member) => [member, member])),
+          multibulk('zmscore', 'z', ...members),
+        ]),
+      );
+      const [, texts = ''] = await client.replies(2);
+      assert.deepEqual(scores.map(formatDouble), parseReply(texts));
     }
   },
 );

@@ -57,6 +57,7 @@ const vocabulary: Vocabulary = [
   [/ (?:group|consumer)$/, 'g g h'],
   [/^z\w+lex (?:min|max)$/, '- +'],
   [/ (?:field|member|element|pivot)$/, 'a b c 1'],
+  [/^z\w+ (?:score|increment)$/, '0 1 2 -1 0.1 19.99'],
   [/ encoding$/, 'u4 i8'],
   [/^(?:setbit|bitpos) (?:value|bit)$/, '0 1'],
   [/ value$/, '1 2 30 v'],

@@ -130,13 +130,13 @@ test('RESP3 has doubles, and pairs of members and scores', () => {
     [
       'ZRANGE z 0 -1 WITHSCORES',
       [
-        ['a', ',0.10000000000000001'],
+        ['a', ',0.1'],
         ['c', ',1.5'],
         ['b', ',inf'],
       ],
     ],
     ['ZRANDMEMBER z 1 WITHSCORES x', syntax],
-    ['ZPOPMIN z', ['a', ',0.10000000000000001']],
+    ['ZPOPMIN z', ['a', ',0.1']],
     ['ZPOPMIN z 1', [['c', ',1.5']]],
     ['ZRANK z b WITHSCORE', [0, ',inf']],
     ['ZSCAN z 0', ['0', ['b', 'inf']]],

@@ -139,12 +139,13 @@ function add(handle: KeyHandle, args: Args, { isIncrement }: { readonly isIncrem
     newScore = computeScore(current, score, options);
     if (newScore === undefined || newScore === current) continue;
     if (current !== undefined) changedCount++;
-    zset.set(member, newScore);
+    zset.set(member, newScore + 0);
   }
   const addedCount = zset.size - sizeBefore;
   const event = options.has('incr') ? 'zincr' : 'zadd';
   if (addedCount + changedCount > 0) handle.withEvent(event, () => handle.put(zset));
-  if (options.has('incr')) return scoreReply(newScore);
+  // Unlike a stored score, this one keeps the sign of -0.
+  if (options.has('incr')) return newScore === undefined ? nullReply : { kind: 'double', value: newScore };
   return integerReply(options.has('ch') ? addedCount + changedCount : addedCount);
 }
 

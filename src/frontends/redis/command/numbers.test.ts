@@ -1,24 +1,29 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import fc from 'fast-check';
 import { addFloats, addIntegers, tryParseDouble, parseDouble, formatDouble, parseInt64 } from './numbers.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
 
-test('a floating-point number is written as `%.17g` writes it in C', () => {
+test('a floating-point number is written as Redis 7.4 writes it', () => {
   for (const [value, text] of [
     [0, '0'],
     [-0, '-0'],
     [3, '3'],
     [1.5, '1.5'],
-    [0.1, '0.10000000000000001'],
-    [-1.1, '-1.1000000000000001'],
-    [0.0001, '0.0001'],
-    [0.00001, '1.0000000000000001e-05'],
-    [1e16, '10000000000000000'],
-    [1e17, '1e+17'],
-    [-79931234779184880, '-79931234779184880'],
-    [2 ** -25, '2.9802322387695312e-08'],
-    [3 * 2 ** -25, '8.9406967163085938e-08'],
-    [5e-324, '4.9406564584124654e-324'],
+    [19.99, '19.99'],
+    [-1.1, '-1.1'],
+    [0.1 + 0.2, '0.30000000000000004'],
+    [0.000001, '0.000001'],
+    [0.0000001, '1e-7'],
+    [0.0001234, '1.234e-4'],
+    [1234.1234567, '1234.1234567'],
+    [12345.1234567, '1.23451234567e+4'],
+    [1e17, '100000000000000000'],
+    [2 ** 62, '4611686018427387904'],
+    [2 ** 63, '9223372036854776000'],
+    [1e19, '1e+19'],
+    [1e23, '99999999999999990000000'],
+    [5e-324, '5e-324'],
     [Number.MAX_VALUE, '1.7976931348623157e+308'],
     [Infinity, 'inf'],
     [-Infinity, '-inf'],
@@ -26,6 +31,13 @@ test('a floating-point number is written as `%.17g` writes it in C', () => {
   ] as const) {
     assert.equal(formatDouble(value), text);
   }
+});
+
+test('the text of a double parses back to the same double', () => {
+  fc.assert(
+    fc.property(fc.double({ noNaN: true }), (value) => Object.is(tryParseDouble(formatDouble(value)), value)),
+    { seed: 1, numRuns: 5_000 },
+  );
 });
 
 test('an argument parses as a float exactly when it does in Redis', () => {

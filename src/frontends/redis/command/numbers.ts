@@ -6,6 +6,7 @@
 
 import { CommandError } from '../protocol/reply.ts';
 import { tryParseInt64, fits64Bits, type Int64 } from '../../values/int64.ts';
+import { toDecimal, type Decimal } from './grisu.ts';
 
 /** The maximum length of a float's text, as in Redis. */
 const floatBytesMax = 5 * 1024;
@@ -66,23 +67,16 @@ export function parseDouble(arg: Buffer | undefined, message = 'value is not a v
   return value;
 }
 
-/** Formats a float as C's `%.17g` does: 17 digits, without trailing zeros. */
+/** Formats a float as Redis 7.4 does: an integer up to 2^62 in full, and any other number with just enough digits to identify it. */
 export function formatDouble(value: number): string {
+  if (Number.isSafeInteger(value)) return Object.is(value, -0) ? '-0' : String(value);
   if (Number.isNaN(value)) return 'nan';
-  if (!Number.isFinite(value)) return value > 0 ? 'inf' : '-inf';
-  if (Number.isSafeInteger(value) && Math.abs(value) < 1e15)
-    return Object.is(value, -0) ? '-0' : String(value);
-  const [digits = '', power = ''] = toExponential17(value).split('e');
-  const exponent = Number(power);
-  if (exponent < -4 || exponent >= 17) {
-    const sign = exponent < 0 ? '-' : '+';
-    return `${trimTrailingZeros(digits)}e${sign}${String(Math.abs(exponent)).padStart(2, '0')}`;
-  }
-  // Place the decimal point by hand, because `toFixed` would break rounding ties differently from `toExponential17`.
-  const sign = value < 0 ? '-' : '';
-  const significand = digits.replace(/[-.]/g, '');
-  if (exponent < 0) return trimTrailingZeros(`${sign}0.${'0'.repeat(-exponent - 1)}${significand}`);
-  return trimTrailingZeros(`${sign}${significand.slice(0, exponent + 1)}.${significand.slice(exponent + 1)}`);
+  if (value < 0) return `-${formatDouble(-value)}`;
+  if (value === Infinity) return 'inf';
+  if (Number.isInteger(value) && value <= 2 ** 62) return String(BigInt(value));
+  // A fast path for prices and times: a number with three decimal places is never near the ends of its interval (grisu.ts).
+  if (value < 1e12 && Math.round(value * 1_000) / 1_000 === value) return String(value);
+  return formatDecimal(toDecimal(value));
 }
 
 /**
@@ -147,23 +141,14 @@ function toFloatBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length < floatBytesMax ? bytes.length : 0);
 }
 
-/**
- * Formats a number in exponential notation with 17 significant digits. Ties are rounded to even as in C, whereas JavaScript rounds them
- * away from zero.
- */
-function toExponential17(value: number): string {
-  const text = value.toExponential(16);
-  const exponentIndex = text.indexOf('e');
-  // Detect a tie: an exact value of 18 significant digits that ends in 5. The 18th digit is at decimal place `places`. The decimal
-  // expansion ends there, with a 5, if and only if the number has exactly `places` binary places.
-  const places = 17 - Number(text.slice(exponentIndex + 1));
-  const isTie = Number.isInteger(value * 2 ** places) && !Number.isInteger(value * 2 ** (places - 1));
-  const lastDigit = Number(text[exponentIndex - 1]);
-  return isTie && lastDigit % 2 === 1
-    ? `${text.slice(0, exponentIndex - 1)}${lastDigit - 1}${text.slice(exponentIndex)}`
-    : text;
-}
-
-function trimTrailingZeros(decimal: string): string {
-  return decimal.includes('.') ? decimal.replace(/\.?0*$/, '') : decimal;
+/** Chooses between plain and exponential notation by the rules of Redis. */
+function formatDecimal({ digits, exponent }: Decimal): string {
+  const magnitude = exponent + digits.length - 1;
+  if (exponent >= 0 && exponent <= 7) return digits + '0'.repeat(exponent);
+  if (exponent < 0 && (exponent >= -6 || Math.abs(magnitude) <= 3)) {
+    const padded = digits.padStart(1 - exponent, '0');
+    return `${padded.slice(0, exponent)}.${padded.slice(exponent)}`;
+  }
+  const fraction = digits.length > 1 ? `.${digits.slice(1)}` : '';
+  return `${digits.charAt(0)}${fraction}e${magnitude < 0 ? '' : '+'}${magnitude}`;
 }

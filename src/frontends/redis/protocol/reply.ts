@@ -28,7 +28,7 @@ export type Reply =
     }
   /** An integer. Values beyond 2^53 are `bigint`. */
   | { readonly kind: 'integer'; readonly value: number | bigint }
-  /** A double; a bulk string in RESP2. If `text` is set, it is sent instead of `value`, to give more digits than `%.17g` would print. */
+  /** A double; a bulk string in RESP2. If `text` is set, it is sent instead of `value`, to give more digits than `formatDouble` would print. */
   | { readonly kind: 'double'; readonly value: number; readonly text?: string }
   /** A boolean; 1 or 0 in RESP2. */
   | { readonly kind: 'boolean'; readonly value: boolean }

@@ -266,7 +266,7 @@ function loadScript(stack: LuaStack, { source, kind }: ScriptSource): void {
   throw new CommandError(`ERR Error compiling ${label}: ${stack.textAt(-1)}`, 'latin1');
 }
 
-/** Pops the arguments of `redis.call`: the command's name and its arguments. */
+/** Pops the arguments of `redis.call`: the command's name and its arguments. As in Redis, -0 becomes 0. */
 function popArgs(stack: LuaStack): Buffer[] {
   const { top } = stack;
   if (top === 0) throw new CommandError('ERR Please specify at least one argument for this redis lib call');
@@ -274,7 +274,7 @@ function popArgs(stack: LuaStack): Buffer[] {
   for (let index = 1; index <= top; index++) {
     const type = stack.typeAt(index);
     if (type === 'string') args.push(stack.rawBytesAt(index));
-    else if (type === 'number') args.push(Buffer.from(formatDouble(stack.numberAt(index))));
+    else if (type === 'number') args.push(Buffer.from(formatDouble(stack.numberAt(index) + 0)));
     else throw new CommandError('ERR Lua redis lib command arguments must be strings or integers');
   }
   stack.top = 0;
