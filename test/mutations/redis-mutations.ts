@@ -12,6 +12,14 @@ const messages = 'src/frontends/redis/pubsub/pubsub-commands.test.ts';
 
 export const redisMutations: readonly Mutation[] = [
   {
+    name: 'refused-flush-is-recorded',
+    guarantee: 'a refused flush shows in the log and in status',
+    file: 'src/frontends/redis/keys/flush-commands.ts',
+    find: 'recordRefusal(session, refusal, { name: command.name, getCall: () => call });',
+    replace: '',
+    tests: ['src/frontends/http/monitoring/recent-routes.test.ts'],
+  },
+  {
     name: 'publish-filter-before-confirmation',
     guarantee: 'a subscription is confirmed only once publishers have a filter that includes it',
     file: 'src/replica/pubsub/message-exchange.ts',

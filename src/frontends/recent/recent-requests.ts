@@ -74,6 +74,10 @@ const storeFaultCodes: ReadonlySet<string> = new Set(
 
 /** The code of a request that exceeds a limit which Redis lacks. It is recorded like a fault, because applications tend to swallow it. */
 export const overLimitCode = 'LIMIT_EXCEEDED';
+/** Recorded likewise for a `FLUSHDB` or `FLUSHALL` that the settings forbid. The client gets `ERR`. */
+export const flushDisabledCode = 'FLUSH_DISABLED';
+/** The refusals whose message names their cause, whatever the health of the cluster. */
+export const refusalCodes: readonly string[] = [overLimitCode, flushDisabledCode];
 
 /** Whether an error was caused by the store, rather than by the client. */
 export function isStoreFault(code: string): boolean {
@@ -168,7 +172,9 @@ export class RecentRequests {
     const request = describe();
     const recorded = this.#toRecorded(request, {
       failure,
-      cause: failure.code === overLimitCode ? failure.message : this.#diagnose(request) || failure.message,
+      cause: refusalCodes.includes(failure.code)
+        ? failure.message
+        : this.#diagnose(request) || failure.message,
     });
     this.#failedRequests = [recorded, ...this.#failedRequests].slice(0, failuresMax);
   }

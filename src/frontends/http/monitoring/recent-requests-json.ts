@@ -3,9 +3,9 @@
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
 import {
-  overLimitCode,
   recentWindowMs,
   redactSecrets,
+  refusalCodes,
   getVisibleArgs,
   type Failure,
   type RecordedRequest,
@@ -109,23 +109,21 @@ export function requestWarnings(
   if (page === undefined) return [];
   const { failed_last_minute: failedCount, failed, slow } = page;
   const [last] = failed;
-  const overLimit = failed.find(({ code }) => code === overLimitCode);
+  const refusals = refusalCodes.flatMap((code) => failed.find((request) => request.code === code) ?? []);
   const slowest = slow.toSorted((left, right) => right.took_ms - left.took_ms)[0];
   const formatRequestCount = (number: number): string => `${number} ${number === 1 ? 'request' : 'requests'}`;
   const quote = (text: string): string => (isCauseKnown ? '' : ` ${text}`);
   return [
-    ...(overLimit === undefined
-      ? []
-      : [
-          `${nodeId}: refused a request from ${overLimit.client} in the last 10 minutes: ${overLimit.cause}.`,
-        ]),
+    ...refusals.map(
+      ({ client, cause }) => `${nodeId}: refused a request from ${client} in the last 10 minutes: ${cause}.`,
+    ),
     ...(failedCount === 0 || last === undefined
       ? []
       : [
           `${nodeId}: ${formatRequestCount(failedCount)} failed in the last minute.` +
             quote(
               `The latest, from ${last.client}: ${last.request} ` +
-                `(${last.code}, ${last === overLimit ? 'see above' : last.cause}). ${last.outcome}.`,
+                `(${last.code}, ${refusals.includes(last) ? 'see above' : last.cause}). ${last.outcome}.`,
             ),
         ]),
     ...(slowest === undefined

@@ -90,6 +90,32 @@ test("a script's own error is never taken for the store's, whatever its code", a
   assert.deepEqual([(await read<RequestsPage>('/debug/requests')).failed, log.mock.calls], [[], []]);
 });
 
+test('a refused flush is logged and shown in status with its setting: alone, in a transaction and over HTTP', async (context) => {
+  const { node, redis, read, command } = await startWithUsers(context);
+  // An unrelated fault must not be given as the cause.
+  const admission = node.admission();
+  node.admission = () => ({ ...admission, queued: 1 });
+  const accept = context.mock.method(redis.frontend, 'accept');
+  const client = await redis.connect();
+  client.send('CLIENT SETNAME shop\r\n');
+  await client.reply();
+  const log = context.mock.method(accept.mock.calls[0]?.result?.server.observer ?? assert.fail(), 'log');
+  await command('ops', { commands: [['FLUSHDB']] });
+  client.send('MULTI\r\nFLUSHALL\r\nEXEC\r\nFLUSHDB ASYNC\r\n');
+  const message = (await client.replies(4))[3]?.slice('-ERR '.length, -2) ?? '';
+  assert.match(message, /^FLUSHDB is disabled .* set "redisFlush": true/);
+  assert.deepEqual(
+    log.mock.calls.map(({ arguments: [level, event, text] }) => `${level} ${event} ${text}`),
+    ['FLUSHDB', 'FLUSHALL', 'FLUSHDB'].map(
+      (name) => `warn redis.flush-disabled refused a request: ${message.replace('FLUSHDB', name)}`,
+    ),
+  );
+  assert.equal(
+    requestWarnings('n1', await read<RequestsPage>('/debug/requests', 'watcher'), { isCauseKnown: true })[0],
+    `n1: refused a request from shop in the last 10 minutes: ${message}.`,
+  );
+});
+
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
   const { node, http, redis, read } = await startWithUsers(context);
   node.peers = () => [

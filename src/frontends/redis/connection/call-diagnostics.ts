@@ -37,6 +37,9 @@ interface FinishedCall {
   readonly getCall: () => Call;
 }
 
+/** Enough of a call to list it in the request history. */
+type DescribedCall = Pick<FinishedCall, 'name' | 'getCall'> & Partial<FinishedCall>;
+
 /** Records a command that was refused before it started. `name` is undefined if the request is not a valid command. */
 export function recordRejection(
   { server, isConsole }: Session,
@@ -96,18 +99,22 @@ function listKeyUses(session: Session, { transaction, reply, getCall }: Finished
     : listTransactionKeys(session, transaction, reply);
 }
 
-/** Shows a request that exceeded a limit in the log and in `status`. Only as many are logged as are stored. */
 function recordOverLimit(session: Session, { text }: ErrorReply, finished: FinishedCall): void {
-  const { history, observer } = session.server;
   const message = String(redactSecrets(Buffer.from(text.slice(overLimitCode.length + 1, refusalLengthMax))));
-  history.recent.recordFailure({ code: overLimitCode, message, outcome: 'not-applied' }, () => {
+  recordRefusal(session, { event: 'redis.limit-exceeded', code: overLimitCode, message }, finished);
+}
+
+/** Shows a refusal that Redis would not make in the log and in `status`. Only as many are logged as are stored. */
+export function recordRefusal(
+  session: Session,
+  { event, code, message }: Pick<Failure, 'code' | 'message'> & { readonly event: string },
+  call: DescribedCall,
+): void {
+  const { history, observer } = session.server;
+  history.recent.recordFailure({ code, message, outcome: 'not-applied' }, () => {
     const { label: client, address } = session;
-    observer.log('warn', 'redis.limit-exceeded', `refused a request: ${message}`, {
-      command: finished.name,
-      client,
-      address,
-    });
-    return toFinishedRequest(session, finished);
+    observer.log('warn', event, `refused a request: ${message}`, { command: call.name, client, address });
+    return toFinishedRequest(session, call);
   });
 }
 
@@ -161,8 +168,8 @@ export function recordChange(session: Session, call: Call): void {
   }
 }
 
-function toFinishedRequest(session: Session, finished: FinishedCall): FinishedRequest {
-  const { tookMs = 0, requestBytes, replyBytes } = finished;
+function toFinishedRequest(session: Session, finished: DescribedCall): FinishedRequest {
+  const { tookMs = 0, requestBytes = 0, replyBytes = 0 } = finished;
   const { command, args } = finished.getCall();
   const keys = extractKeys(command, args);
   const { users } = session.server.access;

@@ -9,7 +9,9 @@
 import { clientLimits } from '../../client-limits.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
-import type { Command } from '../command/command.ts';
+import { flushDisabledCode } from '../../recent/recent-requests.ts';
+import { recordRefusal } from '../connection/call-diagnostics.ts';
+import type { Call, Command } from '../command/command.ts';
 import { toKeyword, syntaxError } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
@@ -31,23 +33,29 @@ export const flushCommands: readonly Command[] = [
 ];
 
 function defineFlush(name: string, summary: string): Command {
-  return defineCommand(
+  const command: Command = defineCommand(
     `${name} [ASYNC | SYNC]`,
     'server write 1.0.0 @dangerous @keyspace request_policy:all_shards response_policy:all_succeeded needs:admin',
     summary,
     {
-      run: (session, args) => flush(session, args, name.toUpperCase()),
+      run: (session, args) => flush(session, { command, args }),
     },
   );
+  return command;
 }
 
-async function flush(session: Session, args: readonly Buffer[], name: string): Promise<Reply> {
+async function flush(session: Session, call: Call): Promise<Reply> {
+  const { command, args } = call;
+  const name = command.name.toUpperCase();
   if (args.length > 2 || !/^(?:|a?sync)$/.test(toKeyword(args[1]))) throw syntaxError();
   if (!session.server.mayFlush) {
-    throw new CommandError(
-      `ERR ${name} is disabled because it deletes all keys in the cluster. To enable it, set "redisFlush": true in ` +
-        'nodes.json and restart the nodes',
-    );
+    const message =
+      `${name} is disabled because it deletes all keys in the cluster. To enable it, set "redisFlush": true in ` +
+      'nodes.json and restart the nodes';
+    // Cache libraries ignore the reply, and go on serving the values that they meant to delete.
+    const refusal = { event: 'redis.flush-disabled', code: flushDisabledCode, message };
+    recordRefusal(session, refusal, { name: command.name, getCall: () => call });
+    throw new CommandError(`ERR ${message}`);
   }
   const { access, database } = session.server;
   const isFlushAll = name === 'FLUSHALL';
