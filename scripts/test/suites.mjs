@@ -15,7 +15,7 @@ import path from 'node:path';
 const suites = {
   unit: ['test/!(e2e)/**/*.test.ts', 'src/sim/**/*.test.ts', '{src,benchmark}/**/*.test.ts'],
   e2e: [
-    'test/e2e/{applications,bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,runbooks,upgrade}.test.ts',
+    'test/e2e/{applications,bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade}.test.ts',
     'test/e2e/**/*.test.ts',
   ],
 };
@@ -24,7 +24,7 @@ const suites = {
 const systemFiles = {
   'other programs': [
     'test/e2e/{alerts,bench,console,playground,reload-and-join}.test.ts',
-    'test/e2e/redis-{collections,streams,transactions}.test.ts',
+    'test/e2e/redis-{collections,paths,streams,transactions}.test.ts',
   ],
   'network namespaces': [
     'test/e2e/{applications,client-failover,high-availability,real-faults,runbooks}.test.ts',

@@ -59,7 +59,10 @@ export const keyCommands: readonly Command[] = [
       ),
       refcount: ifExists(() => integerReply(1)),
       freq: ifExists(() =>
-        errorReply('ERR An LFU maxmemory policy is not selected, access frequency not tracked.'),
+        errorReply(
+          'ERR An LFU maxmemory policy is not selected, access frequency not tracked. ' +
+            'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
+        ),
       ),
     },
   ),

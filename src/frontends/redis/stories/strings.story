@@ -293,7 +293,7 @@ OBJECT IDLETIME a
 OBJECT REFCOUNT a
     :1
 OBJECT FREQ a
-    -ERR An LFU maxmemory policy is not selected, access frequency not tracked.
+    -ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.
 OBJECT HELP
     *1
     +OBJECT ENCODING key | IDLETIME key | REFCOUNT key | FREQ key
