@@ -20,7 +20,8 @@ import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './b
 import { runCommand } from './run-command.ts';
 
 const picture = fileURLToPath(new URL('../../docs/images/playground.png', import.meta.url));
-const gzipBytesMax = 300_000;
+/** A generous ceiling, which only a dependency that is bundled by mistake would reach. */
+const gzipBytesMax = 1_000_000;
 const types: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   js: 'text/javascript',

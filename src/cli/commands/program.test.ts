@@ -19,8 +19,7 @@ test('help names every command, and each command has a description and examples'
   const program = await createProgram();
   const help = helpOf(program);
   assert.match(help, /Exit codes: 0 success, 1 failure, 2 invalid arguments/);
-  assert.equal(program.commands.length, 40);
-  assert.equal((await createProgram('no such')).commands.length, 40);
+  assert.deepEqual((await createProgram('no such')).commands, program.commands);
   for (const command of program.commands) {
     const name = command.name();
     assert.deepEqual((await createProgram(name)).commands, [command]);

@@ -1,4 +1,4 @@
-/** The swarm itself is `npm run test:sim`, which runs every scenario, and some seeds twice. */
+/** The swarm itself is `npm run test:sim`, which runs every scenario, and one seed twice. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
