@@ -30,16 +30,16 @@ $(TOOLING): package.json package-lock.json tooling/package.json
 	@node scripts/install.mjs --tooling
 	@touch $(INSTALLED) $@
 
-test: install ## format, lint, types, and the tests that need only Node
+test: install ## format, lint, types, and the fast tests; needs only Node
 	@$(NPM_RUN) test
 
-test-system: install ## the other tests; as root, installs the programs that they need
+test-system: install ## all that make test leaves out; as root, installs the programs that it needs
 	@$(NPM_RUN) test-system
 
 test-all: install ## both, with one summary
 	@$(NPM_RUN) test-all
 
-test-quick: install ## format, types and the store's unit tests, under two minutes
+test-quick: install ## format, types and the store's fast unit tests
 	@$(NPM_RUN) test-quick
 
 fmt: install ## format all files

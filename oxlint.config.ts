@@ -128,8 +128,11 @@ function layerOverride(layer: string): OxlintOverride {
 
 export default defineConfig({
   plugins: ['typescript', 'unicorn', 'oxc', 'import'],
-  // Types are checked in the same pass: to read them all takes most of the time.
-  options: { typeAware: true, typeCheck: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
+  // To read all types takes most of the time, so `make test` leaves the rules that need them to `make lint` and `make test-system`.
+  options:
+    process.env['MINI_DYNAMO_TESTS'] === 'node'
+      ? { denyWarnings: true }
+      : { typeAware: true, typeCheck: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
   categories: { correctness: 'error', suspicious: 'error', perf: 'error' },
   env: { builtin: true, node: true },
   ignorePatterns: ['node_modules', 'dist', 'data', '.tmp'],

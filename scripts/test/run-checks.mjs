@@ -1,19 +1,29 @@
 /**
- * `make test`: runs the checks, and the tests that need only Node, and prints one summary. `--system` runs the other tests instead
+ * `make test`: runs the checks, and the fast tests, and prints one summary. `--system` runs the other tests instead
  * (`suites.mjs`), `--all` runs both kinds, and `--quick` runs the fixed subset of `make test-quick`.
  *
  * Each check is an npm script and can be run alone. All of them run even if one fails, so that a formatting error cannot hide a broken
  * test. A test stage fails if it runs no tests. In CI, a skipped test also counts as a failure, unless the platform cannot support that
  * test (`test/support/skips.ts`). Arguments select stages: `npm test -- fmtcheck lint`.
  *
- * The output of a stage is shown only if the stage fails. `--verbose` shows all output as it arrives.
+ * The output of a stage is shown only if the stage fails. `--verbose` shows all output as it arrives. Runs that name the same file
+ * in `MINI_DYNAMO_SUMMARY` add up: each prints the summary of all so far.
  */
 
 import { spawn } from 'node:child_process';
-import { constants, setPriority } from 'node:os';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { constants, setPriority, tmpdir } from 'node:os';
+import path from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
 import { isSupported, npmCommand, tooOldMessage } from '../../bin/runtime.mjs';
 import { deferredReason, isInContinuousIntegration, unsupportedPrefix } from './environment.mjs';
+import { readEvents } from './event-log.mjs';
+import { slowTitle } from './suites.mjs';
+
+/** @typedef {import('./event-log.mjs').LoggedEvent} LoggedEvent */
+/** @typedef {{ stage: string, ok: boolean, seconds: number, events: LoggedEvent[] }} StageResult */
+
+const progressIntervalMs = 10_000;
 
 const flag = /** @type {const} */ ({ type: 'boolean', default: false });
 const { values, positionals: requestedStages } = parseArgs({
@@ -21,15 +31,15 @@ const { values, positionals: requestedStages } = parseArgs({
   allowPositionals: true,
 });
 const scope = (values.all && 'all') || (values.system && 'system') || 'node';
-/** The stages to run. Rows run in sequence, and the stages within a row run concurrently. */
-const rows = (values.quick && [['fmtcheck', 'typecheck', 'test:store']]) ||
-  (scope === 'system' && [['test:unit', 'test:e2e']]) || [
-    ['fmtcheck', 'lint', 'typecheck'],
-    ['test:unit', 'test:sim', 'test:e2e'],
-  ];
-const stages = rows.flat();
-/** Stages that run at low CPU priority, so that they do not starve the end-to-end tests, whose nodes use real timeouts. */
-const background = ['test:unit', 'test:sim'];
+/** The stages, which all run concurrently. Only outside `make test` does lint have the rules that need types. */
+const stages = values.quick
+  ? ['fmtcheck', 'typecheck', 'test:store']
+  : [...(scope === 'system' ? [] : ['fmtcheck', 'typecheck']), 'lint', 'test:unit', 'test:e2e'];
+/**
+ * Stages that run at low CPU priority, so that they do not starve the end-to-end tests of timeouts and failover. `make test` has none: on a
+ * busy machine, they would hardly run at all.
+ */
+const background = scope === 'node' ? [] : stages.filter((stage) => stage !== 'test:e2e');
 if (!isSupported(process.versions.node)) {
   console.error(tooOldMessage(process.versions.node));
   process.exit(1);
@@ -43,42 +53,45 @@ if (unknown.length > 0) {
 
 process.env['MINI_DYNAMO_TESTS'] = scope;
 const selectedStages = requestedStages.length > 0 ? requestedStages : stages;
-/** @type {Awaited<ReturnType<typeof run>>[]} */
-const results = [];
+const summaryFile = process.env['MINI_DYNAMO_SUMMARY'];
+// Some tests run this script themselves.
+delete process.env['MINI_DYNAMO_SUMMARY'];
+console.log(`running ${selectedStages.join(', ')}`);
 // Build the bundle once up front, so that concurrent stages do not race to write it.
 if (selectedStages.some((stage) => stage.startsWith('test:'))) {
   const { bundleCli } = await import('../build/bundle-cli.mjs');
   process.env['NODE_OPTIONS'] = await bundleCli();
 }
-for (const row of rows) {
-  const started = row.filter((stage) => selectedStages.includes(stage));
-  if (started.length > 0) console.log(`running ${started.join(', ')}`);
-  results.push(...(await Promise.all(started.map(run))));
-}
+const logFolder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-events-'));
+const runningStages = new Set(selectedStages);
+const progress = setInterval(printProgress, progressIntervalMs);
+const ownResults = await Promise.all(selectedStages.map(run));
+clearInterval(progress);
+rmSync(logFolder, { recursive: true });
 
-// CI logs are often truncated to their last lines, so repeat the failures at the end.
-for (const failure of results.flatMap(({ failures }) => failures)) console.log(`\n${failure}`);
-console.log('');
-for (const { stage, ok, seconds } of results) {
-  console.log(`${ok ? '✔' : '✘'} ${stage.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s`);
-}
-for (const line of results.flatMap(({ notes }) => notes)) console.log(line);
-/** @param {'passed' | 'failed' | 'skipped' | 'deferred'} field */
-const sum = (field) => results.reduce((total, result) => total + result[field], 0);
-if (sum('deferred') > 0) console.log(`make test-system runs the tests that need more than Node`);
-const skipped = sum('skipped');
-console.log(`${sum('passed')} passed, ${sum('failed')} failed` + (skipped > 0 ? `, ${skipped} skipped` : ''));
+/** @type {StageResult[]} */
+const results =
+  summaryFile !== undefined && existsSync(summaryFile) ? JSON.parse(readFileSync(summaryFile, 'utf8')) : [];
+results.push(...ownResults);
+if (summaryFile !== undefined) writeFileSync(summaryFile, JSON.stringify(results));
+if (process.env['COSTS'] !== undefined) printSlowestTests();
+printSummary();
 process.exitCode = results.every(({ ok }) => ok) ? 0 : 1;
 
 /**
  * Runs one stage, and counts its tests. A stage that is not a test suite, such as lint, counts as one test.
  * @param {string} stage
+ * @returns {Promise<StageResult>}
  */
 async function run(stage) {
   const startedMs = performance.now();
   const child = spawn(...npmCommand(['run', '--silent', stage]), {
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: process.stdout.isTTY ? { ...process.env, FORCE_COLOR: '1' } : process.env,
+    env: {
+      ...process.env,
+      MINI_DYNAMO_EVENTS: logFileOf(stage),
+      ...(process.stdout.isTTY && { FORCE_COLOR: '1' }),
+    },
   });
   if (background.includes(stage) && child.pid !== undefined) {
     setPriority(child.pid, constants.priority.PRIORITY_LOW);
@@ -92,11 +105,13 @@ async function run(stage) {
   }
   const code = await new Promise((resolve, reject) => child.on('close', resolve).on('error', reject));
   const seconds = (performance.now() - startedMs) / 1000;
-  const summary = summarizeStage(output, code === 0);
-  if (!values.verbose && (!summary.ok || process.env['COSTS'] !== undefined)) {
+  const events = judgeStage(stage, code);
+  const ok = !events.some(({ kind }) => kind === 'failed');
+  runningStages.delete(stage);
+  if (!values.verbose && (!ok || process.env['COSTS'] !== undefined)) {
     console.log(`\n── ${stage} ──\n${dropPassedTests(output)}`.trimEnd());
   }
-  return { stage, seconds, failures: parseFailures(output), ...summary };
+  return { stage, ok, seconds, events };
 }
 
 /** @param {string} output */
@@ -107,60 +122,84 @@ function dropPassedTests(output) {
     .join('\n');
 }
 
-/**
- * The first lines of each failure that Node's test runner lists after its summary: file, title and message.
- * @param {string} output
- */
-function parseFailures(output) {
-  const failures = stripVTControlCharacters(output).matchAll(
-    /^test at .+\n✖ .+(\n {2}.*|\n(?=\n {2})){0,8}/gm,
-  );
-  return Array.from(failures, ([failure]) => failure.slice(0, 1_000));
+/** @param {string} stage */
+function logFileOf(stage) {
+  return path.join(logFolder, stage.replace(':', '-'));
 }
 
 /**
- * Adds up the summaries of Node's test runner (`ℹ pass 12`) in the output of a stage.
- * @param {string} output
- * @param {boolean} hasExitedCleanly
+ * The events of a stage that has exited, with a failure for each forbidden skip, and for a fault that no test has reported.
+ * @param {string} stage
+ * @param {unknown} exitCode
+ * @returns {LoggedEvent[]}
  */
-function summarizeStage(output, hasExitedCleanly) {
-  const text = stripVTControlCharacters(output);
-  const summaries = Array.from(text.matchAll(/^[ℹ#] (\w+) (\d+)$/gm), ([, name, number]) => ({
-    name,
-    number,
-  }));
-  /** @param {string} name */
-  const count = (name) =>
-    summaries.reduce((total, line) => total + (line.name === name ? Number(line.number) : 0), 0);
-  const tests = count('tests');
-  if (!summaries.some(({ name }) => name === 'tests')) {
-    return {
-      ok: hasExitedCleanly,
-      passed: hasExitedCleanly ? 1 : 0,
-      failed: hasExitedCleanly ? 0 : 1,
-      skipped: 0,
-      deferred: 0,
-      notes: [],
-    };
+function judgeStage(stage, exitCode) {
+  const events = readEvents(logFileOf(stage)).filter(
+    ({ kind, reason }) => !(scope === 'node' && kind === 'skipped' && reason === deferredReason),
+  );
+  for (const skip of ofKind(events, 'skipped')) {
+    if (!isInContinuousIntegration() || skip.reason?.startsWith(unsupportedPrefix)) continue;
+    skip.kind = 'failed';
+    skip.reason = `must not be skipped in CI: ${skip.reason ?? ''}`;
   }
-  if (tests === 0) console.log('this stage ran no test, which counts as a failure');
-  const skipLines = Array.from(text.matchAll(/^\s*﹣ (.+)$/gm), ([, line = '']) => line);
-  /** @param {string} skip */
-  const isDeferred = (skip) => scope === 'node' && skip.includes(`# ${deferredReason}`);
-  const deferred = skipLines.filter(isDeferred).length;
-  const skips = [...new Set(skipLines.filter((skip) => !isDeferred(skip)))];
-  /** @param {string} skip */
-  const isForbiddenSkip = (skip) => isInContinuousIntegration() && !skip.includes(`# ${unsupportedPrefix}`);
-  const failed = count('fail') + count('cancelled') + skips.filter(isForbiddenSkip).length;
-  const ok = hasExitedCleanly && failed === 0 && tests > 0;
-  return {
-    ok,
-    passed: count('pass'),
-    failed: ok ? 0 : Math.max(failed, 1),
-    skipped: Math.max(0, count('skipped') - deferred),
-    deferred,
-    notes: skips.map(
-      (skip) => `${isForbiddenSkip(skip) ? '✘ must not be skipped in CI' : 'skipped'}: ${skip}`,
+  if (ofKind(events, 'failed').length > 0) return events;
+  const whole = { file: stage, title: 'the stage as a whole' };
+  if (exitCode !== 0) return [...events, { kind: 'failed', ...whole, reason: 'see its output above' }];
+  if (!stage.startsWith('test:')) return [{ kind: 'passed', ...whole }];
+  return ofKind(events, 'passed').length > 0
+    ? events
+    : [...events, { kind: 'failed', ...whole, reason: 'it ran no test' }];
+}
+
+function printProgress() {
+  const states = Array.from(runningStages, (stage) => {
+    const events = readEvents(logFileOf(stage));
+    if (events.length === 0) return stage;
+    const failed = ofKind(events, 'failed').length;
+    const files = `${ofKind(events, 'finished').length} of ${ofKind(events, 'queued').length} files`;
+    return `${stage} (${files}${failed > 0 ? `, ${failed} failed` : ''})`;
+  });
+  console.log(`${process.uptime().toFixed(0).padStart(4)} s: ${states.join(', ')}`);
+}
+
+function printSlowestTests() {
+  const tests = ownResults
+    .flatMap(({ stage, events }) => (stage === 'test:e2e' ? [] : ofKind(events, 'passed')))
+    .filter(({ title = '' }) => !slowTitle.test(title))
+    .toSorted((one, other) => (other.durationMs ?? 0) - (one.durationMs ?? 0));
+  console.log('\nthe slowest unit tests without a tag, in seconds');
+  for (const { file, title = '', durationMs = 0 } of tests.slice(0, 10)) {
+    console.log(`${(durationMs / 1000).toFixed(1).padStart(7)} ${file}: ${title}`);
+  }
+}
+
+function printSummary() {
+  const failures = results.flatMap(({ events }) => ofKind(events, 'failed'));
+  // CI logs are often truncated to their last lines, so repeat the failures at the end.
+  for (const { file, title = '', reason = '' } of failures)
+    console.log(`\n✘ ${file}: ${title}\n${reason.slice(0, 1_000)}`);
+  console.log('');
+  for (const { stage, ok, seconds } of results) {
+    console.log(`${ok ? '✔' : '✘'} ${stage.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s`);
+  }
+  // If both `make test` and `make test-system` have run a file, only the later, complete run counts, apart from failures.
+  const byFile = new Map(
+    results.flatMap(({ events }) =>
+      Array.from(new Set(events.map(({ file }) => file)), (file) => /** @type {const} */ ([file, events])),
     ),
-  };
+  );
+  const latest = results.flatMap(({ events }) => events.filter(({ file }) => byFile.get(file) === events));
+  for (const { title = '', reason = '' } of ofKind(latest, 'skipped'))
+    console.log(`skipped: ${title} # ${reason}`);
+  if (scope === 'node' && !values.quick)
+    console.log('make test-system runs the slow tests, and those that need more than Node');
+  console.log(`${ofKind(latest, 'passed').length} passed, ${failures.length} failed`);
+}
+
+/**
+ * @param {readonly LoggedEvent[]} events
+ * @param {LoggedEvent['kind']} kind
+ */
+function ofKind(events, kind) {
+  return events.filter((event) => event.kind === kind);
 }

@@ -17,14 +17,16 @@ import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleCli } from '../build/bundle-cli.mjs';
 import { testScope } from './environment.mjs';
-import { listSuite } from './suites.mjs';
+import { logEvent } from './event-log.mjs';
+import { listSuite, slowTitle } from './suites.mjs';
 
 const { values, positionals } = parseArgs({
   options: { 'end-to-end': { type: 'boolean', default: false } },
   allowPositionals: true,
 });
-/** Maximum test files per process. Processes are reused because each spends a second loading the modules that all tests need. */
-const filesPerProcessMax = values['end-to-end'] ? 1 : 120;
+const isShortRun = testScope() === 'node';
+/** Maximum test files per process. Processes are reused because each spends seconds on loading and compiling what all tests need. */
+const filesPerProcessMax = (values['end-to-end'] && 1) || (isShortRun ? Infinity : 120);
 const processes = Math.min(availableParallelism(), 4);
 /** The files that no process has taken yet. */
 const queue =
@@ -32,6 +34,12 @@ const queue =
     ? [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))]
     : listSuite(values['end-to-end'] ? 'e2e' : 'unit', testScope());
 if (queue.length === 0) throw new Error('no test file matches');
+for (const file of queue) logEvent({ kind: 'queued', file });
+const execArgv = ['spec', new URL('event-log.mjs', import.meta.url).href].flatMap((reporter) => [
+  `--test-reporter=${reporter}`,
+  '--test-reporter-destination=stdout',
+]);
+if (isShortRun) execArgv.push(`--test-skip-pattern=${slowTitle.source}`);
 // Caches the compiled TypeScript sources across processes and runs.
 const compileCache = path.join(import.meta.dirname, '../../node_modules/.cache/mini-dynamo');
 /** @type {NodeJS.ProcessEnv} */
@@ -39,7 +47,7 @@ const environment = {
   NODE_COMPILE_CACHE: compileCache,
   ...process.env,
   NODE_OPTIONS: await bundleCli(),
-  MINI_DYNAMO_SWEEPS: testScope() === 'node' ? 'sample' : 'full',
+  MINI_DYNAMO_SWEEPS: isShortRun ? 'sample' : 'full',
   // Only end-to-end files are divided between the scopes by their needs.
   MINI_DYNAMO_TESTS: values['end-to-end'] ? testScope() : 'all',
 };
@@ -65,6 +73,7 @@ async function runFiles() {
 async function runProcess() {
   const child = fork(path.join(import.meta.dirname, 'worker-process.mjs'), {
     silent: true,
+    execArgv,
     env: environment,
   });
   /** @type {string[]} */

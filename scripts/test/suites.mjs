@@ -1,9 +1,9 @@
 /**
- * Assigns each test file to `make test` or `make test-system`, by what the file needs and never by how long it takes.
+ * Assigns each test file to `make test`, to `make test-system`, or to both.
  *
- * `make test` has every test under `src`, and all others that need only Node. `make test-system` has the files listed here, and any file
- * that declares another need through `test/support/skips.ts`. An end-to-end file of that second kind is in both: `make test` leaves out
- * its tests that have such a need, and `make test-system` runs it whole. So is a file with a long sweep (`test/support/sweeps.ts`).
+ * `make test` has the unit tests that need only Node, and the end-to-end tests of `smokeFiles`. Within its files, it leaves out tests with a
+ * `slowTitle`, tests that declare a need (`test/support/skips.ts`), and most of a long sweep (`test/support/sweeps.ts`).
+ * `make test-system` has every file that `make test` does not run completely. It runs them whole, as a test may build on an earlier one.
  */
 
 import { globSync, readFileSync } from 'node:fs';
@@ -15,24 +15,22 @@ import path from 'node:path';
 const suites = {
   unit: ['test/!(e2e)/**/*.test.ts', 'src/sim/**/*.test.ts', '{src,benchmark}/**/*.test.ts'],
   e2e: [
-    'test/e2e/{applications,bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade}.test.ts',
+    'test/e2e/{applications,bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,runbooks,upgrade}.test.ts',
     'test/e2e/**/*.test.ts',
   ],
 };
 
-/** The files of which no test belongs to `make test`, by the reason. */
+/** Marks a test or suite that `make test` leaves out because of its CPU time. It must be written in the test file itself. */
+export const slowTitle = /\[slow\]/;
+
+/** The end-to-end files of `make test`: at least one for each way in which a program reaches a real node. */
+const smokeFiles = [
+  'test/e2e/{client-routes,openapi,refusals,released-data,replica-down,sentinel-port,test-cluster,works-with}.test.ts',
+];
+
+/** The other files of which no test belongs to `make test`, by the reason. */
 const systemFiles = {
-  'other programs': [
-    'test/e2e/{alerts,bench,console,playground,reload-and-join}.test.ts',
-    'test/e2e/redis-{collections,paths,streams,transactions}.test.ts',
-  ],
-  'network namespaces': [
-    'test/e2e/{applications,client-failover,high-availability,real-faults,runbooks}.test.ts',
-  ],
-  'earlier releases': [
-    'test/e2e/upgrade.test.ts',
-    'test/simulation/{previous-release,node-versions}.test.ts',
-  ],
+  'earlier releases': ['test/simulation/{previous-release,node-versions}.test.ts'],
   packaging: ['test/{deploy,docker}/*.test.ts', 'test/package/!(scripts).test.ts'],
   'the exhaustive model': ['test/model/model.test.ts'],
 };
@@ -49,15 +47,15 @@ const root = path.join(import.meta.dirname, '../..');
 export function listSuite(suite, scope) {
   const files = expandGlobs(suites[suite]);
   if (scope === 'all') return files;
+  const smoke = new Set(expandGlobs(smokeFiles));
   const listed = new Set(expandGlobs(Object.values(systemFiles).flat()));
-  /** @param {string} file */
-  const needsSystem = (file) =>
-    listed.has(file) ||
-    (!file.startsWith('src/') && systemNeedPattern.test(readFileSync(path.join(root, file), 'utf8')));
-  /** @param {string} file */
-  const hasSweep = (file) => /^import .*\/sweeps\.ts/m.test(readFileSync(path.join(root, file), 'utf8'));
-  if (scope === 'system') return files.filter((file) => needsSystem(file) || hasSweep(file));
-  return files.filter((file) => (suite === 'e2e' ? !listed.has(file) : !needsSystem(file)));
+  return files.filter((file) => {
+    const source = readFileSync(path.join(root, file), 'utf8');
+    const needsSystem = listed.has(file) || (!file.startsWith('src/') && systemNeedPattern.test(source));
+    const isInShortRun = suite === 'e2e' ? smoke.has(file) : !needsSystem;
+    if (scope === 'node') return isInShortRun;
+    return !isInShortRun || needsSystem || slowTitle.test(source) || /^import .*\/sweeps\.ts/m.test(source);
+  });
 }
 
 /** @param {readonly string[]} globs */

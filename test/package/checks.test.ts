@@ -11,15 +11,15 @@ const scripts = path.join(import.meta.dirname, '../../scripts/test');
 const imports = `
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
-import { describe, test } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { unsupported, withoutProgram } from '${new URL('../support/skips.ts', import.meta.url).href}';
 test('passes', () => undefined);
 `;
 
-/** Runs the checks on one test file, with this value of the variable `CI`. */
+/** Runs the checks on one test file, with these environment variables. */
 function check(
   source: string,
-  ci: string,
+  variables: NodeJS.ProcessEnv,
   ...flags: readonly string[]
 ): { readonly code: number | null; readonly said: string } {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-checks-'));
@@ -33,7 +33,7 @@ function check(
       {
         cwd: folder,
         encoding: 'utf8',
-        env: { ...process.env, NODE_TEST_CONTEXT: undefined, COSTS: undefined, CI: ci },
+        env: { ...process.env, NODE_TEST_CONTEXT: undefined, COSTS: undefined, CI: '', ...variables },
       },
     );
     return { code: status, said: stdout + stderr };
@@ -48,31 +48,30 @@ test('a failure is final, although a second run would pass', () => {
     writeFileSync('was-here', '');
     assert.ok(isSecondRun);
   });`;
-  const { code, said } = check(source, '');
+  const { code, said } = check(source, {});
   assert.equal(code, 1, said);
-  assert.match(said, /✘ test:e2e .*\n1 passed, 1 failed\n$/);
+  assert.match(said, /✘ one.test.mjs: fails once\n[^]*✘ test:e2e .*\n.*\n1 passed, 1 failed\n$/);
 });
 
 test('a missing program is a named skip for a developer, and a failure in CI', () => {
   const source = `test('needs it', { skip: withoutProgram('no-such-program') }, () => undefined);`;
-  const local = check(source, '', '--system');
+  const local = check(source, {}, '--system');
   assert.equal(local.code, 0, local.said);
-  assert.match(
-    local.said,
-    /\nskipped: needs it .*no-such-program is missing\n1 passed, 0 failed, 1 skipped\n$/,
-  );
-  const ci = check(source, 'true', '--system');
+  assert.match(local.said, /\nskipped: needs it .*no-such-program is missing\n1 passed, 0 failed\n$/);
+  const ci = check(source, { CI: 'true' }, '--system');
   assert.equal(ci.code, 1, ci.said);
   assert.match(ci.said, /no-such-program is missing, and CI skips no test for that/);
 });
 
 test('make test leaves a test that needs a program to make test-system, and prints little more than its summary', () => {
-  const { code, said } = check(
-    `test('needs it', { skip: withoutProgram('sh') }, () => assert.fail());`,
-    'true',
-  );
+  const { code, said } = check(`test('needs it', { skip: withoutProgram('sh') }, () => assert.fail());`, {
+    CI: 'true',
+  });
   assert.equal(code, 0, said);
-  assert.match(said, /^running test:e2e\n\n✔ test:e2e .*\nmake test-system runs .*\n1 passed, 0 failed\n$/);
+  assert.match(
+    said,
+    /^running test:e2e\n( *\d+ s: .*\n)*\n✔ test:e2e .*\nmake test-system runs .*\n1 passed, 0 failed\n$/,
+  );
 });
 
 test('CI accepts only skips that the platform forces', () => {
@@ -80,12 +79,43 @@ test('CI accepts only skips that the platform forces', () => {
     test('forbidden', { skip: unsupported('no namespaces') }, () => undefined);
     test('switched off', { skip: true }, () => undefined);
     describe('all switched off', { skip: 'later' }, () => test('inner', () => undefined));`;
-  const { code, said } = check(source, 'true');
+  const { code, said } = check(source, { CI: 'true' });
   assert.equal(code, 1, said);
   assert.match(said, /\nskipped: forbidden .*no namespaces\n/);
   assert.match(
     said,
-    /\n✘ must not be skipped in CI: switched off .*\n✘ must not be skipped in CI: all switched off /,
+    /: switched off\nmust not be skipped in CI.*\n\n.*: all switched off\nmust not be skipped in CI: later/,
   );
-  assert.match(said, /\n1 passed, 2 failed, /);
+  assert.match(said, /\n1 passed, 2 failed\n$/);
+});
+
+test('a slow test is left to make test-system, and a shared summary counts each test once and forgets no failure', (context) => {
+  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-summary-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const variables = { MINI_DYNAMO_SUMMARY: path.join(folder, 'summary.json') };
+  const slow = `test('takes long [slow]', () => undefined);`;
+  assert.match(
+    check(`${slow} test('fails', () => assert.fail());`, variables).said,
+    /\n1 passed, 1 failed\n$/,
+  );
+  const { code, said } = check(slow, variables, '--system');
+  assert.equal(code, 1, said);
+  assert.match(said, /\n2 passed, 1 failed\n$/);
+});
+
+test('what a test prints is not counted', () => {
+  const { code, said } = check(String.raw`console.log('ℹ pass 7\nℹ fail 1\n﹣ a skip');`, { CI: 'true' });
+  assert.equal(code, 0, said);
+  assert.match(said, /\n1 passed, 0 failed\n$/);
+});
+
+test('a failing hook and an early exit are failures', () => {
+  for (const source of [
+    `describe('suite', () => { after(() => assert.fail()); test('inner', () => undefined); });`,
+    `test('exits', () => process.exit(0));`,
+  ]) {
+    const { code, said } = check(source, {});
+    assert.equal(code, 1, said);
+    assert.match(said, / passed, [1-9] failed\n$/);
+  }
 });

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
 import { rewritePlugin } from '../../scripts/build/bundle-cli.mjs';
-import { listSuite } from '../../scripts/test/suites.mjs';
+import { listSuite, slowTitle } from '../../scripts/test/suites.mjs';
 import tooling from '../../tooling/package.json' with { type: 'json' };
 
 const repository = path.join(import.meta.dirname, '../..');
@@ -33,10 +33,7 @@ test('help lists every target with both ways to run it', () => {
   }
 });
 
-test('scripts that start nodes run the bundled program', () => {
-  for (const name of ['up', 'start', 'demo'] as const) {
-    assert.equal(manifest.scripts[name], `node scripts/run-bundled.mjs ${name}`);
-  }
+test('the script that starts nodes runs the bundled program', () => {
   const { stdout, stderr } = spawnSync(process.execPath, ['scripts/run-bundled.mjs', '--version'], {
     cwd: repository,
     encoding: 'utf8',
@@ -56,7 +53,7 @@ test('every dependency is pinned to one version', () => {
   );
 });
 
-test('make test and make test-system together run every test file, and make test runs all of src', () => {
+test('make test and make test-system together run every test file, and make test every file of src', () => {
   const all = globSync('**/*.test.*', { cwd: repository, exclude: ['**/node_modules', 'dist'] }).map((file) =>
     file.replaceAll(path.sep, '/'),
   );
@@ -72,6 +69,19 @@ test('make test and make test-system together run every test file, and make test
     [],
   );
   assert.ok(filesOf('system').includes('src/sim/regressions/regressions.test.ts'), 'sweeps run in full');
+});
+
+test('every tag of a slow test is in a file that make test-system runs', () => {
+  const systemFiles = new Set([...listSuite('unit', 'system'), ...listSuite('e2e', 'system')]);
+  const tagged = globSync('{src,test,benchmark}/**/*.ts', {
+    cwd: repository,
+    exclude: ['**/node_modules'],
+  }).filter((file) => slowTitle.test(readFileSync(path.join(repository, file), 'utf8')));
+  assert.ok(tagged.length > 0);
+  assert.deepEqual(
+    tagged.filter((file) => !systemFiles.has(file.replaceAll(path.sep, '/'))),
+    [],
+  );
 });
 
 test('make test installs no program, and targets that start nodes install no package that only tests need', () => {
