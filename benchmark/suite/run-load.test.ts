@@ -124,7 +124,7 @@ test('in an open loop a stall counts against every operation that was scheduled 
   });
 });
 
-test('in an open loop, operations that the load generator starts late count from their scheduled time', async () => {
+test('in an open loop, operations that the load generator starts late count from their scheduled time [slow]', async () => {
   const blockMs = 600;
   let isBlocked = false;
   const listener: RequestListener = (_request, response) => {
@@ -158,7 +158,7 @@ test('unanswered operations are counted when time is up', async () => {
   );
 });
 
-test('clients that time out retry as often as configured', async () => {
+test('clients that time out retry as often as configured [slow]', async () => {
   const timeouts = { answerMs: 60_000, freeMs: 60_000, attemptsMax: 2 };
   const pace = { kind: 'open', perSecond: 100, timeouts } as const;
   let asked = 0;
@@ -174,7 +174,7 @@ test('clients that time out retry as often as configured', async () => {
   });
 });
 
-test('a request that times out closes its connection, and other requests find no free connection', async () => {
+test('a request that times out closes its connection, and other requests find no free connection [slow]', async () => {
   const timeouts = { answerMs: 200, freeMs: 50, attemptsMax: 2 };
   const pace = { kind: 'open', perSecond: 400, timeouts } as const;
   await withServer(

@@ -217,7 +217,7 @@ describe('atomic updates', () => {
   });
 });
 
-test("has reports whether a value exists, or the node's error", async (t) => {
+test("has reports whether a value exists, or the node's error [slow]", async (t) => {
   const { access } = createAccess({ ada: { write: ['cart/'] } });
   const { port } = await startHarness(t, { access });
   const db = connect(`127.0.0.1:${port}`, { headers: { Authorization: 'Bearer ada-token' } });
@@ -611,7 +611,7 @@ describe('failover', () => {
   });
 });
 
-test('while the nodes die one after another, no read fails and every reported write outcome is true', async () => {
+test('while the nodes die one after another, no read fails and every reported write outcome is true [slow]', async () => {
   for (let seed = 1; seed <= 3; seed++) {
     await simulate(seed, { nodes: 3 }, async (cluster) => {
       const db = connect(['http://n1', 'http://n2', 'http://n3'], {

@@ -107,7 +107,7 @@ test('list needs read permission for the whole prefix', async (t) => {
   });
 });
 
-test('list is refused unless one group holds every key with the prefix, and says how to get one', async (t) => {
+test('list is refused unless one group holds every key with the prefix, and says how to get one [slow]', async (t) => {
   const cases: readonly [groups: string[], prefix: string, refusal?: RegExp][] = [
     [[], '{a}', /startCluster\(\{ settings: \{ groups: \['\{\}'\]/],
     [['{}'], '{a', /whole \{tag\}/],

@@ -117,7 +117,7 @@ test('a transaction that a redirect turns into a read fails', async (t) => {
   await assert.rejects(changing, { code: 'HTTP_200', outcome: 'not-applied' });
 });
 
-test('clients of several processes queue for a contended key, and seldom conflict', async () => {
+test('clients of several processes queue for a contended key, and seldom conflict [slow]', async () => {
   await using cluster = await startCluster({ nodes: 1, settings: { timing: { requestTimeoutMs: 30_000 } } });
   const url = cluster.url('n1');
   const buyers = 12;

@@ -6,7 +6,7 @@ import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { connect } from './client.ts';
 import { UpdateQueues } from './update-queues.ts';
 
-test('clients of one process do not conflict on a key', async (t) => {
+test('clients of one process do not conflict on a key [slow]', async (t) => {
   const { port } = await startHarness(t, { groups: ['{}'] });
   const clients = Array.from({ length: 25 }, () => connect(`http://127.0.0.1:${port}`));
   let ran = 0;

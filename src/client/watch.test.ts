@@ -65,7 +65,7 @@ describe('a watch at a real node', () => {
   });
   after(() => cluster?.close());
 
-  test('a prefix watch outlasts outages, at its start and later', async (t) => {
+  test('a prefix watch outlasts outages, at its start and later [slow]', async (t) => {
     const { db, world, watch, until, cut } = createHarness(t, cluster.url('n1'));
     await db.put('a/1', 1);
     cut();
@@ -97,7 +97,7 @@ describe('a watch at a real node', () => {
     await shows('b/several', 3);
   });
 
-  test('a watch of 1,001 keys gets a stream', async (t) => {
+  test('a watch of 1,001 keys gets a stream [slow]', async (t) => {
     const { db, world, watch, until } = createHarness(t, cluster.url('n1'));
     const shows = watch(Array.from({ length: 1_001 }, (_, at) => `c/${at}`));
     await shows('c/1000', 'none');
@@ -108,7 +108,7 @@ describe('a watch at a real node', () => {
   });
 });
 
-test('a watch notices an expiry that passed while the machine slept', async (t) => {
+test('a watch notices an expiry that passed while the machine slept [slow]', async (t) => {
   const { port, node } = await startHarness(t);
   const { db, world, watch, until } = createHarness(t, `http://127.0.0.1:${port}`, () => node.wallMs);
   await db.put('a/1', 1, { ttlMs: 3_600_000 });

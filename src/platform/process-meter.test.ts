@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { ProcessMeter } from './process-meter.ts';
 import { SystemClock } from './system-clock.ts';
 
-test('the meter reports memory, disk space, and the longest event-loop delay of each second', async () => {
+test('the meter reports memory, disk space, and the longest event-loop delay of each second [slow]', async () => {
   const clock = new SystemClock();
   const meter = new ProcessMeter({ clock, directory: tmpdir() });
   try {

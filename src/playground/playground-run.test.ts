@@ -24,7 +24,7 @@ function captionsOf(report: RunReport | undefined): string {
   return report?.scenes.map(({ caption }) => caption).join(' ') ?? '';
 }
 
-test('watching a run does not change it, and shows hints, handoff and tombstones', async () => {
+test('watching a run does not change it, and shows hints, handoff and tombstones [slow]', async () => {
   const story = readFileSync(new URL('../sim/stories/delete.story', import.meta.url), 'utf8');
   const reports = await watch(story);
   const { traceHash } = await inMacrotask(() => runStory(story));
@@ -72,7 +72,7 @@ test('one of two buyers gets the last apple, by the votes of the replicas', asyn
   assert.ok(!flights('both put n1 stock/apples 0 | put n3 stock/apples 0').includes('vote'));
 });
 
-test('a region has its own ring, and the link to it shows the replication lag', async () => {
+test('a region has its own ring, and the link to it shows the replication lag [slow]', async () => {
   const steps = ['cluster 3 n=3 r=2 w=2', 'put n1 a 1', 'region us', 'partition n1 n2 n3 | us1 us2 us3'];
   const reports = await watch([...steps, 'put n1 a 2', 'sleep 3s', 'heal', 'sleep 10s'].join('\n'));
   assert.deepEqual(

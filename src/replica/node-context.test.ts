@@ -297,7 +297,7 @@ test('a node that has just started makes clients wait for its peers, and refuses
     );
   }));
 
-test('nodes whose disks were all full become ready once there is space, even without writes', () =>
+test('nodes whose disks were all full become ready once there is space, even without writes [slow]', () =>
   withCluster({}, async ({ world, cluster }) => {
     const { nodes } = cluster;
     const canWrite = (): boolean => nodes.every((node) => apiOf(node).readiness().write);

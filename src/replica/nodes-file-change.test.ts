@@ -39,7 +39,7 @@ for (const { n, before, after } of [
   { n: 1, before: 2, after: [1, 2, 3] },
   { n: 2, before: 3, after: [1, 2, 3, 4, 5, 6] },
 ]) {
-  test(`no value is missing with n = ${n} after the nodes file names ${after.length} nodes instead of ${before}`, () =>
+  test(`no value is missing with n = ${n} after the nodes file names ${after.length} nodes instead of ${before} [slow]`, () =>
     withSimCluster(
       { nodes: before, quorum: { n, r: Math.min(n, 2), w: Math.min(n, 2) }, timing: fastFloors },
       async (harness) => {
@@ -52,7 +52,7 @@ for (const { n, before, after } of [
     ));
 }
 
-test('a node refuses a nodes file that takes out the only replica of keys, and starts with the former one', () =>
+test('a node refuses a nodes file that takes out the only replica of keys, and starts with the former one [slow]', () =>
   withSimCluster({ quorum: { n: 1, r: 1, w: 1 } }, async (harness) => {
     await fill(harness);
     assert.equal(await restartWith(harness, [1, 2]), false);

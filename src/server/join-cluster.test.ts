@@ -75,7 +75,7 @@ test('a node that joins gets its settings from a member, and needs it only once'
   assert.deepEqual(await serve({ listen, zone: 'b', weight: 2 }), settings);
 });
 
-test('a node of a cluster with as many partitions as there may be starts again', async (t) => {
+test('a node of a cluster with as many partitions as there may be starts again [slow]', async (t) => {
   const { member, folder } = await setUp(t);
   const { record } = member.node.members;
   const members = Array.from({ length: 5 }, (_, index) => ({

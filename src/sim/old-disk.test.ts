@@ -159,7 +159,7 @@ describe('a node that comes back with an old disk', () => {
       assert.notEqual(lossReasonOf(n1), 'rolled-back');
     }));
 
-  test('is noticed however often it loses power while it finds out', () =>
+  test('is noticed however often it loses power while it finds out [slow]', () =>
     withFixture(async (harness) => {
       const { world, n3 } = harness;
       crash(n3);
@@ -261,7 +261,7 @@ describe('a copy of the disk from the most recent incarnation', () => {
 });
 
 describe('the position that a log had reached', () => {
-  test('is never beyond what survives a crash under durability always', () =>
+  test('is never beyond what survives a crash under durability always [slow]', () =>
     withFixture(async (harness) => {
       const { world, cluster, n3 } = harness;
       const random = world.random.fork('crashes');

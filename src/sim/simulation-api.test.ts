@@ -12,7 +12,7 @@ async function addClick(client: SimulatedClient, page: string, click: string): P
 }
 
 describe('simulate for applications', () => {
-  test('an application that retries counts each click once, while nodes die', async () => {
+  test('an application that retries counts each click once, while nodes die [slow]', async () => {
     for (let seed = 1; seed <= 3; seed++) {
       const { result } = await simulate(seed, { nodes: 3 }, async (cluster) => {
         const client = cluster.client();
@@ -31,7 +31,7 @@ describe('simulate for applications', () => {
     }
   });
 
-  test('a seed determines the history, virtual minutes pass instantly, and the trace is reported', async () => {
+  test('a seed determines the history, virtual minutes pass instantly, and the trace is reported [slow]', async () => {
     const run = async (): Promise<readonly [text: string | undefined, hash: string, trace: string]> => {
       const lines: string[] = [];
       const options = { nodes: 3, onTrace: (line: string) => void lines.push(line) };

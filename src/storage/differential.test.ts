@@ -298,7 +298,7 @@ async function crashToSegments(disk: SimDisk): Promise<void> {
   }
 }
 
-test('the log store returns the same results as its model, even after crashes at any time', async () => {
+test('the log store returns the same results as its model, even after crashes at any time [slow]', async () => {
   const seen = { segments: 0, compactions: 0, checkpoints: 0 };
   const property = fc.asyncProperty(
     fc.array(steps, { minLength: 1, maxLength: 60, size: 'max' }),

@@ -133,7 +133,7 @@ describe('a full disk of constant size', () => {
     await assertStored(store, ...kept);
   });
 
-  test('recovers its space and loses nothing, whenever the power fails', async () => {
+  test('recovers its space and loses nothing, whenever the power fails [slow]', async () => {
     const filled = new FullDisk();
     const before = await filled.open();
     const count = await fill(before);

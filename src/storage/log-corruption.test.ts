@@ -97,7 +97,7 @@ async function assertHolds(store: LogStore, log: WrittenLog, intact: number): Pr
 }
 
 describe('a truncated log', () => {
-  test('recovers all earlier batches, if truncated at any byte of its last two batches', async () => {
+  test('recovers all earlier batches, if truncated at any byte of its last two batches [slow]', async () => {
     const log = await writeLog(smallLog());
     const bytes = log.files.get(firstSegment) ?? new Uint8Array(0);
     const extents = batchesIn(bytes);
@@ -136,7 +136,7 @@ describe('a truncated log', () => {
     }
   });
 
-  test('reports data loss, if truncated before the position of a checkpoint', async () => {
+  test('reports data loss, if truncated before the position of a checkpoint [slow]', async () => {
     const disk = new SimDisk();
     const store = await openTestStore(disk.session());
     const log = { files: new Map<string, Uint8Array>(), batches: smallLog() };
@@ -167,7 +167,7 @@ describe('a truncated log', () => {
 });
 
 describe('a flipped bit', () => {
-  test('at any byte of a log is found, named by file and offset, and never served', async () => {
+  test('at any byte of a log is found, named by file and offset, and never served [slow]', async () => {
     const log = await writeLog(smallLog());
     const bytes = log.files.get(firstSegment) ?? new Uint8Array(0);
     const extents = batchesIn(bytes);
@@ -197,7 +197,7 @@ describe('a flipped bit', () => {
     }
   });
 
-  test('in the part that a checkpoint covers is found when the record is read, and repaired by the same version', async () => {
+  test('in the part that a checkpoint covers is found when the record is read, and repaired by the same version [slow]', async () => {
     const records = [createRecord({ key: 'a', value: 'one' }), createRecord({ key: 'b', value: 'two' })];
     const disk = new SimDisk();
     const store = await openTestStore(disk.session());

@@ -136,7 +136,7 @@ describe('a power cut', () => {
     { fate: 'tear', first: 1, step: 2 },
     { fate: 'keep', first: 0, step: 7 },
   ] as const) {
-    test(`before any disk operation loses nothing (unsynced bytes: ${fate})`, async () => {
+    test(`before any disk operation loses nothing (unsynced bytes: ${fate}) [slow]`, async () => {
       const disk = new SimDisk();
       const guarantees = new Guarantees();
       await live(disk, guarantees, {});
@@ -145,7 +145,7 @@ describe('a power cut', () => {
     });
   }
 
-  test('with durability "never" loses nothing that an explicit fsync had made durable', async () => {
+  test('with durability "never" loses nothing that an explicit fsync had made durable [slow]', async () => {
     const relaxed: TestOptions = { ...options, durability: { mode: 'never' } };
     const disk = new SimDisk();
     const compactions = await liveRelaxed(disk, new Map(), relaxed);

@@ -147,7 +147,7 @@ async function checkNow(store: LogStore): Promise<number> {
   return corrupt;
 }
 
-test('the range hashes cover exactly the readable versions, despite corruption, crashes and compactions', async () => {
+test('the range hashes cover exactly the readable versions, despite corruption, crashes and compactions [slow]', async () => {
   let corruptMax = 0;
   let compactions = 0;
   const take = async (harness: LogStoreHarness, store: LogStore, step: Step): Promise<LogStore> => {

@@ -230,7 +230,7 @@ describe('a checkpoint', () => {
     assert.equal(await countStored(opened, [...records, ...tail]), 35);
   });
 
-  test('with any bit changed is set aside, and the index rebuilt from the log', async () => {
+  test('with any bit changed is set aside, and the index rebuilt from the log [slow]', async () => {
     const disk = new SimDisk();
     const records = recordsOf(6);
     const store = await openTestStore(disk.session(), { partitions: 4 });

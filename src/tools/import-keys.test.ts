@@ -137,7 +137,7 @@ test('all lines before an unreadable position are written, and the position to r
   assert.deepEqual([await valueOf(harness, 'a'), await valueOf(harness, 'b')], ['1', '2']);
 });
 
-test('an import resumes at the line where it was interrupted', async (t) => {
+test('an import resumes at the line where it was interrupted [slow]', async (t) => {
   const harness = await startHarness(t);
   const text = Array.from({ length: 2_500 }, (_, index) => `{"key":"${index}","value":"x"}\n`).join('');
   const task = new LongTask();

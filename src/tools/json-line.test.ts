@@ -53,7 +53,7 @@ const collections: fc.Arbitrary<Collection> = fc.oneof(
   streams.map((stream) => stream),
 );
 
-test('whatever is exported is imported as the same value of the same type', () => {
+test('whatever is exported is imported as the same value of the same type [slow]', () => {
   const values = fc.oneof(
     fc
       .tuple(fc.uint8Array(), fc.constantFrom('', 'text/plain'))

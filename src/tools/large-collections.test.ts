@@ -132,7 +132,7 @@ async function start(t: Parameters<typeof startHarness>[0]): Promise<Harness> {
   return harness;
 }
 
-test('large collections are exported in parts and imported unchanged, even if the import is restarted', async (t) => {
+test('large collections are exported in parts and imported unchanged, even if the import is restarted [slow]', async (t) => {
   const [source, target] = [await start(t), await start(t)];
   for (const value of collections) await write(source, value);
   const lines = await exported(source);
@@ -167,7 +167,7 @@ test('all parts are of one version, though clients change the key meanwhile', as
   assert.equal((await request('GET', '/kv/list', { headers: unknown })).status, 412);
 });
 
-test('an import stops writing a collection that clients have changed, and reports it', async (t) => {
+test('an import stops writing a collection that clients have changed, and reports it [slow]', async (t) => {
   const [source, target] = [await start(t), await start(t)];
   for (const value of collections) await write(source, value);
   const lines = await exported(source);
@@ -187,7 +187,7 @@ test('an import stops writing a collection that clients have changed, and report
   assert.deepEqual(await stored(target, new List([])), ['of a client']);
 });
 
-test('large collections are restored unchanged, even if no node had all of their pages', async (t) => {
+test('large collections are restored unchanged, even if no node had all of their pages [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const segmentBytesMax = 1_000_000;
   const few = numbers.slice(0, 1_500);
@@ -231,7 +231,7 @@ test('large collections are restored unchanged, even if no node had all of their
   for (const value of backedUp) assert.deepEqual(await stored(target, value), comparable(value), value.kind);
 });
 
-test('a stream moves even if its pending entries exceed one request, with or without entries', async (t) => {
+test('a stream moves even if its pending entries exceed one request, with or without entries [slow]', async (t) => {
   for (const length of [0, 3]) {
     const source = await start(t);
     const target = await startHarness(t, { valueBytesMax: 300_000 });

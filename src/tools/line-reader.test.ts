@@ -14,7 +14,7 @@ async function linesOf(file: Buffer, { chunk = file.length, max = 100 } = {}): P
   return lines;
 }
 
-test('lines are the same however the file is encoded and chunked', async () => {
+test('lines are the same however the file is encoded and chunked [slow]', async () => {
   const text = 'é1\r\n\n  \r\nb\rlast';
   const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
   const files = {

@@ -27,7 +27,7 @@ async function save(
   return (await kind.read('k', '0')).elements.map(({ cells }) => cells.join(' ').trimEnd());
 }
 
-test('a save gives exactly the rows that were shown, and keeps the expiry', async (t) => {
+test('a save gives exactly the rows that were shown, and keeps the expiry [slow]', async (t) => {
   await startConsoleHarness(t);
   const cases: readonly [type: string, command: string, rows: Rows][] = [
     ['hash', 'HSET k usr ada', ['user ada']],
@@ -50,7 +50,7 @@ test('a save gives exactly the rows that were shown, and keeps the expiry', asyn
   }
 });
 
-test('a row that has the same name as another element is refused, and nothing is saved', async (t) => {
+test('a row that has the same name as another element is refused, and nothing is saved [slow]', async (t) => {
   await startConsoleHarness(t);
   const cases: readonly [type: string, command: string, rows: Rows][] = [
     ['hash', 'HSET k a 1 b 2', ['a 1', 'a 2']],

@@ -56,7 +56,7 @@ function detect(
   });
 }
 
-test('a hot key is blamed instead of the node that suffers from it, and its conflicts are counted', () => {
+test('a hot key is blamed instead of the node that suffers from it, and its conflicts are counted [slow]', () => {
   const incident = detect([hotKey]);
   assert.doesNotMatch(JSON.stringify(incident), /n2|not affected|No request failed/);
   assert.equal(incident?.action.text, hotKey.remedy);

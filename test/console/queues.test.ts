@@ -128,7 +128,7 @@ for (const [version, library] of [
   [5, bullmq5 as unknown as Library],
   [6, bullmq6],
 ] as const) {
-  test(`retry, pause and resume have the effects of BullMQ ${version}`, async (t) => {
+  test(`retry, pause and resume have the effects of BullMQ ${version} [slow]`, async (t) => {
     const { redisPort } = await startConsoleHarness(t);
     const harnesses = [
       await startQueueHarness(t, library, redisPort, 'library'),

@@ -20,7 +20,7 @@ function addBelow(file: string, line: string, block: string): void {
   writeFileSync(file, lines.toSpliced(index + 1, 0, block.trimEnd()).join('\n'));
 }
 
-test('a command and a route that are added as the page says are documented, permitted and served', async (context) => {
+test('a command and a route that are added as the page says are documented, permitted and served [slow]', async (context) => {
   const tree = new MutatedTree();
   context.after(() => tree.remove());
   const page = readFileSync(join(repository, 'docs/internals/extending.md'), 'utf8');

@@ -35,7 +35,7 @@ const compilerOptions = {
   },
 };
 
-test('every TypeScript example compiles in strict TypeScript', (context) => {
+test('every TypeScript example compiles in strict TypeScript [slow]', (context) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-typed-'));
   context.after(() => rmSync(folder, { recursive: true }));
   let count = 0;

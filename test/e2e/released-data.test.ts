@@ -111,7 +111,7 @@ test('a node opens the data of commit db3acec4, with an unresolved transaction',
     assert.equal(await redis.pexpiretime('later'), 4_102_444_800_000);
   }));
 
-test('three nodes open the data of commit 4a021705, deliver its hints, and get a cluster id', () =>
+test('three nodes open the data of commit 4a021705, deliver its hints, and get a cluster id [slow]', () =>
   withFormerData(
     'level-4',
     { n: 3, r: 2, w: 2, caches: { 'cache:': '10 MB' } },
@@ -159,7 +159,7 @@ test('three nodes open the data of commit 4a021705, deliver its hints, and get a
     },
   ));
 
-test('three nodes open the data of commit c19ced35, with its field expiries, hints and cluster id', () =>
+test('three nodes open the data of commit c19ced35, with its field expiries, hints and cluster id [slow]', () =>
   withFormerData('level-5', { n: 3, r: 2, w: 2, caches: { 'cache:': '10 MB' } }, async (redis, cluster) => {
     const laterMs = 4_102_444_800_000;
     const values = {

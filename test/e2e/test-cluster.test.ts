@@ -40,7 +40,7 @@ test('an application sees a node die and a network partition, and the recovery f
   assert.equal((await cluster.client('n1').get('b', { r: 1 }))?.value, '1');
 });
 
-test('additions and updates through all nodes are all counted while one of them is killed', async () => {
+test('additions and updates through all nodes are all counted while one of them is killed [slow]', async () => {
   type Tally = Readonly<Record<string, number>>;
   const sum = { told: 0, unsure: 0 };
   const isUnsure = (error: unknown): boolean => {
@@ -91,7 +91,7 @@ test('additions and updates through all nodes are all counted while one of them 
   assert.ok(sum.unsure <= sum.told / 4, `the death of a node does not explain it: ${JSON.stringify(sum)}`);
 });
 
-test('watches, listings and reads of keys that change together see each value once, and never half a transaction', async () => {
+test('watches, listings and reads of keys that change together see each value once, and never half a transaction [slow]', async () => {
   const [keys, last] = [['step/left', 'step/right'], 12];
   const stopping = new AbortController();
   const watched = keys.map(async (key) => {
@@ -128,7 +128,7 @@ test('watches, listings and reads of keys that change together see each value on
   await looking;
 });
 
-test('clients on both sides of a partition fill one cart, and a merge has all of it', async () => {
+test('clients on both sides of a partition fill one cart, and a merge has all of it [slow]', async () => {
   const add = async (node: string, item: string): Promise<unknown> =>
     await cluster
       .client(node)
@@ -152,7 +152,7 @@ test('clients on both sides of a partition fill one cart, and a merge has all of
   await assert.rejects(db.merge<string[]>('plain', unionOfSets), isPlain);
 });
 
-test('dev serves until Ctrl+C, and keeps its data on request', { skip: withoutPosix }, async () => {
+test('dev serves until Ctrl+C, and keeps its data on request [slow]', { skip: withoutPosix }, async () => {
   const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-dev-'));
   for (const expected of [undefined, 'hello']) {
     const dev = spawn(process.execPath, ['bin/mini-dynamo.mjs', 'dev', '--nodes', '1', '--keep', folder], {
@@ -173,7 +173,7 @@ test('dev serves until Ctrl+C, and keeps its data on request', { skip: withoutPo
   await rm(folder, { recursive: true });
 });
 
-test('nothing is left of a cluster whose test run was killed', async () => {
+test('nothing is left of a cluster whose test run was killed [slow]', async () => {
   const source = `
     import { startCluster } from './src/testing/test-cluster.ts';
     const cluster = await startCluster({ nodes: 2 });

@@ -177,7 +177,7 @@ function lint(options: string, files: ReadonlyMap<string, string>): z.infer<type
   }
 }
 
-test('the linter finds wrong types too, also in JavaScript', () => {
+test('the linter finds wrong types too, also in JavaScript [slow]', () => {
   const found = lint(
     '',
     new Map([

@@ -20,7 +20,7 @@ function counter(last: number, forbidden?: number): Model<number> {
 }
 
 describe('the search', () => {
-  it('visits each state once', () => {
+  it('visits each state once [slow]', () => {
     assert.deepEqual(search(counter(100_000)), { states: 100_001, counterExample: undefined });
   });
 

@@ -53,7 +53,7 @@ test('a failure is final, although a second run would pass', () => {
   assert.match(said, /✘ one.test.mjs: fails once\n[^]*✘ test:e2e .*\n.*\n1 passed, 1 failed\n$/);
 });
 
-test('a missing program is a named skip for a developer, and a failure in CI', () => {
+test('a missing program is a named skip for a developer, and a failure in CI [slow]', () => {
   const source = `test('needs it', { skip: withoutProgram('no-such-program') }, () => undefined);`;
   const local = check(source, {}, '--system');
   assert.equal(local.code, 0, local.said);
@@ -74,7 +74,7 @@ test('make test leaves a test that needs a program to make test-system, and prin
   );
 });
 
-test('CI accepts only skips that the platform forces', () => {
+test('CI accepts only skips that the platform forces [slow]', () => {
   const source = `
     test('forbidden', { skip: unsupported('no namespaces') }, () => undefined);
     test('switched off', { skip: true }, () => undefined);
@@ -89,7 +89,7 @@ test('CI accepts only skips that the platform forces', () => {
   assert.match(said, /\n1 passed, 2 failed\n$/);
 });
 
-test('a slow test is left to make test-system, and a shared summary counts each test once and forgets no failure', (context) => {
+test('a slow test is left to make test-system, and a shared summary counts each test once and forgets no failure [slow]', (context) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-summary-'));
   context.after(() => rmSync(folder, { recursive: true }));
   const variables = { MINI_DYNAMO_SUMMARY: path.join(folder, 'summary.json') };
@@ -103,13 +103,13 @@ test('a slow test is left to make test-system, and a shared summary counts each 
   assert.match(said, /\n2 passed, 1 failed\n$/);
 });
 
-test('what a test prints is not counted', () => {
+test('what a test prints is not counted [slow]', () => {
   const { code, said } = check(String.raw`console.log('ℹ pass 7\nℹ fail 1\n﹣ a skip');`, { CI: 'true' });
   assert.equal(code, 0, said);
   assert.match(said, /\n1 passed, 0 failed\n$/);
 });
 
-test('a failing hook and an early exit are failures', () => {
+test('a failing hook and an early exit are failures [slow]', () => {
   for (const source of [
     `describe('suite', () => { after(() => assert.fail()); test('inner', () => undefined); });`,
     `test('exits', () => process.exit(0));`,

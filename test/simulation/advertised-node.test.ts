@@ -99,7 +99,7 @@ async function withCluster(
 const idsOf = (nodes: readonly SimNode[]): readonly NodeId[] => nodes.map(({ id }) => id);
 
 for (const nodes of sweep([3, 5, 9, 30], 2)) {
-  test(`${nodes} nodes report the same healthy master after a kill, a freeze, a partition and a stop`, async () => {
+  test(`${nodes} nodes report the same healthy master after a kill, a freeze, a partition and a stop [slow]`, async () => {
     await withCluster({ nodeCount: nodes }, async (harness, first) => {
       const { cluster } = harness;
       const observer = cluster.nodes.at(-1);
@@ -142,14 +142,14 @@ for (const nodes of sweep([3, 5, 9, 30], 2)) {
   });
 }
 
-test('one broken link moves no client, and both its ends agree', async () => {
+test('one broken link moves no client, and both its ends agree [slow]', async () => {
   await withCluster({ nodeCount: 5 }, async (harness, master) => {
     harness.cluster.network.partition([master], idsOf(harness.others(master).slice(0, 1)));
     await harness.keep(harness.cluster.nodes, 10_000, master);
   });
 });
 
-test('a minority reports no master, and moves no client when it returns', async () => {
+test('a minority reports no master, and moves no client when it returns [slow]', async () => {
   await withCluster({ nodeCount: 5 }, async (harness, master) => {
     const minority = harness.others(master).slice(0, 2);
     const majority = harness.others(...idsOf(minority));
@@ -162,7 +162,7 @@ test('a minority reports no master, and moves no client when it returns', async 
   });
 });
 
-test('a node that has lost its quorum is not reported as the master, even by a node that reaches it', async () => {
+test('a node that has lost its quorum is not reported as the master, even by a node that reaches it [slow]', async () => {
   await withCluster({ nodeCount: 5 }, async (harness, master) => {
     harness.cluster.network.partition([master], idsOf(harness.others(master).slice(1)));
     const next = await harness.agree(harness.cluster.nodes, 4_000, master);
@@ -170,7 +170,7 @@ test('a node that has lost its quorum is not reported as the master, even by a n
   });
 });
 
-test('a master is still reported when two of nine are down, and so none is ready', async () => {
+test('a master is still reported when two of nine are down, and so none is ready [slow]', async () => {
   await withCluster({ nodeCount: 9 }, async (harness, master) => {
     const { owners } = harness.node(master).api?.placementOf(Buffer.from('key')) ?? assert.fail();
     const lost = owners.filter((id) => id !== master).slice(0, 2);
@@ -181,7 +181,7 @@ test('a master is still reported when two of nine are down, and so none is ready
   });
 });
 
-test('a node without a quorum disconnects its clients, but only where Sentinel is used', async () => {
+test('a node without a quorum disconnects its clients, but only where Sentinel is used [slow]', async () => {
   const body = async (world: World): Promise<void> => {
     const cluster = createDefaultCluster(world);
     assert.ok(await cluster.startAll(60e6));
@@ -215,7 +215,7 @@ test('a node without a quorum disconnects its clients, but only where Sentinel i
 });
 
 for (const nodes of sweep([3, 9])) {
-  test(`forced failovers move the master through all ${nodes} nodes, and each former master disconnects its clients once`, async () => {
+  test(`forced failovers move the master through all ${nodes} nodes, and each former master disconnects its clients once [slow]`, async () => {
     await withCluster({ nodeCount: nodes }, async (harness, first) => {
       const tracker = harness.node('n2').api?.master ?? assert.fail();
       const hungUp: string[] = [];
@@ -265,7 +265,7 @@ test('the term keeps rising across a restart of the whole cluster', async () => 
   });
 });
 
-test('a follower node that alone has lost its link to the home region is not reported as the master, but an outage of that region moves no client', () =>
+test('a follower node that alone has lost its link to the home region is not reported as the master, but an outage of that region moves no client [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { world, eu, us } = regions;
     await regions.join();
@@ -307,7 +307,7 @@ test('workers choose a master whose workers are all healthy, if there is one', a
   });
 });
 
-test('below level 5 nothing new is sent, and the master is the first node that is up', async () => {
+test('below level 5 nothing new is sent, and the master is the first node that is up [slow]', async () => {
   await withCluster(
     { nodeCount: 5, config: { foundingLevel: 4, upgrade: 'manual' } },
     async (harness, master) => {

@@ -37,7 +37,7 @@ function commit(server: DatabaseContext, body: object, { retryOf }: Attempt): Pr
 }
 
 for (const [name, tag] of Object.entries({ 'one key group': '{shop}', 'several records': '' })) {
-  test(`operations on ${name} apply together and at most once while five nodes lose messages`, () =>
+  test(`operations on ${name} apply together and at most once while five nodes lose messages [slow]`, () =>
     withSimCluster({ nodes: 5, groups: ['{}'] }, async ({ world, nodes, cluster: { network } }) => {
       const redis = new SimulatedRedis(world);
       const clients = nodes.map((node) => redis.connect(node) ?? assert.fail());

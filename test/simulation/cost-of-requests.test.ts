@@ -11,7 +11,7 @@ for (const [nodes, most] of [
   [5, { set: 8, mget: 16, incr: 50 }],
   [9, { set: 16, mget: 32, incr: 130 }],
 ] as const) {
-  test(`100 requests through one of ${nodes} nodes share one message to each peer`, () =>
+  test(`100 requests through one of ${nodes} nodes share one message to each peer [slow]`, () =>
     withCountedCluster({ nodes }, async (counted) => {
       const client = counted.connect();
       const askAll = (command: (key: string) => string, expected: unknown) => async (): Promise<void> =>
@@ -34,7 +34,7 @@ for (const [nodes, most] of [
       );
     }));
 
-  test(`at a replica among ${nodes} nodes, SET and UNLINK of a key under consensus take one round trip`, () =>
+  test(`at a replica among ${nodes} nodes, SET and UNLINK of a key under consensus take one round trip [slow]`, () =>
     withCountedCluster({ nodes, roundTripMs: 20 }, async (counted) => {
       const client = counted.connect(counted.replicasOf('session')[0]);
       for (const [command, expected] of [
@@ -68,7 +68,7 @@ test('a write that goes straight to consensus is ordered after an earlier plain 
     assert.equal(await far.call('GET key'), 'second');
   }));
 
-test('an atomic read of too many keys is refused before any message, and a large one is read in parts', () =>
+test('an atomic read of too many keys is refused before any message, and a large one is read in parts [slow]', () =>
   withCountedCluster({ nodes: 3 }, async (counted) => {
     const client = counted.connect();
     const union = (count: number): Promise<unknown> =>
@@ -80,7 +80,7 @@ test('an atomic read of too many keys is refused before any message, and a large
     assert.deepEqual(await union(2_500), ['last']);
   }));
 
-test('a transaction stops running commands about the node once their replies are too large', () =>
+test('a transaction stops running commands about the node once their replies are too large [slow]', () =>
   withCountedCluster({ nodes: 3 }, async (counted) => {
     const client = counted.connect();
     const long = 'x'.repeat(1 << 20);

@@ -104,7 +104,7 @@ function largeHash(key: string): string {
   return `HSET ${key} ${Array.from({ length: 100 }, (_, at) => `f${at} ${'v'.repeat(200)}`).join(' ')}`;
 }
 
-test('disk use levels off during an outage, without an operator', () =>
+test('disk use levels off during an outage, without an operator [slow]', () =>
   withOutage({ nodes: 5 }, async ({ ask, wait, logBytes, survivors }) => {
     for (let at = 0; at < 300; at++) assert.equal(await ask(`SET s${at} ${value} EX 10`), 'OK');
     const written = logBytes();
@@ -117,7 +117,7 @@ test('disk use levels off during an outage, without an operator', () =>
     assert.deepEqual(compactions(), before, 'stubs are not compacted again and again');
   }));
 
-test('plain, atomic, sibling, grouped and large values are dropped, in records and hints, and stay gone', () => {
+test('plain, atomic, sibling, grouped and large values are dropped, in records and hints, and stay gone [slow]', () => {
   const keys = ['plain', 'atomic', 'cart/1', '{user}a', 'large'];
   const before = keys.map((key) => `SET ${key} replaced`);
   return withOutage(
@@ -190,7 +190,7 @@ for (const repair of ['read repair', 'anti-entropy', 'hints'] as const) {
   });
 }
 
-test('a replica that is rebuilt from stubs below the floor stores them as they are', () =>
+test('a replica that is rebuilt from stubs below the floor stores them as they are [slow]', () =>
   withOutage({ siblings: [{ prefix: 'cart/', redis: 'newest' }] }, async (outage) => {
     const { ask, wait, compact, absent, recover } = outage;
     await recover();
@@ -293,7 +293,7 @@ test('a round rewrites a stub as a tombstone, even if the clocks have been set b
   assert.deepEqual([newest?.isStub, content], [true, { tombstone: true }]);
 });
 
-test('a stub that is replayed from a hint wins over the value that Paxos rewrote meanwhile', () =>
+test('a stub that is replayed from a hint wins over the value that Paxos rewrote meanwhile [slow]', () =>
   withOutage({ nodes: 5 }, async ({ ask, wait, compact, cluster, survivors, recover }) => {
     const [coordinator, fallback] = survivors;
     const ownersOf = (key: string): readonly string[] =>
@@ -331,7 +331,7 @@ test('below the new compatibility level, values are kept whole', () =>
   }));
 
 for (const seed of sweep([1, 2, 3, 4])) {
-  test(`under crashes, a lost disk and a wrong clock, keys read as a model says, seed ${seed}`, () =>
+  test(`under crashes, a lost disk and a wrong clock, keys read as a model says, seed ${seed} [slow]`, () =>
     withOutage({ nodes: 5, seed, quorumMode: 'strict' }, async (outage) => {
       const { ask, wait, cluster, survivors } = outage;
       const random = outage.world.random.fork('story');

@@ -12,7 +12,7 @@ import { withTwoRegions } from '../support/sim/two-regions.ts';
 import { sweep } from '../support/sweeps.ts';
 
 for (const nodes of sweep([3, 9, 30], 2)) {
-  test(`${nodes} idle nodes with a cache and a tracking client send few messages, and all know of a silent one within two seconds`, () =>
+  test(`${nodes} idle nodes with a cache and a tracking client send few messages, and all know of a silent one within two seconds [slow]`, () =>
     withCountedCluster({ nodes, hasTracking: true }, async (counted) => {
       const perSecond = await counted.countIdleMessages(5 * second);
       assert.ok(perSecond <= (nodes === 3 ? 14 : 33), `${perSecond} messages per node and second`);
@@ -21,7 +21,7 @@ for (const nodes of sweep([3, 9, 30], 2)) {
     }));
 }
 
-test('among 20 nodes, gossip triggers probes and marks no node as down', () =>
+test('among 20 nodes, gossip triggers probes and marks no node as down [slow]', () =>
   withCountedCluster({ nodes: 20 }, async ({ cluster, world }) => {
     const [first, other, ...rest] = cluster.nodes;
     assert.ok(first !== undefined && other !== undefined);
@@ -54,7 +54,7 @@ function upBeyond({ nodes }: SimCluster): readonly number[] {
   return [...new Set(regions.map(({ up }) => up.length))];
 }
 
-test('a node probes six nodes of another region per heartbeat, and all know of a silent node or region within 2.5 s', () =>
+test('a node probes six nodes of another region per heartbeat, and all know of a silent node or region within 2.5 s [slow]', () =>
   withTwoRegions({ nodes: 19 }, async (regions) => {
     const { eu, us, world, until } = regions;
     await regions.join();

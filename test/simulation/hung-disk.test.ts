@@ -43,7 +43,7 @@ for (const [nodes, workers] of [
   [12, 1],
   [6, 2],
 ] as const) {
-  test(`an idle master with a hung disk steps down within 5 s, and is ready again later (${nodes / workers} nodes × ${workers})`, () =>
+  test(`an idle master with a hung disk steps down within 5 s, and is ready again later (${nodes / workers} nodes × ${workers}) [slow]`, () =>
     withSimCluster({ nodes, workers }, async (harness) => {
       const master = harness.node(nodes).master.getMaster() ?? assert.fail();
       const hung = harness.nodes.slice(harness.nodes.findIndex(({ id }) => id === master)).slice(0, workers);
@@ -143,7 +143,7 @@ test('if all disks hang while only one node has something to write, no node with
     await assertStaysWithdrawn(harness, [], 10);
   }));
 
-test('if every fsync takes 1 to 6 s on all disks, no node withdraws', () =>
+test('if every fsync takes 1 to 6 s on all disks, no node withdraws [slow]', () =>
   withSimCluster({}, async (harness) => {
     harness.node(1).master.getMaster();
     for (const node of harness.nodes)
@@ -197,7 +197,7 @@ test('a process that is paused during a save does not blame its disk', () =>
     assert.equal(node(1).counters()['disk.hung'] ?? 0, 0);
   }));
 
-test('reads through a healthy node succeed from the start of a hang, and later avoid that replica', () =>
+test('reads through a healthy node succeed from the start of a hang, and later avoid that replica [slow]', () =>
   withSimCluster({}, async ({ machine, node, world }) => {
     const keys = Array.from({ length: 200 }, (_, index) => keyOf(index));
     const readAll = async (): Promise<void> => {

@@ -27,7 +27,7 @@ async function write(node: NodeApi, keys: readonly string[]): Promise<void> {
   for (const { kind } of outcomes) assert.equal(kind, 'stored');
 }
 
-test('each of nine nodes names all branches, also those of keys in groups', () =>
+test('each of nine nodes names all branches, also those of keys in groups [slow]', () =>
   withSimCluster({ nodes: 9, groups: ['{}', 'bull:'] }, async ({ node, machine, world }) => {
     const grouped = [
       ...named(40, (number) => `bull:mails:${number}`),
@@ -81,7 +81,7 @@ function countScanned(): { readonly aroundStore: (store: Store) => Store; readon
 }
 
 for (const nodes of sweep([3, 9])) {
-  test(`on ${nodes} nodes, expiry events read only keys with a TTL, and after a gap only recently written ones`, () => {
+  test(`on ${nodes} nodes, expiry events read only keys with a TTL, and after a gap only recently written ones [slow]`, () => {
     const { aroundStore: wrapStore, take } = countScanned();
     const timing = { floorMs: 2_000, floorLagMs: 6_000 };
     return withSimCluster({ nodes, groups: ['{}', 'bull:'], timing, wrapStore }, async (harness) => {
@@ -122,7 +122,7 @@ for (const nodes of sweep([3, 9])) {
   });
 }
 
-test('a new group reads only the keys under its prefix, in any database', () => {
+test('a new group reads only the keys under its prefix, in any database [slow]', () => {
   const { aroundStore: wrapStore, take } = countScanned();
   return withSimCluster({ nodes: 5, groups: ['{}'], wrapStore }, async ({ node, world, cluster }) => {
     const grouped = ['bull:1', 'bull:mail:2', '@db15/bull:3'];
@@ -243,6 +243,6 @@ async function listThroughUpgrade(world: World): Promise<void> {
   );
 }
 
-test('listings stay complete through power losses, compactions and the upgrade of the index', async () => {
+test('listings stay complete through power losses, compactions and the upgrade of the index [slow]', async () => {
   for (const seed of sweep([1, 2])) await inMacrotask(() => runWorld({ seed }, listThroughUpgrade));
 });

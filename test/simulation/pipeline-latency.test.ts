@@ -14,7 +14,7 @@ for (const [name, msMax] of [
   ['20 `MGET`s', 3],
   ['1,000 two-key scripts a second, p99', 20],
 ] as const) {
-  test(`${name}: at most ${msMax} ms`, async () => {
+  test(`${name}: at most ${msMax} ms [slow]`, async () => {
     const ms = await measureMs(timedCases[name]);
     assert.ok(ms <= msMax, `${ms} ms`);
   });
@@ -25,7 +25,7 @@ for (const [name, roundTripsMax, syncsMax] of [
   ['`DEL` of 50 keys', 1, 2],
   ['`MGET` of 50 keys', 1, 0],
 ] as const) {
-  test(`${name}: at most ${roundTripsMax}R + ${syncsMax}F`, async () => {
+  test(`${name}: at most ${roundTripsMax}R + ${syncsMax}F [slow]`, async () => {
     const { roundTrips, syncs } = await countWaits(countedCases[name]);
     assert.ok(roundTrips <= roundTripsMax && syncs <= syncsMax, `${roundTrips}R + ${syncs}F`);
   });

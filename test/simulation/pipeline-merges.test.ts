@@ -66,7 +66,7 @@ test('a member that is aborted changes nothing, and the others take effect once'
     assert.deepEqual([replies.at(-1), refused], [['1', '1'], 1]);
   }));
 
-test('plain writes, multi-key deletes, messages and some transactions are never merged', () =>
+test('plain writes, multi-key deletes, messages and some transactions are never merged [slow]', () =>
   withClient(1, async ({ send, node }) => {
     for (const requests of [
       ['MSET x 1 y 2'],
@@ -137,7 +137,7 @@ test('a merge within one record runs on the worker that is its replica, also if 
     assert.deepEqual(result, { replies: [3, [key], 4], merged: 0, refused: 1 });
   }));
 
-test("the workers of one node do not mistake each other's writes for contention", () =>
+test("the workers of one node do not mistake each other's writes for contention [slow]", () =>
   withClient(2, async ({ send, client }) => {
     const keys = Array.from({ length: 20 }, (_, index) => `list${index}`);
     for (const push of pushes(...keys)) await client.call(push);

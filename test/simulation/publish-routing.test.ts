@@ -16,7 +16,7 @@ function withCluster(nodes: number, story: (counted: CountedCluster) => Promise<
 }
 
 for (const nodes of [3, 9]) {
-  test(`among ${nodes} nodes a message goes only to those with a subscriber of its channel`, () =>
+  test(`among ${nodes} nodes a message goes only to those with a subscriber of its channel [slow]`, () =>
     withCluster(nodes, async (counted) => {
       const [publisher, subscriber] = [counted.connect(), counted.connect(counted.cluster.nodes[2])];
       const messagesOf = (command: string, deliveries: number): Promise<number> =>
@@ -38,7 +38,7 @@ for (const [subscribe, publish] of [
   ['SSUBSCRIBE', 'SPUBLISH'],
   ['PSUBSCRIBE', 'PUBLISH'],
 ]) {
-  test(`${subscribe} is effective on every node from its confirmation on, also if messages between nodes are lost`, () =>
+  test(`${subscribe} is effective on every node from its confirmation on, also if messages between nodes are lost [slow]`, () =>
     withCluster(5, async (counted) => {
       const { network, nodes } = counted.cluster;
       const [publisher, subscriber] = [counted.connect(), counted.connect(nodes[3])];
@@ -58,7 +58,7 @@ for (const [subscribe, publish] of [
     }));
 }
 
-test('a subscription does not wait long for a paused publisher, which then sends to all', () =>
+test('a subscription does not wait long for a paused publisher, which then sends to all [slow]', () =>
   withCluster(5, async (counted) => {
     const [paused, other] = counted.cluster.nodes;
     const [publisher, subscriber] = [counted.connect(paused), counted.connect(other)];

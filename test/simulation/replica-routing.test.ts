@@ -72,7 +72,7 @@ const clusters = [
   [30, 'murmur3'],
 ] as const;
 for (const [nodes, partitioner] of sweep(clusters, 2)) {
-  test(`on ${nodes} nodes with ${partitioner}, at least 95 of 100 INCRs take one round trip`, () =>
+  test(`on ${nodes} nodes with ${partitioner}, at least 95 of 100 INCRs take one round trip [slow]`, () =>
     withCountedCluster({ nodes, config: { partitioner }, roundTripMs: 4 }, async (counted) => {
       const client = new Clients(counted).connect('n1');
       let quick = 0;
@@ -84,7 +84,7 @@ for (const [nodes, partitioner] of sweep(clusters, 2)) {
     }));
 }
 
-test('18 clients of nine nodes 2 ms apart update one counter 4,000 times a second', () =>
+test('18 clients of nine nodes 2 ms apart update one counter 4,000 times a second [slow]', () =>
   withCountedCluster({ nodes: 9, roundTripMs: 2, syncMs: 1 }, async (counted) => {
     const network = new Clients(counted);
     const clients = [...counted.cluster.nodes, ...counted.cluster.nodes].map(({ id }) => network.connect(id));
@@ -99,7 +99,7 @@ test('18 clients of nine nodes 2 ms apart update one counter 4,000 times a secon
     assert.ok(perSecond >= 4_000, `${perSecond} a second`);
   }));
 
-test('a client fails over to the next replica, and returns to the first once that is back', () =>
+test('a client fails over to the next replica, and returns to the first once that is back [slow]', () =>
   withCountedCluster({ nodes: 9 }, async (counted) => {
     const [first, next] = counted.replicasOf('key');
     assert.ok(first !== undefined && next !== undefined);
@@ -123,7 +123,7 @@ test('a client fails over to the next replica, and returns to the first once tha
     assert.deepEqual(await hostsOfIncr(4), [first.id]);
   }));
 
-test('a client does not return to a replica that is cut off from its peers until that can serve again', () =>
+test('a client does not return to a replica that is cut off from its peers until that can serve again [slow]', () =>
   withCountedCluster({ nodes: 5 }, async (counted) => {
     const { cluster, world } = counted;
     const [first] = counted.replicasOf('key');

@@ -26,7 +26,7 @@ for (const [load, keyFor] of [
   ['keys', (number: number): string => `count:${number}`],
   ['key groups', (number: number): string => `{tag${number % 50}}:${number}`],
 ] as const) {
-  test(`on nine nodes, an INCR of ${load} arrives at a replica, and costs at most four messages`, () =>
+  test(`on nine nodes, an INCR of ${load} arrives at a replica, and costs at most four messages [slow]`, () =>
     withCountedCluster({ nodes: 9, config, roundTripMs: 0.4, syncMs: 1 }, async (counted) => {
       const clients = new Map<string, SimulatedRedisClient>(
         counted.cluster.nodes.map((node) => [node.id, counted.connect(node)]),
@@ -53,7 +53,7 @@ for (const [load, keyFor] of [
     }));
 }
 
-test('the slots of a node that is down go to the next replica, and to any live node if no replica is left', () =>
+test('the slots of a node that is down go to the next replica, and to any live node if no replica is left [slow]', () =>
   withCountedCluster({ nodes: 9, config }, async (counted) => {
     const keys = Array.from({ length: 300 }, (_, index) => `key:${index}`);
     const replicas = new Map(keys.map((key) => [key, counted.replicasOf(key)]));

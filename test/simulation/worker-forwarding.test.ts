@@ -30,7 +30,7 @@ function withPair(key: string, story: (harness: Pair) => Promise<void>): Promise
   });
 }
 
-test('commands, scripts and transactions on one key group are forwarded, and reads and blocking commands are not', () =>
+test('commands, scripts and transactions on one key group are forwarded, and reads and blocking commands are not [slow]', () =>
   withPair('{q}a', async ({ client, count, connect, replica }) => {
     const script = 'return(redis.call([[incrby]],KEYS[1],ARGV[1]))';
     const sha = createHash('sha1').update(script).digest('hex');
@@ -56,7 +56,7 @@ test('commands, scripts and transactions on one key group are forwarded, and rea
     assert.equal(count('workers.declined'), 0);
   }));
 
-test("beside other writes, a forwarded script's own TRYAGAIN arrives unchanged", () =>
+test("beside other writes, a forwarded script's own TRYAGAIN arrives unchanged [slow]", () =>
   withPair('{q}a', async ({ client, count }) => {
     const script = `EVAL "redis.call('INCR', KEYS[1]) return redis.error_reply('TRYAGAIN mine')" 1 {q}a`;
     const replies = await Promise.all(

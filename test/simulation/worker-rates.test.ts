@@ -28,7 +28,7 @@ async function increment(
   return { perSecond: (1_000 * total) / tookMs, prepares: count('agreement.rounds') - before };
 }
 
-test('with 8 workers, few updates need a prepare phase, and a hot counter keeps 0.4 of its rate', async (t) => {
+test('with 8 workers, few updates need a prepare phase, and a hot counter keeps 0.4 of its rate [slow]', async (t) => {
   const total = 2_000;
   const rates: number[] = [];
   for (const workers of [1, 8]) {

@@ -15,7 +15,7 @@ import {
 import { apiOf, bytes, kill, second } from '../support/replica/sim-harness.ts';
 import { withTwoRegions } from '../support/sim/two-regions.ts';
 
-test('messages, new subscriptions and invalidations keep flowing when message and connection numbers wrap', () =>
+test('messages, new subscriptions and invalidations keep flowing when message and connection numbers wrap [slow]', () =>
   inMacrotask(() => {
     runWorld({ seed: 3 }, async (world) => {
       const cluster = createDefaultCluster(world, { startsNearWraparound: true });
@@ -57,7 +57,7 @@ test('messages, new subscriptions and invalidations keep flowing when message an
     });
   }));
 
-test('requests are forwarded to the home region, once each, when their numbers wrap and when the home restarts', () =>
+test('requests are forwarded to the home region, once each, when their numbers wrap and when the home restarts [slow]', () =>
   withTwoRegions({ startsNearWraparound: true }, async ({ world, eu, us, join }) => {
     await join();
     let served = 0;

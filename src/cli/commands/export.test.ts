@@ -15,7 +15,7 @@ import { forEachConcurrently, RetryingClient } from '../../tools/retrying-client
 const main = join(import.meta.dirname, '..', 'main.ts');
 
 test(
-  'an export to a full disk stops after a complete line, and resumes from there',
+  'an export to a full disk stops after a complete line, and resumes from there [slow]',
   { skip: withoutPosix },
   async (t) => {
     const { port } = await startHarness(t);

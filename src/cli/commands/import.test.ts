@@ -34,7 +34,7 @@ function snapshot(keys: readonly string[], expiresAtMs: number): Buffer {
   return Buffer.concat([body, computeCrc64(body)]);
 }
 
-test('a folder of append-only files is read as one file, whose commands may extend the TTLs of its base', async (t) => {
+test('a folder of append-only files is read as one file, whose commands may extend the TTLs of its base [slow]', async (t) => {
   const { redis, folder, run } = await setUpImport(t);
   const [past, future] = [redis.node.wallMs - 1_000, redis.node.wallMs + 60_000];
   const files = {
@@ -57,7 +57,7 @@ test('a folder of append-only files is read as one file, whose commands may exte
   assert.match((await run(folder)).stderr, /does not contain a\.aof\.9\.incr\.aof, which is listed/);
 });
 
-test('an empty export is imported with a notice, and a truncated compressed input fails', async (t) => {
+test('an empty export is imported with a notice, and a truncated compressed input fails [slow]', async (t) => {
   const { folder, run } = await setUpImport(t);
   const path = join(folder, 'input');
   for (const [bytes, message, expected] of [
@@ -87,7 +87,7 @@ test('an append-only file with a flush keeps other keys, and is not replayed a s
   assert.equal(await redis.call('MGET', 'other', 'flushed', 'visits'), '*3\r\n$1\r\n1\r\n$-1\r\n$1\r\n1\r\n');
 });
 
-test('a piped append-only file is checked before the first write, and can be resumed or sent as plain commands', async (t) => {
+test('a piped append-only file is checked before the first write, and can be resumed or sent as plain commands [slow]', async (t) => {
   const { redis, run } = await setUpImport(t);
   const encode = (commands: string): Buffer =>
     gzipSync(Buffer.concat(commands.split('; ').map((line) => multibulk(...line.split(' ')))));

@@ -64,7 +64,7 @@ before(() => {
 after(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('mini-dynamo simulate', () => {
-  test('a violated guarantee exits with 1 and prints the seed, the story and the command to reproduce it', () => {
+  test('a violated guarantee exits with 1 and prints the seed, the story and the command to reproduce it [slow]', () => {
     const failed = simulate('--scenario', 'deaf.json', '--seeds', '2', '--jobs', '2', '--key', 'key-0');
     assert.equal(failed.status, 1, failed.stderr);
     assert.equal(failed.stdout, '');
@@ -83,7 +83,7 @@ describe('mini-dynamo simulate', () => {
     assert.equal(verdictOf(alone.stderr), verdictOf(failed.stderr), 'with one thread or two');
   });
 
-  test('--shrink writes a smaller scenario that still fails', async () => {
+  test('--shrink writes a smaller scenario that still fails [slow]', async () => {
     const shrunk = simulate(
       '--scenario',
       'deaf.json',
@@ -107,7 +107,7 @@ describe('mini-dynamo simulate', () => {
     assert.ok(violations.length > 0, 'it fails by itself');
   });
 
-  test('a printed scenario equals the plan of its seed, and can be traced', () => {
+  test('a printed scenario equals the plan of its seed, and can be traced [slow]', () => {
     const printed = simulate('--seed', '1183', '--print');
     assert.deepEqual(parseScenario(printed.stdout, 'stdout'), { seed: 1183, plan: derivePlan(1183) });
     const files = ['--trace', 'run.jsonl', '--history', 'run.json'];

@@ -30,43 +30,47 @@ function filesIn(folder: string): Readonly<Record<string, string>> {
   return Object.fromEntries(files.map((path) => [path, readFileSync(join(folder, path), 'utf8')]));
 }
 
-test('each machine gets files that its node accepts, and no key but its own', { skip }, async (context) => {
-  const { folder, read } = await shop(context);
-  for (const { name, address } of three) {
-    const { config, warnings } = await readNodesFile(join(folder, name, 'nodes.json'), name);
-    assert.deepEqual([config.clusterName, config.quorum, warnings], ['shop', { n: 3, r: 2, w: 2 }, []]);
-    const texts = {
-      ca: read(`${name}/ca.crt`),
-      cert: read(`${name}/${name}.crt`),
-      key: read(`${name}/${name}.key`),
-    };
-    assert.deepEqual(findCredentialProblems(texts, { names: [name], nowMs: Date.now() }), []);
-    assert.deepEqual(subjectAltNames(texts.cert), [name, address.host, 'lb.example.org']);
-    const secret = Object.entries(filesIn(join(folder, name))).filter(([, text]) =>
-      text.includes('PRIVATE KEY'),
+test(
+  'each machine gets files that its node accepts, and no key but its own [slow]',
+  { skip },
+  async (context) => {
+    const { folder, read } = await shop(context);
+    for (const { name, address } of three) {
+      const { config, warnings } = await readNodesFile(join(folder, name, 'nodes.json'), name);
+      assert.deepEqual([config.clusterName, config.quorum, warnings], ['shop', { n: 3, r: 2, w: 2 }, []]);
+      const texts = {
+        ca: read(`${name}/ca.crt`),
+        cert: read(`${name}/${name}.crt`),
+        key: read(`${name}/${name}.key`),
+      };
+      assert.deepEqual(findCredentialProblems(texts, { names: [name], nowMs: Date.now() }), []);
+      assert.deepEqual(subjectAltNames(texts.cert), [name, address.host, 'lb.example.org']);
+      const secret = Object.entries(filesIn(join(folder, name))).filter(([, text]) =>
+        text.includes('PRIVATE KEY'),
+      );
+      assert.deepEqual(
+        secret.map(([path]) => path),
+        [`${name}.key`],
+      );
+    }
+    assert.match(
+      read('c/mini-dynamo.service'),
+      /^ExecStart=mini-dynamo serve --id c --listen :7000 --config /m,
     );
-    assert.deepEqual(
-      secret.map(([path]) => path),
-      [`${name}.key`],
-    );
-  }
-  assert.match(
-    read('c/mini-dynamo.service'),
-    /^ExecStart=mini-dynamo serve --id c --listen :7000 --config /m,
-  );
-  for (const path of ['', ...Object.keys(filesIn(folder))])
-    assert.equal(statSync(join(folder, path)).mode & 0o077, 0, path);
-  assert.deepEqual(JSON.parse(read('a/users.json')), {
-    admin: {
-      token: hashToken(read('admin.env').trim().replace('MINI_DYNAMO_USER=admin:', '')),
-      admin: true,
-    },
-    app: { token: hashToken(read('app.token').trim()), write: [''], channels: [''] },
-    monitor: { token: hashToken(read('monitor.token').trim()), monitor: true },
-  });
-});
+    for (const path of ['', ...Object.keys(filesIn(folder))])
+      assert.equal(statSync(join(folder, path)).mode & 0o077, 0, path);
+    assert.deepEqual(JSON.parse(read('a/users.json')), {
+      admin: {
+        token: hashToken(read('admin.env').trim().replace('MINI_DYNAMO_USER=admin:', '')),
+        admin: true,
+      },
+      app: { token: hashToken(read('app.token').trim()), write: [''], channels: [''] },
+      monitor: { token: hashToken(read('monitor.token').trim()), monitor: true },
+    });
+  },
+);
 
-test('init never overwrites, and a refused call writes nothing', { skip }, async (context) => {
+test('init never overwrites, and a refused call writes nothing [slow]', { skip }, async (context) => {
   const { folder } = await shop(context);
   const before = filesIn(folder);
   const add = (...words: readonly string[]): Promise<void> => addMachines(folder, parseMachines(words), []);
@@ -86,7 +90,7 @@ test('init never overwrites, and a refused call writes nothing', { skip }, async
 });
 
 test(
-  'an added machine joins through an existing machine, with the same CA and common names',
+  'an added machine joins through an existing machine, with the same CA and common names [slow]',
   { skip },
   async (context) => {
     const { folder, read } = await shop(context);
@@ -105,22 +109,26 @@ test(
   },
 );
 
-test('a renewal makes new keys for the same names, and keeps the former ones', { skip }, async (context) => {
-  const { folder, read } = await shop(context);
-  const before = filesIn(folder);
-  assert.partialDeepStrictEqual(await renewCertificates(folder, ['b'], ['new.example.org']), {
-    machines: [three[1]],
-  });
-  assert.deepEqual(subjectAltNames(read('b/b.crt')), ['b', 'fd00::2', 'lb.example.org', 'new.example.org']);
-  const after = filesIn(folder);
-  assert.deepEqual(
-    Object.keys(before)
-      .filter((path) => before[path] !== after[path])
-      .toSorted(),
-    ['b/b.crt', 'b/b.key'],
-  );
-  assert.ok(Object.values(before).every((text) => Object.values(after).includes(text)));
-});
+test(
+  'a renewal makes new keys for the same names, and keeps the former ones [slow]',
+  { skip },
+  async (context) => {
+    const { folder, read } = await shop(context);
+    const before = filesIn(folder);
+    assert.partialDeepStrictEqual(await renewCertificates(folder, ['b'], ['new.example.org']), {
+      machines: [three[1]],
+    });
+    assert.deepEqual(subjectAltNames(read('b/b.crt')), ['b', 'fd00::2', 'lb.example.org', 'new.example.org']);
+    const after = filesIn(folder);
+    assert.deepEqual(
+      Object.keys(before)
+        .filter((path) => before[path] !== after[path])
+        .toSorted(),
+      ['b/b.crt', 'b/b.key'],
+    );
+    assert.ok(Object.values(before).every((text) => Object.values(after).includes(text)));
+  },
+);
 
 test(
   'certificates are accepted by a machine whose clock lags by most of an hour',
@@ -164,7 +172,7 @@ test(
 );
 
 test(
-  'a new CA needs no key of the former CA, and signs from any position in ca.crt',
+  'a new CA needs no key of the former CA, and signs from any position in ca.crt [slow]',
   { skip },
   async (context) => {
     const { folder, read } = await shop(context);
@@ -185,7 +193,7 @@ test(
   },
 );
 
-test('a certificate does not outlive its CA', { skip }, async (context) => {
+test('a certificate does not outlive its CA [slow]', { skip }, async (context) => {
   const { folder, read } = await shop(context);
   const endMs = Date.parse(new X509Certificate(read('ca.crt')).validTo);
   context.mock.method(Date, 'now', () => endMs - 10 * 86_400_000);

@@ -27,7 +27,7 @@ describe('a scenario file', () => {
     }
   });
 
-  test('runs as its seed does', async () => {
+  test('runs as its seed does [slow]', async () => {
     const { seed, plan: read } = parseScenario(formatScenario({ seed: 7, plan }), 'plan.json');
     const drawn = await inMacrotask(() => runSeed(7));
     const given = await inMacrotask(() => runSeed(seed, { plan: read }));

@@ -38,7 +38,7 @@ function ruled(judge: (seed: number) => Partial<SeedReport>): NonNullable<SweepO
 }
 
 describe('sweeping over seeds', () => {
-  test('the answer is the same with any number of threads, and counts every seed once', async () => {
+  test('the answer is the same with any number of threads, and counts every seed once [slow]', async () => {
     // A fraction of a second each.
     const { workload } = benchmarkPlan;
     const plan = {

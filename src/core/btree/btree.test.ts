@@ -235,7 +235,7 @@ test('a range is removed without loading the pages inside it', () => {
   assert.ok(distant.fetches <= 14, `${distant.fetches} times`);
 });
 
-test('a change of one entry among 100,000 writes one page of each level', () => {
+test('a change of one entry among 100,000 writes one page of each level [slow]', () => {
   const stored = new StoredPages(pageLimits);
   const entryOfNumber = (number: number, value: string): Entry => ({
     key: encodeNameKey(encoder.encode(`field:${number}`)),
@@ -258,7 +258,7 @@ test('a change of one entry among 100,000 writes one page of each level', () => 
   }
 });
 
-test('a queue keeps its pages full, and has no pages when it is empty', () => {
+test('a queue keeps its pages full, and has no pages when it is empty [slow]', () => {
   const stored = new StoredPages(pageLimits);
   let tree = BTree.of([], stored);
   for (let number = 0; number < 5_000; number++) tree = tree.insertAt(0, [entryOf('', `job ${number}`)]);
@@ -270,7 +270,7 @@ test('a queue keeps its pages full, and has no pages when it is empty', () => {
   assert.equal(tree.pages, 0);
 });
 
-test('keys that are inserted again after most were removed are found, wherever pages were merged', () => {
+test('keys that are inserted again after most were removed are found, wherever pages were merged [slow]', () => {
   const removed = fc.array(fc.record({ from: fc.nat(999), count: fc.nat(120) }), {
     minLength: 5,
     maxLength: 20,

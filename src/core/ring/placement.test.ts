@@ -146,7 +146,7 @@ class Cluster {
   }
 }
 
-test('every table in any sequence of membership changes keeps all guarantees', () => {
+test('every table in any sequence of membership changes keeps all guarantees [slow]', () => {
   const start = fc.record({
     count: fc.integer({ min: 1, max: 32 }),
     zones: fc.integer({ min: 1, max: 6 }),

@@ -92,7 +92,7 @@ function plainOf(value: number, dot: Dot): StoredRecord {
     : encodeRecord({ key, dot, value: Uint8Array.of(value) }, crc32, murmur3);
 }
 
-test('joining is commutative, associative and idempotent', () => {
+test('joining is commutative, associative and idempotent [slow]', () => {
   fc.assert(
     fc.property(anyWrites, fc.nat({ max: 9 }), anyPicks, (writes, sinceMs, picks) => {
       const records: StoredRecord[] = [];
@@ -363,7 +363,7 @@ test('a context always fits into a header, and covers the versions that were ret
   assert.deepEqual(decodeContext(encodeContext(seen)), seen);
 });
 
-test('no write is lost unless a writer that had read it replaced it, and none comes back: 600 histories', () => {
+test('no write is lost unless a writer that had read it replaced it, and none comes back: 600 histories [slow]', () => {
   for (let seed = 1; seed <= 600; seed++) {
     const history = new Interleaving(seed);
     const clients: (SiblingState | undefined)[] = [undefined, undefined, undefined, undefined];
@@ -385,7 +385,7 @@ test('no write is lost unless a writer that had read it replaced it, and none co
   }
 });
 
-test('k concurrent writers never see more than k siblings: 1,000 interleavings', () => {
+test('k concurrent writers never see more than k siblings: 1,000 interleavings [slow]', () => {
   for (let seed = 1; seed <= 1_000; seed++) {
     const history = new Interleaving(seed);
     const writers = 2 + history.below(3);

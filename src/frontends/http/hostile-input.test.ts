@@ -127,7 +127,7 @@ test('a Content-Length that is not a number or is out of range is refused', asyn
   }
 });
 
-test('an endless chunked body is cut off at the limit', async (t) => {
+test('an endless chunked body is cut off at the limit [slow]', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 100_000, limits: { lingerMs: 60_000 } });
   const client = await harness.connect();
   client.send('PUT /kv/a HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n');
@@ -172,7 +172,7 @@ test('a silent body times out by the stall limit too', async (t) => {
   await isRefused(harness, 'PUT /kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nabc', 408);
 });
 
-test('an idle connection is closed without a reply', async (t) => {
+test('an idle connection is closed without a reply [slow]', async (t) => {
   const harness = await startHarness(t, { timeouts: { keepAliveMs: 20 } });
   const client = await harness.connect();
   client.send(buildRequest('GET', '/health'));

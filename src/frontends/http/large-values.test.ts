@@ -42,7 +42,7 @@ test('a large collection looks the same over HTTP as a small collection', async 
   }
 });
 
-test('the JSON of a large collection is built in time slices, so that the node serves other clients meanwhile', async (t) => {
+test('the JSON of a large collection is built in time slices, so that the node serves other clients meanwhile [slow]', async (t) => {
   const { node, request, frontend } = await startHarness(t);
   const names = Array.from({ length: 12_000 }, (_, index) => (index % 100 === 0 ? `é${index}` : `${index}`));
   const binary = names.map((name) => Buffer.from(name).toString('latin1'));

@@ -89,7 +89,7 @@ test('users may use only their permitted channels, and a stream closes when the 
   await assert.rejects(next());
 });
 
-test('a subscriber fails over when its node stops, and reports the gap', async (context) => {
+test('a subscriber fails over when its node stops, and reports the gap [slow]', async (context) => {
   const [first, second] = [await startHarness(context), await startHarness(context)];
   const db = connect([urlOf(first), urlOf(second)], {
     environment: {

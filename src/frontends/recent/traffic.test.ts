@@ -56,7 +56,7 @@ test('a busy node misses no conflict and no large value', () => {
   );
 });
 
-test('a ranking has a fixed size, and finds a key that becomes hot when it is full', () => {
+test('a ranking has a fixed size, and finds a key that becomes hot when it is full [slow]', () => {
   const ranking = new TopKeys();
   for (let interval = 0; interval < 30; interval++) {
     for (let index = 0; index < 10_000; index++) ranking.add(`${interval}/${index}`, 1);

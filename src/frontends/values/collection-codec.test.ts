@@ -76,7 +76,7 @@ const collections: fc.Arbitrary<Collection> = fc.oneof(
   streams.map((stream) => stream),
 );
 
-test('a collection is decoded as it was, in its order', () => {
+test('a collection is decoded as it was, in its order [slow]', () => {
   fc.assert(
     fc.property(collections, (collection) => {
       const stored = encodeValue(collection);
@@ -91,7 +91,7 @@ test('a collection is decoded as it was, in its order', () => {
   );
 });
 
-test('corrupt bytes decode as a string, or as another valid collection', () => {
+test('corrupt bytes decode as a string, or as another valid collection [slow]', () => {
   const damages = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { maxLength: 3 });
   fc.assert(
     fc.property(collections, damages, fc.nat(), fc.boolean(), (collection, changes, cut, isCut) => {

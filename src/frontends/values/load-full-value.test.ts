@@ -11,7 +11,7 @@ import { openLargeValue } from './redis-value.ts';
 
 const names = Array.from({ length: 600 }, (_, at) => `"],"last_id":${at}`.padEnd(1_000, 'é'));
 
-test('a collection that is converted part by part waits for memory, and equals one that is converted whole', async (context) => {
+test('a collection that is converted part by part waits for memory, and equals one that is converted whole [slow]', async (context) => {
   const [node, replyBudget] = [new MemoryNode(), createBudget(4 << 20)];
   node.treeThresholdBytes = 4_096;
   const redis = await startRedisHarness(context, { node, replyBudget });

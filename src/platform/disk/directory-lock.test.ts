@@ -60,7 +60,7 @@ async function assertLocked(outcome: Promise<unknown>, message: RegExp): Promise
   });
 }
 
-test('a second process gets the lock only after the first is killed, and learns its pid', async () => {
+test('a second process gets the lock only after the first is killed, and learns its pid [slow]', async () => {
   await withDirectory(async (directory) => {
     const first = await spawnHolder(directory);
     assert.equal(first.outcome, 'locked');
@@ -96,7 +96,7 @@ const hideProc = `
   (await import('node:module')).syncBuiltinESMExports();`;
 
 test(
-  'without /proc, a frozen holder keeps an old lock, and a reused pid does not',
+  'without /proc, a frozen holder keeps an old lock, and a reused pid does not [slow]',
   { skip: withoutPosix || withoutProgram('ps') },
   async () => {
     await withDirectory(async (directory) => {
@@ -199,7 +199,7 @@ test('a holder is notified when its lock file is removed', async () => {
   });
 });
 
-test('at most one of several processes that start together gets the lock', async () => {
+test('at most one of several processes that start together gets the lock [slow]', async () => {
   await withDirectory(async (directory) => {
     const holders = await Promise.all(Array.from({ length: 4 }, () => spawnHolder(directory)));
     const outcomes = holders.map((holder) => holder.outcome.split(' ')[0]);

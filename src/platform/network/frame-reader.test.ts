@@ -207,7 +207,7 @@ test('the largest frame is accepted, and memory grows only as its bytes arrive',
   }
 });
 
-test('a large frame is reassembled, and its buffer grows only a few times', () => {
+test('a large frame is reassembled, and its buffer grows only a few times [slow]', () => {
   const frame = Uint8Array.from({ length: 5_000_000 }, (_, index) => index % 251);
   const frames: Uint8Array[] = [];
   const reader = new FrameReader({ frameBytesMax, onFrame: (whole) => frames.push(whole) });

@@ -91,7 +91,7 @@ test('a peer that connects and sends half a handshake is closed at the timeout',
   );
 });
 
-test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in', async () => {
+test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]', async () => {
   await withConnectedPeer(
     async (node, handler) => {
       const stalled: RawPeer[] = [];

@@ -245,7 +245,7 @@ test('the reconnect delay resets after a stable connection', () =>
     assert.ok((await pauseAfterLoss()) <= 50);
   }));
 
-test('a peer that accepts connections and stays silent costs one socket at a time', async () => {
+test('a peer that accepts connections and stays silent costs one socket at a time [slow]', async () => {
   let open = 0;
   let openMost = 0;
   let accepted = 0;
@@ -269,42 +269,46 @@ test('a peer that accepts connections and stays silent costs one socket at a tim
   assert.equal(openMost, 1);
 });
 
-test('a paused peer costs one socket, however much is sent to it', { skip: withoutLinux }, async () => {
-  const child = spawnNode(
-    `
+test(
+  'a paused peer costs one socket, however much is sent to it [slow]',
+  { skip: withoutLinux },
+  async () => {
+    const child = spawnNode(
+      `
     const port = new SharedPort({ host: '127.0.0.1', port: 0, protocols: transport.protocols, clock, observer });
     process.send(await port.listen());`,
-    { id: 'n2', peers: [{ id: 'n1', host: '127.0.0.1', port: 1 }] },
-  );
-  try {
-    const port = Number(String(await once(child, 'message')).split(',')[0]);
-    const transport = transportOf({
-      self: { id: n1, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
-      peers: [{ id: n2, host: '127.0.0.1', port }],
-      queueBytesMax: 8_000_000,
-    });
-    const handler = new RecordingHandler();
-    await transport.start(handler);
+      { id: 'n2', peers: [{ id: 'n1', host: '127.0.0.1', port: 1 }] },
+    );
     try {
-      await handler.untilCount('connected', 1);
-      child.kill('SIGSTOP');
-      let refused = 0;
-      while (refused < 2_000) {
-        if (transport.send(n2, new Uint8Array(10_000))) continue;
-        refused += 1;
-        if (refused % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
+      const port = Number(String(await once(child, 'message')).split(',')[0]);
+      const transport = transportOf({
+        self: { id: n1, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
+        peers: [{ id: n2, host: '127.0.0.1', port }],
+        queueBytesMax: 8_000_000,
+      });
+      const handler = new RecordingHandler();
+      await transport.start(handler);
+      try {
+        await handler.untilCount('connected', 1);
+        child.kill('SIGSTOP');
+        let refused = 0;
+        while (refused < 2_000) {
+          if (transport.send(n2, new Uint8Array(10_000))) continue;
+          refused += 1;
+          if (refused % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
+        }
+        assert.equal(await socketsTo(port), 1);
+        assert.equal(transport.isConnected(n2), true, 'a pause alone is for the heartbeats above to judge');
+      } finally {
+        await transport.stop();
       }
-      assert.equal(await socketsTo(port), 1);
-      assert.equal(transport.isConnected(n2), true, 'a pause alone is for the heartbeats above to judge');
     } finally {
-      await transport.stop();
+      child.kill('SIGKILL');
     }
-  } finally {
-    child.kill('SIGKILL');
-  }
-});
+  },
+);
 
-test('after stopping nothing keeps the process alive, whatever the state of its connections', async (context) => {
+test('after stopping nothing keeps the process alive, whatever the state of its connections [slow]', async (context) => {
   const silent = createServer((socket) => socket.on('error', () => {}).resume());
   await once(silent.listen(0, '127.0.0.1'), 'listening');
   const child = spawnNode(

@@ -261,7 +261,7 @@ describe('input that is not a complete TLS handshake', () => {
       { handshakeTimeoutMs: shortTimeoutMs },
     ));
 
-  test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in', () =>
+  test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]', () =>
     withNode(
       async (node, handler) => {
         const stalled: RawPeer[] = [];

@@ -15,7 +15,7 @@ async function node(context: TestContext, answer: (reply: ServerResponse) => voi
   return { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
 }
 
-test('a node that takes more than a second does not count as down, and an unresponsive node is skipped', async (context) => {
+test('a node that takes more than a second does not count as down, and an unresponsive node is skipped [slow]', async (context) => {
   const silent = await node(context, () => undefined);
   const slow = await node(context, (reply) => void setTimeout(() => reply.end('ok'), 1_500));
   assert.deepEqual(await chooseNode([silent, slow]), { kind: 'found', address: slow });

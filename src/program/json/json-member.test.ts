@@ -33,7 +33,7 @@ test('whatever an object holds, only that member changes', () => {
   );
 });
 
-test('an object with comments can be edited into any other object, and keeps the comments between its members', () => {
+test('an object with comments can be edited into any other object, and keeps the comments between its members [slow]', () => {
   const object = fc.dictionary(fc.constantFrom('a', 'b', 'c', '}', '//'), fc.oneof(fc.string(), fc.nat()));
   const gaps = fc.infiniteStream(fc.constantFrom('', ' ', '\r\n  ', '/* kept, "a": } */', ' // kept,\n'));
   fc.assert(

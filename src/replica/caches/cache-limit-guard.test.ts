@@ -18,7 +18,7 @@ async function found({ node }: SimHarness): Promise<number> {
   return reads.filter(({ kind }) => kind === 'found').length;
 }
 
-test('a size that would empty a cache is applied only when it is requested twice', () =>
+test('a size that would empty a cache is applied only when it is requested twice [slow]', () =>
   withSimCluster({ caches: [] }, async (harness) => {
     await fill(harness);
     const { caches } = harness.node(1);
@@ -43,7 +43,7 @@ test('a size that would empty a cache is applied only when it is requested twice
     assert.equal(await found(harness), keys.length / 2);
   }));
 
-test('a nodes file with a size that would empty an existing cache is refused', () =>
+test('a nodes file with a size that would empty an existing cache is refused [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { cluster } = harness;
     await fill(harness);

@@ -29,7 +29,7 @@ async function found(harness: SimHarness, name: string, count: number, node = 1)
   return (await Promise.all(reads)).filter(({ kind }) => kind === 'found').length;
 }
 
-test('a cache stays within its size by evicting its oldest keys, and keys outside of it stay', () =>
+test('a cache stays within its size by evicting its oldest keys, and keys outside of it stay [slow]', () =>
   withSimCluster({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (harness) => {
     const { world } = harness;
     await write(harness, 'cart/', 30);
@@ -55,7 +55,7 @@ test('a cache stays within its size by evicting its oldest keys, and keys outsid
     assert.ok(areInSync(harness));
   }));
 
-test('a cache stays within its size after clocks were two hours ahead, and keeps what is read', () =>
+test('a cache stays within its size after clocks were two hours ahead, and keeps what is read [slow]', () =>
   withSimCluster(
     { caches: [{ prefix: '', bytes: 50_000 }], clockOffsetMs: () => 7_200_000 },
     async (harness) => {
@@ -76,7 +76,7 @@ test('a cache stays within its size after clocks were two hours ahead, and keeps
     },
   ));
 
-test('an old key that is read is not evicted', () =>
+test('an old key that is read is not evicted [slow]', () =>
   withSimCluster({ caches: [{ prefix: '', bytes: 50_000 }] }, async (harness) => {
     const { world } = harness;
     await harness.node(1).put({ key: bytes('used'), value });
@@ -98,7 +98,7 @@ test('an old key that is read is not evicted', () =>
     assert.ok(areInSync(harness));
   }));
 
-test('a replica that was down does not bring back evicted keys', () =>
+test('a replica that was down does not bring back evicted keys [slow]', () =>
   withSimCluster({ caches: [{ prefix: 'cache:', bytes: 30_000 }] }, async (harness) => {
     const { world } = harness;
     await write(harness, 'cache:a', 20);
@@ -116,7 +116,7 @@ test('a replica that was down does not bring back evicted keys', () =>
     assert.ok(areInSync(harness));
   }));
 
-test('a command changes the caches on all nodes, including a node that was down', () =>
+test('a command changes the caches on all nodes, including a node that was down [slow]', () =>
   withSimCluster({ caches: [] }, async (harness) => {
     const { world } = harness;
     const settings = (): unknown[] =>
@@ -143,7 +143,7 @@ test('a command changes the caches on all nodes, including a node that was down'
     );
   }));
 
-test('nothing is evicted while so few members are up that a read could miss the cutoff', () =>
+test('nothing is evicted while so few members are up that a read could miss the cutoff [slow]', () =>
   withSimCluster({ caches: [{ prefix: 'cache:', bytes: 10_000 }], nodes: 5 }, async (harness) => {
     const { world } = harness;
     await write(harness, 'cache:', 40);
@@ -173,7 +173,7 @@ test('keys written in the last seconds are never evicted, whatever their size', 
     assert.equal(await found(harness, 'cache:0 ', 10), 0);
   }));
 
-test('in a cache of all keys a queue is never evicted, and keys that share a tag are evicted together', () =>
+test('in a cache of all keys a queue is never evicted, and keys that share a tag are evicted together [slow]', () =>
   withSimCluster({ caches: [{ prefix: '', bytes: 30_000 }], groups: ['{}', 'bull:'] }, async (harness) => {
     for (const name of ['bull:a', 'bull:b', '{x}a', '{x}b']) await write(harness, name, 1);
     for (let round = 0; round < 5; round++) {
@@ -184,7 +184,7 @@ test('in a cache of all keys a queue is never evicted, and keys that share a tag
     assert.deepEqual(await Promise.all(left), [1, 1, 0, 0, 0]);
   }));
 
-test('a read waits while only some replicas know that its key is evicted', () =>
+test('a read waits while only some replicas know that its key is evicted [slow]', () =>
   withSimCluster({ caches: [{ prefix: 'cache:', bytes: 20_000 }] }, async (harness) => {
     const { world } = harness;
     await write(harness, 'cache:a', 20);
@@ -206,7 +206,7 @@ test('a read waits while only some replicas know that its key is evicted', () =>
   }));
 
 for (const hours of [1, -1]) {
-  test(`a clock that is off by ${hours} h neither fills a cache nor empties it`, () =>
+  test(`a clock that is off by ${hours} h neither fills a cache nor empties it [slow]`, () =>
     withSimCluster({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (harness) => {
       const { world } = harness;
       harness.machine(1).hardware.setOffset(hours * 3_600_000);

@@ -49,7 +49,7 @@ async function evict(nodes: readonly SimNode[], agoMs = 0): Promise<void> {
 }
 
 for (const nodes of sweep([3, 5, 9], 2)) {
-  test(`a renewal beside a delete never revives the key, on ${nodes} nodes`, () =>
+  test(`a renewal beside a delete never revives the key, on ${nodes} nodes [slow]`, () =>
     withSimCluster({ nodes, ...withCache }, async (harness) => {
       const keys = Array.from({ length: 40 }, (_, at) => bytes(`cache:${at}`));
       for (const key of keys) await harness.node(1).put({ key, value: bytes('old') });
@@ -67,7 +67,7 @@ for (const nodes of sweep([3, 5, 9], 2)) {
     }));
 }
 
-test('a renewal loses to a delete that only hints hold', () =>
+test('a renewal loses to a delete that only hints hold [slow]', () =>
   withSimCluster({ nodes: 5, ...withCache }, async (harness) => {
     const key = new SplitReplicas(harness, 'cache:a');
     const [a] = key.replicas;
@@ -158,7 +158,7 @@ for (const first of ['read', 'update', 'recovery'] as const) {
 }
 
 for (const isKnown of [true, false]) {
-  test(`a transaction that reads an evicted key lets no older hinted value in, ${isKnown ? 'with' : 'without'} the cutoff at its node`, () =>
+  test(`a transaction that reads an evicted key lets no older hinted value in, ${isKnown ? 'with' : 'without'} the cutoff at its node [slow]`, () =>
     withSimCluster({ nodes: 5, ...withCache, antiEntropy: false }, async (harness) => {
       const key = new SplitReplicas(harness, 'cache:a');
       const [a, b, c] = key.replicas;
@@ -200,7 +200,7 @@ test('the hint of a delete stays while only one replica has evicted the renewal 
   }));
 
 for (const groups of [[], ['restored:']]) {
-  test(`an import does not undo a delete that came after its read, with ${groups.length} groups`, () =>
+  test(`an import does not undo a delete that came after its read, with ${groups.length} groups [slow]`, () =>
     withSimCluster({ nodes: 5, groups }, async (harness) => {
       const key = new SplitReplicas(harness, 'restored:a');
       const node = harness.node(1);

@@ -32,7 +32,7 @@ test('a renewal loses to a write that its reader did not see', () =>
     for (const number of [1, 2, 3]) assert.equal(readText(await harness.node(number).get({ key })), 'new');
   }));
 
-test('a key counts as used when an update only reads it, and when an atomic read does', () =>
+test('a key counts as used when an update only reads it, and when an atomic read does [slow]', () =>
   withSimCluster({ caches: [{ prefix: '', bytes: 20_000 }] }, async ({ node, world }) => {
     const [first, second_, unused] = [bytes('first'), bytes('second'), bytes('unused')];
     for (const each of [first, second_, unused]) await node(1).put({ key: each, value: bytes('old') });

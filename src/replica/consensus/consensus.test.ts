@@ -192,7 +192,7 @@ test('a version that may never be chosen is not returned by one read and missing
     for (const number of [1, 2, 3, 1, 2]) assert.equal(await valueAt(harness.node(number)), shown);
   }));
 
-test('a replica that has lost its disk does not vote until it is rebuilt', () =>
+test('a replica that has lost its disk does not vote until it is rebuilt [slow]', () =>
   withSimCluster({}, async (harness) => {
     await increment(harness.node(1));
     harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });

@@ -44,7 +44,7 @@ async function increment(
   return result;
 }
 
-test('increments of a hot counter through all nodes never end unknown', async () => {
+test('increments of a hot counter through all nodes never end unknown [slow]', async () => {
   for (const seed of seedSweep(30, 3)) {
     await withSimCluster({ seed }, async (harness) => {
       assert.deepEqual((await increment(harness, [1, 2, 3, 1, 2, 3])).errors, [], `seed ${seed}`);
@@ -52,7 +52,7 @@ test('increments of a hot counter through all nodes never end unknown', async ()
   }
 });
 
-test('a history grows only while several nodes contend for the key', () =>
+test('a history grows only while several nodes contend for the key [slow]', () =>
   withSimCluster({}, async (harness) => {
     assert.equal((await increment(harness, [1, 1, 1])).ancestors, ancestorsMax);
     assert.ok((await increment(harness, [1, 2, 3])).ancestors > ancestorsMax);
@@ -65,7 +65,7 @@ test('no history grows while a member may run an earlier release', () =>
     assert.equal((await increment(harness, [1, 2, 3])).ancestors, ancestorsMax);
   }));
 
-test('a transaction succeeds while nodes that hold none of its keys are down', () =>
+test('a transaction succeeds while nodes that hold none of its keys are down [slow]', () =>
   withSimCluster({ nodes: 12, partitions: 1_024 }, async (harness) => {
     const node = harness.node(1);
     const down = node

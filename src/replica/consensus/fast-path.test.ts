@@ -102,7 +102,7 @@ test('a replica that has missed some updates accepts the next one over its older
     assert.equal(node(1).counters()['agreement.quick'], before + 1);
   }));
 
-test('nodes that contend for a key take leases, under which their updates use the fast path', () =>
+test('nodes that contend for a key take leases, under which their updates use the fast path [slow]', () =>
   withSimCluster({}, async (harness) => {
     await begin(harness);
     const counted = (event: string): number =>
@@ -156,7 +156,7 @@ test('after a crash a node refuses ballots below its lost promises, unless it ha
     assert.deepEqual([await isTaken(1), await isTaken(2)], [false, true]);
   }));
 
-test('a plain write that a crashed proposer has missed keeps its version', () =>
+test('a plain write that a crashed proposer has missed keeps its version [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { machine, cluster, world } = harness;
     await begin(harness);

@@ -49,7 +49,7 @@ async function beginToReplaceTwo(harness: SimHarness): Promise<void> {
   assert.ok(members.record.next !== undefined, 'it is in progress');
 }
 
-test('counters can be updated and read while two of three replicas are new and empty', () =>
+test('counters can be updated and read while two of three replicas are new and empty [slow]', () =>
   withSimCluster({}, async (harness) => {
     assert.deepEqual(await incrementAll(harness.node(2)), new Set([1]));
     await beginToReplaceTwo(harness);
@@ -83,7 +83,7 @@ test('a rebalance that is cancelled and applied again loses no increment', () =>
     assert.deepEqual(await incrementAll(harness.node(4)), new Set([4]));
   }));
 
-test('members leave and rejoin with empty disks, and no increment is lost', () =>
+test('members leave and rejoin with empty disks, and no increment is lost [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { cluster, world } = harness;
     const replace = async (leaving: readonly number[], joining: readonly number[]): Promise<void> => {
@@ -109,7 +109,7 @@ test('members leave and rejoin with empty disks, and no increment is lost', () =
     assert.deepEqual(await readAll(harness.node(3)), new Set([String(count)]));
   }));
 
-test('nodes that update one key under leases, several rounds at a time, lose no increment during a rebalance', () =>
+test('nodes that update one key under leases, several rounds at a time, lose no increment during a rebalance [slow]', () =>
   withSimCluster({}, async (harness) => {
     const counts: (number | string)[] = [];
     let isOver = false;

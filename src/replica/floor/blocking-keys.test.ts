@@ -40,7 +40,7 @@ function hasNoHints({ cluster }: SimHarness, withinMs: number): Promise<boolean>
   );
 }
 
-test('the hint of a large collection that the cache has evicted is dropped at once', () =>
+test('the hint of a large collection that the cache has evicted is dropped at once [slow]', () =>
   withSimCluster({ caches: [{ prefix: 'cache:', bytes: 100_000 }] }, async (harness) => {
     await withoutThird(harness, async (ask) => {
       await ask(`HSET cache:page ${fields}`);
@@ -53,7 +53,7 @@ test('the hint of a large collection that the cache has evicted is dropped at on
     assert.ok(await hasNoHints(harness, blockingAfterMs / 2));
   }));
 
-test('the hint of a consensus version whose pages no node can supply is dropped in the end', async () => {
+test('the hint of a consensus version whose pages no node can supply is dropped in the end [slow]', async () => {
   let arePagesLost = false;
   const wrapStore = (store: Store): Store => {
     const get = store.pages.get.bind(store.pages);
@@ -73,7 +73,7 @@ test('the hint of a consensus version whose pages no node can supply is dropped 
   });
 });
 
-test('status names the key of a hint that its target keeps refusing, and a remedy', () =>
+test('status names the key of a hint that its target keeps refusing, and a remedy [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { disk } = harness.machine(3);
     const endFault = disk.failNext({

@@ -75,7 +75,7 @@ describe('a tombstone', () => {
       assert.equal((await harness.node(2).get({ key: keyOf(1) })).kind, 'found');
     }));
 
-  test('is kept while a node is down, however long, and the operator is told why', () =>
+  test('is kept while a node is down, however long, and the operator is told why [slow]', () =>
     withSimCluster({ timing }, async (harness) => {
       await writeAll(harness.node(1));
       harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
@@ -117,7 +117,7 @@ describe('a tombstone', () => {
       for (const number of [1, 2]) assert.deepEqual([...reasonsOf(harness.node(number))], ['']);
     }));
 
-  test('keeps its key deleted even if a node returns with an older disk', () =>
+  test('keeps its key deleted even if a node returns with an older disk [slow]', () =>
     withSimCluster({ timing }, async (harness) => {
       await writeAll(harness.node(1));
       await harness.world.sleep(second);
@@ -147,7 +147,7 @@ describe('a tombstone', () => {
       assert.equal(harness.node(3).floor().straysDropped, keys);
     }));
 
-  test('is kept while a hint for it is pending', () =>
+  test('is kept while a hint for it is pending [slow]', () =>
     withSimCluster({ nodes: 4, timing }, async (harness) => {
       const [owner = 'n1'] = harness.node(1).placementOf(keyOf(0)).owners;
       const down = Number(owner.slice(1));
@@ -222,7 +222,7 @@ describe('a replica', () => {
     }));
 });
 
-test('with one replica per key and two regions, the floor stays below an unreadable version', () =>
+test('with one replica per key and two regions, the floor stays below an unreadable version [slow]', () =>
   withTwoRegions({ nodes: 1, quorum: { n: 1, r: 1, w: 1 }, timing }, async (regions) => {
     const { eu, us, until, world } = regions;
     const [home] = eu.nodes;

@@ -64,7 +64,7 @@ for (const [title, counters, valueBytes] of [
   ['counters', keys, 0],
   ['key groups of several pages', keys.map((_, index) => bytes(`{${index}}count`)), 5_000],
 ] as const) {
-  test(`a read of eight busy ${title} sees one moment, declared or not, and writes no quiet key`, () =>
+  test(`a read of eight busy ${title} sees one moment, declared or not, and writes no quiet key [slow]`, () =>
     withSimCluster({ nodes: 5, groups: ['{}'] }, async (harness) => {
       const { node } = harness;
       await node(1).put({ key: quietKey, value: bytes('1') });
@@ -109,7 +109,7 @@ for (const [title, busyKeys, isUnderConsensus] of [
   );
 }
 
-test('a read of busy counters finishes outside their home region', () =>
+test('a read of busy counters finishes outside their home region [slow]', () =>
   withTwoRegions({}, async ({ eu, us, world, join }) => {
     await join();
     delayMessages(us, 25_000);
@@ -120,7 +120,7 @@ test('a read of busy counters finishes outside their home region', () =>
     });
   }));
 
-test('a wide read is not refused for waiting behind its own keys', () =>
+test('a wide read is not refused for waiting behind its own keys [slow]', () =>
   withSimCluster({}, async ({ node, slowDown }) => {
     slowDown(1, 400);
     const wideKeys = Array.from({ length: 999 }, (_, index) => keyOf(index));

@@ -141,7 +141,7 @@ test('a write that must first migrate its key does not overwrite a later write o
     assert.equal(readText(await node(3).get({ key })), 'later');
   }));
 
-test('a plain write that goes through consensus is not lost while other nodes look for its key in the group', () =>
+test('a plain write that goes through consensus is not lost while other nodes look for its key in the group [slow]', () =>
   withSimCluster({ groups: ['{}'] }, async ({ node, world, slowDown, cluster }) => {
     const keys = Array.from({ length: 40 }, (_, at) => bytes(`a:${at}`));
     const mutation = { kind: 'put', value: bytes('old') } as const;

@@ -48,7 +48,7 @@ test('a range of a tree equals the same range of a sorted list', () => {
   );
 });
 
-test('a page of 20 reads one tree page per level, among a thousand or a million keys, and skips expired subtrees', (t) => {
+test('a page of 20 reads one tree page per level, among a thousand or a million keys, and skips expired subtrees [slow]', (t) => {
   const countReads = (length: number): readonly number[] => {
     const pages = new StoredPages(pageLimits);
     const tree = storeTree(
@@ -70,7 +70,7 @@ test('a page of 20 reads one tree page per level, among a thousand or a million 
   );
 });
 
-test('a page is one snapshot and one quorum read through each of five nodes, also while transactions run and a replica dies', () =>
+test('a page is one snapshot and one quorum read through each of five nodes, also while transactions run and a replica dies [slow]', () =>
   withSimCluster({ nodes: 5, groups: ['{}'] }, async (harness) => {
     const { world, nodes } = harness;
     // The groups finish migrating.

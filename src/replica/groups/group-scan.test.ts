@@ -39,7 +39,7 @@ async function listCarts(
   return { names, reads: world.coverage.read('gets.answered') - readsBefore };
 }
 
-test('a scan finds a tagged key by its prefix, and reads no group on whose version the replicas agree', () =>
+test('a scan finds a tagged key by its prefix, and reads no group on whose version the replicas agree [slow]', () =>
   withSimCluster({ nodes: 5, groups: ['{}'] }, async (harness) => {
     await write(harness.node(1), [
       'cart/1',

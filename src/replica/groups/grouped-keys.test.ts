@@ -139,7 +139,7 @@ test(
   }),
 );
 
-test('a read that fetches pages from peers continues during a membership change', () =>
+test('a read that fetches pages from peers continues during a membership change [slow]', () =>
   withSimCluster({ nodes: 4, groups }, async ({ node, cluster, world }) => {
     const isWhole = (): boolean => node(1).members.settings.wholeGroups.length > 0;
     assert.ok(await cluster.waitUntil(isWhole, 60 * second));
@@ -188,7 +188,7 @@ test(
 );
 
 test(
-  'a client may send any number of writes at once',
+  'a client may send any number of writes at once [slow]',
   clusterTest(async ({ node }) => {
     const count = 5_000;
     const client = { isDisconnected: false };
@@ -219,7 +219,7 @@ async function enableGroups({ node, cluster }: SimHarness): Promise<void> {
   );
 }
 
-test('keys from before their group was configured stay available, and are migrated', () =>
+test('keys from before their group was configured stay available, and are migrated [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { node, cluster, machine } = harness;
     const names = ['{shop}', '{shop}a', '{shop}b', '{shop}c', '{shop}d', 'bull:1', 'plain'];
@@ -270,7 +270,7 @@ test('keys from before their group was configured stay available, and are migrat
     assert.notEqual(outside?.version.tombstone, false, 'nothing is left outside');
   }));
 
-test('a collection that exceeds one update is still migrated into its group', () =>
+test('a collection that exceeds one update is still migrated into its group [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { node } = harness;
     const key = bytes('{shop}log');
@@ -300,7 +300,7 @@ test('a collection that exceeds one update is still migrated into its group', ()
     assert.deepEqual(found?.result, items);
   }));
 
-test('updates in flight while their keys join a group are applied once', () =>
+test('updates in flight while their keys join a group are applied once [slow]', () =>
   withSimCluster({ seed: 3 }, async (harness) => {
     const { node, world } = harness;
     const increment = (

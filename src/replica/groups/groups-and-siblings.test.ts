@@ -16,7 +16,7 @@ function textIn(bytes: Uint8Array | undefined): string | undefined {
   return bytes && Buffer.from(bytes).toString();
 }
 
-test('no key is lost when the sibling prefixes change after groups were enabled', () =>
+test('no key is lost when the sibling prefixes change after groups were enabled [slow]', () =>
   withSimCluster({ groups: ['{}'], siblings: [cart] }, async ({ world, node, cluster }) => {
     const textOf = async (key: Uint8Array): Promise<string | undefined> => {
       const read = await node(3).get({ key });

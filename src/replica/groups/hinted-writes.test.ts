@@ -62,7 +62,7 @@ async function textAt(node: SimNode, key: string): Promise<string | undefined> {
 }
 
 describe('a hinted write of a key that has joined a group since', () => {
-  test('reaches the group', () =>
+  test('reaches the group [slow]', () =>
     withCluster(async (key) => {
       const [a] = key.replicas;
       await key.write(a, 'old');
@@ -71,7 +71,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.healAndRead(), 'new');
     }));
 
-  test('deletes the moved value', () =>
+  test('deletes the moved value [slow]', () =>
     withCluster(async (key) => {
       const [a] = key.replicas;
       await key.write(a, 'old');
@@ -80,7 +80,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.healAndRead(), 'missing');
     }));
 
-  test('wins over a moved value that was rewritten after it', () =>
+  test('wins over a moved value that was rewritten after it [slow]', () =>
     withCluster(async (key) => {
       const [a] = key.replicas;
       await key.write(a, 'old');
@@ -95,7 +95,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.healAndRead(), 'new');
     }));
 
-  test('wins over a moved value that was rewritten after it, and then renewed as in a cache', () =>
+  test('wins over a moved value that was rewritten after it, and then renewed as in a cache [slow]', () =>
     withCluster(async (key) => {
       const [a] = key.replicas;
       await key.write(a, 'old');
@@ -112,7 +112,7 @@ describe('a hinted write of a key that has joined a group since', () => {
   for (const level of [featureLevels.lateWrites - 1, latestLevel]) {
     const options = { foundingLevel: level, upgrade: 'manual' } as const;
     for (const neighbours of [0, 1]) {
-      test(`wins over a moved value that has expired in a group with ${neighbours} other keys, at level ${level}`, () =>
+      test(`wins over a moved value that has expired in a group with ${neighbours} other keys, at level ${level} [slow]`, () =>
         withCluster(async (key, { world }) => {
           const [a] = key.replicas;
           await key.write(a, 'old', { expiresAtMs: apiOf(a).wallNow() + 30_000 });
@@ -170,7 +170,7 @@ describe('a hinted write of a key that has joined a group since', () => {
     ['write with a TTL', { kind: 'put', value: bytes('failed'), expiresAtMs: 2 ** 44 }],
   ];
   for (const [name, mutation] of failing) {
-    test(`wins over a later ${name} that misses its quorum`, () =>
+    test(`wins over a later ${name} that misses its quorum [slow]`, () =>
       withCluster(async (key, { cluster }) => {
         const [a, b, c] = key.replicas;
         await hintThenGroup(key, 'new');
@@ -280,7 +280,7 @@ describe('a hinted write of the key with the name of a new group', () => {
   }
 
   for (const when of ['before', 'after'] as const) {
-    test(`loses to a delete ${when} the group is defined`, () =>
+    test(`loses to a delete ${when} the group is defined [slow]`, () =>
       withCluster(async (key) => {
         const [a] = key.replicas;
         await key.split(key.others);
@@ -308,7 +308,7 @@ describe('a hinted write of the key with the name of a new group', () => {
     }));
 
   for (const first of ['the group', 'the write']) {
-    test(`does not replace the group at a rebuilt replica that fetches ${first} first`, () =>
+    test(`does not replace the group at a rebuilt replica that fetches ${first} first [slow]`, () =>
       withCluster(async (key, { cluster, world }) => {
         const [a, b, c] = key.replicas;
         await key.split([c, key.other(0)]);
@@ -355,7 +355,7 @@ describe('a hinted write of the key with the name of a new group', () => {
     ));
 });
 
-test('once the migration is complete, a group without live keys is deleted', () =>
+test('once the migration is complete, a group without live keys is deleted [slow]', () =>
   withCluster(async (key, { cluster, world }) => {
     const [a] = key.replicas;
     const neighbour = neighbourOf(key);

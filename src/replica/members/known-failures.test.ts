@@ -56,7 +56,7 @@ async function assertOneCluster(harness: SimHarness, members: readonly string[])
 }
 
 // scylladb/scylladb#14823
-test('a partition that is given away and regained brings back nothing from the old log', () =>
+test('a partition that is given away and regained brings back nothing from the old log [slow]', () =>
   withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 5_000 } }, async (harness) => {
     await apply(harness);
     await until(harness, () => copiesIn(harness) === 3 * keys);
@@ -79,7 +79,7 @@ test('a partition that is given away and regained brings back nothing from the o
   }));
 
 // scylladb/scylladb#18850
-test('a node whose first attempt to join failed joins with the next one', () =>
+test('a node whose first attempt to join failed joins with the next one [slow]', () =>
   withPopulatedCluster({}, async (harness) => {
     for (const number of [2, 3]) harness.machine(number).crash(killed);
     await assert.rejects(
@@ -100,7 +100,7 @@ test('a node whose first attempt to join failed joins with the next one', () =>
   }));
 
 // scylladb/scylladb#17380
-test('a healthy node whose removal is cancelled remains a member', () =>
+test('a healthy node whose removal is cancelled remains a member [slow]', () =>
   withPopulatedCluster({ nodes: 4 }, async (harness) => {
     const { network } = harness.cluster;
     network.partition([id(4)], [1, 2, 3].map(id));
@@ -148,7 +148,7 @@ test('a joining node may leave before it has everything', () =>
   }));
 
 // basho/riak_core#996
-test('a node that asks to join during a move waits, and the move continues', () =>
+test('a node that asks to join during a move waits, and the move continues [slow]', () =>
   withJoinedNode({}, async (harness) => {
     await begin(harness);
     await assert.rejects(
@@ -162,7 +162,7 @@ test('a node that asks to join during a move waits, and the move continues', () 
   }));
 
 // k8ssandra/k8ssandra#732
-test('nodes that join at the same time get different partitions', () =>
+test('nodes that join at the same time get different partitions [slow]', () =>
   withPopulatedCluster({}, async (harness) => {
     await Promise.all([join(harness, 4, 1), join(harness, 5, 2)]);
     await apply(harness, 3);
@@ -174,7 +174,7 @@ test('nodes that join at the same time get different partitions', () =>
   }));
 
 // scylladb/scylladb#11355
-test('a node that leaves under a new address is no member under the old one', () =>
+test('a node that leaves under a new address is no member under the old one [slow]', () =>
   withSimCluster({}, async (harness) => {
     const at = (address: string) => ({ ...newMember(4), address });
     const { members } = harness.node(1);
@@ -200,7 +200,7 @@ test('a node that leaves under a new address is no member under the old one', ()
   }));
 
 // Deuxfleurs/garage#841
-test('a node that missed many changes continues under the newest record', () =>
+test('a node that missed many changes continues under the newest record [slow]', () =>
   withPopulatedCluster({}, async (harness) => {
     harness.machine(3).crash(killed);
     for (const number of [4, 5]) {
@@ -220,7 +220,7 @@ test('a node that missed many changes continues under the newest record', () =>
   }));
 
 // saturnism/akka-kubernetes-example#2
-test('the first founder that restarts, with its disk or an empty one, founds no second cluster', () =>
+test('the first founder that restarts, with its disk or an empty one, founds no second cluster [slow]', () =>
   withJoinedNode({}, async (harness) => {
     await apply(harness);
     for (const isEmpty of [false, true]) {
@@ -246,7 +246,7 @@ test('a mistyped new member has no vote, and can be removed', () =>
   }));
 
 // hashicorp/consul#4879
-test('a dead node is replaced by one of the same name', () =>
+test('a dead node is replaced by one of the same name [slow]', () =>
   withPopulatedCluster({ nodes: 4 }, async (harness) => {
     harness.machine(4).crash(powerLost);
     harness.cluster.removeMachine(id(4));
@@ -261,7 +261,7 @@ test('a dead node is replaced by one of the same name', () =>
   }));
 
 // rajsinghtech/garage-operator#249
-test('a node that lost its disk has a vote again before the next one dies', () =>
+test('a node that lost its disk has a vote again before the next one dies [slow]', () =>
   withSimCluster({}, async (harness) => {
     await join(harness, 4);
     await apply(harness);

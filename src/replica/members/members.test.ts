@@ -118,7 +118,7 @@ test('a rebalance does not finish before the new owners have a majority', () =>
     await assertAllFound(harness, [1, 4]);
   }));
 
-test('a node that has left joins again under its name with an empty disk', () =>
+test('a node that has left joins again under its name with an empty disk [slow]', () =>
   withPopulatedCluster({}, async (harness) => {
     for (const round of [1, 2]) {
       await join(harness, 4);
@@ -203,7 +203,7 @@ test('a write in flight during a placement change is stored first, and sent agai
   });
 });
 
-test('after most members are permanently lost, the rest continue with the data that they have', () =>
+test('after most members are permanently lost, the rest continue with the data that they have [slow]', () =>
   withPopulatedCluster({ nodes: 5 }, async (harness) => {
     const { members } = harness.node(4);
     const lost = [1, 2, 3].map(id);
@@ -267,7 +267,7 @@ test('a node that was removed while it was cut off learns that on its return, an
     );
   }));
 
-test('nodes that join at the same moment all get in, however slow the members are', () =>
+test('nodes that join at the same moment all get in, however slow the members are [slow]', () =>
   withSimCluster({}, async (harness) => {
     for (const number of [1, 2, 3]) harness.slowDown(number, 150);
     const joining = Array.from({ length: 15 }, async (_, index) => {
@@ -311,7 +311,7 @@ function copiesIn(harness: SimHarness, numbers: readonly number[]): number {
 
 const fastFloors = { floorMs: 1_000, floorLagMs: 5_000 };
 
-test('writes that removed members acknowledged while they were cut off are handed over when they return', () =>
+test('writes that removed members acknowledged while they were cut off are handed over when they return [slow]', () =>
   withSimCluster({ nodes: 5, timing: fastFloors }, async (harness) => {
     await removeCutOff(harness);
     await harness.world.sleep(60 * second);
@@ -363,7 +363,7 @@ test('a removed member with an old disk exits, and creates no versions of the re
     assert.equal(harness.node(1).members.record.version, version + 1);
   }));
 
-test('a delete on the remaining members wins over what a removed member brings, however late', () =>
+test('a delete on the remaining members wins over what a removed member brings, however late [slow]', () =>
   withPopulatedCluster({ nodes: 5, timing: fastFloors }, async (harness) => {
     await removeCutOff(harness);
     for (let index = 0; index < keys; index++) {
@@ -376,7 +376,7 @@ test('a delete on the remaining members wins over what a removed member brings, 
     assert.equal((await harness.node(3).get({ key: keyOf(0) })).kind, 'missing');
   }));
 
-test('a removed member is awaited for a while, or until it is removed again, and deletes are kept until then', () =>
+test('a removed member is awaited for a while, or until it is removed again, and deletes are kept until then [slow]', () =>
   withSimCluster({ nodes: 5, timing: { ...fastFloors, awaitRemovedMs: 40_000 } }, async (harness) => {
     await removeCutOff(harness);
     const { members } = harness.node(1);
@@ -394,7 +394,7 @@ test('a removed member is awaited for a while, or until it is removed again, and
     assert.equal((await harness.node(1).get({ key: keyOf(0) })).kind, 'missing', 'it came too late');
   }));
 
-test('new owners keep the old records that one former owner cannot read for a while', () =>
+test('new owners keep the old records that one former owner cannot read for a while [slow]', () =>
   withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 3_000 } }, async (harness) => {
     await join(harness, 5);
     // The tombstone floors pass the records.
@@ -415,7 +415,7 @@ test('new owners keep the old records that one former owner cannot read for a wh
   }));
 
 for (const seconds of [0.3, 40]) {
-  test(`a sole replica that leaves hands over the records that it cannot read for ${seconds} s`, () =>
+  test(`a sole replica that leaves hands over the records that it cannot read for ${seconds} s [slow]`, () =>
     withJoinedNode(
       { quorum: { n: 1, r: 1, w: 1 }, timing: { floorMs: 1_000, floorLagMs: 3_000 } },
       async (harness) => {

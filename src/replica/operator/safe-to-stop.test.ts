@@ -39,7 +39,7 @@ async function writeSteadily({ cluster, world }: SimHarness, isOver: () => boole
   return written;
 }
 
-test('a rolling restart under steady writes loses no write and refuses none', () =>
+test('a rolling restart under steady writes loses no write and refuses none [slow]', () =>
   // With a sloppy quorum a read may miss a write that is still in a hint.
   withSimCluster({ nodes: 4, quorumMode: 'strict' }, async (harness) => {
     const { cluster, world } = harness;
@@ -60,7 +60,7 @@ test('a rolling restart under steady writes loses no write and refuses none', ()
     assert.ok((await writing) > 300);
   }));
 
-test('a node may stop only when all others are up and have received their hints', () =>
+test('a node may stop only when all others are up and have received their hints [slow]', () =>
   withSimCluster({}, async ({ cluster, machine, node, slowDown, world }) => {
     const everybody = { isSafe: true, isPossible: true, waitingFor: [] };
     assert.deepEqual(await node(1).operator.checkSafeToStop(), everybody);
@@ -186,7 +186,7 @@ test('a node may not stop while the other nodes cannot reach each other', () =>
     assert.equal((await node(1).operator.checkSafeToStop()).isSafe, true);
   }));
 
-test('a node may not stop while another of its workers has undelivered hints', () =>
+test('a node may not stop while another of its workers has undelivered hints [slow]', () =>
   withSimCluster({ nodes: 6, workers: 2 }, async ({ cluster, machine, node, slowDown, world }) => {
     machine(5).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(5 * second);

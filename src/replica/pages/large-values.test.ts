@@ -110,7 +110,7 @@ test('a replica with a slow disk waits for its own pages, and fetches none of th
     assert.equal(node(3).counters()['pages.fetched'] ?? 0, 0);
   }));
 
-test('pages that exceed one RPC are sent ahead, up to a limit', () =>
+test('pages that exceed one RPC are sent ahead, up to a limit [slow]', () =>
   withSimCluster({}, async ({ node }) => {
     await Promise.all([0, 1, 2, 3, 4].map((part) => append(node(1), numbersFrom(600 * part, 600))));
     await append(node(1), numbersFrom(3_000, 3_000));
@@ -170,7 +170,7 @@ test('a node whose disk is lost gets whole lists before it is authoritative agai
     assert.equal(await lengthAt(node(2)), 1_000);
   }));
 
-test('a pending owner has whole lists before the rebalance finishes, while updates continue', () =>
+test('a pending owner has whole lists before the rebalance finishes, while updates continue [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { node, world } = harness;
     await append(node(1), numbersFrom(0, 1_000));

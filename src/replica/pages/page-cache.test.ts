@@ -40,7 +40,7 @@ function retainedBytes(): number {
   return heapUsed + external;
 }
 
-test('a page that is read again takes little more memory than its bytes', () => {
+test('a page that is read again takes little more memory than its bytes [slow]', () => {
   const cache = new PageCache();
   const names = new NewPages(dot);
   const [first] = Array.from({ length: 100 }, () => {
@@ -65,7 +65,7 @@ test('two trees may have pages of one name, since keys that change together have
   assert.notEqual(cache.get(tree, name), undefined);
 });
 
-test('pages that are read again stay cached, and other pages are evicted', () => {
+test('pages that are read again stay cached, and other pages are evicted [slow]', () => {
   const cache = new PageCache();
   const names = Array.from({ length: 8_000 }, (_, wallMs) =>
     new NewPages({ ...dot, wallMs }).add(new Uint8Array(0)),

@@ -39,7 +39,7 @@ async function put(harness: SimHarness, node: number, text: string): Promise<voi
   assert.equal((await harness.node(node).put({ key, value: value(text) })).kind, 'stored');
 }
 
-test('a watcher is notified immediately of each change through any node, and of nothing else', () =>
+test('a watcher is notified immediately of each change through any node, and of nothing else [slow]', () =>
   withSimCluster({ nodes: 5 }, async (harness) => {
     await put(harness, 1, 'before');
     await harness.world.sleep(second);

@@ -22,7 +22,7 @@ async function activeActiveSessions(
 }
 
 describe('active-active keys', () => {
-  test('are written in both regions, even during a network partition, and the later value wins', () =>
+  test('are written in both regions, even during a network partition, and the later value wins [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       assert.equal((await first(eu).put({ key: session, value: bytes('from before') })).kind, 'stored');
@@ -75,7 +75,7 @@ describe('active-active keys', () => {
       assert.equal((await first(us).get({ key: session })).kind, 'missing');
     }));
 
-  test('that keep siblings keep the concurrent writes of both regions', () =>
+  test('that keep siblings keep the concurrent writes of both regions [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await first(eu).members.set({ siblings: [{ prefix: 'cart:', redis: 'refuse' }] });
@@ -100,7 +100,7 @@ describe('active-active keys', () => {
       }
     }));
 
-  test('reach the other region within a round trip, which a client may wait for', () =>
+  test('reach the other region within a round trip, which a client may wait for [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();

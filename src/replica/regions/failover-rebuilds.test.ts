@@ -32,7 +32,7 @@ for (const quorum of [
   { n: 2, r: 1, w: 2 },
 ]) {
   for (const name of ['us', 'eu'] as const) {
-    test(`keys that lose their ${quorum.n} replicas in ${name} never read as absent, and keep their transactions`, () =>
+    test(`keys that lose their ${quorum.n} replicas in ${name} never read as absent, and keep their transactions [slow]`, () =>
       withTwoRegions({ quorum }, async (regions) => {
         const { eu, us, until, world } = regions;
         const ask = await linked(regions);
@@ -58,7 +58,7 @@ for (const quorum of [
 }
 
 for (const lostCount of [1, 2]) {
-  test(`an unreplicated transaction is dropped whole although the new home rebuilds ${lostCount} of 3 replicas`, () =>
+  test(`an unreplicated transaction is dropped whole although the new home rebuilds ${lostCount} of 3 replicas [slow]`, () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us } = regions;
       const ask = await linked(regions);
@@ -74,7 +74,7 @@ for (const lostCount of [1, 2]) {
     }));
 }
 
-test('a transaction is dropped whole although the new home last compared with a node that was being rebuilt', () =>
+test('a transaction is dropped whole although the new home last compared with a node that was being rebuilt [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     const ask = await linked(regions);
@@ -111,7 +111,7 @@ const twoReplicas = { quorum: { n: 2, r: 1, w: 2 } };
 const longList = Array.from({ length: 2_000 }, (_, at) => `entry-${at}`).join(' ');
 
 for (const command of ['SET order:1 eu', 'DEL order:1', 'INCR order:1', `RPUSH order:1 ${longList}`]) {
-  test(`a hinted write of the new home replaces a later ${command.split(' ')[0]} that a rebuild has restored`, () =>
+  test(`a hinted write of the new home replaces a later ${command.split(' ')[0]} that a rebuild has restored [slow]`, () =>
     afterTakeover(async (regions, ask) => {
       const { eu, us } = regions;
       const replay = await stampHint(regions, us, 'us');
@@ -139,7 +139,7 @@ test("a restored value does not count as a change in the new home, so the former
     await assertValue(regions, ask, 'newer');
   }, twoReplicas));
 
-test('a hint of the new home is kept until the rebuild of its key has finished', () =>
+test('a hint of the new home is kept until the rebuild of its key has finished [slow]', () =>
   afterTakeover(async (regions, ask) => {
     const { eu, us, world } = regions;
     const { holder, target } = hintRoute(us);

@@ -12,7 +12,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 
 for (const moment of ['before', 'after']) {
-  test(`a write hinted ${moment} the failover wins over a rewrite in the new home, and loses to a change`, () =>
+  test(`a write hinted ${moment} the failover wins over a rewrite in the new home, and loses to a change [slow]`, () =>
     withTwoRegions({ nodes: 5 }, async (regions) => {
       const { eu, us, world, until } = regions;
       await regions.join();
@@ -78,7 +78,7 @@ for (const [change, home, isTargetReplica] of [
   ['becomes active-active', 'any', true],
   ['moves to another region, and its target is no longer a replica', 'us', false],
 ] as const) {
-  test(`a hinted write wins over a rewrite, although its key ${change}`, () =>
+  test(`a hinted write wins over a rewrite, although its key ${change} [slow]`, () =>
     withTwoRegions({ nodes: 5 }, async (regions) => {
       const { eu, us, world, until } = regions;
       await regions.join();

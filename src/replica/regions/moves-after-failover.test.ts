@@ -17,7 +17,7 @@ const move = ({ us }: TwoRegions, prefix: string, home: string): Promise<unknown
   first(us).members.regions.moveKeys(new Map([[prefix, home]]));
 
 for (const name of ['us', 'eu'] as const) {
-  test(`a prefix becomes active-active only after a hint of ${name} has been reconciled`, () =>
+  test(`a prefix becomes active-active only after a hint of ${name} has been reconciled [slow]`, () =>
     afterTakeover(async (regions, ask) => {
       const { eu, us, until, world } = regions;
       const { holder, target } = hintRoute(regions[name]);
@@ -55,7 +55,7 @@ test('an undelivered hint from the time of the failover blocks the change althou
     await assert.rejects(move(regions, 'order:1', 'any'), { retryable: true, message });
   }));
 
-test('once the tombstone floor has passed the failover, a node that is down does not block the change', () =>
+test('once the tombstone floor has passed the failover, a node that is down does not block the change [slow]', () =>
   afterTakeover(
     async (regions) => {
       const { us, world, until } = regions;
@@ -73,7 +73,7 @@ for (const settings of [
   { groups: ['order:'] },
   { siblings: [{ prefix: 'order:', redis: 'newest' }] },
 ] as const) {
-  test(`after the former home is removed, ${Object.keys(settings).join()} wait for the hints of the failover too`, () =>
+  test(`after the former home is removed, ${Object.keys(settings).join()} wait for the hints of the failover too [slow]`, () =>
     afterTakeover(async (regions, ask) => {
       const { eu, us, until, world } = regions;
       const { holder, target } = hintRoute(us);

@@ -55,7 +55,7 @@ function homeIn({ nodes }: SimCluster, prefix: string): string | undefined {
 }
 
 describe('a home region', () => {
-  test('moves with all its chosen versions, there and back', () =>
+  test('moves with all its chosen versions, there and back [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -81,7 +81,7 @@ describe('a home region', () => {
       await until(() => areInSync(regions));
     }));
 
-  test('that is lost is replaced by force, and its unreplicated writes are adopted for keys that have not changed', () =>
+  test('that is lost is replaced by force, and its unreplicated writes are adopted for keys that have not changed [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -107,7 +107,7 @@ describe('a home region', () => {
       assert.equal(await sumIn(eu), 'HOME_AWAY');
     }));
 
-  test('that is lost leaves no partial transaction', () =>
+  test('that is lost leaves no partial transaction [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();

@@ -15,7 +15,7 @@ import { first, second } from '../../../test/support/sim/two-regions.ts';
 const key = bytes('order:1');
 
 for (const command of ['SET order:1 eu', 'DEL order:1']) {
-  test(`hinted writes of the new home replace the former home's later ${command}, in their own order and once each`, () =>
+  test(`hinted writes of the new home replace the former home's later ${command}, in their own order and once each [slow]`, () =>
     afterTakeover(async (regions, ask) => {
       const { eu, us } = regions;
       const replayFirst = await stampHint(regions, us, 'first');
@@ -37,7 +37,7 @@ for (const [command, value, expected] of [
   ['EXPIRE order:1 3600', 'us', '1'],
   ['INCR order:1', null, '2'],
 ] as const) {
-  test(`a hinted ${value === null ? 'DEL' : 'SET'} meets a later ${command} on the former home's value by the usual rules`, () =>
+  test(`a hinted ${value === null ? 'DEL' : 'SET'} meets a later ${command} on the former home's value by the usual rules [slow]`, () =>
     afterTakeover(async (regions, ask) => {
       const replay = await stampHint(regions, regions.us, value);
       await ask(regions.eu.nodes[0], 'INCR order:1');

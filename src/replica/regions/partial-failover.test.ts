@@ -21,7 +21,7 @@ import type { SimNode } from '../../sim/sim-node.ts';
 import { sweep } from '../../../test/support/sweeps.ts';
 
 for (const nodes of sweep([3, 5])) {
-  test(`a list that only the former home's clients write keeps every entry, on ${nodes} nodes`, () =>
+  test(`a list that only the former home's clients write keeps every entry, on ${nodes} nodes [slow]`, () =>
     withTwoRegions({ nodes }, async (regions) => {
       const { eu, us, world } = regions;
       const ask = await linked(regions);
@@ -50,7 +50,7 @@ const unreplicatedWrites = sweep([3, 5]).flatMap((nodes) =>
 );
 
 for (const { nodes, moment } of unreplicatedWrites) {
-  test(`collections that one update could not copy are applied whole, if written ${moment} the failover, on ${nodes} nodes`, () =>
+  test(`collections that one update could not copy are applied whole, if written ${moment} the failover, on ${nodes} nodes [slow]`, () =>
     withTwoRegions({ nodes, valueBytesMax: 20_000 }, async (regions) => {
       const { eu, us, until, world } = regions;
       const ask = await linked(regions);
@@ -78,7 +78,7 @@ for (const { nodes, moment } of unreplicatedWrites) {
 }
 
 for (const { nodes, moment } of unreplicatedWrites) {
-  test(`values above the size limit of the new home region are applied, if written ${moment} the failover, on ${nodes} nodes`, () =>
+  test(`values above the size limit of the new home region are applied, if written ${moment} the failover, on ${nodes} nodes [slow]`, () =>
     withTwoRegions({ nodes, usSettings: { valueBytesMax: 20_000 } }, async (regions) => {
       const { eu, us, until, world } = regions;
       const ask = await linked(regions);
@@ -115,7 +115,7 @@ for (const { nodes, moment } of unreplicatedWrites) {
     }));
 }
 
-test('a write of the former home is applied although the new home has rewritten the older value', () =>
+test('a write of the former home is applied although the new home has rewritten the older value [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
@@ -139,7 +139,7 @@ test('a write of the former home is applied although the new home has rewritten 
       assert.deepEqual(await ask(nodes[1], `MGET ${keys.join(' ')}`), ['2', '2', '1']);
   }));
 
-test('a node that has missed the failover does not let writes of the former home replace those of the new home', () =>
+test('a node that has missed the failover does not let writes of the former home replace those of the new home [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     const ask = await linked(regions);
@@ -167,7 +167,7 @@ test('a node that has missed the failover does not let writes of the former home
       );
   }));
 
-test('keys move back to the former home only after its late writes have been reconciled', () =>
+test('keys move back to the former home only after its late writes have been reconciled [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     const ask = await linked(regions);
@@ -191,7 +191,7 @@ test('keys move back to the former home only after its late writes have been rec
     for (const { nodes } of [us, eu]) assert.equal(await ask(nodes[1], 'GET order:1'), 'us');
   }));
 
-test('a function library that the new home has loaded survives a later one of the former home', () =>
+test('a function library that the new home has loaded survives a later one of the former home [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     const ask = await linked(regions);
@@ -206,7 +206,7 @@ test('a function library that the new home has loaded survives a later one of th
     for (const { nodes } of [us, eu]) assert.equal(await ask(nodes[1], 'FCALL kept 0'), 1);
   }));
 
-test('a second failover keeps the writes to keys whose transactions had been replicated', () =>
+test('a second failover keeps the writes to keys whose transactions had been replicated [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
@@ -220,7 +220,7 @@ test('a second failover keeps the writes to keys whose transactions had been rep
     assert.deepEqual(await ask(us.nodes[0], 'MGET cart:a cart:b cart:c'), ['2', '1', null]);
   }));
 
-test('the follower forwards nothing to a home node that is cut off from its own region', () =>
+test('the follower forwards nothing to a home node that is cut off from its own region [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     const ask = await linked(regions);
@@ -230,7 +230,7 @@ test('the follower forwards nothing to a home node that is cut off from its own 
     for (let at = 0; at < 20; at++) assert.equal(await ask(us.nodes[at % 3], `INCR count:${at}`), 1);
   }));
 
-test('EXPIRE on an active-active key succeeds at any age of the value, and loses to later writes in both regions', () =>
+test('EXPIRE on an active-active key succeeds at any age of the value, and loses to later writes in both regions [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
@@ -252,7 +252,7 @@ test('EXPIRE on an active-active key succeeds at any age of the value, and loses
     for (const { key, later } of written) assert.equal(await ask(eu.nodes[2], `GET ${key}`), later, key);
   }));
 
-test('a failover right after a restart applies late writes to the values that were replicated before it', () =>
+test('a failover right after a restart applies late writes to the values that were replicated before it [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
@@ -271,7 +271,7 @@ test('a failover right after a restart applies late writes to the values that we
     assert.deepEqual(await ask(us.nodes[0], 'LRANGE order:log 0 -1'), ['replicated', 'late']);
   }));
 
-test('a write of the new home is kept although the clock of its node has not reached the time of the failover', () =>
+test('a write of the new home is kept although the clock of its node has not reached the time of the failover [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
@@ -300,7 +300,7 @@ async function assertOrders({ eu, us, until }: TwoRegions, ask: Ask): Promise<vo
     );
 }
 
-test('a replica of the former home that is rebuilt during the reconciliation gets the old keys of the prefix', () =>
+test('a replica of the former home that is rebuilt during the reconciliation gets the old keys of the prefix [slow]', () =>
   withTwoRegions(singleReplicas, async (regions) => {
     const { eu, world } = regions;
     const ask = await linked(regions);
@@ -314,7 +314,7 @@ test('a replica of the former home that is rebuilt during the reconciliation get
     await assertOrders(regions, ask);
   }));
 
-test('during a reconciliation, a rebuilt replica gets the versions below the floor although the other local replica is down', () =>
+test('during a reconciliation, a rebuilt replica gets the versions below the floor although the other local replica is down [slow]', () =>
   withTwoRegions({ ...singleReplicas, quorum: { n: 2, r: 1, w: 2 } }, async (regions) => {
     const { eu, until, world } = regions;
     const [survivor, down, rebuilt] = eu.nodes;
@@ -341,7 +341,7 @@ test('during a reconciliation, a rebuilt replica gets the versions below the flo
     assert.deepEqual(await listStored(rebuilt), keys);
   }));
 
-test('a replica of the new home that is rebuilt after the reconciliation keeps the transactions that had been replicated', () =>
+test('a replica of the new home that is rebuilt after the reconciliation keeps the transactions that had been replicated [slow]', () =>
   withTwoRegions(singleReplicas, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
@@ -363,7 +363,7 @@ function isOpen({ nodes }: SimCluster, prefix: string): boolean {
   );
 }
 
-test('a planned move that the link interrupted does not hold up the failover of another prefix', () =>
+test('a planned move that the link interrupted does not hold up the failover of another prefix [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until } = regions;
     const ask = await linked(regions);
@@ -377,7 +377,7 @@ test('a planned move that the link interrupted does not hold up the failover of 
     await until(() => isOpen(us, 'cart:'));
   }));
 
-test('a region hands over one prefix while it has yet to fetch another, after a failover or a planned move', () =>
+test('a region hands over one prefix while it has yet to fetch another, after a failover or a planned move [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
@@ -399,7 +399,7 @@ test('a region hands over one prefix while it has yet to fetch another, after a 
     assert.deepEqual(await ask(us.nodes[0], 'MGET order:1 cart:1'), ['1', '1']);
   }));
 
-test('a reconciliation waits for a late write that is unreadable, until it is read', () =>
+test('a reconciliation waits for a late write that is unreadable, until it is read [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);
@@ -423,7 +423,7 @@ test('a reconciliation waits for a late write that is unreadable, until it is re
     assert.deepEqual(await ask(us.nodes[0], 'LRANGE order:log 0 -1'), ['replicated', 'late']);
   }));
 
-test('a transaction is dropped whole although the new home last compared with a node that was cut off from it', () =>
+test('a transaction is dropped whole although the new home last compared with a node that was cut off from it [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     const ask = await linked(regions);
@@ -468,7 +468,7 @@ test('a hinted delete of the new home is kept although it was replayed over a re
     assert.equal(await ask(us.nodes[0], 'GET order:1'), null);
   }));
 
-test('a replica of the new home that is rebuilt before the floor has passed them keeps the replicated transactions', () =>
+test('a replica of the new home that is rebuilt before the floor has passed them keeps the replicated transactions [slow]', () =>
   withTwoRegions({ quorum: singleReplicas.quorum }, async (regions) => {
     const { eu, us, until } = regions;
     const ask = await linked(regions);
@@ -483,7 +483,7 @@ test('a replica of the new home that is rebuilt before the floor has passed them
     await assertOrders(regions, ask);
   }));
 
-test('the replication lag includes a write that the home region cannot read', () =>
+test('the replication lag includes a write that the home region cannot read [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await linked(regions);

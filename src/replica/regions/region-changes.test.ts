@@ -10,7 +10,7 @@ import { bytes, keyOf, someValue, readText } from '../../../test/support/replica
 import { areInSync, first, withTwoRegions, second, writeAll } from '../../../test/support/sim/two-regions.ts';
 
 describe('a region that follows, while things change', () => {
-  test('never shows a partial transaction, and learns of nodes that join its home region', () =>
+  test('never shows a partial transaction, and learns of nodes that join its home region [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
@@ -49,7 +49,7 @@ describe('a region that follows, while things change', () => {
       await until(() => first(us).members.regions.status()[0]?.up.includes(joining.id) === true);
     }));
 
-  test('takes the writes once its home region is removed, and fills that region when it is re-created', () =>
+  test('takes the writes once its home region is removed, and fills that region when it is re-created [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await writeAll(first(eu));

@@ -11,7 +11,7 @@ function told({ nodes }: SimCluster): readonly RegionReport[] {
 }
 
 describe('the replication lag of a region', () => {
-  test('is known in both regions, even under continuous writes and during a network partition', () =>
+  test('is known in both regions, even under continuous writes and during a network partition [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -39,7 +39,7 @@ describe('the replication lag of a region', () => {
       await until(() => [...told(eu), ...told(us)].every(({ lag }) => lag !== undefined && lag.ms < 4_000));
     }));
 
-  test('reflects clocks that are hours behind, and then no keys can move to that region', () =>
+  test('reflects clocks that are hours behind, and then no keys can move to that region [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();

@@ -40,7 +40,7 @@ describe('a region that follows', () => {
       }
     }));
 
-  test('serves reads while it is cut off, keeps keys that are deleted meanwhile, and then catches up', () =>
+  test('serves reads while it is cut off, keeps keys that are deleted meanwhile, and then catches up [slow]', () =>
     withTwoRegions({ timing: fastFloors }, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
@@ -64,7 +64,7 @@ describe('a region that follows', () => {
       assert.equal((await first(us).get({ key: keyOf(3) })).kind, 'missing');
     }));
 
-  test('is filled again after it has lost its disks, and answers nothing before', () =>
+  test('is filled again after it has lost its disks, and answers nothing before [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
@@ -88,7 +88,7 @@ describe('a region that follows', () => {
     }));
 });
 
-test('with one replica per key, the initial sync and a rebuild in either region fetch the keys below the floor', () =>
+test('with one replica per key, the initial sync and a rebuild in either region fetch the keys below the floor [slow]', () =>
   withTwoRegions({ quorum: { n: 1, r: 1, w: 1 }, timing: fastFloors }, async (regions) => {
     const { eu, us, until, world } = regions;
     await writeAll(first(eu));
@@ -107,7 +107,7 @@ for (const quorum of [
   { n: 1, r: 1, w: 1 },
   { n: 3, r: 2, w: 2 },
 ])
-  test(`two regions that both lack an authoritative replica do not wait for each other, with n=${quorum.n}`, () =>
+  test(`two regions that both lack an authoritative replica do not wait for each other, with n=${quorum.n} [slow]`, () =>
     withTwoRegions({ nodes: quorum.n, quorum }, async (regions) => {
       const { eu, us, until } = regions;
       await regions.join();

@@ -60,7 +60,7 @@ describe('a region that another region has removed', () => {
       assert.equal((await first(us).put({ key: keyOf(1), value: bytes('us') })).kind, 'stored');
     }));
 
-  test('exits as a whole when one of its nodes reaches a node of the other region', () =>
+  test('exits as a whole when one of its nodes reaches a node of the other region [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -75,7 +75,7 @@ describe('a region that another region has removed', () => {
       await until(() => haveExited(eu), 40);
     }));
 
-  test('can be added again on empty disks, and active-active keys stay so', () =>
+  test('can be added again on empty disks, and active-active keys stay so [slow]', () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await regions.join();
@@ -106,7 +106,7 @@ describe('a region that another region has removed', () => {
     }));
 });
 
-test('regions reconnect after all nodes of one were replaced while they were apart', () =>
+test('regions reconnect after all nodes of one were replaced while they were apart [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, until } = regions;
     await writeAll(first(eu));

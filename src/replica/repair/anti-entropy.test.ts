@@ -93,7 +93,7 @@ describe('replicas converge without hints and without reads', () => {
       assert.equal(counter([second_], 'anti-entropy.errors'), 0);
     }));
 
-  test('no node compares with an empty disk while it is being filled, even for a long time', () =>
+  test('no node compares with an empty disk while it is being filled, even for a long time [slow]', () =>
     withCluster({}, async (harness) => {
       const { world, cluster, nodes } = harness;
       const [first, second_, empty] = nodes;
@@ -275,7 +275,7 @@ describe('the cost of anti-entropy', () => {
       assert.ok(sent <= 2 * 2 * 6 * 60 + 12 + 3 * 2 * 6, `${sent} frames`);
     }));
 
-  test('under steady writes it does not fetch writes in flight', () =>
+  test('under steady writes it does not fetch writes in flight [slow]', () =>
     withCluster({}, async ({ world, nodes }) => {
       const before = counter(nodes, 'anti-entropy.fetched');
       let unequal = 0;
@@ -301,7 +301,7 @@ describe('the cost of anti-entropy', () => {
       assert.ok(bytesPerSecond < 10_000, `${bytesPerSecond} bytes a second and node`);
     }));
 
-  test('one record that differs among many costs a few kilobytes', () =>
+  test('one record that differs among many costs a few kilobytes [slow]', () =>
     withCluster({ partitions: 64 }, async (harness) => {
       const { world, cluster, nodes } = harness;
       const [first, , last] = nodes;

@@ -63,7 +63,7 @@ test('hints are sent in batches', () =>
     assert.ok(frames < 150, `${frames} frames, heartbeats included`);
   }));
 
-test('a holder that dies in the middle of a handover later delivers the remaining hints', () =>
+test('a holder that dies in the middle of a handover later delivers the remaining hints [slow]', () =>
   withSimCluster({}, async (harness) => {
     await writeWithoutThird(harness, 1_000);
     await startThird(harness);
@@ -79,7 +79,7 @@ test('a holder that dies in the middle of a handover later delivers the remainin
     assert.equal(await storedOnThird(harness, 1_000), 1_000);
   }));
 
-test('a slow target gets smaller batches', () =>
+test('a slow target gets smaller batches [slow]', () =>
   withSimCluster({}, async (harness) => {
     await writeWithoutThird(harness, 300);
     harness.slowDown(3, 400);

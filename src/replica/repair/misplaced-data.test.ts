@@ -87,7 +87,7 @@ test('misplaced records go to all their replicas, and only then are deleted here
     for (const owner of owners) assert.equal(await storedOn(owner, records), 10);
   }));
 
-test('nothing is deleted while one replica is down, and the reason is shown', () =>
+test('nothing is deleted while one replica is down, and the reason is shown [slow]', () =>
   withCluster(async ({ world, cluster, stranger, records, owners }) => {
     owners[2]?.crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(40 * second);
@@ -152,7 +152,7 @@ test('a replica that is down gets readdressed hints when it returns, and the oth
     assert.equal(await storedOn(away, records), 10);
   }, keepStrandedHints));
 
-test('a promise at a remaining owner does not keep new owners from voting forever', () =>
+test('a promise at a remaining owner does not keep new owners from voting forever [slow]', () =>
   withSimCluster({ nodes: 3, hintedHandoff: false }, async ({ world, cluster, node, machine }) => {
     const keys = Array.from({ length: 30 }, (_, at) => new TextEncoder().encode(`key-${at}`));
     // n1 misses these writes, so that it will refuse them below its promises.

@@ -65,7 +65,7 @@ async function transactionsIn({ node }: SimHarness, number: number): Promise<num
   return ledgers.flatMap((read) => (read.kind === 'found' ? decodeLedger(read.version.value) : [])).length;
 }
 
-test('concurrent transfers through all nodes never lose or duplicate an amount', () =>
+test('concurrent transfers through all nodes never lose or duplicate an amount [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { node, world } = harness;
     let isOver = false;
@@ -89,7 +89,7 @@ test('concurrent transfers through all nodes never lose or duplicate an amount',
     assert.equal(await transactionsIn(harness, 1), 0);
   }));
 
-test('nodes that contend for the same keys take leases, and few of their transactions abort', () =>
+test('nodes that contend for the same keys take leases, and few of their transactions abort [slow]', () =>
   withSimCluster({}, async ({ node }) => {
     const [from = bytes(''), to = bytes('')] = keys;
     const moveAgain = async (at: NodeApi): Promise<void> => {
@@ -257,7 +257,7 @@ test('a key that a pending transaction creates is not listed before the commit',
     assert.equal(await listed(), 2);
   }));
 
-test('ledgers are hidden from clients: lists leave them out, and writes to them are refused', () =>
+test('ledgers are hidden from clients: lists leave them out, and writes to them are refused [slow]', () =>
   withSimCluster({}, async ({ node }) => {
     const [from = bytes(''), to = bytes('')] = keys;
     assert.equal((await move(node(1), from, to)).kind, 'done');
@@ -290,7 +290,7 @@ test('uncontended transactions use the fast path, and so does the resolution of 
     assert.equal(rounds(), before);
   }));
 
-test('two nodes that contend for keys never wait for the reply of a third node that is cut off', () =>
+test('two nodes that contend for keys never wait for the reply of a third node that is cut off [slow]', () =>
   withSimCluster({ seed: 6 }, async (harness) => {
     const { node, world, timeMs } = harness;
     const random = world.random.fork('keys');

@@ -91,7 +91,7 @@ test('the version that a transaction returns is that of all its keys until their
     assert.deepEqual(found, [true, false, true, true]);
   }));
 
-test('each request finds its own transaction after a round with an unknown outcome', () => {
+test('each request finds its own transaction after a round with an unknown outcome [slow]', () => {
   let delayMs = 0;
   return withSimCluster(
     {
@@ -123,7 +123,7 @@ test('each request finds its own transaction after a round with an unknown outco
   );
 });
 
-test('a slow change function continues while other requests wait for its keys', () =>
+test('a slow change function continues while other requests wait for its keys [slow]', () =>
   withSimCluster({}, async ({ node, world }) => {
     let [begun, version, untilMs] = [0, '', 0];
     const long = add(node(1), 'xy', 'L', {

@@ -51,7 +51,7 @@ async function holdsIntent({ node, machine }: SimHarness, number: number, key: U
   return (await machine(number).store?.get(key, node(number).partitioner.tokenOf(key)))?.isIntent === true;
 }
 
-test('a transaction on 5,000 keys commits in its first round, and a small one does not rewrite its record', () => {
+test('a transaction on 5,000 keys commits in its first round, and a small one does not rewrite its record [slow]', () => {
   let largeLedgerWrites = 0;
   const wrapStore = (store: Store): Store =>
     withOverrides(store, {
@@ -119,7 +119,7 @@ function delayWidePrepares(store: Store, clock: Clock): Store {
 }
 
 for (const rivalNumber of [1, 2]) {
-  test(`a wide transaction through n1 outlasts a lease, and commits beside a rival writer through n${rivalNumber}`, () =>
+  test(`a wide transaction through n1 outlasts a lease, and commits beside a rival writer through n${rivalNumber} [slow]`, () =>
     withSimCluster({ valueBytesMax, wrapStore: delayWidePrepares }, async ({ node, world }) => {
       const [hotKey = bytes(''), ...keys] = createKeys(2 * recordsPerBatch);
       // The simulator charges nothing for CPU time, so each round is made to take as long as on a real node.
@@ -150,7 +150,7 @@ for (const rivalNumber of [1, 2]) {
     }));
 }
 
-test('two wide transactions on the same keys both commit, on five nodes', () =>
+test('two wide transactions on the same keys both commit, on five nodes [slow]', () =>
   withSimCluster({ valueBytesMax, nodes: 5 }, async ({ node }) => {
     const keys = createKeys(recordsPerBatch + 1);
     const outcomes = await Promise.all([1, 2].map((number) => increment(node(number), keys)));
@@ -165,7 +165,7 @@ for (const [moment, before, after] of [
   ['before', '', '1'],
   ['after', '1', '2'],
 ] as const) {
-  test(`if its coordinator is killed ${moment} the commit, all keys agree, and their lookups of the ledger are shared`, () => {
+  test(`if its coordinator is killed ${moment} the commit, all keys agree, and their lookups of the ledger are shared [slow]`, () => {
     let ledgerReads = 0;
     const wrapStore = (store: Store): Store =>
       withOverrides(store, {

@@ -105,7 +105,7 @@ test('records, tombstones, hints, floors and known losses are converted from cla
   assert.notEqual(after?.generation, before?.generation);
 });
 
-test('a conversion that is cut short anywhere loses nothing and doubles nothing', async () => {
+test('a conversion that is cut short anywhere loses nothing and doubles nothing [slow]', async () => {
   const whole = await diskOf('n1');
   await (await openConverted(whole)).close();
   // Every third operation, with unsynced data alternately kept and lost.

@@ -8,7 +8,7 @@ import { TraceLog } from './trace-log.ts';
 const eventSchema = z.looseObject({ micros: z.number(), kind: z.string() });
 
 describe('TraceLog', () => {
-  test('a run writes one JSON object per line in time order, and a second run writes the same', async () => {
+  test('a run writes one JSON object per line in time order, and a second run writes the same [slow]', async () => {
     const traceOf = async (): Promise<{ readonly lines: string[]; readonly traceHash: string }> => {
       const lines: string[] = [];
       const traceLog = new TraceLog((line) => lines.push(line));

@@ -134,7 +134,7 @@ describe('linearizability of a register', () => {
     );
   });
 
-  test('zones and search agree on histories that were tampered with, and reject many of them', () => {
+  test('zones and search agree on histories that were tampered with, and reject many of them [slow]', () => {
     let condemned = 0;
     const mutations = fc.array(mutation, { minLength: 1, maxLength: 4 });
     fc.assert(

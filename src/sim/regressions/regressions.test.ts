@@ -23,7 +23,7 @@ describe('bugs that the simulator once found stay fixed', () => {
 
   for (const file of files) {
     const { why, seed, plan } = parseScenario(readFileSync(path.join(folder, file), 'utf8'), file);
-    test(`${file}: ${why}`, async () => {
+    test(`${file}: ${why} [slow]`, async () => {
       assert.ok((why ?? '').length > 20, 'a scenario says why it is kept');
       let writes = 0;
       for (const next of sweep([seed, seed + 1])) {

@@ -8,7 +8,7 @@ import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { atomicUpdates } from './atomic-updates.ts';
 
-test('no fault loses, duplicates or reorders atomic updates', async () => {
+test('no fault loses, duplicates or reorders atomic updates [slow]', async () => {
   // A fixed plan, because the drawn plans change when new faults are added.
   const faults = {
     ...noFaults,
@@ -37,7 +37,7 @@ test('no fault loses, duplicates or reorders atomic updates', async () => {
   await coverRarePaths(plan, { paths: atomicUpdates.coveragePoints, firstSeed: 1 });
 });
 
-test('with little contention between nodes, most atomic updates take the fast path', async () => {
+test('with little contention between nodes, most atomic updates take the fast path [slow]', async () => {
   const faults = {
     ...noFaults,
     kills: true,

@@ -6,7 +6,7 @@ import { inMacrotask } from '../kernel/drain.ts';
 import { Narrator } from '../narrator.ts';
 import { runSeed } from '../plans/run-seed.ts';
 
-test('a seed gives the same history with or without a listener', async () => {
+test('a seed gives the same history with or without a listener [slow]', async () => {
   for (const seed of [7, 1074]) {
     const { violations, traceHash } = await inMacrotask(() => runSeed(seed));
     assert.deepEqual(violations, [], `npx mini-dynamo simulate --seed ${seed}`);

@@ -7,7 +7,7 @@ import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { groupTransfers } from './group-transfers.ts';
 
-test('transactions on the keys of a group are atomic under any faults', async () => {
+test('transactions on the keys of a group are atomic under any faults [slow]', async () => {
   // A fixed plan, because the drawn plans change when new faults are added.
   const faults = {
     ...noFaults,

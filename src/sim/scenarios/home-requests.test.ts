@@ -7,7 +7,7 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { homeRequests } from './home-requests.ts';
 
-test('an update that is forwarded to the home region takes effect at most once, and its reply is correct', async () => {
+test('an update that is forwarded to the home region takes effect at most once, and its reply is correct [slow]', async () => {
   const faults = { ...noFaults, kills: true, partitions: true };
   const conditions = { ...benchmarkPlan.conditions, duplicatePerMillion: 20_000, lossPerMillion: 5_000 };
   const plan = homeRequests.adaptPlan({

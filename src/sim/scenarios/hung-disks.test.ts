@@ -5,7 +5,7 @@ import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { hungDisks } from './hung-disks.ts';
 
-test('Redis clients make progress while one disk hangs, and are not moved if all disks hang', async () => {
+test('Redis clients make progress while one disk hangs, and are not moved if all disks hang [slow]', async () => {
   const plan = { ...hungDisks.adaptPlan(benchmarkPlan), nodes: 3, workers: 1 };
   await coverRarePaths(plan, { paths: hungDisks.coveragePoints, firstSeed: 1 });
 });

@@ -47,10 +47,10 @@ describe('a key under strict quorums', () => {
   test('is a linearizable register when writers pass the newest version that they have seen as their context', () =>
     assertLinearizable('hand-on'));
 
-  test('is a linearizable register when all its writes go through one coordinator', () =>
+  test('is a linearizable register when all its writes go through one coordinator [slow]', () =>
     assertLinearizable('one-coordinator'));
 
-  test('is weaker otherwise: writes are ordered by their timestamps, and reads are monotonic', async () => {
+  test('is weaker otherwise: writes are ordered by their timestamps, and reads are monotonic [slow]', async () => {
     const overtaken: number[] = [];
     for (let seed = 1; seed <= seeds; seed++) {
       const history = await historyOf(seed, strictPlan(seed), 'anywhere');
@@ -72,7 +72,7 @@ describe('a key under strict quorums', () => {
     }
   });
 
-  test('has monotonic reads only if read quorums intersect: at R = 1 an old version comes back', async () => {
+  test('has monotonic reads only if read quorums intersect: at R = 1 an old version comes back [slow]', async () => {
     const wentBack: number[] = [];
     for (let seed = 1; seed <= seeds / 2; seed++) {
       const plan = strictPlan(seed);

@@ -16,7 +16,7 @@ function healthyPlan({
   return { ...plan, nodes, workers, workload, segmentBytesMax: 2 ** 22, checkpointAfterBytes: 2 ** 22 };
 }
 
-test('on a healthy cluster with workers, pipelines keep their order, and no request fails', async () => {
+test('on a healthy cluster with workers, pipelines keep their order, and no request fails [slow]', async () => {
   const plan = healthyPlan({ nodes: 6, workers: 2, valueBytesMax: 400 });
   await coverRarePaths(plan, {
     paths: [...healthyPipelines.coveragePoints, 'workers.forwarded'],
@@ -25,7 +25,7 @@ test('on a healthy cluster with workers, pipelines keep their order, and no requ
   });
 });
 
-test('on a healthy cluster, no request fails while values of up to 200 KB are rewritten', async () => {
+test('on a healthy cluster, no request fails while values of up to 200 KB are rewritten [slow]', async () => {
   await coverRarePaths(healthyPlan({ nodes: 3, workers: 1, valueBytesMax: 200_000 }), {
     paths: [],
     firstSeed: 1,
@@ -33,7 +33,7 @@ test('on a healthy cluster, no request fails while values of up to 200 KB are re
   });
 });
 
-test('pipelines keep their order through crashes, network partitions, store errors and waits for memory', async () => {
+test('pipelines keep their order through crashes, network partitions, store errors and waits for memory [slow]', async () => {
   const faults = { ...benchmarkPlan.faults, armedCrashes: true, storeErrors: true };
   const plan = {
     ...pipelines.adaptPlan({ ...benchmarkPlan, faults, isMemoryScarce: true }),

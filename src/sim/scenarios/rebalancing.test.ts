@@ -7,7 +7,7 @@ import { rebalancingPlan } from '../../../test/support/sim/rebalancing-plan.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import { runSeed } from '../plans/run-seed.ts';
 
-test('no write is lost and reads are monotonic while members join and leave', async () => {
+test('no write is lost and reads are monotonic while members join and leave [slow]', async () => {
   const { workload } = rebalancingPlan;
   const plan = { ...rebalancingPlan, workload: { ...workload, operationsPerClient: 80 } };
   const { violations, acknowledged } = await inMacrotask(() => runSeed(1, { plan }));

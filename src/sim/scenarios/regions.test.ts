@@ -7,7 +7,7 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { regions } from './regions.ts';
 
-test('two regions converge after partitions and crashes, and either may lose its disks', async () => {
+test('two regions converge after partitions and crashes, and either may lose its disks [slow]', async () => {
   // A fixed plan, because the drawn plans change when new faults are added.
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, gracefulRestarts: true };
   const plan = regions.adaptPlan({
@@ -22,7 +22,7 @@ test('two regions converge after partitions and crashes, and either may lose its
   await coverRarePaths(plan, { paths, firstSeed: 24 });
 });
 
-test('expiry updates of active-active keys with siblings undo no delete or write', async () => {
+test('expiry updates of active-active keys with siblings undo no delete or write [slow]', async () => {
   const workload = { ...benchmarkPlan.workload, operationsPerClient: 2, expiryPerMillion: 200_000 };
   const plan = regions.adaptPlan({ ...benchmarkPlan, nodes: 3, faults: noFaults, workload });
   await coverRarePaths(plan, { paths: ['regions.stale-expiry-update'], firstSeed: 2 });

@@ -6,7 +6,7 @@ import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { settingsChangePlan } from '../../../test/support/sim/settings-change-plan.ts';
 import { settingsChange } from './settings-change.ts';
 
-test('siblings are switched on and off while clients write a key, and no value is lost or comes back', async () => {
+test('siblings are switched on and off while clients write a key, and no value is lost or comes back [slow]', async () => {
   await coverRarePaths(settingsChangePlan, {
     paths: settingsChange.coveragePoints,
     firstSeed: 1,

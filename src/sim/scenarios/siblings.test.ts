@@ -7,7 +7,7 @@ import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { siblings } from './siblings.ts';
 
-test('no concurrent write of a key with siblings is lost, while a plain key loses some', async () => {
+test('no concurrent write of a key with siblings is lost, while a plain key loses some [slow]', async () => {
   // A fixed plan, because the drawn plans change when new faults are added.
   const faults = {
     ...noFaults,

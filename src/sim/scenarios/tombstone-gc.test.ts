@@ -8,7 +8,7 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
 import { membershipChange } from './membership-change.ts';
 
-test('tombstones are purged, and the keys stay deleted when old disks come back', async () => {
+test('tombstones are purged, and the keys stay deleted when old disks come back [slow]', async () => {
   // A fixed plan, because the drawn plans change when new faults are added.
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, gracefulRestarts: true };
   const plan = withFastTombstoneGc({ ...benchmarkPlan, quorumMode: 'strict', faults });
@@ -16,7 +16,7 @@ test('tombstones are purged, and the keys stay deleted when old disks come back'
   await coverRarePaths(plan, { paths, firstSeed: 4 });
 });
 
-test('hints for former owners reach the new owners after the nodes file changes', async () => {
+test('hints for former owners reach the new owners after the nodes file changes [slow]', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true };
   const plan = membershipChange.adaptPlan({ ...benchmarkPlan, nodes: 4, faults });
   await coverRarePaths(plan, { paths: membershipChange.coveragePoints, firstSeed: 4 });

@@ -22,7 +22,7 @@ test('seeds draw upgrades from the first level and from the last two', async () 
   });
 });
 
-test('while members move, a release of the first level gets no message that it would misread', async () => {
+test('while members move, a release of the first level gets no message that it would misread [slow]', async () => {
   const plan = { ...rebalancingPlan, upgradedAtMicros: 60_000_000 };
   await runMixedVersionSeeds(emulateRelease(firstLevel), {
     planOf: () => plan,
@@ -32,7 +32,7 @@ test('while members move, a release of the first level gets no message that it w
 });
 
 for (const level of supportedEarlierLevels) {
-  test(`groups and transactions keep their guarantees during an upgrade from level ${level}`, async () => {
+  test(`groups and transactions keep their guarantees during an upgrade from level ${level} [slow]`, async () => {
     const earlier = emulateRelease(level);
     await runMixedVersionSeeds(earlier, {
       planOf: (seed) => upgradePlan(seed, 'group-transfers'),

@@ -40,13 +40,13 @@ function guaranteesOf(violations: readonly Violation[]): string[] {
 }
 
 describe('a durability level', () => {
-  test('of interval or never loses no more than it allows', async () => {
+  test('of interval or never loses no more than it allows [slow]', async () => {
     const interval = { ...plan, durability: { mode: 'interval', intervalMs: 200 } } as const;
     assert.deepEqual(await findViolations(interval), []);
     assert.deepEqual(await findViolations({ ...plan, durability: { mode: 'never' } }), []);
   });
 
-  test('that is weaker than claimed loses acknowledged writes, which is detected', async () => {
+  test('that is weaker than claimed loses acknowledged writes, which is detected [slow]', async () => {
     const violations = await findViolations(plan, { ...plan, durability: { mode: 'never' } });
     assert.ok(
       guaranteesOf(violations).includes('acknowledged-writes-survive'),
@@ -54,7 +54,7 @@ describe('a durability level', () => {
     );
   });
 
-  test('that fsyncs later than its interval is detected', async () => {
+  test('that fsyncs later than its interval is detected [slow]', async () => {
     const claimed = { ...plan, durability: { mode: 'interval', intervalMs: 20 } } as const;
     const violations = await findViolations(claimed, {
       ...plan,
@@ -78,7 +78,7 @@ describe('a disk that lies about its fsyncs', () => {
     }
   });
 
-  test('loses acknowledged writes if all nodes have such a disk, which is detected', async () => {
+  test('loses acknowledged writes if all nodes have such a disk, which is detected [slow]', async () => {
     const violations = await findViolations({ ...lying, frailNodes: 3 });
     assert.ok(
       guaranteesOf(violations).includes('acknowledged-writes-survive'),

@@ -137,7 +137,7 @@ describe('a power cut while floors rise and forgotten entries are compacted', ()
     { fate: 'tear', first: 7 },
     { fate: 'keep', first: 14 },
   ] as const) {
-    test(`brings nothing back, before whichever disk operation (unsynced bytes: ${fate})`, async () => {
+    test(`brings nothing back, before whichever disk operation (unsynced bytes: ${fate}) [slow]`, async () => {
       const disk = new SimDisk();
       const guarantees = new Guarantees();
       await live(disk, guarantees);

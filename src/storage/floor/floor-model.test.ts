@@ -240,7 +240,7 @@ async function check(options: {
   });
 }
 
-test('a store never brings back a forgotten version, and finally removes it from the disk', async () => {
+test('a store never brings back a forgotten version, and finally removes it from the disk [slow]', async () => {
   const seen = { segments: 0, compactions: 0, collected: 0 };
   const runSteps = async (steps: readonly Step[]): Promise<void> => {
     const harness = new LogStoreHarness(small);

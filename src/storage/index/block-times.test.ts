@@ -50,7 +50,7 @@ function checkAt(table: PartitionIndex, atMs: number): void {
   assert.equal(table.findCollectable(from, table.slotCount, atMs), table.slotCount);
 }
 
-test('no recent or collectable version is skipped, however slots move between blocks', () => {
+test('no recent or collectable version is skipped, however slots move between blocks [slow]', () => {
   const time = fc.integer({ min: 2, max: 20 });
   const write = fc.record({
     key: fc.nat({ max: 999 }),

@@ -60,7 +60,7 @@ test('keys expire to the millisecond without a read, even after a restart', asyn
   assert.deepEqual([restarted.status().keys, reads()], [300, 0]);
 });
 
-test('a filter selects every key with its prefix once, in pages of any length', async () => {
+test('a filter selects every key with its prefix once, in pages of any length [slow]', async () => {
   const text = fc
     .array(fc.constantFrom('a', 'b', '/', ':', '{', '}', '@', '@db1', '@db1/', '@db12/', 'x'.repeat(255)), {
       minLength: 1,

@@ -208,7 +208,7 @@ for (const { partitionBits, partition } of [
   { partitionBits: 4, partition: 15 },
   { partitionBits: 16, partition: 0x8001 },
 ]) {
-  test(`a table with ${partitionBits} partition bits behaves like a sorted array`, () => {
+  test(`a table with ${partitionBits} partition bits behaves like a sorted array [slow]`, () => {
     fc.assert(
       fc.property(commandsOf(partitionBits, partition), (commands) => {
         const index = new PartitionIndex({ partitionBits });

@@ -225,7 +225,7 @@ describe('group commit', () => {
     ]);
   });
 
-  test('a drop never overtakes the large record that it drops', async () => {
+  test('a drop never overtakes the large record that it drops [slow]', async () => {
     const { disk, store } = await openOnDisk();
     const target = 'n2' as NodeId;
     const long = createRecord({ key: 'a', value: 'v'.repeat(limits.batchBytesMax) });

@@ -64,7 +64,7 @@ test('the tail returns no bytes that it never held', async () => {
   assert.equal(read(large, third, 0, 1), undefined);
 });
 
-test('reads return the bytes that were written, wherever that was', async () => {
+test('reads return the bytes that were written, wherever that was [slow]', async () => {
   const segments = await Promise.all([1, 2, 3].map(segmentNumber));
   await fc.assert(
     fc.asyncProperty(

@@ -106,7 +106,7 @@ describe('the file of a dead segment', () => {
     await second.store.close();
   });
 
-  test('is truncated to its content once the new segment is finished', async () => {
+  test('is truncated to its content once the new segment is finished [slow]', async () => {
     const disk = new SimDisk();
     const { store, reused } = await open(disk);
     await churn(store, 1_000, 1_100);
@@ -215,7 +215,7 @@ describe('the file of a dead segment', () => {
 });
 
 describe('a segment in a reused file', () => {
-  test('is marked as reused in its header, whenever the power fails', async () => {
+  test('is marked as reused in its header, whenever the power fails [slow]', async () => {
     const whole = new SimDisk();
     const { store, reused } = await open(whole);
     await churn(store, 1_000, 1_060);

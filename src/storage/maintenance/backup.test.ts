@@ -27,7 +27,7 @@ describe('a backup', () => {
     assert.ok(added <= (expected[0] ?? 0) + (expected[1] ?? 0), `${added} bytes added`);
   });
 
-  test('and its original stay independent, whichever is written to, restarted and compacted', async () => {
+  test('and its original stay independent, whichever is written to, restarted and compacted [slow]', async () => {
     const harness = new LogStoreHarness({ segmentBytesMax: 600, checkpointAfterBytes: 1_000 });
     let store = await harness.open();
     await fill(store, 'key');

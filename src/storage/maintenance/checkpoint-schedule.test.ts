@@ -53,7 +53,7 @@ function filesAwaitingCheckpoint(disk: SimDisk, store: LogStore): number {
 }
 
 for (const kind of ['new keys', 'overwrites', 'keys that expire'] as const) {
-  test(`checkpoints take fewer bytes than the log under steady writes of ${kind}`, async () => {
+  test(`checkpoints take fewer bytes than the log under steady writes of ${kind} [slow]`, async () => {
     const disk = new SimDisk();
     let checkpointBytes = 0;
     const log = (_: string, event: string): void => {
@@ -86,7 +86,7 @@ for (const kind of ['new keys', 'overwrites', 'keys that expire'] as const) {
   });
 }
 
-test('a mass delete frees its files without further writes, and so does an explicit compaction', async () => {
+test('a mass delete frees its files without further writes, and so does an explicit compaction [slow]', async () => {
   const disk = new SimDisk();
   const store = await openTestStore(disk.session(), options);
   await write(store, [...numbered('large', 300, { value: 'x'.repeat(1_000) }), ...numbered('key', keys)]);
@@ -136,7 +136,7 @@ test('a crash that undoes a compaction brings no delivered hint back', async () 
   assert.deepEqual((await openTestStore(disk.session(), options)).hints(), []);
 });
 
-test('a crash that undoes a compaction brings no deleted key back', async () => {
+test('a crash that undoes a compaction brings no deleted key back [slow]', async () => {
   const deleted = createRecord({ key: 'deleted' });
   const { disk, store, overwrite } = await storeBeginningWith((opened) => opened.merge(deleted));
   await overwrite('early', 1_001);

@@ -56,7 +56,7 @@ async function settled(store: LogStore): Promise<void> {
 }
 
 describe('compaction', () => {
-  test('keeps the newest version of every key and frees the rest, files included', async () => {
+  test('keeps the newest version of every key and frees the rest, files included [slow]', async () => {
     const { disk, store } = await openOnDisk(small);
     const newest = await overwrite(store, 40, 10);
     await settled(store);
@@ -392,7 +392,7 @@ describe('compaction', () => {
     await assertStored(await openTestStore(disk.session(), small), ...newest.values());
   });
 
-  test('finishes repointing the index even if it is told to stop meanwhile', async () => {
+  test('finishes repointing the index even if it is told to stop meanwhile [slow]', async () => {
     const disk = new SimDisk();
     let closing: Promise<void> | undefined;
     let ticks = 0;

@@ -60,7 +60,7 @@ test('live offsets come in order, from the given segments and every space', asyn
   assert.equal((await findLiveOffsets(index, [], walk)).size, 0);
 });
 
-test('a walk misses no remaining key, whichever keys are added and removed during its pauses', async () => {
+test('a walk misses no remaining key, whichever keys are added and removed during its pauses [slow]', async () => {
   const { index, segments } = await fixture();
   const [first, second] = segments;
   const count = 4 * storageLimits.compactionScanSlotsPerTick;

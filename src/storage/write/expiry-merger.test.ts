@@ -81,7 +81,7 @@ const anySteps = fc.array(
   },
 );
 
-test('the last write wins, with its last expiry, however records are ordered, repeated and relayed', async (t) => {
+test('the last write wins, with its last expiry, however records are ordered, repeated and relayed [slow]', async (t) => {
   const { store } = await openStore(t);
   let runCount = 0;
   const property = fc.asyncProperty(anySteps, async (steps) => {

@@ -93,7 +93,7 @@ describe('a run that is not on the disk yet', () => {
     assert.equal(store.status().keys, 0);
   });
 
-  test('a version beyond the limit of coordinators is refused alone, and the rest of its run is stored', async () => {
+  test('a version beyond the limit of coordinators is refused alone, and the rest of its run is stored [slow]', async () => {
     const { disk, store } = await openOnDisk();
     const known = Array.from({ length: storageLimits.actorsMax }, (_, index) =>
       createRecord({ key: `key ${index}`, actor: `n1.${index}` }),
@@ -131,7 +131,7 @@ describe('a run that is not on the disk yet', () => {
   });
 });
 
-test('runs and single writes in any order keep the latest version of each key, and give the same counts', async () => {
+test('runs and single writes in any order keep the latest version of each key, and give the same counts [slow]', async () => {
   const keys = ['a', 'b', 'c', 'd', ...collidingKeys(3)];
   const record = fc
     .record({ key: fc.constantFrom(...keys), wallMs: fc.integer({ min: 1, max: 30 }) })

@@ -41,7 +41,7 @@ function backUp(folder: string, nodes: readonly StoredNode[]): ReturnType<typeof
   return takeBackup({ folder: join(folder, 'backup'), nodes, writeQuorum: 2, onNode: () => undefined });
 }
 
-test('a backup from 300 ms away marks all copies while all nodes hold their transactions', async (context) => {
+test('a backup from 300 ms away marks all copies while all nodes hold their transactions [slow]', async (context) => {
   const folder = await temporaryFolder(context);
   const holding = new Set<string>();
   const holdingAtLastMark = new Map<string, number>();
@@ -73,7 +73,7 @@ test('a backup from 300 ms away marks all copies while all nodes hold their tran
   for (const { store } of nodes) await store.close();
 });
 
-test('the hold time doubles when nodes miss the common moment', async (context) => {
+test('the hold time doubles when nodes miss the common moment [slow]', async (context) => {
   const folder = await temporaryFolder(context);
   const given: number[] = [];
   const freezeLedgers = (msMax: number): Promise<() => boolean> => {

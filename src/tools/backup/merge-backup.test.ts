@@ -31,7 +31,7 @@ import { mergeBackup } from './merge-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
 import { zeroCounts } from '../version-writer.ts';
 
-test('keys that the cluster refuses are named, and all others written', async (t) => {
+test('keys that the cluster refuses are named, and all others written [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const source = await startStoredNode(t, { id: 'n1', folder });
   const farMs = Date.UTC(9999, 11, 31);
@@ -58,7 +58,7 @@ test('keys that the cluster refuses are named, and all others written', async (t
   assert.equal(target.records.get('licence')?.version.expiresAtMs, farMs);
 });
 
-test('a backup names its partitioner, and merges into a cluster with another one', async (t) => {
+test('a backup names its partitioner, and merges into a cluster with another one [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const source = await startStoredNode(t, { id: 'n1', folder, partitioner: 'redis-slots' });
   const keys = Array.from({ length: 40 }, (_, index) => `key ${index}`);
@@ -85,7 +85,7 @@ test('a backup names its partitioner, and merges into a cluster with another one
   assert.deepEqual([...target.records.keys()].toSorted(), keys.toSorted());
 });
 
-test('the newest version of each key on any node is written, hints included, and an interrupted merge resumes', async (t) => {
+test('the newest version of each key on any node is written, hints included, and an interrupted merge resumes [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = [
     await startStoredNode(t, { id: 'n1', folder }),
@@ -185,7 +185,7 @@ test('a key with one sibling is restored into a cluster without siblings, also o
   }
 });
 
-test('the keys of a key group are written one by one, and keys that migrated into it are kept', async (t) => {
+test('the keys of a key group are written one by one, and keys that migrated into it are kept [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const source = await startStoredNode(t, { id: 'n1', folder });
   const group = Buffer.from('{shop}');
@@ -306,12 +306,12 @@ async function isMerged(
   return node.records.has('a');
 }
 
-test('a deleted value that survives only on an outdated disk is not merged', async (t) => {
+test('a deleted value that survives only on an outdated disk is not merged [slow]', async (t) => {
   assert.equal(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1', 'n2'] }), false);
   assert.equal(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1', 'n2', 'n3'] }), false);
 });
 
-test('a hinted expiry update is not merged if the replicas have purged its key', async (t) => {
+test('a hinted expiry update is not merged if the replicas have purged its key [slow]', async (t) => {
   const record = createRecord({ key: 'a', value: 'x', wallMs: 1_000 });
   const { key, token, version } = record;
   const [dot, writeTimes] = [{ ...version.dot, wallMs: 3_000 }, computeExpiryUpdateTimes(record, 3_000)];
@@ -322,7 +322,7 @@ test('a hinted expiry update is not merged if the replicas have purged its key',
   assert.ok(await isMerged(t, { holderIds: ['n2', 'n3'], syncedIds: ['n1', 'n2', 'n3'], hint }));
 });
 
-test('a value that replicas lack is merged unless a majority proves that it was deleted', async (t) => {
+test('a value that replicas lack is merged unless a majority proves that it was deleted [slow]', async (t) => {
   const syncedIds = ['n1', 'n2', 'n3'];
   assert.ok(await isMerged(t, { holderIds: ['n3'], syncedIds: ['n1'] }));
   assert.ok(await isMerged(t, { holderIds: ['n2', 'n3'], syncedIds }));

@@ -25,7 +25,7 @@ import { LongTask } from '../long-task.ts';
 import { restoreFolders } from './restore-folders.ts';
 import { takeBackup } from './take-backup.ts';
 
-test('files are linked from a node on this machine, and fetched from one elsewhere', async (t) => {
+test('files are linked from a node on this machine, and fetched from one elsewhere [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const here = await startStoredNode(t, { id: 'n1', folder });
   const elsewhere = await startStoredNode(t, { id: 'n2', folder, isRemote: true });
@@ -58,7 +58,7 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
   for (const { store } of nodes) await store.close();
 });
 
-test('a node that is being rebuilt counts as missing from a backup', async (t) => {
+test('a node that is being rebuilt counts as missing from a backup [slow]', async (t) => {
   for (const [ids, isComplete] of [
     [['n1', 'n2', 'n3'], true],
     [['n1', 'n2'], false],
@@ -70,7 +70,7 @@ test('a node that is being rebuilt counts as missing from a backup', async (t) =
   }
 });
 
-test('the workers of a node count as one missing copy', async (t) => {
+test('the workers of a node count as one missing copy [slow]', async (t) => {
   const members = ['n1', 'n1-2', 'n2', 'n2-2', 'n3', 'n3-2'].map((id) => {
     const node = id.slice(0, 2) as NodeId;
     return { id: id as NodeId, node, zone: node, weight: 1, address: 'host:1', clients: 'host:1' };
@@ -184,7 +184,7 @@ test('a copy that the node removes while checksums are made is in the backup', a
   await verifyFiles(backup, manifest.nodes, new LongTask());
 });
 
-test('members that are restored together keep their cluster record, and can vote with their new disks', async (t) => {
+test('members that are restored together keep their cluster record, and can vote with their new disks [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = [await startStoredNode(t, { id: 'n1', folder })];
   await nodes[0]?.store.merge(createRecord({ key: 'a', value: 'x' }));
@@ -261,7 +261,7 @@ test('a member that is not in a backup starts empty and is not authoritative; re
   assert.equal((await ClusterFile.open(new FileDisk({ root: directoryOf('n1') }))).state, undefined);
 });
 
-test('a piece of a file that a busy node refuses is fetched again', async (t) => {
+test('a piece of a file that a busy node refuses is fetched again [slow]', async (t) => {
   const { read } = BackupSnapshots.prototype;
   let asked = 0;
   t.mock.method(
@@ -305,7 +305,7 @@ test(
   },
 );
 
-test('a corrupt backup changes no data directory, and a directory that has data is refused', async (t) => {
+test('a corrupt backup changes no data directory, and a directory that has data is refused [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder });
   await node.store.merge(createRecord({ key: 'a', value: 'x' }));

@@ -90,7 +90,7 @@ function snapshotWith(size: number): Buffer {
 }
 
 for (const size of [3, 5_100]) {
-  test(`a hash of ${size} fields keeps all expiries through a snapshot and both kinds of export`, async (t) => {
+  test(`a hash of ${size} fields keeps all expiries through a snapshot and both kinds of export [slow]`, async (t) => {
     const [first, byLines, byCommands] = [await start(t), await start(t), await start(t)];
     assert.deepEqual(await first.load(snapshotWith(size)), []);
     assert.deepEqual(await byLines.load(await first.save(formatLine)), []);
@@ -120,7 +120,7 @@ for (const [size, kept] of [
   [900, 1],
   [900, 500],
 ] as const) {
-  test(`an export of a hash of ${size} fields has only the ${kept} that have not expired, and can be imported`, async (t) => {
+  test(`an export of a hash of ${size} fields has only the ${kept} that have not expired, and can be imported [slow]`, async (t) => {
     const [first, byLines, byCommands] = [await start(t), await start(t), await start(t)];
     const fields = (name: string, count: number): string =>
       `FIELDS ${count} ${Array.from({ length: count }, (_, at) => `${name}${at} ${name.repeat(200)}`).join(' ')}`;

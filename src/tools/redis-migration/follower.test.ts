@@ -72,7 +72,7 @@ function valueIn({ node }: Harness, key: string): string | undefined {
   return version === undefined || version.tombstone ? undefined : Buffer.from(version.value).toString();
 }
 
-test('the snapshot is copied first, then each change, and after a restart the missed changes', async (t) => {
+test('the snapshot is copied first, then each change, and after a restart the missed changes [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.write('SET', 'n', '5');
   await server.write('SET', 'old', 'x');
@@ -95,7 +95,7 @@ test('the snapshot is copied first, then each change, and after a restart the mi
   assert.equal(server.snapshots, 1);
 });
 
-test('after a lost connection the follower resumes, or runs a full sync that drops deleted keys', async (t) => {
+test('after a lost connection the follower resumes, or runs a full sync that drops deleted keys [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.write('SET', 'a', '1');
   await server.write('SET', 'gone', '1');
@@ -130,7 +130,7 @@ test('keys that only the cluster has stay, unless they are to be deleted', async
 
 const unconfirmedLoss = /Nothing was deleted or replaced.*--accept-loss/s;
 
-test('a server that restarts empty causes no deletes without --accept-loss', async (t) => {
+test('a server that restarts empty causes no deletes without --accept-loss [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'c']) await server.write('SET', key, '1');
   const first = startFollower(t, server, cluster);
@@ -151,7 +151,7 @@ test('a server that restarts empty causes no deletes without --accept-loss', asy
   assert.equal((await second.stop()).isSynced, true);
 });
 
-test('a server that restarts empty overwrites no counter, even without --delete', async (t) => {
+test('a server that restarts empty overwrites no counter, even without --delete [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'counter']) await server.write('SET', key, '1000');
   const first = startFollower(t, server, cluster, false);
@@ -169,7 +169,7 @@ test('a server that restarts empty overwrites no counter, even without --delete'
   await accepting.stop();
 });
 
-test('keys that disappear from the cluster are reported at the end, and copied by the next run', async (t) => {
+test('keys that disappear from the cluster are reported at the end, and copied by the next run [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b']) await server.write('SET', key, '1');
   const first = startFollower(t, server, cluster);
@@ -181,7 +181,7 @@ test('keys that disappear from the cluster are reported at the end, and copied b
   assert.deepEqual([(await second.stop()).lost, valueIn(cluster, 'a')], [[], '1']);
 });
 
-test('a server that was rolled back overwrites nothing newer in the cluster', async (t) => {
+test('a server that was rolled back overwrites nothing newer in the cluster [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.write('SET', 'a', 'old');
   server.save();
@@ -199,7 +199,7 @@ test('a server that was rolled back overwrites nothing newer in the cluster', as
   assert.equal(valueIn(cluster, 'a'), 'newer');
 });
 
-test('flushed keys stay in the cluster without --accept-loss', async (t) => {
+test('flushed keys stay in the cluster without --accept-loss [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'c']) await server.write('SET', key, '1');
   const first = startFollower(t, server, cluster);
@@ -217,7 +217,7 @@ test('flushed keys stay in the cluster without --accept-loss', async (t) => {
   await second.stop();
 });
 
-test('a saved position is valid only while the cluster has the copied keys and no other client writes them', async (t) => {
+test('a saved position is valid only while the cluster has the copied keys and no other client writes them [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'c']) await server.write('SET', key, '1');
   const first = startFollower(t, server, cluster);
@@ -236,7 +236,7 @@ test('a saved position is valid only while the cluster has the copied keys and n
   assert.equal(valueIn(cluster, 'a'), 'own');
 });
 
-test('a key keeps the TTL that it has on the server, despite clock skew', async (t) => {
+test('a key keeps the TTL that it has on the server, despite clock skew [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { here, isIdle } = asking(t, server, cluster);
   cluster.node.wallMs += 3_600_000;
@@ -261,7 +261,7 @@ test('an expiry in a snapshot is interpreted by the clock of the server', () => 
   assert.equal(toClusterExpiry(0, clocks, nowMs), 0);
 });
 
-test("a server that can't fork is asked again, and is told a version that gets all types", async (t) => {
+test("a server that can't fork is asked again, and is told a version that gets all types [slow]", async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.write('SET', 'a', '1');
   const asked: string[] = [];
@@ -328,7 +328,7 @@ test('a value of a newer server version does not block other keys', async (t) =>
   assert.equal((await stop()).isSynced, true);
 });
 
-test('a key that is slow to copy does not delay other keys', async (t) => {
+test('a key that is slow to copy does not delay other keys [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { stop, shown } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
@@ -390,7 +390,7 @@ test('COPY to another database is replicated, even for a key named like the DB o
   assert.equal(valueIn(cluster, '@db1/db'), '1');
 });
 
-test('only the changed elements of a large collection are copied', async (t) => {
+test('only the changed elements of a large collection are copied [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { here, comes, isIdle } = asking(t, server, cluster);
   const [first = ''] = names;
@@ -426,7 +426,7 @@ test('only the changed elements of a large collection are copied', async (t) => 
   assert.deepEqual((await stop()).refused, new Map());
 });
 
-test('a large collection is copied whole again after a flush', async (t) => {
+test('a large collection is copied whole again after a flush [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { here, comes, isIdle } = asking(t, server, cluster);
   const { stop } = startFollower(t, server, cluster, false);
@@ -474,7 +474,7 @@ test('a key that the cluster refuses is reported until it is accepted', async (t
   assert.match(refused.get('"a"') ?? '', /200 bytes/);
 });
 
-test('both sides are compared key by key, and differences are named', async (t) => {
+test('both sides are compared key by key, and differences are named [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   const address = (port: number): RedisServer => ({ address: { host: '127.0.0.1', port } });
   using there = new DatabaseClients(address(server.port));
@@ -521,7 +521,7 @@ test('both sides are compared key by key, and differences are named', async (t) 
   });
 });
 
-test('the copy is incomplete if the server dies before its changed keys are read', async (t) => {
+test('the copy is incomplete if the server dies before its changed keys are read [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { stop, shown } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
@@ -533,7 +533,7 @@ test('the copy is incomplete if the server dies before its changed keys are read
   assert.equal((await stop()).isSynced, false);
 });
 
-test('a comparison fails over to another node when its node stops', async (t) => {
+test('a comparison fails over to another node when its node stops [slow]', async (t) => {
   const server = await FakePrimary.start(t);
   const [ended, other] = [await startCluster(t), await startCluster(t)];
   await server.run('SET', 'a', '1');
@@ -552,7 +552,7 @@ test('a comparison fails over to another node when its node stops', async (t) =>
   assert.deepEqual(counts, { equal: 1, different: 0, inconclusive: 0 });
 });
 
-test('when a node stops, changes are written through another node', async (t) => {
+test('when a node stops, changes are written through another node [slow]', async (t) => {
   const server = await FakePrimary.start(t);
   const [ended, cluster] = [await startCluster(t), await startCluster(t)];
   await server.write('SET', 'a', '1');

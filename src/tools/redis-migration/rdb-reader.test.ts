@@ -136,7 +136,7 @@ function jsonOfValue(value: RedisValue): string {
 
 const keyed = fc.uniqueArray(fc.tuple(name, values), { selector: ([key]) => key, maxLength: 6 });
 
-test('all values are read from a snapshot, and a large collection in parts', async () => {
+test('all values are read from a snapshot, and a large collection in parts [slow]', async () => {
   await fc.assert(
     fc.asyncProperty(keyed, fc.integer({ min: 1, max: 300 }), async (keys, chunkBytes) => {
       const found = await contentOf(snapshotOf(keys), chunkBytes);
@@ -159,7 +159,7 @@ test('all values are read from a snapshot, and a large collection in parts', asy
   assert.deepEqual([firsts, read], [[0, 5_000, 10_000], items]);
 });
 
-test('a snapshot that is truncated or corrupt anywhere is refused', async () => {
+test('a snapshot that is truncated or corrupt anywhere is refused [slow]', async () => {
   const places = fc.tuple(keyed, fc.nat(), fc.integer({ min: 1, max: 255 }));
   await fc.assert(
     fc.asyncProperty(places, async ([keys, at, difference]) => {
@@ -264,7 +264,7 @@ test('a value of a newer server version is reported, and the values before it ar
   assert.deepEqual(found, ['x']);
 });
 
-test('a large stream is read in parts, with its consumer groups in the last part', async () => {
+test('a large stream is read in parts, with its consumer groups in the last part [slow]', async () => {
   const stream = new Stream();
   const value = 'x'.repeat(100);
   for (let index = 1; index <= 5_500; index++)
@@ -284,7 +284,7 @@ test('a large stream is read in parts, with its consumer groups in the last part
   assert.equal(collectionToJson(joined), collectionToJson(stream));
 });
 
-test('oversized values are skipped without being buffered, and the other values are read', async () => {
+test('oversized values are skipped without being buffered, and the other values are read [slow]', async () => {
   const long = storageLimits.valueBytesCeiling + 2_000;
   const chunk = Buffer.alloc(1 << 20);
   const chunks = async function* (): AsyncGenerator<Buffer> {

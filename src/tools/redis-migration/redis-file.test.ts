@@ -44,7 +44,7 @@ async function start(t: TestContext): Promise<RedisHarness> {
   return await startRedisHarness(t);
 }
 
-test('commands run in order and in their databases, after a snapshot or alone', async (t) => {
+test('commands run in order and in their databases, after a snapshot or alone [slow]', async (t) => {
   const harness = await start(t);
   const empty = Buffer.concat([Buffer.from('REDIS0010'), Buffer.of(0xff)]);
   const commands = file(

@@ -41,7 +41,7 @@ async function startWithUsers(
   return { ...harness, ...door, ask };
 }
 
-test('no route answers without its declared permission', async (context) => {
+test('no route answers without its declared permission [slow]', async (context) => {
   const { access, frontend, ask, node } = await startWithUsers(context);
   const keys = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'].map(
     (method) => [`${method} /kv/ab/1`, permissionForKey(method)] as const,
@@ -89,7 +89,7 @@ test('an unknown route is not found, and an unsupported method is reported as no
   assert.equal((await ask('GET', '/nothing')).status, 401);
 });
 
-test('a password or a token gives access to the keys of its user', async (context) => {
+test('a password or a token gives access to the keys of its user [slow]', async (context) => {
   const { ask, logged } = await startWithUsers(context);
   assert.equal((await ask('PUT', '/kv/cart/1', basic('alice'))).status, 204);
   assert.equal((await ask('GET', '/kv/cart%2F1', 'Bearer alice-token')).body.toString(), 'x');

@@ -30,7 +30,7 @@ async function check(value: Value): Promise<void> {
   assert.ok(reader.isDone);
 }
 
-test('any reply becomes JSON without loss', async () => {
+test('any reply becomes JSON without loss [slow]', async () => {
   const { value } = fc.letrec<{ value: Value }>((tie) => ({
     value: fc.oneof(
       { maxDepth: 4 },

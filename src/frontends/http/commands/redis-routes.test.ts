@@ -265,7 +265,7 @@ test('a request that exceeds the JSON heap budget is refused, and requests relea
   assert.deepEqual(statuses, [413, 200, 200, 200]);
 });
 
-test('once the replies of a pipeline are too large, it skips its reads and still writes', async (t) => {
+test('once the replies of a pipeline are too large, it skips its reads and still writes [slow]', async (t) => {
   const { ask, http } = await startFrontend(t);
   await http.request('PUT', '/kv/long', { body: 'x'.repeat(1 << 20) });
   const reads = Array.from({ length: 200 }, () => ['GET', 'long']);
@@ -278,7 +278,7 @@ test('once the replies of a pipeline are too large, it skips its reads and still
   assert.ok(http.node.gets.length <= 64, `${http.node.gets.length} reads`);
 });
 
-test('a write that fails after the replies have become too large keeps its error', async (t) => {
+test('a write that fails after the replies have become too large keeps its error [slow]', async (t) => {
   const { ask, http } = await startFrontend(t);
   await http.request('PUT', '/kv/long', { body: 'x'.repeat(1 << 20) });
   http.node.updateOverride = () =>

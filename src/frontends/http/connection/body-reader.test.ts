@@ -51,7 +51,7 @@ test('a value at the limit is stored, one byte more is refused without reading i
   );
 });
 
-test('a client that sends all of a large body before it reads gets the refusal', async (t) => {
+test('a client that sends all of a large body before it reads gets the refusal [slow]', async (t) => {
   // However long a busy machine takes to send it.
   const harness = await startHarness(t, { valueBytesMax: mebibyte, limits: { lingerMs: 60_000 } });
   const body = Buffer.alloc(24 * mebibyte, 'x');

@@ -101,7 +101,7 @@ test('reads start only while the output cap has space for a maximum-size value p
   await waitForIdle(harness);
 });
 
-test('thousands of pipelined requests in one packet are all served, while reading stops', async (t) => {
+test('thousands of pipelined requests in one packet are all served, while reading stops [slow]', async (t) => {
   const harness = await startHarness(t);
   await harness.request('PUT', '/kv/a', { body: 'v' });
   const client = await harness.connect();
@@ -170,7 +170,7 @@ test('past the limit of requests in flight a pipelining connection is closed', a
   await waitForIdle(harness);
 });
 
-test('a client that pipelines and never reads is disconnected at the byte cap', async (t) => {
+test('a client that pipelines and never reads is disconnected at the byte cap [slow]', async (t) => {
   const valueBytes = 1 << 20;
   const outputBytesMax = 8 << 20;
   const harness = await startHarness(t, {
@@ -284,7 +284,7 @@ test('a client that reads nothing of a reply is disconnected after a while', asy
   await waitForIdle(harness);
 });
 
-test('a client that does not read the reply of an operator route is disconnected too', async (t) => {
+test('a client that does not read the reply of an operator route is disconnected too [slow]', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 16 << 20, limits: { stallMs: 200 } });
   await harness.request('PUT', '/kv/a', { body: Buffer.alloc(16 << 20) });
   const client = await harness.connect();

@@ -219,7 +219,7 @@ test('invalid options are refused before anything is written', async (t) => {
   assert.equal(node.puts.length, 0);
 });
 
-test('a long poll returns as soon as the key changes, or after its wait', async (t) => {
+test('a long poll returns as soon as the key changes, or after its wait [slow]', async (t) => {
   const { request, node, frontend } = await startHarness(t);
   const readNews = (tag?: string): Promise<Reply> => {
     const known = tag === undefined ? {} : { 'If-None-Match': tag };

@@ -83,7 +83,7 @@ test('a deleted key that kept siblings is restored as deleted to a plain key', a
   assert.equal(node.records.get('a')?.version.tombstone, true);
 });
 
-test('of several imports the newest version wins in whichever order they come, but not over later writes', () =>
+test('of several imports the newest version wins in whichever order they come, but not over later writes [slow]', () =>
   withSimCluster({}, async ({ world, node }) => {
     const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
     const keys = { plain: keyOf(1), agreed: keyOf(2) };

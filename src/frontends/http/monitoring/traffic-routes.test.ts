@@ -251,7 +251,7 @@ test('a blocked client that disconnects is no error', async (context) => {
   assert.deepEqual(await readCounter('request_errors'), {});
 });
 
-test('an endless script is named while it runs', async (context) => {
+test('an endless script is named while it runs [slow]', async (context) => {
   const { redis, readTraffic } = await startFrontends(context);
   let isRunning = true;
   const reply = redis.call('EVAL', 'while true do end', '1', 'a').finally(() => (isRunning = false));

@@ -172,7 +172,7 @@ async function assertAllDone(
 const firstSeed = 10;
 const seeds = 2;
 
-test('no job is done twice, left behind or lost, whatever happens to nodes and blocked clients', async () => {
+test('no job is done twice, left behind or lost, whatever happens to nodes and blocked clients [slow]', async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       const plan = seed % 2 === 0 ? ending : slowing;

@@ -131,7 +131,7 @@ function assertEachHasAll(lists: readonly (readonly string[])[]): void {
 }
 
 for (const options of [{ nodes: 5 }, { partitioner: 'murmur3' }] as const) {
-  test(`a lone undeclared client sees every key and event once: ${JSON.stringify(options)}`, () =>
+  test(`a lone undeclared client sees every key and event once: ${JSON.stringify(options)} [slow]`, () =>
     withHost(options, async (host) => {
       const clients = await host.connectCluster();
       await host.sleep(12);
@@ -181,7 +181,7 @@ const changes: Readonly<Record<string, (host: Host) => Promise<unknown> | void>>
 };
 
 for (const [name, change] of Object.entries(changes)) {
-  test(`after a ${name}, an undeclared client gets all slots, and a declared one lists them for a minute`, () =>
+  test(`after a ${name}, an undeclared client gets all slots, and a declared one lists them for a minute [slow]`, () =>
     withHost({ nodes: 4 }, async (host) => {
       const old = (await host.connectCluster()).slice(0, 2);
       const subscribers = await subscribe(await host.connectCluster());
@@ -255,7 +255,7 @@ for (const [nodes, delaySeconds] of [
   [[2], 12],
   [[2, 3], 12],
 ] as const) {
-  test(`standalone clients at nodes ${nodes.join()} list all keys ${delaySeconds} s after a cluster-mode client has started`, () =>
+  test(`standalone clients at nodes ${nodes.join()} list all keys ${delaySeconds} s after a cluster-mode client has started [slow]`, () =>
     withHost({}, async (host) => {
       const nodeOf = await host.fetchMap();
       await (await host.connect(1)).call(`GET ${keys.find((key) => nodeOf(key) === 1)}`);
@@ -303,7 +303,7 @@ test('standalone subscribers beside a cluster-mode client receive every event', 
     assertEachHasAll(await host.write(clients.slice(0, 2)));
   }));
 
-test('any name that a connection has had declares its mode, whatever the connection does', () =>
+test('any name that a connection has had declares its mode, whatever the connection does [slow]', () =>
   withHost({ nodes: 5 }, async (host) => {
     const nodes = [1, 2, 3, 4, 5];
     for (const mode of ['cluster', 'standalone']) {
@@ -326,7 +326,7 @@ test('any name that a connection has had declares its mode, whatever the connect
     assertDivided(await Promise.all(nodes.map((node) => scan(() => host.connect(node, 'cluster-mode')))));
   }));
 
-test('the workers of a node answer as one node', () =>
+test('the workers of a node answer as one node [slow]', () =>
   withHost({ nodes: 6, workers: 2 }, async (host) => {
     const scanAt = (node: number): Promise<string[]> =>
       scan((page) => host.connect(node + (page % 2), 'cluster-mode'));

@@ -15,7 +15,7 @@ function fields(prefix: string, count: number): string {
 }
 
 for (const nodes of [3, 9]) {
-  test(`fields of small and large hashes, also in key groups, expire on time, and the key expires with its last field, on ${nodes} nodes`, () =>
+  test(`fields of small and large hashes, also in key groups, expire on time, and the key expires with its last field, on ${nodes} nodes [slow]`, () =>
     withSimCluster({ nodes, groups: ['{}'] }, async (harness) => {
       const ask = createRequester(harness);
       const sizes = Object.entries({ short: 2, long: 400, '{g}short': 2, '{g}long': 400 });

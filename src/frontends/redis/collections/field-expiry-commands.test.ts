@@ -76,7 +76,7 @@ for (const [form, treeThresholdBytes] of [
   ['short', Infinity],
   ['long', 100],
 ] as const) {
-  test(`every command sees a ${form} hash as if its expired fields were deleted`, () => {
+  test(`every command sees a ${form} hash as if its expired fields were deleted [slow]`, () => {
     const property = fc.property(fc.array(action, { minLength: 8, maxLength: 16 }), (actions) => {
       const [keys, model] = [new CommandKeys(commands, treeThresholdBytes), new Model()];
       const run = (request: string): unknown => parseReply(keys.run(splitArgs(request)));

@@ -111,7 +111,7 @@ test('RESP3 has one null, and a value of another type is refused', () => {
   ]);
 });
 
-test('a range is returned up to the client output limit, however large the list is', () => {
+test('a range is returned up to the client output limit, however large the list is [slow]', () => {
   const keys = new CommandKeys(listCommands, 8_192);
   const item = Buffer.alloc(4 << 20);
   for (let count = 1; count <= 8; count++) keys.run([Buffer.from('RPUSH'), Buffer.from('l'), item]);

@@ -76,7 +76,7 @@ function callOf({ name, arity, keys, syntax, checkSubcommand }: Command, named: 
 const prefixes = fc.subarray(['', 'a', 'b', 'ab/']);
 const keysNamed = fc.array(fc.constantFrom('a', 'b', 'ab/1', 'c'), { minLength: 1, maxLength: 2 });
 
-test('no command runs without the permission that its definition requires', async (context) => {
+test('no command runs without the permission that its definition requires [slow]', async (context) => {
   const { access, connect, node } = await openEndpoint(context);
   const client = await connect();
   // The first four change how a connection replies, and need no permission. Pub/sub has separate channel permissions.
@@ -207,7 +207,7 @@ test('a command that declares no permission is refused even to an admin', () => 
   assert.match(JSON.stringify(refusal), /NOPERM/);
 });
 
-test('authentication and permission errors match those of Redis', async (context) => {
+test('authentication and permission errors match those of Redis [slow]', async (context) => {
   const { connect, as, logged } = await openEndpoint(context);
   const say = createTestClient(await connect());
   assert.equal(await say('PING'), '-NOAUTH Authentication required.\r\n');

@@ -14,7 +14,7 @@ const many = 4_500;
 const names = Array.from({ length: many }, (_, index) => `m${index % 4_200}`);
 const pairs = names.map((name, index) => `${index} ${name}`);
 
-test('a command with thousands of elements has the same effect as several smaller commands', async (context) => {
+test('a command with thousands of elements has the same effect as several smaller commands [slow]', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   const thirds = (elements: readonly string[]): readonly string[] =>

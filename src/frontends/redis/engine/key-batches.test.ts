@@ -138,7 +138,7 @@ test('an UNLINK that fails in part reports the keys that it deleted', async (con
   );
 });
 
-test("MGET holds at most one reply's worth of values, wherever the large values are", async (context) => {
+test("MGET holds at most one reply's worth of values, wherever the large values are [slow]", async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   const long = new Uint8Array(1 << 20);

@@ -17,7 +17,7 @@ for (const [title, names, isReplica] of [
   ['a key group', ['{g}list', '{g}other'], true],
   ['a key that its node does not store', ['list', 'list'], false],
 ] as const) {
-  test(`a slow operation restarts only once for each large element of ${title}`, () =>
+  test(`a slow operation restarts only once for each large element of ${title} [slow]`, () =>
     withSimCluster({ nodes: 4, groups: ['{}'] }, async ({ world, node, machine }) => {
       const client = new SimulatedRedis(world).connect(machine(1)) ?? assert.fail();
       for (const name of [...names, ...names]) await client.call(`RPUSH ${name} ${'x'.repeat(elementBytes)}`);

@@ -53,7 +53,7 @@ test('sessions are stored, touched and deleted in both regions, but counters and
   }));
 
 for (const policy of ['refuse', 'newest'] as const) {
-  test(`a change of expiry adds no sibling to an active-active key, with the policy ${policy}`, () =>
+  test(`a change of expiry adds no sibling to an active-active key, with the policy ${policy} [slow]`, () =>
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await first(eu).members.set({ siblings: [{ prefix: 'cart:', redis: policy }] });
@@ -95,7 +95,7 @@ async function enableSessions(
 }
 
 for (const nodes of sweep([3, 5])) {
-  test(`an expiry update undoes no write that a long network partition has hidden from it, on ${nodes} nodes`, () =>
+  test(`an expiry update undoes no write that a long network partition has hidden from it, on ${nodes} nodes [slow]`, () =>
     withTwoRegions({ nodes }, async (regions) => {
       const { eu, us, until, world } = regions;
       const ask = await enableSessions(regions);
@@ -129,7 +129,7 @@ for (const nodes of sweep([3, 5])) {
     }));
 }
 
-test('an expiry update does not undo an old delete that is still a hint', () =>
+test('an expiry update does not undo an old delete that is still a hint [slow]', () =>
   withTwoRegions({ nodes: 5 }, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await enableSessions(regions);
@@ -203,7 +203,7 @@ function withPurgedSession(
   });
 }
 
-test('a hinted expiry update does not revive a purged key in the other region', () =>
+test('a hinted expiry update does not revive a purged key in the other region [slow]', () =>
   withPurgedSession(async ({ eu, us, world }, { fallbacks }) => {
     eu.network.rejoin(
       fallbacks.map(({ id }) => id),
@@ -212,7 +212,7 @@ test('a hinted expiry update does not revive a purged key in the other region', 
     await world.sleep(second);
   }));
 
-test('a hinted expiry update does not revive a purged key through a read', () =>
+test('a hinted expiry update does not revive a purged key through a read [slow]', () =>
   withPurgedSession(async ({ eu, world }, { replicas, fallbacks: [fallback] }) => {
     // The fallback reaches neither the target of its hint nor the first replica, which would send it the floor.
     const replica = replicas.slice(1).find(({ id }) => id !== fallback?.store?.hints()[0]?.target);
@@ -223,13 +223,13 @@ test('a hinted expiry update does not revive a purged key through a read', () =>
   }));
 
 // A write-back and `?regions=2` both send the record that was read. The simulated network would close a connection that stalls this long.
-test('a hinted expiry update does not revive a purged key through a delayed copy of a read', () =>
+test('a hinted expiry update does not revive a purged key through a delayed copy of a read [slow]', () =>
   withPurgedSession(async (_, { replicas: [replica] }, earlierRead) => {
     if (earlierRead !== undefined) await replica?.store?.mergeRun(buildRun([earlierRead], crc32), 'read');
   }));
 
 for (const downCount of [2, 3]) {
-  test(`a session that is written while ${downCount} of its replicas are down stays readable after expiry updates`, () =>
+  test(`a session that is written while ${downCount} of its replicas are down stays readable after expiry updates [slow]`, () =>
     withTwoRegions({ nodes: 5, timing: { floorMs: 2_000, floorLagMs: 10_000 } }, async (regions) => {
       const { eu, world } = regions;
       const ask = await enableSessions(regions);

@@ -7,7 +7,7 @@ import { createUsers } from '../../../../test/support/access/known-users.ts';
 import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { withTwoRegions, second } from '../../../../test/support/sim/two-regions.ts';
 
-test('a client that blocks in the home region gets its element, or learns that the region is unreachable', () =>
+test('a client that blocks in the home region gets its element, or learns that the region is unreachable [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
@@ -47,7 +47,7 @@ test('a client that blocks in the home region gets its element, or learns that t
     assert.equal(await redis.connect(restarted)?.call('INCR n'), 3);
   }));
 
-test('nothing is popped for a client that has given up, once the home region learns of it', () =>
+test('nothing is popped for a client that has given up, once the home region learns of it [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
@@ -111,7 +111,7 @@ test('a client-side cache is invalidated by writes in another region', () =>
     assert.equal(await near.call('GET a'), '1');
   }));
 
-test('once a write is acknowledged, every node of the local region returns it', () =>
+test('once a write is acknowledged, every node of the local region returns it [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();

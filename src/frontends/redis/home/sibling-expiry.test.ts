@@ -64,7 +64,7 @@ function roughly(ttl: unknown): number {
   return Number(ttl) < 0 ? Number(ttl) : Math.ceil(Number(ttl) / 1_000) * 1_000;
 }
 
-test('after a partition of minutes, an expiry update has undone no delete or write, and the latest update wins', () =>
+test('after a partition of minutes, an expiry update has undone no delete or write, and the latest update wins [slow]', () =>
   withCarts({}, async ({ eu, us, world, ask, sync, partition }) => {
     const cases = [
       ['DEL $', 'EXPIRE $ 9000', null, -2],
@@ -101,7 +101,7 @@ test('after a partition of minutes, an expiry update has undone no delete or wri
     }
   }));
 
-test('a value that expired in one region, unaware of an update, is extended unless that region deleted or replaced it', () =>
+test('a value that expired in one region, unaware of an update, is extended unless that region deleted or replaced it [slow]', () =>
   withCarts({ timing: fastFloor }, async ({ eu, us, world, ask, sync, partition }) => {
     const keys = ['cart:kept', 'cart:deleted', 'cart:replaced'];
     for (const key of keys) await ask(eu, `SET ${key} ${cart} EX 10`);
@@ -128,7 +128,7 @@ test('an expiry update does not replace a write that arrives while it runs', () 
     }
   }));
 
-test('an expiry update keeps the older siblings, which expire with the newest', () =>
+test('an expiry update keeps the older siblings, which expire with the newest [slow]', () =>
   withCarts({}, async ({ eu, world, ask }) => {
     const key = bytes('cart:1');
     for (const value of ['apples', 'pears']) await first(eu).siblings.write({ key, value: bytes(value) });
@@ -139,7 +139,7 @@ test('an expiry update keeps the older siblings, which expire with the newest', 
     assert.equal(await ask(eu, 'GET cart:1'), null);
   }));
 
-test('expiry updates do not make a record grow, and are purged with its tombstone', () =>
+test('expiry updates do not make a record grow, and are purged with its tombstone [slow]', () =>
   withCarts({ timing: fastFloor }, async ({ eu, us, world, ask, sync }) => {
     const nodes = [...eu.nodes, ...us.nodes];
     const sizes = (): Promise<unknown> =>
@@ -162,7 +162,7 @@ test('expiry updates do not make a record grow, and are purged with its tombston
   }));
 
 for (const isDeleted of [false, true]) {
-  test(`an expiry update that is stored only as hints ${isDeleted ? 'revives no deleted value' : 'extends the value'}`, () =>
+  test(`an expiry update that is stored only as hints ${isDeleted ? 'revives no deleted value' : 'extends the value'} [slow]`, () =>
     withCarts({ nodes: 5, timing: fastFloor }, async ({ eu, us, world, ask, sync, partition }) => {
       const key = bytes('cart:1');
       const replicaIds = eu.placement.replicaIds(partitionOf(murmurHash(key), eu.placement.partitions));
@@ -193,7 +193,7 @@ for (const isDeleted of [false, true]) {
     }));
 }
 
-test('an expiry update undoes no hinted delete although the last region has disabled siblings since', () =>
+test('an expiry update undoes no hinted delete although the last region has disabled siblings since [slow]', () =>
   withCarts({ nodes: 5 }, async ({ eu, world, ask, until }) => {
     const key = bytes('cart:1');
     const replicaIds = eu.placement.replicaIds(partitionOf(murmurHash(key), eu.placement.partitions));
@@ -218,7 +218,7 @@ test('an expiry update undoes no hinted delete although the last region has disa
     assert.equal(await ask(replica, 'GET cart:1'), null);
   }));
 
-test('below level 6, an expiry update rewrites the value in a format that earlier releases can read', () =>
+test('below level 6, an expiry update rewrites the value in a format that earlier releases can read [slow]', () =>
   withCarts({ foundingLevel: 5, upgrade: 'manual' }, async ({ eu, us, ask, sync }) => {
     await ask(eu, 'SET cart:1 old');
     assert.equal(await ask(eu, 'EXPIRE cart:1 9000'), 1);

@@ -11,7 +11,7 @@ function assertAbout(actual: unknown, expected: number): void {
   assert.ok(Math.abs(Number(actual) / expected - 1) < 0.08, `${String(actual)} is not about ${expected}`);
 }
 
-test('DBSIZE estimates a large database from a sample, and counts a small one beside it exactly', async (context) => {
+test('DBSIZE estimates a large database from a sample, and counts a small one beside it exactly [slow]', async (context) => {
   const { access } = createAccess({
     default: { isAdmin: true, read: [''], write: [''] },
     alice: { read: ['@db1/a:'] },

@@ -100,7 +100,7 @@ test('a value survives a round trip through its dump', () => {
   assertSame(decodeDump(encodeDump(long), 1), long);
 });
 
-test('a stream that Redis dumped is read, and survives a round trip through its own dump', () => {
+test('a stream that Redis dumped is read, and survives a round trip through its own dump [slow]', () => {
   // Dumped by Redis 7.0 after `XDEL s 1-2`. Consumer ada of group g has read two entries.
   const dump =
     'EwEQAAAAAAAAAAEAAAAAAAAAAcNATUBgEmAAAAAlAAQBAQECAYFhAoFiAgAgCQAAIAEHAQGBeAIFAQNgCqAMAAIgCAHf/yAFYBoCAgEE4AINAgABBYAND' +

@@ -81,7 +81,7 @@ test('keys at the same cursor position come in one page, and the scan continues 
   assert.deepEqual([next, page], ['0', placed.slice(1)]);
 });
 
-test('FLUSHALL and FLUSHDB delete every key where allowed, with ASYNC, SYNC or no option', async (context) => {
+test('FLUSHALL and FLUSHDB delete every key where allowed, with ASYNC, SYNC or no option [slow]', async (context) => {
   const harness = await startRedisHarness(context, { mayFlush: true });
   for (const args of [['FLUSHALL'], ['flushdb'], ['FLUSHALL', 'async'], ['FLUSHDB', 'SYNC']]) {
     await harness.call('MSET', ...Array.from({ length: 3_000 }, (_, index) => `flush:${index >> 1}`));
@@ -173,7 +173,7 @@ test('RANDOMKEY can return any key of a key group, however large the group is', 
   assert.ok(Math.max(...places) >= 1_000, 'also keys behind the first page');
 });
 
-test('KEYS returns as many keys as fit in a reply, and a script that lists more changes nothing', async (context) => {
+test('KEYS returns as many keys as fit in a reply, and a script that lists more changes nothing [slow]', async (context) => {
   const { call, node } = await startRedisHarness(context);
   const fingerprint = {
     dot: { wallMs: 1, counter: 0, actor: 'n1.test' },

@@ -52,7 +52,7 @@ const reads = [
   `EVAL_RO "return redis.call('GET', KEYS[1])" 1 text`,
 ];
 
-test('every kind of large reply waits for the budget, is then the same reply, and returns its memory', async (context) => {
+test('every kind of large reply waits for the budget, is then the same reply, and returns its memory [slow]', async (context) => {
   const { harness, client, replyBudget } = await filled(context);
   const other = await harness.connect();
   for (const command of reads) {
@@ -92,7 +92,7 @@ test('an update that waits for memory takes effect once, and later updates of it
   assert.equal(await call(client, 'GET {g}runs'), '1');
 });
 
-test('at the deadline, a transaction, a script and a pop are refused, and have changed nothing', async (context) => {
+test('at the deadline, a transaction, a script and a pop are refused, and have changed nothing [slow]', async (context) => {
   const { client, replyBudget } = await filled(context, 20);
   exhaust(replyBudget);
   const refused = /^-BUSY this node has no memory for a large reply/;
@@ -151,7 +151,7 @@ test('a long request without memory is refused at the deadline, and the connecti
   assert.equal(await next(client), 0);
 });
 
-test('reads that wait for memory between the members of a merge are answered, and so are members that need memory', async (context) => {
+test('reads that wait for memory between the members of a merge are answered, and so are members that need memory [slow]', async (context) => {
   const { client, replyBudget } = await filled(context);
   for (const [index, read] of ['GET text', 'GETRANGE text 0 -1'].entries()) {
     const free = exhaust(replyBudget);

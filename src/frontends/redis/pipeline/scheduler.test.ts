@@ -175,7 +175,7 @@ test('a merge does not wait for a read that is waiting for the reply of a member
   assert.equal(format(pipeline.advance()), 'EVAL b + EVAL c');
 });
 
-test('in any interleaving, every request finishes once, and none starts before what it depends on', () => {
+test('in any interleaving, every request finishes once, and none starts before what it depends on [slow]', () => {
   const names = [
     ...Object.keys(commands).filter((name) => name !== 'MULTI'),
     'PUSH',

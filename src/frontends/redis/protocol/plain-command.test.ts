@@ -83,7 +83,7 @@ const streams = fc
     return stream;
   });
 
-test('the fast path reads plain commands exactly as the parser does, however the stream is split', () => {
+test('the fast path reads plain commands exactly as the parser does, however the stream is split [slow]', () => {
   let taken = 0;
   fc.assert(
     fc.property(streams, fc.nat(), (stream, cut) => {

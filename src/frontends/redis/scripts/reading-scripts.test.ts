@@ -86,7 +86,7 @@ test('a trial read keeps its place among the pipelined scripts of its key group'
     assert.deepEqual(await send(1, write, read, write, read), [1, ['1', null], 2, ['2', null]]);
   }));
 
-test('a script may read more keys than a transaction may write', () =>
+test('a script may read more keys than a transaction may write [slow]', () =>
   withHarness({}, async ({ send }) => {
     const count = replicaLimits.recordsPerTransaction + 1;
     await send(1, `SET k${count} x`);
@@ -125,7 +125,7 @@ async function injectFaults(
 }
 
 for (const seed of seedSweep(Number(process.env['SEEDS'] ?? 3))) {
-  test(`under faults, reading scripts see whole transactions, and never go back in time: seed ${seed}`, () =>
+  test(`under faults, reading scripts see whole transactions, and never go back in time: seed ${seed} [slow]`, () =>
     withHarness({ seed, nodes: seed % 3 === 0 ? 5 : 3 }, async (harness) => {
       const { world, nodes, send } = harness;
       const random = new SimRandom(seed);

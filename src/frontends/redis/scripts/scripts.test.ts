@@ -29,7 +29,7 @@ const unpaused = /^-ERR the script was stopped after 1000 ms of blocking .* has 
 const tooMuchMemory = /^-ERR the script needs more than 64 MiB of memory, and has changed nothing\r\n$/;
 const tooDeep = /^-ERR the script nests too deeply, and has changed nothing\r\n$/;
 
-test('a runaway script is stopped, and none of its changes take effect', async (context) => {
+test('a runaway script is stopped, and none of its changes take effect [slow]', async (context) => {
   const harness = await startRedisHarness(context);
   const first = "redis.call('SET', KEYS[1], 'x') ";
   const endHurry = mockFastCpuTime(context);
@@ -122,7 +122,7 @@ test('scripts stay loaded, and a rarely run script does not displace them', (con
   assert.equal(keep.mock.callCount(), clientLimits.scriptSnapshotsMax + 1);
 });
 
-test('the Lua VM is created before consensus starts', async (context) => {
+test('the Lua VM is created before consensus starts [slow]', async (context) => {
   const { node, call } = await startRedisHarness(context);
   // All scripts of a process share one VM, which is discarded once its memory has grown.
   assert.equal(await call('EVAL', "return #('x'):rep(2 ^ 24)", '0'), `:${2 ** 24}\r\n`);
@@ -192,7 +192,7 @@ test('a node evicts the least recently used scripts', () => {
   assert.equal(cache.has(cache.add(Buffer.alloc(clientLimits.scriptCacheBytesMax + 1)).sha), false);
 });
 
-test('a script from SCRIPT LOAD is found until SCRIPT FLUSH, even after eviction from the cache', async (context) => {
+test('a script from SCRIPT LOAD is found until SCRIPT FLUSH, even after eviction from the cache [slow]', async (context) => {
   const { call, connect } = await startRedisHarness(context, {
     groups: ['{}'],
     valueBytesMax: 2 * clientLimits.scriptCacheBytesMax,
@@ -290,7 +290,7 @@ test('a script updates keys atomically, including keys that it did not declare',
     );
 });
 
-test('pipelined scripts on one key group are batched in order, and a stopped script changes nothing', async (context) => {
+test('pipelined scripts on one key group are batched in order, and a stopped script changes nothing [slow]', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const { node } = harness;
   const change = node.changeRecords.bind(node);

@@ -29,7 +29,7 @@ async function start(harness: SimHarness, nodes: readonly number[]): Promise<voi
   await harness.world.sleep(5 * second);
 }
 
-test('a script that was loaded at one node is found at every node, also after a restart of all nodes', () =>
+test('a script that was loaded at one node is found at every node, also after a restart of all nodes [slow]', () =>
   withSimCluster({}, async (harness) => {
     const server = serversOf(harness);
     await storeScript(server(1), script, always);

@@ -203,7 +203,7 @@ test('no data command exists, even for an admin', async (context) => {
   assert.match(await raw(client, 'SENTINEL SET mymaster quorum 1'), /^-ERR SENTINEL SET is not supported/);
 });
 
-test('FAILOVER needs an admin wherever users exist', async (context) => {
+test('FAILOVER needs an admin wherever users exist [slow]', async (context) => {
   const { access, logged } = createAccess(users);
   const harness = await start(context, { access });
   const client = await harness.connect();
@@ -278,7 +278,7 @@ test('large, stalled and HTTP requests end the connection, and subscriptions are
   assert.equal(await raw(client, 'PING'), '+PONG\r\n');
 });
 
-test('a client that reads no replies is throttled, and then disconnected', async (context) => {
+test('a client that reads no replies is throttled, and then disconnected [slow]', async (context) => {
   const harness = await start(context, {
     timeouts: { stallMs: 60_000, unreadReplyTimeoutMs: 200, lingerMs: 1_000 },
   });

@@ -145,7 +145,7 @@ test('a user who loses access to a stream while blocked receives nothing from it
   assert.equal(await next(client), '-NOPERM No permissions to access a key');
 });
 
-test('an invalid call is refused, even if the first read of the store failed', async (context) => {
+test('an invalid call is refused, even if the first read of the store failed [slow]', async (context) => {
   const harness = await start(context);
   const client = await harness.connect();
   await call(client, 'SET text 1');

@@ -118,7 +118,7 @@ async function workUnderFaults(world: World): Promise<void> {
 
 const seed = 1;
 
-test('every entry is processed, and none is delivered again after it was acknowledged', async () => {
+test('every entry is processed, and none is delivered again after it was acknowledged [slow]', async () => {
   try {
     await inMacrotask(() => runWorld({ seed }, workUnderFaults));
   } catch (error) {

@@ -38,7 +38,7 @@ for (const poll of [
     }));
 }
 
-test('a consumer that polls all the time is never idle for long, and writes once a second', () =>
+test('a consumer that polls all the time is never idle for long, and writes once a second [slow]', () =>
   withCountedCluster({ nodes: 3 }, async (counted) => {
     const { world, cluster } = counted;
     const client = counted.connect();
@@ -55,7 +55,7 @@ test('a consumer that polls all the time is never idle for long, and writes once
     assert.ok(polls > 200 && written >= 4 && written <= 15, `${written} log entries for ${polls} polls`);
   }));
 
-test('new consumers that block together all exist, and one of them gets the next entry', () =>
+test('new consumers that block together all exist, and one of them gets the next entry [slow]', () =>
   withCountedCluster({ nodes: 3 }, async (counted) => {
     await counted.connect().call('XGROUP CREATE jobs g $ MKSTREAM');
     const names = ['a', 'b', 'c', 'd', 'e'];

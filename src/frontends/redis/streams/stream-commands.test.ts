@@ -10,7 +10,7 @@ import {
 } from '../../../../test/support/redis/stream-calls.ts';
 import { createSeededRandom } from '../engine/seeded-random.ts';
 
-test('a large stream gives the same replies as a small one', () => {
+test('a large stream gives the same replies as a small one [slow]', () => {
   const random = createSeededRandom(1);
   for (let batch = 0; batch < 10; batch++) {
     const [short, long] = [Number.MAX_VALUE, 0].map((bytes) => new CommandKeys(commandsOnStreams, bytes));
@@ -34,7 +34,7 @@ test('no stream is written while a member could not read it', () => {
   ]);
 });
 
-test('with ~ entries are trimmed in units of 100, as in Redis, and large entries in smaller units', () => {
+test('with ~ entries are trimmed in units of 100, as in Redis, and large entries in smaller units [slow]', () => {
   // A large stream stores its entries on pages, which are small in these tests.
   const keys = new CommandKeys(commandsOnStreams, 1 << 20);
   for (let ms = 1; ms <= 250; ms++) keys.assertReplies([[`XADD k MAXLEN ~ 150 ${ms}-0 a b`, `${ms}-0`]]);
@@ -54,7 +54,7 @@ test('with ~ entries are trimmed in units of 100, as in Redis, and large entries
   assert.ok(removed > 10 && removed <= 20, `${removed} removed`);
 });
 
-test('a read is limited to the client output limit, and the next read returns the rest', () => {
+test('a read is limited to the client output limit, and the next read returns the rest [slow]', () => {
   const keys = new CommandKeys(commandsOnStreams, 0);
   const idsOf = (request: string): unknown => {
     const reply = parseReply(keys.run(splitArgs(request))) as [string, [string, unknown][]][];

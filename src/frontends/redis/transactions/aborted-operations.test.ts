@@ -199,7 +199,7 @@ test('a transaction publishes nothing if its only script, which declares no key,
     assert.deepEqual(messages, [['message', 'news', 'count']]);
   }));
 
-test('a pop whose reply is too large removes nothing, and the others of its batch commit once', async (context) => {
+test('a pop whose reply is too large removes nothing, and the others of its batch commit once [slow]', async (context) => {
   const { node, call, connect } = await startRedisHarness(context);
   node.treeThresholdBytes = 4_096;
   // The elements are within the limit, but their encoded reply is not.
@@ -273,7 +273,7 @@ test('an update can fetch pages of the value that an earlier update of its batch
   });
 });
 
-test('a node with an empty disk runs no transaction or script in part before it knows the level of its cluster', () =>
+test('a node with an empty disk runs no transaction or script in part before it knows the level of its cluster [slow]', () =>
   withSimCluster({ foundingLevel: firstLevel }, async (harness) => {
     const redis = new SimulatedRedis(harness.world);
     const machine = harness.machine(1);
@@ -319,7 +319,7 @@ test('workers that lost their disk together do not confirm the level of the clus
     assert.match(String(reply), /^-TRYAGAIN this node has yet to learn its cluster configuration/);
   }));
 
-test('a script changes nothing if one of its commands meets more members than it may handle', async (context) => {
+test('a script changes nothing if one of its commands meets more members than it may handle [slow]', async (context) => {
   const { node, call } = await startRedisHarness(context);
   const namesOf = (count: number): string[] => Array.from({ length: count }, (_, at) => String(at));
   await call('ZADD', 'delayed', ...namesOf(50_000).flatMap((name) => [name, name]));

@@ -47,7 +47,7 @@ async function runConcurrently(
 
 const counting = ['MULTI', 'INCR {g}a', 'INCR {g}b', 'EXEC'];
 
-test('scripts and transactions of all connections on a key group run as one update, in order', async (context) => {
+test('scripts and transactions of all connections on a key group run as one update, in order [slow]', async (context) => {
   const { replies, updates } = await runConcurrently(context, [
     ['ops', ...counting],
     ['ops', `EVAL "return redis.call('INCR', KEYS[1])" 1 {g}b`],

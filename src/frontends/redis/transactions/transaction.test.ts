@@ -166,7 +166,7 @@ test('SORT sees the order of a sorted set that changed in the same transaction',
   );
 });
 
-test('an error that occurs before a command changes anything is its reply, and the other commands run', async (context) => {
+test('an error that occurs before a command changes anything is its reply, and the other commands run [slow]', async (context) => {
   const harness = await startRedisHarness(context);
   const scores = Array.from({ length: 5_000 }, (_, member) => `1 ${member}`).join(' ');
   const wrong = ['SET b 1 NX XX', 'SET b 1 EX', 'EVAL syntax( 0', 'EVAL #!unknown 0', `ZADD b ${scores} x y`];

@@ -45,7 +45,7 @@ const readBalances: readonly ((client: SimulatedRedisClient) => Promise<unknown>
   (client) => client.call('SORT_RO names BY nosort GET *'),
 ];
 
-test('transfers between keys of any names are atomic and isolated, while nodes are killed', () =>
+test('transfers between keys of any names are atomic and isolated, while nodes are killed [slow]', () =>
   withGroupedRedis(async ({ harness, connect }) => {
     const { world } = harness;
     const random = world.random.fork('transfers');

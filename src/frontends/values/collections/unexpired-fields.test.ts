@@ -42,7 +42,7 @@ function scanned(open: () => Hash): Field[] {
   return fields;
 }
 
-test('every way of reading a large hash yields exactly its unexpired fields', () => {
+test('every way of reading a large hash yields exactly its unexpired fields [slow]', () => {
   const count = fc.oneof(fc.nat(3), fc.nat(400));
   const counts = fc.record({
     expired: fc.integer({ min: 1, max: 3_000 }),
@@ -70,7 +70,7 @@ test('every way of reading a large hash yields exactly its unexpired fields', ()
   );
 });
 
-test('no read visits the pages of expired fields', () => {
+test('no read visits the pages of expired fields [slow]', () => {
   const { pages, open } = storedHash({ expired: 40_000, persistent: 2, expiring: 2 });
   const reads: Record<string, (hash: Hash) => unknown> = {
     pick: ({ elements }) => [0, 1, 2, 3].map((at) => elements.at(at)),

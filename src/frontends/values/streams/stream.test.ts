@@ -23,7 +23,7 @@ class CountedPages implements PageSource {
   }
 }
 
-test('a command on a stream of twenty thousand entries, all pending, reads and writes only a few pages', () => {
+test('a command on a stream of twenty thousand entries, all pending, reads and writes only a few pages [slow]', () => {
   const [stream, entries] = [new Stream(), 20_000];
   const group = stream.addGroup('g', { lastId: minStreamId, entriesRead: 0 });
   const consumers = ['ada', 'bob'].map((name) => group.touchConsumer(name, 1).number);

@@ -77,7 +77,7 @@ const leases: readonly (readonly string[])[] = [
 ];
 
 for (const key of ['lock', '{group}lock']) {
-  test(`healthy clocks that are 480 ms apart don't shorten a lease on ${key}, however it is taken`, () =>
+  test(`healthy clocks that are 480 ms apart don't shorten a lease on ${key}, however it is taken [slow]`, () =>
     withCluster([-240, 0, 240], { groups: ['{}'] }, async (harness, ask) => {
       const client = new SimulatedRedis(harness.world).connect(harness.machine(1));
       for (const [index, requests] of leases.entries()) {
@@ -106,7 +106,7 @@ test('a plain write counts its TTL by the clock of its node', () =>
 for (const offsetsMs of [[0], [0, 0], [0, 0, 0], [0, 0, 0, 7_200_000, -7_200_000]]) {
   const n = Math.min(3, offsetsMs.length);
   const quorum = { n, r: Math.min(2, n), w: Math.min(2, n) };
-  test(`a lease lasts its TTL and hardly longer with the clocks ${offsetsMs.join(', ')}`, () =>
+  test(`a lease lasts its TTL and hardly longer with the clocks ${offsetsMs.join(', ')} [slow]`, () =>
     withCluster(offsetsMs, { quorum }, async (harness, ask) => {
       for (let setter = 1; setter <= offsetsMs.length; setter++) {
         const key = `lock${setter}`;
@@ -120,7 +120,7 @@ for (const offsetsMs of [[0], [0, 0], [0, 0, 0], [0, 0, 0, 7_200_000, -7_200_000
     }));
 }
 
-test('with two of five nodes down, a node that restarted 2 s behind grants leases of their full length', () =>
+test('with two of five nodes down, a node that restarted 2 s behind grants leases of their full length [slow]', () =>
   withCluster([0, 0, 0, 0, 0], {}, async (harness, ask) => {
     for (const number of [4, 5]) kill(harness.machine(number));
     await restart(harness, 3, -2_000);
@@ -139,7 +139,7 @@ test('an update does not build on a value that reads have long stopped showing',
     assert.equal(await ask(1, 'SET list plain EX 10'), 'OK');
   }));
 
-test('five of nine nodes down stop no lease, except at a node that has never heard a majority', () =>
+test('five of nine nodes down stop no lease, except at a node that has never heard a majority [slow]', () =>
   withCluster(new Array<number>(9).fill(0), {}, async (harness, ask) => {
     for (const number of [5, 6, 7, 8, 9]) kill(harness.machine(number));
     await restart(harness, 4, 0);
@@ -182,7 +182,7 @@ test('old readings of a clock that has since been set back do not expire a lease
     assertWithin(ms, 1_000, 1_100);
   }));
 
-test('a lease outlasts a move to replicas whose clocks are ahead', () =>
+test('a lease outlasts a move to replicas whose clocks are ahead [slow]', () =>
   withCluster([-110, -110, 110, 110, 110], { nodes: 3 }, async (harness, ask) => {
     for (const number of [4, 5]) await join(harness, number);
     const ms = await heldMs(harness, ask, { key: 'lock', taker: 5 }, async () => {

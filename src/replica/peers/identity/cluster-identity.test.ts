@@ -32,7 +32,7 @@ async function agreedId(harness: SimHarness): Promise<string> {
   return id;
 }
 
-test('founders that start together agree on one id, and each cluster gets another', async () => {
+test('founders that start together agree on one id, and each cluster gets another [slow]', async () => {
   const ids = new Set<string>();
   for (const [seed, nodes] of [3, 3, 5, 9].entries()) {
     await withSimCluster(
@@ -54,7 +54,7 @@ test('a cluster gets its id when its last founder starts, and a node that joins 
     assert.equal(await agreedId(harness), id);
   }));
 
-test('a node whose disk is from before the upgrade adopts the id', () =>
+test('a node whose disk is from before the upgrade adopts the id [slow]', () =>
   withSimCluster({ foundingLevel: firstLevel, upgrade: 'manual' }, async (harness) => {
     await writeAll(harness, 1);
     const before = harness.machine(3).snapshotDisk();
@@ -67,7 +67,7 @@ test('a node whose disk is from before the upgrade adopts the id', () =>
     await assertAllFound(harness, [3]);
   }));
 
-test('a majority with empty disks takes the id and the data of the member that starts after it', () =>
+test('a majority with empty disks takes the id and the data of the member that starts after it [slow]', () =>
   withSimCluster(initialRecord, async (harness) => {
     const { cluster, world } = harness;
     const id = await agreedId(harness);
@@ -84,7 +84,7 @@ test('a majority with empty disks takes the id and the data of the member that s
     await assertAllFound(harness, [1, 2, 3]);
   }));
 
-test('regions that met before they had ids get one each, and learn that of the other', () =>
+test('regions that met before they had ids get one each, and learn that of the other [slow]', () =>
   withTwoRegions({ foundingLevel: featureLevels.clusterIds - 1, upgrade: 'manual' }, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();

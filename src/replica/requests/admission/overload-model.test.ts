@@ -183,7 +183,7 @@ for (const pool of pools) {
   });
 }
 
-test('without admission control nearly every answer comes after its deadline', async () => {
+test('without admission control nearly every answer comes after its deadline [slow]', async () => {
   const pool = { connectionsMax: 1_000, deadlineMs: 350 };
   const { share: without } = await overload(new ModelNode('none'), pool);
   assert.ok(without < 0.1, `${without}`);

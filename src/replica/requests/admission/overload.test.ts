@@ -92,7 +92,7 @@ function gates({ node }: SimHarness): AdmissionStatus[] {
   return [1, 2, 3].map((number) => node(number).admission());
 }
 
-test('at three times its capacity a cluster keeps its throughput, loses nothing, and recovers immediately', () =>
+test('at three times its capacity a cluster keeps its throughput, loses nothing, and recovers immediately [slow]', () =>
   withSimCluster({ wrapStore: oneAtATime, antiEntropy: false }, async (harness) => {
     const clients = new Clients(harness);
     await clients.arrive(0.5, 1);

@@ -113,7 +113,7 @@ test('a scan shows the newest version of keys that this node lacks', () =>
     );
   }));
 
-test('no key is skipped when replies are truncated because values are large', () =>
+test('no key is skipped when replies are truncated because values are large [slow]', () =>
   withSimCluster({ hintedHandoff: false, antiEntropy: false }, async (harness) => {
     const { node, cluster, machine, world } = harness;
     const long = new Uint8Array(90_000);

@@ -66,7 +66,7 @@ function readTogether(api: NodeApi, batchKeys: readonly Uint8Array[]): Promise<r
   return Promise.all(outcomes);
 }
 
-test('concurrent reads of a large value succeed while it is being rewritten', () =>
+test('concurrent reads of a large value succeed while it is being rewritten [slow]', () =>
   withSimCluster({}, async ({ node }) => {
     const write = { key: keyOf(0), value: new Uint8Array(70_000) };
     await node(1).put(write);
@@ -84,7 +84,7 @@ test('concurrent reads of a large value succeed while it is being rewritten', ()
   }));
 
 for (const size of [10_000, 60_000]) {
-  test(`values of ${size} bytes that overflow a reply are fetched again, by reads and by atomic updates`, () =>
+  test(`values of ${size} bytes that overflow a reply are fetched again, by reads and by atomic updates [slow]`, () =>
     withSimCluster({ nodes: 5 }, async ({ node }) => {
       const value = new Uint8Array(size);
       await Promise.all(keys.map((key) => node(1).put({ key, value, w: 3 })));

@@ -45,7 +45,7 @@ for (const [nodes, workers] of [
     }));
 }
 
-test('two of five machines acknowledge every write, and each of them holds it', () =>
+test('two of five machines acknowledge every write, and each of them holds it [slow]', () =>
   withSimCluster({ nodes: 10, workers: 2 }, async (harness) => {
     await killAll(harness, [5, 6, 7, 8, 9, 10]);
     assert.deepEqual(await outcomesAt(harness, [1, 2, 3, 4]), ['stored']);

@@ -65,7 +65,7 @@ test('a later write wins although the replicas refuse it before they refuse the 
     }
   }));
 
-test('a later write wins although the earlier write arrived together with a slow transaction', () =>
+test('a later write wins although the earlier write arrived together with a slow transaction [slow]', () =>
   withSimCluster({ nodes: 5 }, async (harness) => {
     const node = harness.node(1);
     const key = keyOn(harness, 'key', 'n1,n2,n3');
@@ -97,7 +97,7 @@ test('a later write wins although the earlier write does not fit into a round th
     await Promise.all(updates);
   }));
 
-test('a later write that only hints could store wins although the earlier write is in its Paxos round', async () => {
+test('a later write that only hints could store wins although the earlier write is in its Paxos round [slow]', async () => {
   // A message takes 10 ms. The links to the replicas are reset during the earlier write's accept phase.
   for (const gapMs of [42, 45, 48]) {
     await withSimCluster({ nodes: 6 }, async (harness) => {
