@@ -15,7 +15,7 @@ import path from 'node:path';
 const suites = {
   unit: ['test/!(e2e)/**/*.test.ts', 'src/sim/**/*.test.ts', '{src,benchmark}/**/*.test.ts'],
   e2e: [
-    'test/e2e/{applications,bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,runbooks,upgrade}.test.ts',
+    'test/e2e/{applications,bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade}.test.ts',
     'test/e2e/**/*.test.ts',
   ],
 };
