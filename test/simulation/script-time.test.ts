@@ -48,11 +48,13 @@ for (const [path, key, connectionCount] of [
       }
     }));
 
-test('a script can name an undeclared key by its time', () =>
+test('a script can name an undeclared key by its time', (context) =>
   withWorkers(1, {}, async ({ connect, nodes }) => {
     const client = connect(nodes[0]);
+    const { mock } = context.mock.method(client.session.server.microsecondClock, 'next');
+    mock.mockImplementationOnce(() => assert.fail('every rerun names another key'), 10);
     const source =
       "local name = table.concat(redis.call('TIME'), '.') redis.call('SET', name, 'x') return name";
     const name = String(await client.call(`EVAL "${source}" 1 jobs`));
-    assert.equal(await client.call(`GET ${name}`), 'x', name);
+    assert.equal(await client.call(`GET "${name}"`), 'x', name);
   }));
