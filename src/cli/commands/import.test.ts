@@ -105,8 +105,8 @@ test('a text file of commands is imported, and its errors name their lines', asy
   const lines = ['\ufeff# Seed', 'set city "Sample Town"', '', 'MULTI', 'DEL city', 'DISCARD', 'INCR n'];
   await writeFile(path, lines.join('\r\n'), 'utf16le');
   assert.partialDeepStrictEqual(await run(path), { code: 0, stderr: '' });
-  const { code, stderr } = await run('--plain', Buffer.from('STE a b\nINCR n\nSET a "b\nDEL city\n"'));
-  assert.match(stderr, /Line 1: STE .*unknown command[^]*Line 3 has unbalanced quotes/);
+  const { code, stderr } = await run('--plain', Buffer.from('\x1bSET a b\nINCR n\nSET a "b\nDEL city\n"'));
+  assert.match(stderr, /Line 1: \\u001bSET .*unknown command[^]*Line 3 has unbalanced quotes/);
   assert.equal(code, 1);
   assert.equal(await redis.call('MGET', 'city', 'n'), '*2\r\n$11\r\nSample Town\r\n$1\r\n2\r\n');
 });

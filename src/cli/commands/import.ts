@@ -8,6 +8,7 @@ import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename } from 'node:path';
 
+import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { programLimits } from '../../program/program-limits.ts';
@@ -133,7 +134,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   });
   const { counts } = result;
   printLine(formatCounts(counts));
-  for (const message of [...warnings, ...errors]) printDiagnostic(message);
+  for (const message of [...warnings, ...errors]) printDiagnostic(escapeControls(message));
   if (counts.refused > errors.length) printDiagnostic(`… and ${counts.refused - errors.length} others`);
   throwIfUnfinished(result);
   // An incremental AOF is empty if the server has had no writes since its last AOF rewrite.
