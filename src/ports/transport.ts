@@ -67,8 +67,8 @@ export interface MemberIntroduction extends Pick<PeerInfo, 'id' | 'log'> {
 
 /** Keeps members of different lineages (`core/ring/lineage.ts`) apart. */
 export interface LineageAdmission {
-  readonly report: LineageReport;
-  /** Resolves once the lineage in `report` is durable; undefined if it already is. Never rejects. */
+  reportTo(peer: NodeId | undefined): LineageReport;
+  /** Resolves once the reported lineage is durable; undefined if it already is. Never rejects. */
   readonly pendingSave: Promise<void> | undefined;
   /** Called before the member's cluster id is offered or compared. */
   introduce(member: MemberIntroduction): void;

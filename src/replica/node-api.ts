@@ -19,6 +19,7 @@ import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { TimeBounds } from '../core/clock/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
 import type { AdmissionStatus, WaitingClient } from './requests/admission/admission-gate.ts';
+import type { Lineage } from '../core/ring/lineage.ts';
 import type { Divergence } from './peers/identity/lineage-guard.ts';
 import type { AntiEntropyStatus, RepairReport } from './repair/anti-entropy-status.ts';
 import type { ScrubStatus } from './repair/scrub-loop.ts';
@@ -399,6 +400,8 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   readonly id: NodeId;
   readonly incarnation: number;
   readonly members: MembersApi;
+  /** The lineage of this node's data, until all members have met. A backup must keep it. */
+  readonly provisionalLineage?: Lineage | undefined;
   readonly local: LocalInspection;
   readonly operator: OperatorApi;
 

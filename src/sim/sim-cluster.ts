@@ -100,7 +100,7 @@ export class SimCluster {
    */
   changeMembers(
     members: readonly Member[],
-    settings: SharedSettings & Partial<Pick<NodeConfig, 'caches' | 'quorum'>> = {},
+    settings: SharedSettings & Partial<Pick<NodeConfig, 'caches' | 'quorum' | 'upgrade'>> = {},
   ): void {
     const runningIds = this.nodes.filter((node) => node.isRunning).map(({ id }) => id);
     if (runningIds.length > 0)

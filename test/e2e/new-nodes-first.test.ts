@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
@@ -60,6 +60,19 @@ test(
   async (t) => {
     const cluster = await growWithout(t, 'n1');
     await request(cluster, 'n2', 'jobs:2', { method: 'PUT', body: 'new' });
+    // Not even a restore makes the founders forget that they started without n1.
+    const backup = join(cluster.folder, 'backup');
+    assert.doesNotMatch(await runCli(cluster, 'backup', backup), /^exit code/);
+    const older = join(cluster.folder, 'older');
+    await rename(cluster.dataDirectory('n1'), older);
+    await cluster.kill('n2', 'n3');
+    assert.match(
+      await runCli(cluster, 'restore', backup, '--replace', '--data-dir', cluster.local.dataRoot),
+      /restored to/,
+    );
+    await rm(cluster.dataDirectory('n1'), { recursive: true });
+    await rename(older, cluster.dataDirectory('n1'));
+    await cluster.start('n2', 'n3');
     await cluster.start('n1');
     for (const id of cluster.ids) {
       const path = join(cluster.dataDirectory(id), 'node.log');

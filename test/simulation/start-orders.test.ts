@@ -13,10 +13,11 @@ import {
   increment,
   isMerged,
   isApart,
+  asInProduction,
   assertMerged,
   keepOlderSide,
 } from '../support/replica/older-data.ts';
-import { second, type SimHarness } from '../support/replica/sim-harness.ts';
+import { second, withSimCluster, type SimHarness } from '../support/replica/sim-harness.ts';
 import { seedSweep, sweep } from '../support/sweeps.ts';
 
 function permutations(numbers: readonly number[]): number[][] {
@@ -80,3 +81,15 @@ async function raceDecision(harness: SimHarness, size: number): Promise<void> {
   for (const count of [...acknowledged, last]) assert.equal(count > 7000, isOneCluster);
   if (!isOneCluster) await keepOlderSide(harness);
 }
+
+test('the last of 13 founders counts as one, although the list of founders is full [slow]', async () => {
+  for (const seed of seedSweep(4)) {
+    await withSimCluster(
+      { ...asInProduction, nodes: 14, started: 12, seed, partitions: 32 },
+      async (harness) => {
+        await start(harness, [14], 8);
+        assert.equal(harness.node(14).antiEntropy().authorityGap, undefined, `seed ${seed}`);
+      },
+    );
+  }
+});

@@ -30,7 +30,7 @@ export interface Lineage {
 
 /** What a member tells of its data in the handshake. */
 export interface LineageReport {
-  /** Absent if the disk was restored, was first used by a release before 0.6.0, or has joined a cluster that had its id. */
+  /** Absent if the disk was first used by a release before 0.6.0, or was restored from or joined to an established cluster. */
   readonly lineage?: Lineage | undefined;
   /** The highest tombstone floor. A merge would drop the founders' writes up to it. */
   readonly floorMs: number;
@@ -85,13 +85,16 @@ export function isSameLineage(left: Lineage, right: Lineage): boolean {
 export function isLineageReport(value: unknown): value is LineageReport {
   const { lineage, floorMs, groupsChecksum }: UnknownFields<LineageReport> = asObject(value);
   if (typeof floorMs !== 'number' || typeof groupsChecksum !== 'number') return false;
-  if (lineage === undefined) return true;
-  const { phase, founders, foundedAtMs }: UnknownFields<Lineage> = asObject(lineage);
+  return lineage === undefined || isLineage(lineage);
+}
+
+/** Validates parsed JSON. */
+export function isLineage(value: unknown): value is Lineage {
+  const { phase, founders, foundedAtMs }: UnknownFields<Lineage> = asObject(value);
   return (
     phases.some((known) => known === phase) &&
     typeof foundedAtMs === 'number' &&
     Array.isArray(founders) &&
-    founders.length <= foundersMax &&
     founders.every((generation: unknown) => typeof generation === 'string' && isGenerationId(generation))
   );
 }

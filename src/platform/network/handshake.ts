@@ -196,7 +196,10 @@ export class Handshake {
   }
 
   #sendLineage(): void {
-    if (this.#version >= lineageMinProtocol) this.#sendMessage(encodeLineage(this.#context.lineage?.report));
+    if (this.#version >= lineageMinProtocol)
+      this.#sendMessage(
+        encodeLineage(this.#context.lineage?.reportTo(this.#peerHello?.id ?? this.#context.dialledId)),
+      );
   }
 
   #refuseVersion(version: number): HandshakeOutcome {

@@ -5,6 +5,7 @@ import * as z from 'zod';
 import { isNodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import { isLineage, type Lineage } from '../../core/ring/lineage.ts';
 import { responseTable } from '../../frontends/http/openapi/response-table.ts';
 import { clusterStatsSchema } from '../../frontends/http/console/console-schemas.ts';
 import { checkDiskPath } from '../../ports/disk-path.ts';
@@ -34,6 +35,7 @@ const reportSchemaTable = {
     replicas: z.number(),
     /** Whether the node had lost data. Earlier releases omit this field. */
     rebuilding: z.boolean().optional(),
+    lineage: z.custom<Lineage>(isLineage).optional(),
     /** The compatibility level. Earlier releases omit this field, and report the level only in `record`. */
     level: z.number().optional(),
     record: z.looseObject({}).transform((value): ClusterRecord => parseClusterRecord(JSON.stringify(value))),

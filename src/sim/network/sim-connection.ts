@@ -49,7 +49,7 @@ export interface Endpoint {
   readonly record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
   readonly scope: Pick<ProcessScope, 'enter'>;
   readonly isListening: boolean;
-  readonly introduction: MemberIntroduction;
+  introduceTo(peer: NodeId): MemberIntroduction;
   lineageFor(peer: Endpoint): LineageAdmission | undefined;
   isMember(id: NodeId): boolean;
   classifyNonMember(nonMember: Endpoint): UnknownPeerInfo;
@@ -143,7 +143,7 @@ export class SimConnection {
    */
   #sendHello(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, onAccepted: () => void): void {
     const { scheduler } = this.#network;
-    const { introduction } = from.endpoint;
+    const introduction = from.endpoint.introduceTo(to.endpoint.id);
     scheduler.after(delayMicros, () => {
       const { endpoint } = to;
       if (!this.#canConnect(to)) return this.#failHandshake();

@@ -170,9 +170,9 @@ export class SimTransport implements Transport, Endpoint {
     return { clusterId: cluster.id, disk: this.self.log.generation, knowsPeer: cluster.knowsPeer(peer.self) };
   }
 
-  get introduction(): MemberIntroduction {
+  introduceTo(peer: NodeId): MemberIntroduction {
     const { cluster, lineage } = this.#admission;
-    return { ...this.self, clusterId: cluster?.id, report: lineage?.report };
+    return { ...this.self, clusterId: cluster?.id, report: lineage?.reportTo(peer) };
   }
 
   /** This node's lineage rules, if they apply to the peer: only to a member of this region. */

@@ -15,6 +15,7 @@ import * as z from 'zod';
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import { isLineage, type Lineage } from '../../core/ring/lineage.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import { partitionerMarkerPath } from '../../storage/node-files/partitioner-marker.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
@@ -37,7 +38,12 @@ const fileSchema = z.object({
   bytes: z.int(),
   sha256: z.string(),
 });
-const nodeSchema = z.object({ id: z.string().refine(isNodeId), files: z.array(fileSchema).readonly() });
+const nodeSchema = z.object({
+  id: z.string().refine(isNodeId),
+  files: z.array(fileSchema).readonly(),
+  /** Present if the node had founded its cluster without a member that may have older data. */
+  lineage: z.custom<Lineage>(isLineage).optional(),
+});
 
 const manifestSchema = z.object({
   format: z.number(),

@@ -120,7 +120,7 @@ async function stageFiles(
   await verifyFiles(folder, [node], task, stagingFolder);
   const isFullRestore = isWholeCluster || targets.length === manifest.record.members.length;
   const record = isFullRestore ? restoredClusterRecord(manifest) : undefined;
-  await writeClusterFile(stagingFolder, target, { record, replicas: manifest.replicas });
+  await writeClusterFile(stagingFolder, target, { record, manifest });
   await chownToDirectoryOwner(dataDirectory, stagingFolder);
   for (const name of new Set([...node.files.map(({ path }) => dirname(path)), '.'])) {
     await syncFolder(join(stagingFolder, name));
@@ -137,15 +137,19 @@ async function stageFiles(
 async function writeClusterFile(
   stagingFolder: string,
   { node, startsEmpty }: RestoreTarget,
-  { record, replicas }: { readonly record: ClusterRecord | undefined; readonly replicas: number },
+  { record, manifest }: { readonly record: ClusterRecord | undefined; readonly manifest: BackupManifest },
 ): Promise<void> {
-  if (record === undefined && !startsEmpty) return;
-  const isAuthoritative = record !== undefined && !startsEmpty;
-  const authoritativePartitions = isAuthoritative
-    ? initialAuthority(undefined, toPlacement(record, replicas), node.id)
-    : new Set<number>();
+  const { lineage } = node;
+  if (record === undefined && lineage === undefined && !startsEmpty) return;
+  const authoritativePartitions = startsEmpty
+    ? new Set<number>()
+    : initialAuthority(undefined, toPlacement(manifest.record, manifest.replicas), node.id);
   const file = await ClusterFile.open(new FileDisk({ root: stagingFolder }));
-  await file.update(() => ({ ...(record && toStoredFields(record)), vouched: authoritativePartitions }));
+  await file.update(() => ({
+    ...(record && toStoredFields(record)),
+    lineage,
+    vouched: authoritativePartitions,
+  }));
 }
 
 /** The cluster record for the restored members; undefined if the cluster still had its initial record. */

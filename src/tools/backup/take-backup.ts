@@ -203,7 +203,7 @@ async function collectFiles(
   for (const name of new Set([...copy.files.map(({ path }) => dirname(path)), '.'])) {
     await syncFolder(join(folder, name));
   }
-  const backup = { id: copy.id, files };
+  const backup = { id: copy.id, files, ...(copy.lineage && { lineage: copy.lineage }) };
   onNode(backup, linkedPaths.size);
   return { copy, backup };
 }

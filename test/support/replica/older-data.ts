@@ -63,12 +63,16 @@ export function withOlderData(
   });
 }
 
-export function editNodesFile({ cluster }: SimHarness, size: number): void {
+export function editNodesFile(
+  { cluster }: SimHarness,
+  size: number,
+  settings: Pick<SimHarnessOptions, 'upgrade'> = {},
+): void {
   const members = numbersTo(size).map((number) => ({ id: id(number), weight: 1, zone: '' }));
-  cluster.changeMembers(members, { quorum: { n: 3, r: 2, w: 2 } });
+  cluster.changeMembers(members, { ...settings, quorum: { n: 3, r: 2, w: 2 } });
 }
 
-export async function dropLineage(harness: SimHarness, number: number): Promise<void> {
+async function dropLineage(harness: SimHarness, number: number): Promise<void> {
   // A simulated disk works only while its process runs.
   await start(harness, [number]);
   const file = await ClusterFile.open(harness.machine(number).disk.session());

@@ -64,6 +64,7 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
     folder,
     files,
     rebuilding: isRebuilding,
+    lineage: node.provisionalLineage,
     id: node.id,
     replicas: node.ring().quorum.n,
     level: node.members.record.level,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { id, join, until } from '../../../../test/support/replica/membership-helpers.ts';
+import { apply, id, join, until } from '../../../../test/support/replica/membership-helpers.ts';
 import {
   asInProduction,
   single,
@@ -13,7 +13,6 @@ import {
   numbersTo,
   withOlderData,
   editNodesFile,
-  dropLineage,
   start,
   put,
   read,
@@ -30,6 +29,7 @@ import {
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
 import { sweep } from '../../../../test/support/sweeps.ts';
+import { beginGeneration } from '../../../storage/node-files/node-state.ts';
 
 for (const past of sweep(pasts, 2)) {
   const founders = numbersTo(past.size).slice(1);
@@ -64,9 +64,12 @@ test('one write to a key group keeps the sides apart, and an emptied older node 
     await put(harness, 2, { 'jobs:2': 'new' });
     await start(harness, [1]);
     await until(harness, () => isApart(harness));
+    const olderId = harness.node(1).members.record.id;
     harness.machine(1).replaceDisk();
     await start(harness, [1]);
     await assertMerged(harness, { invoice: 'missing', 'jobs:1': 'missing', 'jobs:2': 'new' });
+    await until(harness, () => harness.node(1).members.record.id !== undefined);
+    assert.notEqual(harness.node(1).members.record.id, olderId);
   }));
 
 test('founders that have yielded wait for the older data, even across a power cut', () =>
@@ -140,10 +143,46 @@ test('before the last founder starts, a node can join, and a founder can be rest
   withSimCluster({ ...asInProduction, nodes: 5, started: 4 }, async (harness) => {
     assert.equal(await increment(harness, 1), 1);
     await join(harness, 6);
-    await dropLineage(harness, 2);
+    await beginGeneration(harness.machine(2).disk.session(), harness.world.random.fork('restore'));
+    kill(harness.machine(2));
     harness.machine(3).replaceDisk();
     await start(harness, [2, 3]);
     await start(harness, [5]);
     await until(harness, () => isMerged(harness));
     assert.equal(await increment(harness, 6), 2);
+  }));
+
+for (const isInFile of [true, false]) {
+  test(`two new nodes of five with a plain write ${isInFile ? 'join if their nodes file has' : 'stay apart if their nodes file lacks'} the key groups`, () =>
+    withSimCluster({ ...asInProduction, ...(isInFile && { groups }) }, async (harness) => {
+      if (!isInFile) await harness.node(1).members.set({ groups });
+      await put(harness, 1, { invoice: '7000', 'jobs:1': 'old' });
+      await harness.world.sleep(second);
+      harness.cluster.cutPower('lose');
+      editNodesFile(harness, 5);
+      await start(harness, [4, 5]);
+      await put(harness, 4, { [isInFile ? 'session' : 'jobs:2']: 'new' });
+      await start(harness, [1, 2, 3]);
+      if (isInFile) await assertMerged(harness, { session: 'new' });
+      else assert.equal(harness.node(4).peers()[0]?.divergence, 'older');
+    }));
+}
+
+test('an older node without a cluster id keeps its data, although the founders have removed it', () =>
+  withOlderData({ ...grownToFive, former: { ...single, upgrade: 'manual' } }, async (harness) => {
+    editNodesFile(harness, 5, { upgrade: 'automatic' });
+    await start(harness, [2, 3, 4, 5]);
+    assert.equal(await increment(harness, 2), 1);
+    await harness.node(2).members.wish(new Map([[id(1), { go: 'remove' }]]));
+    await apply(harness, 2);
+    await start(harness, [1], 15);
+    assert.equal(harness.machine(1).store?.status().keys, 2);
+    assert.equal(await increment(harness, 2), 2);
+  }));
+
+test('without anti-entropy, a late founder serves while another founder is down', () =>
+  withSimCluster({ ...asInProduction, started: 2, antiEntropy: false }, async (harness) => {
+    kill(harness.machine(2));
+    await start(harness, [3]);
+    assert.equal(await increment(harness, 3), 1);
   }));

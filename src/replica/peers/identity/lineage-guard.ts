@@ -20,7 +20,7 @@ import type { Store } from '../../../storage/store.ts';
 import type { IncarnationStore } from './incarnation-check.ts';
 
 export interface LineageGuardOptions {
-  readonly config: Pick<NodeConfig, 'id' | 'quorum' | 'antiEntropy' | 'upgrade'>;
+  readonly config: Pick<NodeConfig, 'id' | 'groups' | 'quorum' | 'antiEntropy' | 'upgrade'>;
   readonly clusterFile: ClusterFile;
   readonly store: Store;
   readonly knownPeers: Pick<IncarnationStore, 'get'>;
@@ -47,7 +47,8 @@ export class LineageGuard implements LineageAdmission {
   #groupsChecksum = 0;
   /** The latest introduction of each member, whether or not it was admitted. */
   readonly #introductions = new Map<NodeId, MemberIntroduction>();
-  readonly #admittedPeers = new Set<NodeId>();
+  /** The admitted members of this lineage, each with a founder that it has named. */
+  readonly #admittedPeers = new Map<NodeId, string>();
   readonly #loggedPeers = new Set<NodeId>();
   #pendingSave: Promise<void> | undefined;
   #isChanging = false;
@@ -58,9 +59,18 @@ export class LineageGuard implements LineageAdmission {
     this.#hasJoined = options.clusterFile.state?.hasJoined === true;
   }
 
-  get report(): LineageReport {
+  /** The lineage, as long as a member with older data may still arrive. */
+  get provisional(): Lineage | undefined {
+    return this.#lineage?.phase === 'established' ? undefined : this.#lineage;
+  }
+
+  reportTo(peerId: NodeId | undefined): LineageReport {
+    // A large cluster's list may have no room for a new founder, who must still recognise the lineage as its own.
+    const [own, shared] = [this.#lineage, peerId && this.#admittedPeers.get(peerId)];
+    const isOmitted = own !== undefined && shared !== undefined && !own.founders.includes(shared);
+    const lineage = isOmitted ? { ...own, founders: [...own.founders, shared] } : own;
     const { floorMaxMs: floorMs } = this.#options.store.status();
-    return { lineage: this.#lineage, floorMs, groupsChecksum: this.#groupsChecksum };
+    return { lineage, floorMs, groupsChecksum: this.#groupsChecksum };
   }
 
   get isFenced(): boolean {
@@ -76,11 +86,15 @@ export class LineageGuard implements LineageAdmission {
     return this.#pendingSave;
   }
 
-  applyRecord({ id, members, settings }: ClusterRecord): void {
-    this.#peerIds = members.map((member) => member.id).filter((peer) => peer !== this.#options.config.id);
-    this.#groupsChecksum = crc32(new TextEncoder().encode(settings?.groups?.toSorted().join('\n') ?? ''));
-    if (this.#lineage !== undefined && (id !== undefined || this.#peerIds.length === 0))
-      this.#update({ ...this.#lineage, phase: 'established' });
+  applyRecord({ id, version, members, settings }: ClusterRecord): void {
+    const { config } = this.#options;
+    this.#peerIds = members.map((member) => member.id).filter((peer) => peer !== config.id);
+    // Until a new cluster has enabled the groups of its nodes file, it accepts no write to them.
+    const groups =
+      version === initialVersion && config.upgrade !== 'manual' ? config.groups : settings?.groups;
+    this.#groupsChecksum = crc32(new TextEncoder().encode(groups?.toSorted().join('\n') ?? ''));
+    const haveAllMet = id !== undefined || this.#peerIds.length === 0;
+    if (this.#lineage !== undefined && haveAllMet) this.#update({ ...this.#lineage, phase: 'established' });
   }
 
   /** Must be called, and its result awaited, before the node becomes authoritative for a partition. */
@@ -107,13 +121,13 @@ export class LineageGuard implements LineageAdmission {
 
   /** Whether this node may adopt a member's cluster id. The same rules apply as to a connection. */
   mayAdoptFrom(peerId: NodeId): boolean {
-    if (this.#lineage === undefined || this.#lineage.phase === 'established') return true;
+    if (this.provisional === undefined) return true;
     return this.#introductions.get(peerId)?.clusterId !== undefined && this.#admit(peerId, 'outbound');
   }
 
   isForeign(peerId: NodeId): boolean {
-    const phase = this.#lineage?.phase ?? 'established';
-    return phase !== 'empty' && phase !== 'established' && this.#options.knownPeers.get(peerId) === undefined;
+    const hasMet = this.#admittedPeers.has(peerId) || this.#options.knownPeers.get(peerId) !== undefined;
+    return !hasMet && this.provisional !== undefined && this.provisional.phase !== 'empty';
   }
 
   /** Undefined unless the founders on one side have decided against a merge with the other. */
@@ -131,10 +145,13 @@ export class LineageGuard implements LineageAdmission {
     if (own === undefined || peer === undefined) return !this.isFenced;
     const verdict = judgeLineage({ own, peer: peer.lineage }, direction);
     switch (verdict.kind) {
-      case 'admit':
-        this.#admittedPeers.add(peerId);
+      case 'admit': {
+        const [founder] = peer.lineage.founders;
+        if (founder !== undefined && (own.phase === 'empty' || isSameLineage(own, peer.lineage)))
+          this.#admittedPeers.set(peerId, founder);
         this.#update(this.#advancePhase(verdict.lineage));
         return true;
+      }
       case 'yield':
         return this.#yield(own, peerId, peer);
       case 'resume':
@@ -160,9 +177,12 @@ export class LineageGuard implements LineageAdmission {
 
   /** Takes the next step towards the lineage of `older`. Returns true if this node has joined it. */
   #yield(own: Lineage, peerId: NodeId, older: PeerReport): boolean {
-    const { config, restart } = this.#options;
-    // A node that has met no peer has no authority to give up. Without anti-entropy, though, it is authoritative from its start.
-    if (own.phase === 'empty' && own.founders.length === 1 && config.antiEntropy !== false) {
+    const { config, store, restart } = this.#options;
+    // A node that has met no peer has no authority to give up. Without anti-entropy, though, it is authoritative from its start, which is
+    // right only for a late founder.
+    const hasAuthority = config.antiEntropy === false && older.lineage.phase === 'established';
+    const hasWrites = store.status().operations > 0 || store.status().keys > 0 || store.hints().length > 0;
+    if (own.phase === 'empty' && own.founders.length === 1 && !hasAuthority && !hasWrites) {
       this.#hasJoined = true;
       this.#update(older.lineage);
       return true;
@@ -189,7 +209,7 @@ export class LineageGuard implements LineageAdmission {
 
   async #divergeIfUnmergeable(older: PeerReport): Promise<boolean> {
     const { clusterFile } = this.#options;
-    const hasOtherGroups = older.groupsChecksum !== 0 && older.groupsChecksum !== this.#groupsChecksum;
+    const hasOtherGroups = ![0, this.#groupsChecksum].includes(older.groupsChecksum);
     // Nor can two histories of the membership be merged.
     const hasOwnMembership = this.#lineage?.phase === 'founded' && clusterFile.state?.record !== undefined;
     if (
@@ -197,9 +217,8 @@ export class LineageGuard implements LineageAdmission {
       !(await hasUnmergeableWrite(this.#options, hasOtherGroups ? Infinity : older.floorMs))
     )
       return false;
-    const own = this.#lineage;
-    if (own !== undefined && own.phase !== 'established')
-      await this.#commit({ ...this.#asFounded(own), phase: 'diverged' });
+    const own = this.provisional;
+    if (own !== undefined) await this.#commit({ ...this.#asFounded(own), phase: 'diverged' });
     return true;
   }
 
@@ -234,7 +253,9 @@ export class LineageGuard implements LineageAdmission {
     const { report = { floorMs: 0, groupsChecksum: 0 }, clusterId, log } = member;
     if (report.lineage !== undefined) return { ...report, lineage: report.lineage };
     const isEmpty = clusterId === undefined && log.entries === 0;
-    if (isEmpty || this.#options.knownPeers.get(peerId) !== undefined) return undefined;
+    // A founder that has lost its lineage may have adopted the id of the other side.
+    const mayHaveDefected = clusterId !== undefined && this.#lineage?.phase === 'diverged';
+    if (isEmpty || (this.#options.knownPeers.get(peerId) !== undefined && !mayHaveDefected)) return undefined;
     return { ...report, lineage: { phase: 'established', founders: [log.generation], foundedAtMs: 0 } };
   }
 
