@@ -83,6 +83,7 @@ const plainLoads: readonly Load[] = [
       return { ...load, name: `redis-${name}, 64 connections, pipeline ${pipeline}` };
     }),
   ),
+  { name: 'lone SET', mix: puts, connections: 1, pipeline: 1, protocol: storeRedis },
 ];
 
 const members = 1_000_000;
