@@ -174,7 +174,6 @@ async function compare(clients: readonly Redis[], load: Load): Promise<Collectio
 async function residentBytes(cluster: TemporaryCluster): Promise<number> {
   for (const id of cluster.ids) await cluster.stop(id);
   await cluster.start();
-  await cluster.waitForPeers();
   const bytes = readResidentBytes(clusterPids(cluster.local.dataRoot)) ?? Number.NaN;
   return bytes / cluster.ids.length;
 }

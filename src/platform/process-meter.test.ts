@@ -7,6 +7,7 @@ import { SystemClock } from './system-clock.ts';
 
 test('the meter reports memory, disk space, and the longest event-loop delay of each second [slow]', async () => {
   const clock = new SystemClock();
+  const createdMs = clock.monotonicNow();
   const meter = new ProcessMeter({ clock, directory: tmpdir() });
   try {
     const turn = (delayMs: number): Promise<void> =>
@@ -17,11 +18,14 @@ test('the meter reports memory, disk space, and the longest event-loop delay of 
     await turn(1_000);
     const { eventLoopDelays, disk, residentBytes, heapBytes, cpuSeconds, startedWallMs } = await meter.read();
     assert.ok(eventLoopDelays.sumMs > 250, `${eventLoopDelays.sumMs} ms`);
-    assert.ok((eventLoopDelays.cumulativeCounts.at(-1) ?? 0) <= 2, 'one a second');
+    assert.ok(
+      (eventLoopDelays.cumulativeCounts.at(-1) ?? 0) <= Math.ceil((clock.monotonicNow() - createdMs) / 1_000),
+      'one a second',
+    );
     assert.ok(disk !== undefined && disk.freeBytes <= disk.sizeBytes && disk.sizeBytes > 0);
     assert.ok(residentBytes > heapBytes && heapBytes > 1e6);
     assert.ok(cpuSeconds >= 0.2);
-    assert.ok(startedWallMs < Date.now() && startedWallMs > Date.now() - 600_000);
+    assert.ok(startedWallMs < Date.now() && startedWallMs > performance.timeOrigin - 600_000);
   } finally {
     meter.stop();
   }

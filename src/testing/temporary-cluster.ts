@@ -24,6 +24,7 @@ import {
   findProcesses,
   type LocalCluster,
 } from '../server/local-cluster/local-cluster.ts';
+import { waitForReadiness } from './cluster-readiness.ts';
 
 const stopWaitMs = 20_000;
 
@@ -96,8 +97,18 @@ export class TemporaryCluster {
     return dataDirectoryOf(this.local, this.node(id));
   }
 
-  /** Starts the given nodes (default: all), and waits until they respond. */
+  /** Starts all nodes, and waits until the cluster is ready. With ids, only launches those nodes, since they may lack a quorum. */
   async start(...ids: readonly string[]): Promise<void> {
+    await this.launch(...ids);
+    if (ids.length > 0) return;
+    await waitForReadiness(
+      { settings: this.local.settings, started: this.nodes, running: this.nodes },
+      defaultStartWaitMs,
+    );
+  }
+
+  /** Starts the given nodes (default: all), and waits only until they respond. For a cluster that cannot report that it is ready. */
+  async launch(...ids: readonly string[]): Promise<void> {
     const nodes = ids.length === 0 ? listMainNodes(this.local.settings) : ids.map((id) => this.node(id));
     await bringUp(this.local, nodes, defaultStartWaitMs);
   }

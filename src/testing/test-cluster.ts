@@ -22,13 +22,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
 
-import {
-  bringUp,
-  waitUntilConnected,
-  waitForGroupMigration,
-  waitForKeyGroups,
-  waitUntilReady,
-} from '../server/local-cluster/bring-up.ts';
+import { bringUp, waitUntilConnected } from '../server/local-cluster/bring-up.ts';
 import { findNode, defaultQuorumFor } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { killNode, stopNode } from '../server/local-cluster/stop-process.ts';
@@ -37,6 +31,7 @@ import { openLocalCluster, findProcesses, type LocalCluster } from '../server/lo
 import { waitUntil } from '../program/wait-until.ts';
 import { KeyClient } from '../program/api-client/key-client.ts';
 import { connect, type Client, type ConnectOptions } from '../client/client.ts';
+import { waitForReadiness } from './cluster-readiness.ts';
 import type { SidecarReply, Link, SidecarRequest } from './sidecar.ts';
 
 export interface TestClusterOptions {
@@ -146,17 +141,9 @@ export class TestCluster implements AsyncDisposable {
   /** Starts nodes, and resolves once they are ready and all running nodes are connected to each other. */
   async start(...names: readonly string[]): Promise<void> {
     await Promise.all(names.map((name) => bringUp(this.#getCluster(name), [this.#getNode(name)], timeoutMs)));
-    const runningNodes = await this.#listRunningNodes();
-    await waitUntilReady(
-      names.map((name) => this.#getNode(name)),
-      timeoutMs,
-    );
-    const problems = await waitUntilConnected(runningNodes, timeoutMs);
-    if (problems.length > 0) throw new Error(problems.join('\n'));
-    const [firstName] = names;
-    if (firstName === undefined) return;
-    await waitForKeyGroups(this.#getCluster(firstName).settings, this.#getNode(firstName));
-    if (names.length === this.nodes.length) await waitForGroupMigration(this.#getNode(firstName), timeoutMs);
+    const { settings } = this.#getCluster('n1');
+    const started = names.map((name) => this.#getNode(name));
+    await waitForReadiness({ settings, started, running: await this.#listRunningNodes() }, timeoutMs);
   }
 
   /** Kills nodes with SIGKILL, to simulate a crash. */

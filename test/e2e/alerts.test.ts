@@ -55,7 +55,6 @@ test('Prometheus alerts on a member that is down', { skip }, async (context) => 
   });
 
   await cluster.start();
-  await cluster.waitForPeers();
   await cluster.kill('n2');
   let firing: readonly string[] = [];
   const tell = async (): Promise<boolean> => {

@@ -34,7 +34,6 @@ before(async () => {
   const nodes = ports.map((port, index) => ({ id: `other${index}`, addr: `127.0.0.1:${port}` }));
   other = await TemporaryCluster.create({ nodes: 0, settings: { nodes, vnodes: 5, n: 2, r: 1 } });
   await Promise.all([first.start(), other.start()]);
-  await Promise.all([first.waitForPeers(), other.waitForPeers()]);
 });
 after(async () => {
   await Promise.all([first.remove(), other.remove()]);
@@ -158,7 +157,6 @@ test('a backup is restored to the stopped nodes, but overwrites their data only 
   const { stderr } = await succeed(first, 'restore', folder, '--replace', ...dataDir);
   assert.equal(stderr.match(/The previous data was moved to /g)?.length, 3);
   await first.start();
-  await first.waitForPeers();
   await checkAll(first);
   await put(first, 'after', 'the restore');
 });

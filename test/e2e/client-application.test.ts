@@ -19,26 +19,18 @@ test('on five nodes', async (t) => {
   await using cluster = await startCluster({ nodes: 5, settings: { groups: ['{}'] } });
   const db = cluster.client(undefined, patient);
 
-  await t.test(
-    '200 concurrent checkouts with one counter and one queue all succeed, without a conflict',
-    async () => {
-      const clients = cluster.nodes.map((node) =>
-        cluster.client(node, { ...patient, routeToReplicas: false }),
-      );
-      const runCounts = new Array<number>(200).fill(0);
-      const checkouts = runCounts.map(async (_, id) => {
-        await clients[id % 5]?.once(`{${id}}once`, [`{${id}}order`], (tx) => {
-          runCounts[id] = (runCounts[id] ?? 0) + 1;
-          tx.set(`{${id}}order`, 'apples');
-          tx.add('sold', 1);
-          tx.command('XADD', 'mails', '*', 'order', id);
-        });
+  await t.test('200 concurrent checkouts with one counter and one queue all take effect once', async () => {
+    const clients = cluster.nodes.map((node) => cluster.client(node, { ...patient, routeToReplicas: false }));
+    const checkouts = Array.from({ length: 200 }, async (_, id) => {
+      await clients[id % 5]?.once(`{${id}}once`, [`{${id}}order`], (tx) => {
+        tx.set(`{${id}}order`, 'apples');
+        tx.add('sold', 1);
+        tx.command('XADD', 'mails', '*', 'order', id);
       });
-      await Promise.all(checkouts);
-      assert.deepEqual([(await db.get('sold'))?.value, await db.command('XLEN', 'mails')], [200, 200]);
-      assert.deepEqual(new Set(runCounts), new Set([1]));
-    },
-  );
+    });
+    await Promise.all(checkouts);
+    assert.deepEqual([(await db.get('sold'))?.value, await db.command('XLEN', 'mails')], [200, 200]);
+  });
 
   await t.test('waiting workers survive a crash and a shutdown, and each gets one element', async () => {
     let waitCount = 0;

@@ -94,7 +94,6 @@ test('with one full disk of three, quorums are met by the others and a write to 
   await mkdir(cluster.local.dataRoot, { recursive: true });
   await run('ln', ['-s', disk, cluster.dataDirectory('n3')]);
   await cluster.start();
-  await cluster.waitForPeers();
   const value = 'x'.repeat(64 * kibibyte);
   let refusal = '';
   // A batch of writes may be refused where a single one still fits. So each write waits for n3, and is judged by what n3 holds.
@@ -161,7 +160,6 @@ test(
     context.after(() => strace?.kill('SIGKILL'));
     context.after(() => cluster.remove());
     await cluster.start();
-    await cluster.waitForPeers();
     const redis = new Redis({
       name: 'mymaster',
       sentinels: cluster.nodes.map(({ address }) => ({ ...address })),

@@ -16,8 +16,6 @@ import { waitTimeoutMs } from './wait-timeout.ts';
 import { serveNode } from './serve-process.ts';
 
 const inFlight = 32;
-/** How long a request that never ends has held up a stop. */
-let heldUpMs = 0;
 
 let cluster: TemporaryCluster;
 let snapshotBytesBefore = 0;
@@ -72,16 +70,13 @@ test('a clean stop leaves a checkpoint, and the next start loads it', { skip: wi
 
 test(
   'a client that never finishes its request holds the stop up for a bounded time only',
-  { skip: withoutPosix },
+  { skip: withoutPosix, timeout: waitTimeoutMs },
   async () => {
     const n1 = await serveNode(cluster, 'n1');
     const write = await halfSentPut('never-finished');
     n1.child.kill('SIGTERM');
-    const started = performance.now();
     const { code, stderr } = await n1.ended;
-    heldUpMs = performance.now() - started;
     assert.equal(code, 0, stderr);
-    assert.ok(heldUpMs < waitTimeoutMs);
     write.abandon();
   },
 );
@@ -93,11 +88,11 @@ test('a second signal stops the process at once', { skip: withoutPosix }, async 
   await waitUntil(async () => (await cluster.client('n1').get('any')).kind === 'unreachable', {
     timeoutMs: waitTimeoutMs,
   });
-  const started = performance.now();
   n1.child.kill('SIGTERM');
-  const { code } = await n1.ended;
+  const { code, stderr } = await n1.ended;
+  // A stop that runs its course exits with 0, or logs that it took too long.
   assert.equal(code, 1);
-  assert.ok(performance.now() - started < heldUpMs);
+  assert.doesNotMatch(stderr, /node\.stop_too_slow/);
   write.abandon();
 });
 

@@ -137,7 +137,6 @@ async function fillForAWhile(victim: string): Promise<void> {
 
 try {
   await cluster.start();
-  await cluster.waitForPeers();
   await lookAgain();
   const keys = numberedKeys('key', Number(options.keys));
   await eachInParallel([...keys.entries()], connections, async ([index, key]) => {

@@ -209,7 +209,7 @@ describe('high availability', { skip, concurrency: true }, () => {
     });
     const login = { username: 'app', password: 'secret', tls: { ca: await readFile(ca, 'utf8') } };
     const site = new Site(context, cluster, login);
-    await cluster.start();
+    await cluster.launch();
     await site.named();
     const { username, password, tls } = login;
     const forIoredis = { ...login, sentinelUsername: username, sentinelPassword: password, sentinelTLS: tls };

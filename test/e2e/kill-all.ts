@@ -47,7 +47,6 @@ try {
 async function runRounds(): Promise<number> {
   const all = new Map<string, string>();
   await cluster.start();
-  await cluster.waitForPeers();
   for (let round = 1; round <= rounds; round++) {
     for (const [key, value] of await oneRound(round)) all.set(key, value);
   }
@@ -69,7 +68,6 @@ async function oneRound(round: number): Promise<ReadonlyMap<string, string>> {
   const unknown = await written;
   const restartedAt = performance.now();
   await cluster.start();
-  await cluster.waitForPeers();
   const restartMs = Math.round(performance.now() - restartedAt);
   await readBack(acknowledged);
   console.log(

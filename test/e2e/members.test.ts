@@ -33,7 +33,6 @@ let cluster: TemporaryCluster;
 before(async () => {
   cluster = await TemporaryCluster.create({ nodes: 3, settings });
   await cluster.start();
-  await cluster.waitForPeers();
 });
 after(async () => {
   agent.destroy();

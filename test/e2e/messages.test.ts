@@ -23,7 +23,6 @@ describe('two nodes, of which one dies', () => {
   before(async () => {
     cluster = await TemporaryCluster.create({ nodes: 2, settings: { n: 2, r: 1, w: 1 } });
     await cluster.start();
-    await cluster.waitForPeers();
     ports = cluster.nodes.map(({ address }) => address.port);
   });
   after(() => cluster.remove());

@@ -50,7 +50,6 @@ before(async () => {
   };
   cluster = await TemporaryCluster.create({ nodes: 3, settings: { tls } });
   await cluster.start();
-  await cluster.waitForPeers();
 });
 after(() => cluster.remove());
 

@@ -34,7 +34,6 @@ before(async () => {
     },
   });
   await cluster.start();
-  await cluster.waitForPeers();
 });
 after(() => cluster.remove());
 

@@ -25,7 +25,6 @@ describe('three nodes, asked by Redis clients', () => {
   before(async () => {
     cluster = await TemporaryCluster.create({ nodes: 3, settings: { redisFlush: true } });
     await cluster.start();
-    await cluster.waitForPeers();
   });
   after(() => cluster.remove());
 

@@ -12,7 +12,7 @@ import { callRouteOrUndefined } from '../../src/program/api-client/typed-request
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
 const script = "return redis.call('GET',KEYS[1])";
 
@@ -30,6 +30,7 @@ async function withFormerData(
     r: 1,
     w: 1,
     groups: ['{}', 'bull:'],
+    timing: patientTiming,
     ...others,
   };
   const root = join(import.meta.dirname, '../fixtures', fixture);

@@ -15,6 +15,7 @@ import { hasStatus, formatStatus } from '../../src/program/api-client/key-client
 import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { eachInParallel, findMissingKeys, numberedKeys } from './load.ts';
+import { patientTiming } from './wait-timeout.ts';
 
 const concurrency = 64;
 /** Longer than the failure detector needs to mark a node down. */
@@ -23,9 +24,8 @@ const pauseMs = 2_500;
 let cluster: TemporaryCluster;
 let paused = 0;
 before(async () => {
-  cluster = await TemporaryCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3, settings: { timing: patientTiming } });
   await cluster.start();
-  await cluster.waitForPeers();
 });
 afterEach(resume);
 after(() => cluster.remove());
@@ -63,7 +63,6 @@ test(
     await cluster.kill('n1', 'n2', 'n3');
     paused = 0;
     await cluster.start();
-    await cluster.waitForPeers();
     await eachInParallel([...acknowledged], concurrency, async (key) => {
       const reply = await cluster.client('n1').get(key);
       assert.ok(hasStatus(reply, 200), `${key}: ${formatStatus(reply)}`);

@@ -12,7 +12,6 @@ let cluster: TemporaryCluster;
 before(async () => {
   cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start();
-  await cluster.waitForPeers();
 });
 after(() => cluster.remove());
 

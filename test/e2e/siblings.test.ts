@@ -11,7 +11,7 @@ import { keyPath, requestNode, type NodeReply } from '../../src/program/api-clie
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 
@@ -19,7 +19,7 @@ type Answer = Extract<NodeReply, { readonly kind: 'answered' }>;
 
 test('writes through two nodes stay as siblings until a write that has seen both replaces them', async (context) => {
   const siblings = ['cart/', { prefix: 'profile/', redis: 'newest' }];
-  const cluster = await TemporaryCluster.create({ nodes: 3, settings: { siblings } });
+  const cluster = await TemporaryCluster.create({ nodes: 3, settings: { siblings, timing: patientTiming } });
   const { port } = cluster.node('n3').address;
   const redis = new Redis({ host: '127.0.0.1', port, lazyConnect: true });
   context.after(async () => {
@@ -27,7 +27,6 @@ test('writes through two nodes stay as siblings until a write that has seen both
     await cluster.remove();
   });
   await cluster.start();
-  await cluster.waitForPeers();
 
   const ask = async (
     id: string,

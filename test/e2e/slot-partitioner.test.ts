@@ -27,7 +27,6 @@ before(async () => {
   });
   plain = await TemporaryCluster.create({ nodes: 1, settings: { n: 1, r: 1, w: 1, groups: ['{}'] } });
   await Promise.all([slots.start(), plain.start()]);
-  await slots.waitForPeers();
 });
 after(() => Promise.all([slots.remove(), plain.remove()]));
 
@@ -96,6 +95,5 @@ test('without the partitioner in the nodes file, neither the data nor its backup
   await writeFile(configPath, text);
   await succeed(slots, ...restore);
   await slots.start();
-  await slots.waitForPeers();
   await assertData(slots);
 });

@@ -18,7 +18,9 @@ import { repositoryRoot } from './run-command.ts';
 
 let cluster: TestCluster;
 before(async () => {
-  cluster = await startCluster({ settings: { siblings: ['cart/'] } });
+  // Long enough for a busy machine, and short enough to wait for in a partition.
+  const timing = { requestTimeoutMs: 8_000 };
+  cluster = await startCluster({ settings: { siblings: ['cart/'], timing } });
 });
 // As `await using` does.
 after(() => cluster[Symbol.asyncDispose]());

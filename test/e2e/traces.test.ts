@@ -61,7 +61,6 @@ before(async () => {
   process.env['OTEL_BSP_SCHEDULE_DELAY'] = '100';
   cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start();
-  await cluster.waitForPeers();
   assert.ok(await waitUntil(() => isAtLatestLevel(cluster.client('n1')), { timeoutMs: waitTimeoutMs }));
   redis = new RawRedisClient(cluster.node('n1').address.port);
 });

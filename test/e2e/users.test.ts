@@ -28,7 +28,6 @@ describe('a cluster that gets users while it runs', () => {
   before(async () => {
     cluster = await TemporaryCluster.create({ nodes: 3 });
     await cluster.start();
-    await cluster.waitForPeers();
     assert.ok(hasStatus(await cluster.client('n1').put('cart/1', 'apples'), 204));
     await user('add', 'ops', '--admin', 'root\r\n');
     await user('add', 'alice', '--write', 'cart/', '--into', cluster.local.configPath, 'secret');

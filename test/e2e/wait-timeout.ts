@@ -3,3 +3,6 @@
  * hangs, and does not test any latency guarantee.
  */
 export const waitTimeoutMs = 180_000;
+
+/** The `timing` setting for tests that are not about timeouts. On a busy machine, a healthy request can outlast the default of 2 s. */
+export const patientTiming = { requestTimeoutMs: 60_000 };

@@ -42,7 +42,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { computeRedisLimits } from '../../src/frontends/redis/redis-limits.ts';
 import { RequestParser } from '../../src/frontends/redis/protocol/request-parser.ts';
 import { openChat } from './chat-server.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
 const page = new URL('../../docs/guides/compatible-packages.md', import.meta.url);
@@ -221,7 +221,12 @@ const jobs: readonly Job[] = [
     run: async (nodes) => {
       const limiters = upstash(nodes).map(
         (redis) =>
-          new Ratelimit({ redis, limiter: Ratelimit.slidingWindow(10, '10 m'), ephemeralCache: false }),
+          new Ratelimit({
+            redis,
+            limiter: Ratelimit.slidingWindow(10, '10 m'),
+            ephemeralCache: false,
+            timeout: waitTimeoutMs,
+          }),
       );
       const answers = await atBoth(limiters, 20, (limiter) => limiter.limit('ada'));
       assert.equal(answers.filter(({ success }) => success).length, 10);
@@ -364,11 +369,10 @@ const jobs: readonly Job[] = [
 test('packages for Redis do their job on two nodes, and docs/guides/compatible-packages.md lists them', async (context) => {
   const cluster = await TemporaryCluster.create({
     nodes: 3,
-    settings: { timing: { requestTimeoutMs: 60_000 }, groups: ['{}', 'bull:'] },
+    settings: { timing: patientTiming, groups: ['{}', 'bull:'] },
   });
   context.after(() => cluster.remove());
   await cluster.start();
-  await cluster.waitForPeers();
   for (const id of ['n1', 'n2']) await untilGrouped(cluster.node(id).address.port);
   const rows = new Map<Job, string>();
   await Promise.all(

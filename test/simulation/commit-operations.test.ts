@@ -71,3 +71,16 @@ for (const [name, tag] of Object.entries({ 'one key group': '{shop}', 'several r
       assert.ok(retryCount > 0, 'no outcome was unknown');
     }));
 }
+
+test('concurrent checkouts through five nodes share a counter and a queue without a conflict', () =>
+  withSimCluster({ nodes: 5, groups: ['{}'] }, async ({ world, nodes }) => {
+    const redis = new SimulatedRedis(world);
+    const clients = nodes.map((node) => redis.connect(node) ?? assert.fail());
+    const checkouts = Array.from({ length: 40 }, (_, id) => {
+      const operations = [{ key: 'sold', add: 1 }, { command: ['XADD', 'mails', '*', 'order', id] }];
+      const changes = [{ key: `{${id}}order`, if_absent: true, value: 'apples' }];
+      return commit(clients[id % 5]?.session.server ?? assert.fail(), { changes, operations }, {});
+    });
+    for (const { outcome } of await Promise.all(checkouts)) assert.equal(outcome, 'applied');
+    assert.deepEqual([await clients[0]?.call('GET sold'), await clients[0]?.call('XLEN mails')], ['40', 40]);
+  }));

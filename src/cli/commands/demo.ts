@@ -66,7 +66,6 @@ async function runScenarios(
 ): Promise<string | undefined> {
   const isUp = await runner.step('three nodes are up and ready', async () => {
     await cluster.start();
-    await cluster.waitForPeers();
   });
   if (!isUp) return 'Start';
   for (const scenario of selectedScenarios) {

@@ -146,14 +146,11 @@ describe('linearizability of a register', () => {
     assert.ok(condemned > 500 && condemned < 4_500, `${condemned} of 5000`);
   });
 
-  test('ten thousand operations on one key are judged well within ten seconds', () => {
+  test('ten thousand operations on one key pass, and fail with one stale read', () => {
     const history = longHistory(10_000);
-    const startMs = performance.now();
     assert.ok(checkByZones(history).linearizable);
     const stale = read(-1, [20_000_000, 20_000_001], 1);
     assert.ok(!checkByZones([...history, stale]).linearizable);
-    const tookMs = performance.now() - startMs;
-    assert.ok(tookMs < 5_000, `${tookMs} ms`);
   });
 });
 

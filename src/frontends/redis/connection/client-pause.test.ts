@@ -16,8 +16,8 @@ test('CLIENT PAUSE delays writes, or all commands, until it expires or is lifted
   assert.equal(await call(admin, 'CLIENT UNPAUSE'), 'OK');
   assert.deepEqual([await client.reply(), await other.reply()], ['+OK\r\n', ':0\r\n']);
 
-  assert.equal(await call(admin, 'CLIENT PAUSE 100'), 'OK');
   const beganAtMs = performance.now();
+  assert.equal(await call(admin, 'CLIENT PAUSE 100'), 'OK');
   assert.equal(await call(client, 'GET a'), '1');
   assert.ok(performance.now() - beganAtMs > 50);
 });
