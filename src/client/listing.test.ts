@@ -84,7 +84,7 @@ test('a cursor outlives its key, and belongs to its prefix and direction', async
   await assert.rejects(db.list('{a}' as never), TypeError);
 });
 
-test('large values shorten a page, which waits for the reply budget', async (t) => {
+test('large values shorten a page, which waits for the reply budget [slow]', async (t) => {
   const replyBudget = createBudget(32 << 20);
   const { db } = await startClientHarness(t, { replyBudget });
   const keys = [1, 2, 3, 4, 5, 6].map((number) => `{a}${number}`);

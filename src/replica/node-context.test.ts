@@ -313,7 +313,7 @@ test('nodes whose disks were all full become ready once there is space, even wit
     assert.equal((await put(nodes[0], 'c')).kind, 'stored');
   }));
 
-test('readiness reports whether a read and a write through the node would succeed', () =>
+test('readiness reports whether a read and a write through the node would succeed [slow]', () =>
   withCluster({}, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     const ready = (): string => {

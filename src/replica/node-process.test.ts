@@ -53,7 +53,7 @@ test('a store that starts empty counts as lost, and one with data as rolled back
   assert.equal((await openIdentity(disk)).incarnation, 22);
 });
 
-test('a power cut leaves an incarnation that peers refuse, or a store that is authoritative for no partition', async () => {
+test('a power cut leaves an incarnation that peers refuse, or a store that is authoritative for no partition [slow]', async () => {
   const seen = { refused: 0, doubted: 0 };
   for (let at = 0; ; at++) {
     const disk = new SimDisk();

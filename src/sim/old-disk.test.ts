@@ -125,7 +125,7 @@ describe('a node that comes back with an old disk', () => {
       assert.notEqual(after.actor, before.actor);
     }));
 
-  test('mints no dot twice although its clock was rolled back with the disk', () =>
+  test('mints no dot twice although its clock was rolled back with the disk [slow]', () =>
     withFixture(async (harness) => {
       const { world, n3 } = harness;
       crash(n3);

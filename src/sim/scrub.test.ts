@@ -69,7 +69,7 @@ async function rawRecord(node: SimNode, name: string): Promise<Buffer> {
 describe('a record that is corrupt on one disk', () => {
   const corruptKeys = ['key-3', 'key-17', 'key-40'];
 
-  test('is found by a scrub, quarantined, and repaired from the other replicas byte for byte', () =>
+  test('is found by a scrub, quarantined, and repaired from the other replicas byte for byte [slow]', () =>
     withFixture({}, async ({ world, healthy, victim }) => {
       assert.equal(flipBits(victim, corruptKeys), true);
       const progress: number[] = [];
@@ -92,7 +92,7 @@ describe('a record that is corrupt on one disk', () => {
       assert.equal(clean?.corrupt, 0);
     }));
 
-  test('is found and repaired automatically after the scrub period', () =>
+  test('is found and repaired automatically after the scrub period [slow]', () =>
     withFixture({ scrubMs: 20_000 }, async ({ world, healthy, victim }) => {
       assert.equal(flipBits(victim, corruptKeys), true);
       await world.sleep(45 * second);

@@ -50,7 +50,7 @@ test('the file of a compaction takes no memory once it is written', async () => 
   assert.ok(longest() < 100, `${longest()} bytes`);
 });
 
-test('records survive compaction, hinting and checkpoints that use large buffers', async () => {
+test('records survive compaction, hinting and checkpoints that use large buffers [slow]', async () => {
   // One table, one segment: thousands of entries in each of the buffers.
   const options = { partitions: 1, segmentBytesMax: 4_000_000 } satisfies TestOptions;
   const keys = Array.from({ length: 4_000 }, (_, key) => `key ${key}`);

@@ -462,7 +462,7 @@ describe('a start', () => {
     assert.equal(await countStored(store, [before, after]), 2);
   });
 
-  test('creates no segment before the end of a checkpoint whose last segment was abandoned', async () => {
+  test('creates no segment before the end of a checkpoint whose last segment was abandoned [slow]', async () => {
     const disk = new SimDisk();
     const records = [1, 2, 3].map((number) => createRecord({ key: `key-${number}` }));
     const [first = createRecord({ key: '' }), second = first, third = first] = records;

@@ -75,7 +75,7 @@ test('hints in many partitions are read in token order, also after a restart', a
   await reopened.close();
 });
 
-test('keys that share one slot stay near their home slots in the tables of records, promises and hints', () => {
+test('keys that share one slot stay near their home slots in the tables of records, promises and hints [slow]', () => {
   const partitioner = createPartitioner(slots);
   const reader = new EntryReader({ checksum: crc32, partitioner, onCorruption: () => undefined });
   const index = new LogIndex({ segments: new SegmentTable(), reader, ...slots });

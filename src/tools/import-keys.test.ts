@@ -150,7 +150,7 @@ test('an import resumes at the line where it was interrupted [slow]', async (t) 
   assert.equal(harness.node.records.size, 2_500);
 });
 
-test('siblings come back as they were exported, unless the key has been merged or deleted since', async (t) => {
+test('siblings come back as they were exported, unless the key has been merged or deleted since [slow]', async (t) => {
   const siblings = [{ prefix: 'cart/', redis: 'refuse' }] as const;
   const source = await startHarness(t, { siblings });
   for (const body of ['milk', 'bread']) await source.request('PUT', '/kv/cart/1', { body });

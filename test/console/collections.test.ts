@@ -69,7 +69,7 @@ test('a row that has the same name as another element is refused, and nothing is
   assert.equal(findDuplicateName(setPlanner, [added, added]), 'a');
 });
 
-test('a member that somebody has removed meanwhile is reported as gone', async (t) => {
+test('a member that somebody has removed meanwhile is reported as gone [slow]', async (t) => {
   await startConsoleHarness(t);
   await run('SADD', 'k', 'a');
   const saving = save('set', ['b'], () => run('SREM', 'k', 'a'));

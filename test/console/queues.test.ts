@@ -144,7 +144,7 @@ for (const [version, library] of [
   });
 }
 
-test('a queue of an unknown library is left alone, and so is a flow of a version that can not retry it', async (t) => {
+test('a queue of an unknown library is left alone, and so is a flow of a version that can not retry it [slow]', async (t) => {
   await startConsoleHarness(t);
   for (const version of ['', 'bullmq:4.18.3', 'bullmq:7.0.0', 'bullmq-pro:7.1.0'])
     assert.equal(rulesForVersion(version), undefined);
@@ -176,7 +176,7 @@ test('jobs in both lists of a paused queue are shown, and all wait after it is r
   assert.deepEqual(await run('LRANGE', 'bull:q:wait', 0, -1), ['3', '2', '1']);
 });
 
-test('queues are found under any prefix, and other keys named meta are no queues', async (t) => {
+test('queues are found under any prefix, and other keys named meta are no queues [slow]', async (t) => {
   const { redisPort: port } = await startConsoleHarness(t);
   for (const prefix of ['bull', '{mails}', 'shop:jobs']) {
     const queue = new bullmq6.Queue('out', { connection: { host: '127.0.0.1', port }, prefix });
@@ -190,7 +190,7 @@ test('queues are found under any prefix, and other keys named meta are no queues
   assert.deepEqual(search.names, ['bull:out', 'shop:jobs:out', '{mails}:out']);
 });
 
-test('any number of queues is counted', async (t) => {
+test('any number of queues is counted [slow]', async (t) => {
   await startConsoleHarness(t);
   const names = Array.from({ length: 101 }, (_, at) => `bull:q${at}`);
   await runAll(

@@ -292,7 +292,7 @@ test('a follower node that alone has lost its link to the home region is not rep
     assert.equal(await harness.agree(us.nodes, 0), next);
   }));
 
-test('workers choose a master whose workers are all healthy, if there is one', async () => {
+test('workers choose a master whose workers are all healthy, if there is one [slow]', async () => {
   const members = ['a', 'b', 'c'].flatMap((node) =>
     [node, `${node}-2`].map((id) => ({ id: id as NodeId, node: node as NodeId, zone: node, weight: 1 })),
   );

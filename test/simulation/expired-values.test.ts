@@ -206,7 +206,7 @@ test('a replica that is rebuilt from stubs below the floor stores them as they a
     for (const node of outage.cluster.nodes) assert.equal(await recordOn(node, 'cart/1'), undefined);
   }));
 
-test('merging a backup with a stub neither restores the older value of another replica nor writes an empty one', () =>
+test('merging a backup with a stub neither restores the older value of another replica nor writes an empty one [slow]', () =>
   withOutage({ before: ['SET k old'] }, async ({ ask, wait, compact, world, cluster, absent, recover }) => {
     await ask(`SET k ${value} EX 1`);
     await ask(`SET lasting ${value}`);
@@ -322,7 +322,7 @@ test('a stub that is replayed from a hint wins over the value that Paxos rewrote
     assert.equal(await ask(`GET ${key}`), null);
   }));
 
-test('below the new compatibility level, values are kept whole', () =>
+test('below the new compatibility level, values are kept whole [slow]', () =>
   withOutage({ foundingLevel: featureLevels.strippedValues - 1, upgrade: 'manual' }, async (outage) => {
     await outage.ask(`SET k ${value} EX 1`);
     await outage.wait(20);

@@ -160,7 +160,7 @@ test('KEYS and SCAN with a literal first segment read only its keys, in any data
   });
 });
 
-test('writes of one client that wait too long for their group are refused, and counted', () =>
+test('writes of one client that wait too long for their group are refused, and counted [slow]', () =>
   withSimCluster({ groups: ['{}'], valueBytesMax: 1_024 }, async (harness) => {
     for (const number of [2, 3]) harness.slowDown(number, 400);
     const client = { isDisconnected: false };

@@ -22,7 +22,7 @@ for (const [path, key, connectionCount] of [
   ['a shared round', 'limit', scriptCount],
   ['a transaction', 'limit', 1],
 ] as const)
-  test(`the scripts of ${path} get rising times within its millisecond, each constant`, () =>
+  test(`the scripts of ${path} get rising times within its millisecond, each constant [slow]`, () =>
     withWorkers(2, {}, async ({ connect, workers }) => {
       for (const worker of workers) {
         const clients = Array.from({ length: connectionCount }, () => connect(worker));

@@ -87,7 +87,7 @@ test('a forwarded update counts for WAIT, and runs in the selected database', ()
     assert.equal(await client.call('DBSIZE'), 10);
   }));
 
-test('a keyspace event is raised even right after the events were enabled', () =>
+test('a keyspace event is raised even right after the events were enabled [slow]', () =>
   withPair('k', async ({ client, connect, other, world }) => {
     const listener = connect(other);
     const pushed = collectPushes(listener);

@@ -76,7 +76,7 @@ test('an empty export is imported with a notice, and a truncated compressed inpu
   }
 });
 
-test('an append-only file with a flush keeps other keys, and is not replayed a second time', async (t) => {
+test('an append-only file with a flush keeps other keys, and is not replayed a second time [slow]', async (t) => {
   const { redis, folder, run } = await setUpImport(t);
   await redis.call('SET', 'other', '1');
   const commands = ['SELECT 0', 'SET flushed 1', 'INCR visits', 'FLUSHDB', 'INCR visits'];

@@ -15,7 +15,7 @@ function helpOf(command: Command): string {
   return text;
 }
 
-test('help names every command, and each command has a description and examples', async () => {
+test('help names every command, and each command has a description and examples [slow]', async () => {
   const program = await createProgram();
   const help = helpOf(program);
   assert.match(help, /Exit codes: 0 success, 1 failure, 2 invalid arguments/);

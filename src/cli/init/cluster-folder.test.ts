@@ -131,7 +131,7 @@ test(
 );
 
 test(
-  'certificates are accepted by a machine whose clock lags by most of an hour',
+  'certificates are accepted by a machine whose clock lags by most of an hour [slow]',
   { skip },
   async (context) => {
     const { read } = await shop(context);

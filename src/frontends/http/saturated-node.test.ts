@@ -33,7 +33,7 @@ const transports = [
   { name: 'node:http', requests: pair },
 ];
 for (const { name, requests } of transports) {
-  test(`waiting requests see that their client has disconnected: ${name}`, async (t) => {
+  test(`waiting requests see that their client has disconnected: ${name} [slow]`, async (t) => {
     const harness = await startHarness(t);
     const reads = blockedReads(harness.node);
     const client = await harness.connect();

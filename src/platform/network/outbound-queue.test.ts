@@ -207,7 +207,7 @@ test('queued large frames count toward the queue limit', () => {
   assert.equal(queue.push(long), true);
 });
 
-test('every byte leaves unchanged and in order, however late the kernel takes it', () => {
+test('every byte leaves unchanged and in order, however late the kernel takes it [slow]', () => {
   const length = fc.oneof(
     { weight: 8, arbitrary: fc.integer({ min: 1, max: 3_000 }) },
     { weight: 1, arbitrary: fc.integer({ min: 16_000, max: 40_000 }) },

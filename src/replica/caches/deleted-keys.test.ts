@@ -95,7 +95,7 @@ test('a read does not show an evicted value from hints', () =>
     assert.equal(await read(), 'unavailable');
   }));
 
-test('a hinted value does not return after the delete that followed it was evicted', () =>
+test('a hinted value does not return after the delete that followed it was evicted [slow]', () =>
   withSimCluster({ nodes: 5, ...withCache }, async (harness) => {
     const key = new SplitReplicas(harness, 'cache:a');
     const [a] = key.replicas;

@@ -65,7 +65,7 @@ test('concurrent increments through all nodes are all counted, and each gets a d
     assert.equal(await countPromises(harness), 0);
   }));
 
-test('few updates of a large value share a round, and none is lost or applied twice', () =>
+test('few updates of a large value share a round, and none is lost or applied twice [slow]', () =>
   withSimCluster({}, async (harness) => {
     let [last, inRound, most] = [0, 0, 0];
     const append = (node: NodeApi): Promise<UpdateOutcome<number>> => {
@@ -264,7 +264,7 @@ test('updates continue during a membership change, and use the fast path again a
     assert.equal(await valueAt(harness.node(2)), '7');
   }));
 
-test('a replica that falls silent while it grants leases delays the other nodes once, and briefly', () =>
+test('a replica that falls silent while it grants leases delays the other nodes once, and briefly [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { world, cluster } = harness;
     const [keeper] = getPreferenceList(cluster.placement, murmurHash(key)).replicaIds;

@@ -29,7 +29,7 @@ for (const [title, nodes, nameOf, roundsMax] of [
 ] as const) {
   for (const keysPerSlice of [Infinity, 10]) {
     const slicing = keysPerSlice === Infinity ? 'at once' : 'in time slices';
-    test(`a chain of undeclared keys ${title}, read ${slicing}, takes at most ${roundsMax} rounds`, () =>
+    test(`a chain of undeclared keys ${title}, read ${slicing}, takes at most ${roundsMax} rounds [slow]`, () =>
       withSimCluster({ nodes, groups: ['{}'] }, async (harness) => {
         // Until the new groups are known to hold all their keys, an update may run twice.
         await harness.world.sleep(20 * second);

@@ -66,7 +66,7 @@ async function findAtLast(harness: SimHarness, keys: readonly string[]): Promise
   }
 }
 
-test('a node with an emptied disk puts waiting writes into the groups of the cluster', () =>
+test('a node with an emptied disk puts waiting writes into the groups of the cluster [slow]', () =>
   withSimCluster({ groups: ['{}'] }, async (harness) => {
     const { node, machine } = harness;
     const keys = Array.from({ length: 8 }, (_, at) => `{shop}${at}`);

@@ -135,7 +135,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       }, options));
 
     for (const later of ['later', undefined]) {
-      test(`loses to a ${later === undefined ? 'delete' : 'write'} in the group, at level ${level}`, () =>
+      test(`loses to a ${later === undefined ? 'delete' : 'write'} in the group, at level ${level} [slow]`, () =>
         withCluster(async (key) => {
           const [a] = key.replicas;
           await key.write(a, 'old');
@@ -145,7 +145,7 @@ describe('a hinted write of a key that has joined a group since', () => {
         }, options));
     }
 
-    test(`does not resurface when the key is deleted in the group, at level ${level}`, () =>
+    test(`does not resurface when the key is deleted in the group, at level ${level} [slow]`, () =>
       withCluster(async (key, { cluster }) => {
         const [a] = key.replicas;
         await hintThenGroup(key, 'new');
@@ -233,7 +233,7 @@ for (const [what, name] of [
     for (const when of ['before', 'after'] as const) {
       for (const value of [undefined, 'new']) {
         const result = value === undefined ? 'delete wins over' : 'value loses to';
-        test(`a hinted ${result} expiry updates ${when} the group is defined`, () =>
+        test(`a hinted ${result} expiry updates ${when} the group is defined [slow]`, () =>
           withCluster(async (key) => {
             const [a, b] = key.replicas;
             await key.write(a, 'old');
@@ -263,7 +263,7 @@ for (const [what, name] of [
 describe('a hinted write of the key with the name of a new group', () => {
   for (const old of [undefined, 'old']) {
     for (const other of ['write', 'delete']) {
-      test(`wins over ${old === undefined ? 'no' : 'a rewritten'} value, despite a ${other} of another key`, () =>
+      test(`wins over ${old === undefined ? 'no' : 'a rewritten'} value, despite a ${other} of another key [slow]`, () =>
         withCluster(async (key) => {
           const [a] = key.replicas;
           const neighbour = neighbourOf(key);
@@ -293,7 +293,7 @@ describe('a hinted write of the key with the name of a new group', () => {
       }));
   }
 
-  test('does not replace the group if a replica that was cut off stores it', () =>
+  test('does not replace the group if a replica that was cut off stores it [slow]', () =>
     withCluster(async (key) => {
       const [a, b, c] = key.replicas;
       const cutOff = [c, key.other(0)];

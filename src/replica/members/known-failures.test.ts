@@ -280,7 +280,7 @@ test('a node that lost its disk has a vote again before the next one dies [slow]
   }));
 
 // CorfuDB/CorfuDB#1708
-test('former owners delete nothing that a new owner lacks, across restarts and with one node down', () =>
+test('former owners delete nothing that a new owner lacks, across restarts and with one node down [slow]', () =>
   withJoinedNode({}, async (harness) => {
     await apply(harness);
     harness.cluster.cutPower('lose');

@@ -25,7 +25,7 @@ function allHave(harness: SimHarness, head: string): () => boolean {
   return () => heads(harness).every((each) => each === head);
 }
 
-test('after only the compatibility level has risen, the nodes file can still change the members', () =>
+test('after only the compatibility level has risen, the nodes file can still change the members [slow]', () =>
   withSimCluster({ foundingLevel: firstLevel }, async (harness) => {
     const { cluster } = harness;
     await until(harness, allHave(harness, `2 at level ${latestLevel}`));

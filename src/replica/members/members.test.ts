@@ -31,7 +31,7 @@ import {
   type SimHarness,
 } from '../../../test/support/replica/sim-harness.ts';
 
-test('a node joins, gets its share with all records, and leaves again', () =>
+test('a node joins, gets its share with all records, and leaves again [slow]', () =>
   withJoinedNode({}, async (harness) => {
     assert.equal(harness.node(1).members.record.version, 2);
     await assertAllFound(harness, [1, 4]);
@@ -235,7 +235,7 @@ test('after most members are permanently lost, the rest continue with the data t
     );
   }));
 
-test('dead members are removed, unless writes may be lost with them', () =>
+test('dead members are removed, unless writes may be lost with them [slow]', () =>
   withPopulatedCluster({ nodes: 5 }, async (harness) => {
     for (const number of [4, 5]) harness.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
     const { members } = harness.node(1);

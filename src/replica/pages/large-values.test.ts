@@ -140,7 +140,7 @@ test('a node that is not a replica of a list can read and update it', () =>
     }
   }));
 
-test('dead pages are deleted, including those of a deleted list', () =>
+test('dead pages are deleted, including those of a deleted list [slow]', () =>
   withSimCluster({}, async (harness) => {
     const { node, world } = harness;
     await append(node(1), numbersFrom(0, 200));

@@ -49,7 +49,7 @@ test('a node is notified of each change at any node, for single keys and for key
     assert.deepEqual(heard, expected);
   }));
 
-test('a node detects that it may have missed notifications: a peer was down, or it stalled itself', () =>
+test('a node detects that it may have missed notifications: a peer was down, or it stalled itself [slow]', () =>
   withSimCluster({}, async (harness) => {
     const heard = await listen(harness, 1);
     await harness.world.sleep(10 * second);

@@ -154,7 +154,7 @@ test('clients poll the key while a replica does not support watches, like nodes 
   assert.deepEqual([looks, clock.timers], [3, 0]);
 });
 
-test('short watches are forgotten after ten seconds, however many there were', () =>
+test('short watches are forgotten after ten seconds, however many there were [slow]', () =>
   withSimCluster({}, async (harness) => {
     const node = harness.node(1);
     for (let index = 0; index < 2_000; index++) node.watch(keyOf(index), undefined, () => {})();

@@ -48,7 +48,7 @@ for (const [command, value, expected] of [
     }));
 }
 
-test("after the keys have moved back, only the hints of the region that took over replace the former home's write", () =>
+test("after the keys have moved back, only the hints of the region that took over replace the former home's write [slow]", () =>
   afterTakeover(async (regions, ask) => {
     const { eu, us, until, world } = regions;
     const replayUs = await stampHint(regions, us, 'us');

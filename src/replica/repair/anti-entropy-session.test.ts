@@ -61,7 +61,7 @@ test('all versions of some ranges are listed in slices, yielding to the event lo
   );
 });
 
-test('each token is looked up once, in slices, yielding to the event loop', async () => {
+test('each token is looked up once, in slices, yielding to the event loop [slow]', async () => {
   const shelf = new Shelf();
   const tokens = held
     .slice(0, 2_000)

@@ -132,7 +132,7 @@ describe('a version that may have been acknowledged', () => {
       assert.equal(replacedAt(n1), 0);
     }));
 
-  test('stays corrupt on both of its holders, until the key is written again', () =>
+  test('stays corrupt on both of its holders, until the key is written again [slow]', () =>
     withCluster(async (harness) => {
       const { world, cluster, n1, n2, n3 } = harness;
       assert.equal(await put(n1, 'older', 3), 'stored');

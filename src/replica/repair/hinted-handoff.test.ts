@@ -119,7 +119,7 @@ test('a hint that its target refuses stays, although others of its batch are del
     assert.equal(await storedOnThird(harness, 2), 2);
   }));
 
-test('only the newest version of a key is kept as a hint', () =>
+test('only the newest version of a key is kept as a hint [slow]', () =>
   withSimCluster({}, async (harness) => {
     await writeWithoutThird(harness, 1);
     for (let write = 0; write < 10; write++) await harness.node(1).put({ key: keyOf(0), value });

@@ -43,7 +43,7 @@ for (const [name, options] of [
 ] as const) {
   describe(`a write that only hints acknowledged, on ${name},`, () => {
     for (const value of ['new', undefined]) {
-      test(`wins over an earlier atomic update and its later rewrites: ${value ?? 'a delete'}`, () =>
+      test(`wins over an earlier atomic update and its later rewrites: ${value ?? 'a delete'} [slow]`, () =>
         withCluster(options, async (key) => {
           const [a] = key.replicas;
           await key.update(a, set('old'));
@@ -73,7 +73,7 @@ for (const [name, options] of [
   });
 }
 
-test('of two hinted writes the later one wins, although the earlier one was adopted after it was made', () =>
+test('of two hinted writes the later one wins, although the earlier one was adopted after it was made [slow]', () =>
   withCluster({ nodes: 7 }, async (key) => {
     const [early, late] = [key.others.slice(0, 2), key.others.slice(2)];
     await key.update(key.replicas[0], set('old'));

@@ -96,7 +96,7 @@ test('a transaction with too many keys, or too long names, is refused before any
     }
   }));
 
-test('concurrent transactions commit although their records do not fit in one ledger', () =>
+test('concurrent transactions commit although their records do not fit in one ledger [slow]', () =>
   withSimCluster({}, async ({ node }) => {
     const outcomes = await Promise.all(
       ['a', 'b', 'c'].map((letter) => increment(node(1), createKeys(15, letter.repeat(4_000)))),

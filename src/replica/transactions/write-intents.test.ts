@@ -53,7 +53,7 @@ for (const [isCommitted, value] of [
   [true, 'new'],
   [false, 'old'],
 ] as const) {
-  test(`${isCommitted ? 'a committed' : 'an uncommitted'} transaction reads the same at all its keys, and replicas resolve it`, () =>
+  test(`${isCommitted ? 'a committed' : 'an uncommitted'} transaction reads the same at all its keys, and replicas resolve it [slow]`, () =>
     withSimCluster({}, async (harness) => {
       await leaveTransaction(harness, isCommitted);
       const { node, nodes, world } = harness;

@@ -44,7 +44,7 @@ async function assertLinearizable(discipline: WriteDiscipline): Promise<void> {
 }
 
 describe('a key under strict quorums', () => {
-  test('is a linearizable register when writers pass the newest version that they have seen as their context', () =>
+  test('is a linearizable register when writers pass the newest version that they have seen as their context [slow]', () =>
     assertLinearizable('hand-on'));
 
   test('is a linearizable register when all its writes go through one coordinator [slow]', () =>

@@ -13,7 +13,7 @@ import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { upgradeStartLevels, emulateRelease, supportedEarlierLevels } from '../other-release.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 
-test('seeds draw upgrades from the first level and from the last two', async () => {
+test('seeds draw upgrades from the first level and from the last two [slow]', async () => {
   const workload = { ...benchmarkPlan.workload, clients: 1, operationsPerClient: 5 };
   const plan = { ...benchmarkPlan, workload, upgradedAtMicros: 1_000_000 };
   await coverRarePaths(plan, {

@@ -71,7 +71,7 @@ describe('a disk that lies about its fsyncs', () => {
     faults: { ...plan.faults, lyingSyncs: true },
   };
 
-  test('violates no guarantee while fewer than W nodes have such a disk', async () => {
+  test('violates no guarantee while fewer than W nodes have such a disk [slow]', async () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const { violations } = await inMacrotask(() => runSeed(seed, { plan: lying }));
       assert.deepEqual(violations, [], `seed ${seed}`);

@@ -8,7 +8,7 @@ import { replenishReserve } from './reserve.ts';
 
 const content = new Uint8Array(500).fill(7);
 
-test('a full disk with a reserve accepts a small file again and again', async () => {
+test('a full disk with a reserve accepts a small file again and again [slow]', async () => {
   const disk = new SimDisk();
   await replenishReserve(disk);
   disk.capacityBytes = disk.usedBytes;

@@ -123,7 +123,7 @@ test('a checkpoint comes back as it was written, and its length is known', async
   assert.equal(disk.readDurable(path)?.length, bytes);
 });
 
-test('tables of any size come back, however they fall into sections', async () => {
+test('tables of any size come back, however they fall into sections [slow]', async () => {
   const slotsOf = fc.array(
     fc.oneof(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 8_000, max: 18_000 })),
     {

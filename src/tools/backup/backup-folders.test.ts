@@ -57,7 +57,7 @@ async function listBackup(root: string): Promise<readonly string[]> {
   return found.sort();
 }
 
-test('a backup has all of a multi-key transaction or none of it, as its transaction record says', async (t) => {
+test('a backup has all of a multi-key transaction or none of it, as its transaction record says [slow]', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'backup-'));
   t.after(() => rm(root, { recursive: true }));
   const store = await openStore(root);

@@ -244,7 +244,7 @@ test('the keys of a key group are written one by one, and keys that migrated int
   assert.deepEqual([target.records.has('{shop}8'), target.records.has('{shop}')], [false, true]);
 });
 
-test('a version that the cache of any node has evicted is not merged, since its delete may be evicted too', async (t) => {
+test('a version that the cache of any node has evicted is not merged, since its delete may be evicted too [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = [
     await startStoredNode(t, { id: 'n1', folder }),
@@ -329,7 +329,7 @@ test('a value that replicas lack is merged unless a majority proves that it was 
   assert.ok(await isMerged(t, { holderIds: ['n3'], syncedIds, rebuildingId: 'n2' }));
 });
 
-test('a deleted value on an outdated disk is not merged although its key has a later record', async (t) => {
+test('a deleted value on an outdated disk is not merged although its key has a later record [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = await Promise.all(['n1', 'n2', 'n3'].map((id) => startStoredNode(t, { id, folder })));
   const [cart, lock] = [Buffer.from('cart/1'), Buffer.from('lock')];

@@ -68,7 +68,7 @@ const collections: Readonly<Record<string, Collection>> = {
   '@db3/none': empty,
 };
 
-test('all types come back from the commands that make them, in their databases and with their expiries', async (t) => {
+test('all types come back from the commands that make them, in their databases and with their expiries [slow]', async (t) => {
   const harness = await startRedisHarness(t);
   harness.node.treeThresholdBytes = 1_000_000;
   await harness.call('SET', 'l', 'what was there');

@@ -378,7 +378,7 @@ function asking(
 
 const names = Array.from({ length: 700 }, (_, index) => `${index}-${'x'.repeat(100)}`);
 
-test('COPY to another database is replicated, even for a key named like the DB option', async (t) => {
+test('COPY to another database is replicated, even for a key named like the DB option [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { isIdle } = asking(t, server, cluster);
   const { stop } = startFollower(t, server, cluster);

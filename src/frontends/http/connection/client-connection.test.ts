@@ -202,7 +202,7 @@ test('a client that pipelines and never reads is disconnected at the byte cap [s
   await waitForIdle(harness);
 });
 
-test('a slow reader at the byte cap is served to the end', async (t) => {
+test('a slow reader at the byte cap is served to the end [slow]', async (t) => {
   const valueBytes = 256 * 1024;
   const harness = await startHarness(t, {
     valueBytesMax: valueBytes,
@@ -263,7 +263,7 @@ test('a read that waits for memory is refused at its timeout', async (t) => {
   assert.equal(replyBudget.waiterCount, 0);
 });
 
-test('a client that holds memory and reads nothing is disconnected early, but only if another request waits', async (t) => {
+test('a client that holds memory and reads nothing is disconnected early, but only if another request waits [slow]', async (t) => {
   const { harness, valueBytes } = await withFullBudget(t, { unreadReplyTimeoutMs: 20 });
   await sleep(100);
   assert.equal(harness.counts.get('http.disconnected.not_reading'), undefined);

@@ -70,7 +70,7 @@ describe('plain requests', () => {
     assert.equal(put(1, 'x')?.body.length, 1, 'a declined block is not remembered');
   });
 
-  test('node:http parses every request of the fast path the same way, as one request', async () => {
+  test('node:http parses every request of the fast path the same way, as one request [slow]', async () => {
     const seen: {
       method?: string | undefined;
       url?: string | undefined;

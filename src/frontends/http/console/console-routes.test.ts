@@ -36,7 +36,7 @@ test('the console is served whole, within 75 KB, and allows no code but its own'
   assert.equal((await request('GET', '/ui/console.tsx')).status, 404);
 });
 
-test('the playground is served beside the console, under the same policy', async (t) => {
+test('the playground is served beside the console, under the same policy [slow]', async (t) => {
   const { request } = await startHarness(t, { loopbackNames: [] });
   const sent = await request('GET', '/ui/playground', { headers: browser });
   assert.deepEqual([sent.status, sent.headers['location']], [302, 'playground/']);

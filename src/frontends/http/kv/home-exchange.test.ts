@@ -107,7 +107,7 @@ test('a request from another region is not forwarded again', async (t) => {
   assert.equal(way.sent.length, 1);
 });
 
-test('siblings are written in the home region, with the context of a local read', async (t) => {
+test('siblings are written in the home region, with the context of a local read [slow]', async (t) => {
   const { us, eu } = await startRegions(t, [{ prefix: 'cart/', redis: 'refuse' }]);
   for (const body of ['one', 'two'])
     assert.equal((await us.request('PUT', '/kv/cart/1', { body })).status, 204);

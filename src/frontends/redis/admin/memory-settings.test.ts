@@ -15,7 +15,7 @@ function clientsOf(harness: SimHarness): readonly ((request: string) => Promise<
   });
 }
 
-test('a size and a policy together limit the whole cluster, and resetting either removes the limit', () =>
+test('a size and a policy together limit the whole cluster, and resetting either removes the limit [slow]', () =>
   withSimCluster({ caches: [] }, async (harness) => {
     const [ask, askOther] = clientsOf(harness);
     assert.ok(ask !== undefined && askOther !== undefined);

@@ -204,7 +204,7 @@ for (const [name, change] of Object.entries(changes)) {
     }));
 }
 
-test('the minute counts from a change, even if no client is connected then', () =>
+test('the minute counts from a change, even if no client is connected then [slow]', () =>
   withHost({}, async (host) => {
     await join(host.harness, 4);
     await apply(host.harness);
@@ -266,7 +266,7 @@ for (const [nodes, delaySeconds] of [
     }));
 }
 
-test('one key that ignores the slot map makes all nodes list all slots, even after many keys that matched it', () =>
+test('one key that ignores the slot map makes all nodes list all slots, even after many keys that matched it [slow]', () =>
   withHost({}, async (host) => {
     const nodeOf = await host.fetchMap();
     const clients = await host.connectEach([1, 2, 3]);

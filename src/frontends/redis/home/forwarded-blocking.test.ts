@@ -70,7 +70,7 @@ test('nothing is popped for a client that has given up, once the home region lea
     }
   }));
 
-test('a user who is removed while blocked in another region receives nothing more', () =>
+test('a user who is removed while blocked in another region receives nothing more [slow]', () =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();

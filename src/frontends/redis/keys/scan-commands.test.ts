@@ -113,7 +113,7 @@ test('a FLUSHALL that misses a quorum reports its progress, and continues when r
   assert.equal(await harness.call('DBSIZE'), ':0\r\n');
 });
 
-test('a scan lists the keys of a key group, resumes within the group, and restarts the group at another node', async (context) => {
+test('a scan lists the keys of a key group, resumes within the group, and restarts the group at another node [slow]', async (context) => {
   const names = [
     ...Array.from({ length: 30 }, (_, number) => `{a}${number}`),
     ...Array.from({ length: 9 }, (_, number) => `plain ${number}`),

@@ -109,7 +109,7 @@ test('at the deadline, a transaction, a script and a pop are refused, and have c
   assert.deepEqual([await call(client, 'EXISTS count text'), await call(client, 'LLEN list')], [1, 400]);
 });
 
-test('a client that pipelines large reads and never reads holds only its share', async (context) => {
+test('a client that pipelines large reads and never reads holds only its share [slow]', async (context) => {
   const { harness, client, replyBudget } = await filled(context);
   const slow = await harness.connect();
   slow.socket.pause();

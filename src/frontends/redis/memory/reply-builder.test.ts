@@ -53,7 +53,7 @@ test('a reply that is encoded page by page has the same bytes as one that is enc
   );
 });
 
-test('a million short elements are 7 MB, not over the size limit, and are built with many pauses', () => {
+test('a million short elements are 7 MB, not over the size limit, and are built with many pauses [slow]', () => {
   const { reply, pauses } = build(lazyReply('array', repeated(1_000_000, 'x'), elementReply));
   assert.equal(reply.kind === 'chunks' && reply.bytes, '*1000000\r\n'.length + 7_000_000);
   assert.ok(pauses >= 200, `${pauses} pauses`);

@@ -85,7 +85,7 @@ test('a line break in an error does not start another reply', () => {
   assert.equal(encoded(errorReply('ERR a\r\n+OK\r\nb'), 2), '-ERR a  +OK  b\r\n');
 });
 
-test('replies of any length come out in order, across slabs and uncopied values', () => {
+test('replies of any length come out in order, across slabs and uncopied values [slow]', () => {
   const lengths = fc.array(fc.oneof(fc.nat(100), fc.nat(3 * clientLimits.redisOutputSlabBytes)), {
     maxLength: 30,
   });

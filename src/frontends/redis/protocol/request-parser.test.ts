@@ -85,7 +85,7 @@ test('a multibulk request gives its arguments, whatever bytes they hold', () => 
   assert.equal(parsed.error, undefined);
 });
 
-test('any split of a stream parses alike', () => {
+test('any split of a stream parses alike [slow]', () => {
   fc.assert(
     fc.property(streams, fc.array(fc.nat(), { maxLength: 12 }), (stream, cuts) => {
       assert.deepEqual(parse(splitIntoChunks(stream, cuts)), parse([stream]));

@@ -49,7 +49,7 @@ test('an expired key raises one event, whichever node the subscriber uses', () =
     }
   }));
 
-test('expiry events continue while nodes stall, and after all nodes have restarted', () =>
+test('expiry events continue while nodes stall, and after all nodes have restarted [slow]', () =>
   withSimCluster({}, async (harness) => {
     const redis = new SimulatedRedis(harness.world);
     const connect = (node: number): NonNullable<ReturnType<SimulatedRedis['connect']>> => {

@@ -59,7 +59,7 @@ for (const [name, script, options] of [
   ['with workers', reading, { nodes: 6, workers: 2 }],
   ['although it could write', conditional, {}],
 ] as const) {
-  test(`a script that only reads rewrites nothing, alone, pipelined or in a transaction: ${name}`, () =>
+  test(`a script that only reads rewrites nothing, alone, pipelined or in a transaction: ${name} [slow]`, () =>
     withHarness(options, async ({ nodes, send, listVersions }) => {
       await send(1, 'SET a 1', 'INCR b', 'SET {a}:config 1');
       const before = await listVersions('a', 'b', 'missing');

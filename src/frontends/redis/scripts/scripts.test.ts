@@ -243,7 +243,7 @@ test('a script has booleans once it has chosen RESP3', async (context) => {
   assert.equal(await answer("return {big_number = '12'}"), '(12\r\n');
 });
 
-test('scripts that are loaded one after the other do not fill the disk', async (context) => {
+test('scripts that are loaded one after the other do not fill the disk [slow]', async (context) => {
   const { call } = await startRedisHarness(context);
   const others = Array.from({ length: clientLimits.scriptsCachedMax }, (_, index) => [
     `${index}`,

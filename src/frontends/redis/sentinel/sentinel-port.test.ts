@@ -292,7 +292,7 @@ test('a client that reads no replies is throttled, and then disconnected [slow]'
   assert.deepEqual(harness.counts, ['redis.disconnected.not_reading']);
 });
 
-test('every pipelined request gets one reply, however the input is split, even after a half-close', async (context) => {
+test('every pipelined request gets one reply, however the input is split, even after a half-close [slow]', async (context) => {
   const harness = await start(context);
   const arg = fc.oneof(
     fc.constantFrom('MASTER', 'SETINFO', 'SETNAME', 'AUTH', 'HELP', '2', 'x'),

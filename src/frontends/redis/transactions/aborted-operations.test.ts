@@ -303,7 +303,7 @@ test('a node with an empty disk runs no transaction or script in part before it 
       assert.match(String(reply), /^(?:OK,OK|1,1|null|-(?:TRYAGAIN|STOPPING|UNKNOWN) [^,]*)$/);
   }));
 
-test('workers that lost their disk together do not confirm the level of the cluster to each other', () =>
+test('workers that lost their disk together do not confirm the level of the cluster to each other [slow]', () =>
   withSimCluster({ foundingLevel: firstLevel, nodes: 6, workers: 2 }, async (harness) => {
     const { cluster, world } = harness;
     assert.ok(await cluster.waitUntil(() => harness.node(1).supportsTransactions, 60 * second));

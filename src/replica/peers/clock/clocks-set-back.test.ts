@@ -99,7 +99,7 @@ test('a timestamp that one node took only from its own clock is not spread to ot
       assert.ok(harness.node(number).timestampNow() - harness.node(number).wallNow() < 2_000, `n${number}`);
   }));
 
-test('a node that restarts with a wrong clock and hears no peer takes writes once the clock is right', () =>
+test('a node that restarts with a wrong clock and hears no peer takes writes once the clock is right [slow]', () =>
   withSimCluster({ timing: { floorMs: 1_000 } }, async (harness) => {
     const { network } = harness.cluster;
     // A promise that no round has used is cleared by a round of this node.
@@ -121,7 +121,7 @@ test('a node that restarts with a wrong clock and hears no peer takes writes onc
     await write(harness, 1, 'new');
   }));
 
-test('the floor drops no value whose expiry lies between the wall clock and the timestamps', () =>
+test('the floor drops no value whose expiry lies between the wall clock and the timestamps [slow]', () =>
   withClocksSetBack({ timing: { floorMs: 1_000, floorLagMs: 10_000 } }, async (harness) => {
     await harness
       .node(1)

@@ -69,7 +69,7 @@ test('every node shows all keys of the cluster, each once and in token order, wh
     }
   }));
 
-test('a scan of an empty store, or of only deleted keys, returns one empty page', () =>
+test('a scan of an empty store, or of only deleted keys, returns one empty page [slow]', () =>
   withSimCluster({}, async ({ node, world }) => {
     assert.deepEqual(await scanAll(node(1), 10), { entries: [], pages: 1 });
     await writeKeys(node(1), 0, 10);
@@ -209,7 +209,7 @@ for (const nodes of [3, 9]) {
   });
 }
 
-test('a listing by prefix finds keys in groups of every kind', () =>
+test('a listing by prefix finds keys in groups of every kind [slow]', () =>
   withSimCluster({ nodes: 5, groups: ['{}', 'bull:'] }, async ({ node }) => {
     const grouped = [
       'cart/{1}',

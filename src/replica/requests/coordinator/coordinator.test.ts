@@ -367,7 +367,7 @@ test('an expired value reads as missing', () =>
     assert.deepEqual((await get(node(2), keysOf(2))).map(readText), ['a', 'missing']);
   }));
 
-test('requests beyond the concurrency limit are queued, and all are answered', () =>
+test('requests beyond the concurrency limit are queued, and all are answered [slow]', () =>
   withSimCluster({}, async ({ node }) => {
     const count = limits.admissionLimitStart + 200;
     assert.deepEqual(kindsOf(await put(node(1), putsOf(count))), { stored: count });

@@ -70,7 +70,7 @@ function allRoutes(routes: RequestRoutes): Route[] {
   return [...new Set(tokens.map((token) => routes.routeOf(token)))];
 }
 
-test('keys with the same replicas share a route, whichever of them their partitions prefer', () => {
+test('keys with the same replicas share a route, whichever of them their partitions prefer [slow]', () => {
   assert.equal(allRoutes(routesOf(3).routes).length, 1);
   // Three of five replicas make ten lists, and all of them occur.
   assert.equal(allRoutes(routesOf(5).routes).length, 10);

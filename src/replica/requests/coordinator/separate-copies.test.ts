@@ -90,7 +90,7 @@ test('with fewer machines than N, workers count as copies', () =>
   }));
 
 for (const coordinator of [1, 2]) {
-  test(`a fallback whose hints for one replica are at their limit stores a hint for another, through n${coordinator}`, () =>
+  test(`a fallback whose hints for one replica are at their limit stores a hint for another, through n${coordinator} [slow]`, () =>
     withSimCluster({ nodes: 4, hintBytesPerTargetMax: 20_000 }, async (harness) => {
       const ownedBy = (owners: string): Uint8Array[] =>
         Array.from({ length: 400 }, (_, at) => keyOf(at)).filter(
