@@ -44,7 +44,8 @@ if (isShortRun) execArgv.push(`--test-skip-pattern=${slowTitle.source}`);
 const compileCache = path.join(import.meta.dirname, '../../node_modules/.cache/mini-dynamo');
 /** @type {NodeJS.ProcessEnv} */
 const environment = {
-  NODE_COMPILE_CACHE: compileCache,
+  // Cached code has no coverage counters.
+  NODE_COMPILE_CACHE: process.env['NODE_V8_COVERAGE'] === undefined ? compileCache : undefined,
   ...process.env,
   NODE_OPTIONS: await bundleCli(),
   MINI_DYNAMO_SWEEPS: isShortRun ? 'sample' : 'full',
