@@ -107,7 +107,7 @@ export class TemporaryCluster {
     );
   }
 
-  /** Starts the given nodes (default: all), and waits only until they respond. For a cluster that cannot report that it is ready. */
+  /** Starts the given nodes (default: all), and waits only until they respond. For a cluster whose state needs a login. */
   async launch(...ids: readonly string[]): Promise<void> {
     const nodes = ids.length === 0 ? listMainNodes(this.local.settings) : ids.map((id) => this.node(id));
     await bringUp(this.local, nodes, defaultStartWaitMs);

@@ -42,7 +42,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
       },
     });
     await install('node');
-    await cluster.start();
+    await cluster.launch();
   });
   after(() => cluster.remove());
 
