@@ -44,7 +44,7 @@ for (const past of sweep(pasts, 2)) {
       assert.equal(await increment(harness, 2), 7001);
     }));
 
-  test(`${past.name}: founders with an atomic update stay apart, also after a power cut`, () =>
+  test(`${past.name}: founders with an atomic update stay apart, also after a power cut [slow]`, () =>
     withOlderData(past, async (harness) => {
       await start(harness, founders);
       assert.equal(await increment(harness, 2), 1);
