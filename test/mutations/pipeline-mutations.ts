@@ -138,4 +138,12 @@ export const pipelineMutations: readonly Mutation[] = [
     replace: "if (kind === 'get') return true;",
     tests: ['src/sim/scenarios/pipelines.test.ts'],
   },
+  {
+    name: 'pipeline-writes-follow-message',
+    guarantee: 'no write passes a waiting message',
+    file: 'src/frontends/redis/pipeline/order-rules.ts',
+    find: "return later.kind === read ? 'none' : 'start';",
+    replace: "return 'none';",
+    tests: ['src/frontends/redis/pipeline/scheduler.test.ts'],
+  },
 ];

@@ -201,3 +201,18 @@ test('the keyspace events of a merge come in the order of its commands', () =>
       );
     }
   }));
+
+test('a waiting message keeps its place, and stays out of the transaction that is queued behind it', () =>
+  withClient(1, async ({ send, connect, nodes }) => {
+    await connect(nodes[1]).call('SUBSCRIBE news');
+    const { replies } = await send(
+      'PUBLISH news 1',
+      'GET first',
+      'MULTI',
+      'INCR a',
+      'INCR b',
+      'EXEC',
+      'GET a',
+    );
+    assert.deepEqual(replies, [1, '1', 'OK', 'QUEUED', 'QUEUED', [1, 1], '1']);
+  }));

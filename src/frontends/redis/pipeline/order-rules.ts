@@ -33,7 +33,7 @@ export const requestKinds = {
   exclusive: { isWrite: true, follows: 'all', holds: 'all' },
   /** May block, or use the state of the connection or the server, like `SELECT`. Later requests are not even authorized before it ends. */
   barrier: { isWrite: true, follows: 'all', holds: 'all' },
-  /** Later requests wait until its message is sent, but not until it is delivered. */
+  /** Later requests, except reads of one key, wait until its message is sent, but not until it is delivered. */
   publish: { isWrite: false, follows: 'all', holds: 'none' },
   /** `MULTI`, or a command that is queued after it. It is answered at once, and accesses no key. */
   queuing: { isWrite: false, follows: 'none', holds: 'none' },
@@ -58,9 +58,11 @@ export interface OrderedRequest {
 /** The step of an earlier request that a later request waits for. */
 export type Dependency = 'none' | 'start' | 'finish';
 
-const { read, update, orderedWrite, multiKeyRead } = requestKinds;
+const { read, update, orderedWrite, multiKeyRead, publish } = requestKinds;
 
 export function findDependency(earlier: OrderedRequest, later: OrderedRequest): Dependency {
+  // In `HSET doc …; PUBLISH …; DEL lock`, only the message keeps the lock until the document is written.
+  if (earlier.kind === publish) return later.kind === read ? 'none' : 'start';
   const isSameToken = earlier.token.low === later.token.low && earlier.token.high === later.token.high;
   const hasKeyConflict = isSameToken && (earlier.kind.isWrite || later.kind.isWrite);
   if (

@@ -119,6 +119,14 @@ const table: Readonly<Record<string, string | readonly [pipeline: string, rounds
   'a barrier runs alone': 'GET a | WATCH k | GET k, MULTI',
   'a message follows all earlier commands, and later ones wait only until it is sent':
     'SET a | PUBLISH, PUBLISH, SET b',
+  'reads of one key pass a waiting message, but not a write of their key': [
+    'SET a, PUBLISH, GET x, GET a, SET b, PUBLISH, GET b, GET y',
+    'SET a, GET x, GET y | PUBLISH, GET a, SET b | PUBLISH, GET b',
+  ],
+  'no write passes a waiting message': 'INCR doc | PUBLISH, DEL lock, SET a, INCR doc',
+  'no multi-key read or script passes a waiting message': 'GET a | PUBLISH, MGET b c, EVAL_RO d',
+  'no merge passes a waiting message, or waits for its delivery':
+    'SET x | PUSH a + PUSH b | PUBLISH, PUSH c + PUSH d',
   'forwarded requests are pipelined': 'SET a | PUSH far1, EXEC far2, WATCH far3, DEL far1 | GET b',
   'waiting scripts, transactions and waking writes merge with the updates behind them':
     'EVAL a | EVAL b + EXEC c d + PUSH e + DEL e',

@@ -76,13 +76,14 @@ export class Scheduler<Request extends ScheduledRequest> {
     const { kind, needsForwarding } = next;
     if (this.#barrierCount > 0) return this.canStart(next);
     if (kind === queuing) return true;
-    return (kind !== barrier && kind !== publish && !needsForwarding) || this.canStart(next);
+    return (kind !== barrier && !needsForwarding) || this.canStart(next);
   }
 
   /** Adds a request that `canAdd` allows. Returns true if the caller must start it now. Otherwise `takeReady` returns it later. */
   add(request: Request): boolean {
-    if (request.kind === publish || request.kind === queuing) return true;
+    if (request.kind === queuing) return true;
     const canStart = this.canStart(request);
+    if (canStart && request.kind === publish) return true;
     request.stage = canStart ? 'running' : 'waiting';
     if (!canStart) this.#unstartedCount++;
     this.#requests.push(request);
@@ -137,6 +138,8 @@ export class Scheduler<Request extends ScheduledRequest> {
       this.#unstartedCount--;
       ready.push(request);
     }
+    // Nothing waits for the delivery of a message, not even a merge.
+    for (const start of ready) if (!Array.isArray(start) && start.kind === publish) this.finish(start);
     const merge = this.#plannedMerge;
     if (merge !== undefined && this.#requests[merge.length - 1] === merge.at(-1)) {
       this.#plannedMerge = undefined;
