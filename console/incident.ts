@@ -113,7 +113,12 @@ function chooseCause(
   const text = [...new Set(findings.map(({ remedy }) => remedy))].join(' ');
   return {
     cause: withFindings({ title, text: '' }),
-    action: { title: actionTitle, text, command: undefined, followUp: '' },
+    action: {
+      title: actionTitle,
+      text,
+      command: findings.find(({ command }) => command)?.command,
+      followUp: '',
+    },
   };
 }
 
@@ -131,6 +136,8 @@ function describeSymptoms(
 
 function chooseHeadings({ kind, node = 'A node' }: Finding): readonly [cause: string, action: string] {
   if (kind === 'hot-key') return ['A key is hot', 'Take load off the key'];
+  if (kind === 'contended-prefix')
+    return ['Transactions conflict across nodes', 'Use one node, or add a key group'];
   if (kind === 'big-value') return ['A value is big', 'Transfer less of it'];
   if (kind === 'slow-script') return ['A script is slow', 'Shorten the script'];
   return [`${node} is slow`, `Check the ${kind === 'slow-disk' ? 'disk' : 'machine'} of ${node}`];

@@ -99,3 +99,10 @@ test('the line of a chart breaks where samples are missing', () => {
     [50, null, 50, 50],
   ]);
 });
+
+test('a proposed key group comes with its command, also behind another finding', () => {
+  const command = "mini-dynamo settings --groups 'q:'";
+  const proposal = { kind: 'contended-prefix', summary: '', remedy: '', command };
+  assert.equal(detect([proposal])?.cause.title, 'Transactions conflict across nodes');
+  assert.equal(detect([hotKey, proposal])?.action.command, command);
+});

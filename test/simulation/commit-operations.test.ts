@@ -30,7 +30,11 @@ function commit(server: DatabaseContext, body: object, { retryOf }: Attempt): Pr
       refuse,
     };
     void serveForwardedTransaction(
-      { store: server, redis: { prepareOperations: (...args) => new CommitOperations(server, ...args) } },
+      {
+        store: server,
+        history: server.history,
+        redis: { prepareOperations: (...args) => new CommitOperations(server, ...args) },
+      },
       exchange as ForwardedContext,
     );
   });

@@ -101,3 +101,11 @@ test('each cause that blocks the tombstone floor, a restart or writes gets its o
   ];
   for (const [changes, expected] of cases) assert.match(adviceFor(member('n1', changes)), expected);
 });
+
+test('a proposed key group ends with a command for the same cluster', () => {
+  const proposal = { kind: 'contended-prefix', summary: '', remedy: 'Add it.', groups: '{},q:' };
+  assert.deepEqual(
+    statusAdvice([member('n1')], (...words) => `${words.join(' ')} --config c`, 0, [proposal]),
+    ['Add it. To add the group, run: settings --groups {},q: --config c'],
+  );
+});

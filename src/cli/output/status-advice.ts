@@ -60,9 +60,12 @@ export function statusAdvice(
           ...blockingKeyAdvice(member, command),
           ...repairAdvice(member, command, causes),
         ]);
-  const advice = [
-    ...new Set([...reachability, ...causes.map(({ remedy }) => remedy), ...perMember, ...repair]),
-  ];
+  const remedies = causes.map(({ remedy, groups }) =>
+    groups === undefined
+      ? remedy
+      : `${remedy} To add the group, run: ${command('settings', '--groups', groups)}`,
+  );
+  const advice = [...new Set([...reachability, ...remedies, ...perMember, ...repair])];
   if (advice.length > 0 || !members.some(hasBlockers)) return advice;
   return [
     'No persistent cause was found. Run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',

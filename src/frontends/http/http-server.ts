@@ -125,7 +125,7 @@ export function createHttpFrontend(options: {
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
   const store = createNodeAccess(node, wallNow);
   const keyHandler = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
-  routeForwardedRequests({ store, redis: config.redis }, keyHandler, replyBudget);
+  routeForwardedRequests({ store, history, redis: config.redis }, keyHandler, replyBudget);
   const router = new Router({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
 
   function serve(exchange: ClientReply): void {

@@ -42,6 +42,7 @@ import { regionsRoutes } from './admin/regions-routes.ts';
 import { pubsubRoutes, PubSubStreams } from './pubsub-routes.ts';
 import type { ProcessStats } from './monitoring/metric-table.ts';
 import { openApiRoutes } from './openapi/openapi.ts';
+import { createAdviceLogger } from './monitoring/group-advice.ts';
 import { RecentLoad } from './monitoring/recent-load.ts';
 import { trafficRoutes } from './monitoring/traffic-routes.ts';
 import { transactionRoute } from './keys/transaction-route.ts';
@@ -101,7 +102,9 @@ export class Router {
   constructor(options: RouterOptions) {
     this.#options = options;
     const { node, observer, backupSnapshots, valueBytesMax, redis } = options;
-    const recentLoad = (this.#recentLoad = new RecentLoad(options.history.traffic, options.store));
+    const { traffic } = options.history;
+    const logAdvice = createAdviceLogger(node, traffic.prefixes, observer);
+    const recentLoad = (this.#recentLoad = new RecentLoad(traffic, options.store, logAdvice));
     const streams = (this.#streams = new EventStreams(observer, options.heap.streams, options.replyBudget));
     const pubsubOptions = { ...options, streams, messages: node.messages };
     const pubsubStreams = new PubSubStreams(pubsubOptions);

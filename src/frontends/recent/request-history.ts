@@ -13,7 +13,7 @@ export interface RequestHistory {
 
 export function createRequestHistory(node: NodeApi, wallNow = (): number => node.wallNow()): RequestHistory {
   return {
-    traffic: new Traffic(),
+    traffic: new Traffic((key) => node.groupOf(key)),
     recent: new RecentRequests(node, wallNow),
     activity: new KeyActivity(wallNow),
   };

@@ -8,6 +8,8 @@
 
 import { LatencyHistogram } from '../../core/latency/latency-histogram.ts';
 import { limits } from '../../core/limits.ts';
+import { toBinaryText } from '../values/text-codec.ts';
+import { PrefixTraffic } from './prefix-traffic.ts';
 import { redactSecrets } from './recent-requests.ts';
 import { TopKeys } from './top-keys.ts';
 
@@ -37,6 +39,8 @@ export interface KeyUse {
   /** This key's part of the request's `bytes`; 0 if unknown. */
   readonly bytes: number;
   readonly isContended: boolean;
+  /** Whether the request only reads, or writes regardless of the key's value. */
+  readonly isPlain?: boolean;
 }
 
 /** The requests of one operation since startup. */
@@ -71,6 +75,10 @@ const delayedMsMin = 100;
 const samplesPerRate = 64;
 const strideMax = 1_024;
 
+const openBrace = 0x7b;
+
+type GroupLookup = (key: Uint8Array) => Uint8Array | undefined;
+
 export class Traffic {
   readonly operations = {
     redis: new Map<string, OperationCounts>(),
@@ -84,15 +92,23 @@ export class Traffic {
     largest: new TopKeys('max'),
     delayed: new TopKeys(),
   };
+  /** Hash tags by their requests, each with the name of one of its keys. A tag's group is one record, so it gets hot like one key. */
+  readonly tags = new TopKeys<string>();
+  readonly prefixes = new PrefixTraffic();
   /** Scripts by the CPU milliseconds that their runs took after the first time slice. */
   readonly scripts = new TopKeys<ScriptDetail>();
   /** The milliseconds for which this process did not run, under the names `paused` and `throttled`. */
   readonly lostTime = new TopKeys();
+  readonly #groupOf: GroupLookup | undefined;
   #sampledCount = 0;
   /** The number of requests that the next sample stands for, and how many of them are still to come. */
   #sampleWeight = 1;
   #untilSample = 1;
   #randomState = 1;
+
+  constructor(groupOf?: GroupLookup) {
+    this.#groupOf = groupOf;
+  }
 
   record(request: AccountedRequest): void {
     const { operation, outcome, tookMs } = request;
@@ -121,13 +137,30 @@ export class Traffic {
     const uses = request.listKeys();
     for (const { key, bytes, isContended } of uses) {
       if (key.length === 0 || key.length > limits.keyBytesMax) continue;
-      const name = Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
+      const name = toBinaryText(key);
       if (isSampled) busiest.add(name, this.#sampleWeight);
       if (isSampled && isDelayed) delayed.add(name, this.#sampleWeight);
       if (isContended) contended.add(name, 1);
       if (bytes >= largeBytesMin) largest.add(name, bytes);
     }
-    if (isSampled) this.#scheduleSample(Math.max(1, uses.length));
+    if (!isSampled) return;
+    this.#sampleGroups(uses.filter(({ key }) => key.length <= limits.keyBytesMax));
+    this.#scheduleSample(Math.max(1, uses.length));
+  }
+
+  /** Counts a sampled request once for each of its hash tags, or else for the prefixes of its first key. */
+  #sampleGroups(uses: readonly KeyUse[]): void {
+    const weight = this.#sampleWeight;
+    const keysByTag = new Map<string, Uint8Array>();
+    for (const { key } of uses) {
+      const group = this.#groupOf?.(key);
+      // `{}` is the record of the catch-all group.
+      if (group?.[0] === openBrace && group.length > 2) keysByTag.set(toBinaryText(group), key);
+    }
+    for (const [tag, key] of keysByTag) this.tags.add(tag, weight, { detail: toBinaryText(key) });
+    const [first] = uses;
+    if (first !== undefined && keysByTag.size === 0)
+      this.prefixes.recordSample(first.key, { weight, isPlain: first.isPlain === true });
   }
 
   /** Records the progress of a long run of a script, on the member that runs it. `key` is its first key, in stored form. */
@@ -157,7 +190,7 @@ export class Traffic {
   }
 
   get #rankings(): readonly Pick<TopKeys, 'endInterval' | 'clear'>[] {
-    return [...Object.values(this.keys), this.scripts, this.lostTime];
+    return [...Object.values(this.keys), this.tags, this.prefixes, this.scripts, this.lostTime];
   }
 
   #restartSampling(): void {

@@ -8,10 +8,15 @@ const keyFields = { key: z.string().exactOptional(), key_base64: z.string().exac
 const findingSchema = z.object({
   kind: z
     .string()
-    .describe('unresponsive-node, paused-node, slow-disk, slow-node, slow-script, big-value or hot-key'),
+    .describe(
+      'unresponsive-node, paused-node, slow-disk, slow-node, slow-script, big-value, contended-prefix or hot-key',
+    ),
   node: z.string().exactOptional(),
   script: z.string().exactOptional().describe("a script's SHA-1, or a function's name"),
   ...keyFields,
+  prefixes: z.array(z.string()).exactOptional().describe('the key groups that are proposed'),
+  groups: z.string().exactOptional().describe('the argument of "settings --groups" that adds them'),
+  command: z.string().exactOptional().describe('that command, for a POSIX shell'),
   summary: z.string().describe('one sentence that names the culprit and gives the evidence'),
   remedy: z.string(),
 });
@@ -77,6 +82,9 @@ const tallyFields = { ...keyFields, count: z.number(), sum: z.number(), max: z.n
 const rankingSchema = z.object({ total: z.number(), top: z.array(z.object(tallyFields)) });
 export type KeyRanking = z.infer<typeof rankingSchema>;
 
+const prefixConflictsSchema = z.object({ prefix: z.string(), conflicts: z.number() });
+export type PrefixConflicts = z.infer<typeof prefixConflictsSchema>;
+
 /** One node's measurements, in a form that can be added up. */
 export const nodeTrafficSchema = z.object({
   intervals: z.array(
@@ -97,6 +105,11 @@ export const nodeTrafficSchema = z.object({
     largest: rankingSchema,
     delayed: rankingSchema,
   }),
+  contended_prefixes: z.array(prefixConflictsSchema).exactOptional(),
+  prefix_requests: z
+    .array(z.object({ prefix: z.string(), plain: z.number(), other: z.number() }))
+    .exactOptional()
+    .describe("the last minute's requests under each of ?prefixes="),
   scripts: z.array(z.object({ ...tallyFields, script: z.string(), source: z.string().exactOptional() })),
 });
 export type NodeTraffic = z.infer<typeof nodeTrafficSchema>;

@@ -25,6 +25,8 @@ import type {
 import type { User } from '../../access/users.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
 import type { CommitOperation, PreparedOperations, RedisGateway } from '../../operations/redis-gateway.ts';
+import type { FinishedTransaction } from '../../recent/prefix-traffic.ts';
+import type { RequestHistory } from '../../recent/request-history.ts';
 import { commandSchema, toCommandArgs } from '../commands/command-arguments.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { runAtomicUpdate, parseRetryOf, type UpdateClient } from '../kv/atomic-writes.ts';
@@ -74,6 +76,7 @@ type TransactionExchange = UpdateClient & Pick<ForwardedContext, 'requestHeaders
 
 export interface TransactionServices {
   readonly store: NodeAccess;
+  readonly history: RequestHistory;
   readonly redis: Pick<RedisGateway, 'prepareOperations'> | undefined;
 }
 
@@ -121,7 +124,7 @@ export function transactionRoute(options: TransactionServices & { readonly value
       const region = findRemoteHome(store.node, keys);
       if (region === undefined) {
         if (!(await tryOtherWorker(store, exchange, keys, body)))
-          await runTransaction(store, exchange, transaction);
+          await runTransaction(options, exchange, transaction);
       } else {
         const changes = keys.map((key, index) => ({
           key,
@@ -164,7 +167,7 @@ export async function serveForwardedTransaction(
       JSON.parse(Buffer.from(exchange.bufferedBody ?? noBytes).toString()),
     );
     const transaction = parseTransaction(services, exchange, body);
-    await runTransaction(services.store, exchange, transaction, (mutations) => {
+    await runTransaction(services, exchange, transaction, (mutations) => {
       const effects = new Map(mutations.map(({ key, mutation }) => [toName(key), mutation.kind]));
       exchange.effects = transaction.keys.map((key) => effects.get(toName(key)) ?? 'keep');
     });
@@ -213,18 +216,27 @@ function toName(key: Uint8Array): string {
 
 /** Runs the transaction and replies. If it commits, `onApplied` is called before the reply. */
 async function runTransaction(
-  store: NodeAccess,
+  { store, history }: TransactionServices,
   exchange: TransactionExchange,
   transaction: Transaction,
   onApplied?: (mutations: readonly KeyMutation[]) => void,
 ): Promise<void> {
   const { keys } = transaction;
+  const startedAtMs = store.wallNow();
+  let versions: FinishedTransaction['versions'] = [];
   const outcome = await runAtomicUpdate(store, exchange, {
     key: keys[0] ?? noBytes,
     keys,
     retryOf: parseRetryOf(exchange.requestHeaders),
-    decide: (current, time) => decideTransaction(transaction, current, time),
+    decide: (current, time) => {
+      const decision = decideTransaction(transaction, current, time);
+      // A key group would not cure a failed condition.
+      if (decision !== 'unfinished' && decision.result.kind === 'applied')
+        versions = keys.map((key) => current(key)?.dot);
+      return decision;
+    },
   });
+  history.traffic.prefixes.recordTransaction(store.node, { startedAtMs, versions, listKeys: () => keys });
   if (outcome === undefined) return;
   if (outcome.kind === 'repeated') return exchange.send(204, ['ETag', formatEntityTag(outcome.attempt)]);
   const { result } = outcome;

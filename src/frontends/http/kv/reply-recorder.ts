@@ -150,14 +150,17 @@ function measureBytes({ requestHeaders }: RecordableRequest, { bodyBytes, failur
 function listKeyUses(
   request: RecordableRequest,
   failure: ErrorReply | undefined,
-  { bytes, isContended }: Omit<KeyUse, 'key'>,
+  { bytes, isContended }: Pick<KeyUse, 'bytes' | 'isContended'>,
 ): readonly KeyUse[] {
   const details = failure?.details ?? {};
   const hasUnmetKey = isContended && (details.key ?? details.key_base64) !== undefined;
   const keys = hasUnmetKey ? [parseKeyFields(details)] : listRequestKeys(request);
+  const { method, requestHeaders: headers } = request;
+  const isPlain =
+    isRead(request) || (method !== 'POST' && (headers['if-match'] ?? headers['if-none-match']) === undefined);
   return keys
     .slice(0, accountedKeysMax)
-    .map((key) => ({ key, bytes: keys.length === 1 ? bytes : 0, isContended }));
+    .map((key) => ({ key, bytes: keys.length === 1 ? bytes : 0, isContended, isPlain }));
 }
 
 function listRequestKeys({ url, keys = [] }: RecordableRequest): readonly Uint8Array[] {

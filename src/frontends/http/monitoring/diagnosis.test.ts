@@ -106,3 +106,9 @@ for (const [title, members, expected] of cases) {
     );
   });
 }
+
+test('a proposed key group replaces the advice to spread the load of its keys', () => {
+  const proposal = { kind: 'contended-prefix', prefixes: ['a'], summary: '', remedy: '' };
+  const { findings, hot_keys: hotKeys } = diagnose([{ id: 'n1', ...member(victimSigns) }], proposal);
+  assert.deepEqual([findings, hotKeys.busiest.keys[0]?.notable], [[proposal], false]);
+});

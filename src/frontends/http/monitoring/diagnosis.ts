@@ -7,6 +7,7 @@
 
 import { formatRoughDuration } from '../../../core/text/format-duration.ts';
 import { formatRoundedSize } from '../../../core/text/format-size.ts';
+import { withoutDatabase } from '../../recent/prefix-traffic.ts';
 import { bigValueBytesMin } from '../../recent/recent-requests.ts';
 import { mergeTally } from '../../recent/top-keys.ts';
 import type { KeyFields } from '../../values/json-key.ts';
@@ -47,7 +48,7 @@ const thresholds = {
 } as const;
 
 const remedies = {
-  busiest: 'Spread the load over several keys, or cache the value in the application.',
+  busiest: 'Spread the load over several keys or hash tags, or cache the value in the application.',
   contended:
     'Replace the read-modify-write loop with an update that runs in the store (add, INCR, HINCRBY or a script), or split the key.',
   largest:
@@ -56,7 +57,11 @@ const remedies = {
     'Split the work of the script into smaller calls. SLOWLOG GET shows who calls it, and SCRIPT KILL or FUNCTION KILL stops a run.',
 } as const;
 
-export function diagnose(members: readonly MemberTraffic[]): Pick<TrafficPage, 'hot_keys' | 'findings'> {
+/** `groupAdvice` is the finding of group-advice.ts. */
+export function diagnose(
+  members: readonly MemberTraffic[],
+  groupAdvice?: Finding,
+): Pick<TrafficPage, 'hot_keys' | 'findings'> {
   const reports = members.flatMap(({ report }) => report ?? []);
   const merge = (name: keyof Rankings): KeyRanking => ({
     total: reports.reduce((sum, { keys }) => sum + keys[name].total, 0),
@@ -76,6 +81,7 @@ export function diagnose(members: readonly MemberTraffic[]): Pick<TrafficPage, '
     ...findLostTime(members, 'paused'),
     ...findSlowScripts(reports),
     ...findBigValues(rankings),
+    ...(groupAdvice === undefined ? [] : [groupAdvice]),
     ...findContendedKeys(rankings),
   ];
   const candidates = [
@@ -85,12 +91,15 @@ export function diagnose(members: readonly MemberTraffic[]): Pick<TrafficPage, '
     findBusyKey(rankings),
   ];
   return {
-    hot_keys: listHotKeys(rankings),
+    hot_keys: listHotKeys(rankings, groupAdvice?.prefixes ?? []),
     findings: [...(candidates.find(({ length }) => length > 0) ?? [])],
   };
 }
 
-function listHotKeys({ busiest, contended, largest }: Rankings): TrafficPage['hot_keys'] {
+function listHotKeys(
+  { busiest, contended, largest }: Rankings,
+  proposedGroups: readonly string[],
+): TrafficPage['hot_keys'] {
   const list = (
     { top }: KeyRanking,
     field: 'sum' | 'max',
@@ -103,8 +112,14 @@ function listHotKeys({ busiest, contended, largest }: Rankings): TrafficPage['ho
       .map((tally) => ({ ...pickKey(tally), value: tally[field], notable: tally[field] >= notableMin }));
   // One or two samples that each stand for many requests are chance.
   const measured = { ...busiest, top: busiest.top.filter(({ count, max }) => max === 1 || count > 2) };
+  // The keys of a proposed group have a better remedy.
+  const busiestKeys = list(measured, 'sum', Math.max(100, busiest.total / 10)).map((entry) =>
+    proposedGroups.some((prefix) => withoutDatabase(entry.key ?? '').startsWith(prefix))
+      ? { ...entry, notable: false }
+      : entry,
+  );
   return {
-    busiest: { keys: list(measured, 'sum', Math.max(100, busiest.total / 10)), remedy: remedies.busiest },
+    busiest: { keys: busiestKeys, remedy: remedies.busiest },
     contended: {
       keys: list(contended, 'sum', Math.max(thresholds.conflicts, (contended.top[0]?.sum ?? 0) / 2)),
       remedy: remedies.contended,

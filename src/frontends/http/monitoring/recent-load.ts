@@ -32,14 +32,16 @@ export interface LoadSamples {
 export class RecentLoad {
   readonly #traffic: Traffic;
   readonly #timers: Timers;
+  readonly #onIntervalEnd: (() => void) | undefined;
   #intervals: readonly Interval[] = [];
   #previousTotals: Totals;
   #cancelTimer: CancelTimer;
 
   /** Ends an interval of `traffic` every few seconds, until `stop`. */
-  constructor(traffic: Traffic, timers: Timers) {
+  constructor(traffic: Traffic, timers: Timers, onIntervalEnd?: () => void) {
     this.#traffic = traffic;
     this.#timers = timers;
+    this.#onIntervalEnd = onIntervalEnd;
     this.#previousTotals = this.totals;
     this.#cancelTimer = this.#scheduleEnd(timers.wallNow());
   }
@@ -99,6 +101,7 @@ export class RecentLoad {
     // Later intervals exist if the wall clock has been set back.
     this.#intervals = [...this.#intervals.filter((other) => other.at < at), interval].slice(-intervalsMax);
     this.#traffic.endInterval(this.#timers.monotonicNow());
+    this.#onIntervalEnd?.();
     // The margin keeps a timer that fires early by the wall clock from ending the same interval twice.
     this.#cancelTimer = this.#scheduleEnd(this.#timers.wallNow() + sampleIntervalMs / 5);
   }

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
+import { withGroups } from '../../../../test/support/frontends/grouped-node.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { RemoteHome } from '../../../../test/support/frontends/remote-home.ts';
 import { startHarness, until } from '../../../../test/support/frontends/test-harness.ts';
@@ -199,6 +200,15 @@ test('a large reply is charged to its own key, under its stored name', async (co
   ])
     await call(client, request);
   assert.deepEqual(toPairs((await readTraffic()).hot_keys.largest), ['@db2/b 30000', '@db2/a 20000']);
+});
+
+test('a hot hash tag is among the hot keys, unless one key has all of its requests', async (context) => {
+  const node = withGroups(new MemoryNode(), ['{}']);
+  const http = await startHarness(context, { history: createRequestHistory(node) });
+  for (const key of ['{shop}1', '{shop}2', 'cart:{shop}', '{one}a', '{one}a'])
+    await http.request('GET', `/kv/${encodeURIComponent(key)}`);
+  const page = JSON.parse(String((await http.request('GET', '/debug/traffic')).body)) as TrafficPage;
+  assert.deepEqual(toPairs(page.hot_keys.busiest).slice(0, 3), ['{shop} 3', '{one}a 2', '{shop}1 1']);
 });
 
 test('a hot key is named only to users who may read it', async (context) => {

@@ -9,10 +9,12 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
 import { redactSecrets } from '../../recent/recent-requests.ts';
 import type { RequestHistory } from '../../recent/request-history.ts';
-import type { TopKeys } from '../../recent/top-keys.ts';
+import type { Tally, TopKeys } from '../../recent/top-keys.ts';
+import type { Traffic } from '../../recent/traffic.ts';
 import { toKeyFields, type KeyFields } from '../../values/json-key.ts';
 import {
   nodeTrafficSchema,
+  type Finding,
   type KeyRanking,
   type NodeTraffic,
   type TrafficPage,
@@ -20,6 +22,7 @@ import {
 import { json, route, type Route } from '../route.ts';
 import type { PeerHttpClient } from './cluster-routes.ts';
 import { diagnose, type MemberTraffic } from './diagnosis.ts';
+import { adviseGroups, candidatesMax, listCandidates } from './group-advice.ts';
 import type { ProcessStats } from './metric-table.ts';
 import { intervalsMax, roundToPrecision, sampleIntervalMs, toRate, type RecentLoad } from './recent-load.ts';
 
@@ -31,32 +34,41 @@ interface TrafficRoutesOptions {
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
 }
 
+type PeerReports = readonly (readonly [NodeId, NodeTraffic | undefined])[];
+type ReportFetcher = (ids: readonly NodeId[], query: string, timeoutMs: number) => Promise<PeerReports>;
+
 const reportedKeysMax = 20;
 /** How long to wait for a member's report. It is below the timeout of `status`, which must get a reply even if a member hangs. */
 const reportTimeoutMs = 3_000;
+/** For a second request to the members that have just replied. */
+const followUpTimeoutMs = 1_500;
 /** An interval is shown this long after its end, when every member has ended it too. */
 const settleMs = 1_000;
 
 export function trafficRoutes(options: TrafficRoutesOptions): readonly Route[] {
   const { node, peerClient } = options;
   return [
-    route('GET /debug/traffic/node', 'monitor', async ({ exchange }) =>
-      json(await buildReport(options, exchange.user)),
+    route('GET /debug/traffic/node', 'monitor', async ({ query, exchange: { user } }) =>
+      json({ ...(await buildReport(options, user)), prefix_requests: reportPrefixes(options, query, user) }),
     ),
     route('GET /debug/traffic', 'monitor', async ({ exchange: { user, requestHeaders } }) => {
       const untilMs = node.wallNow() - settleMs;
-      const fetchReport = async (id: NodeId): Promise<readonly [string, NodeTraffic | undefined]> => {
-        const page = peerClient.fetchJson(
-          id,
-          '/debug/traffic/node',
-          requestHeaders.authorization,
-          reportTimeoutMs,
+      const fetchReports: ReportFetcher = (ids, query, timeoutMs) =>
+        Promise.all(
+          ids.map(async (id) => {
+            const page = peerClient.fetchJson(
+              id,
+              `/debug/traffic/node${query}`,
+              requestHeaders.authorization,
+              timeoutMs,
+            );
+            return [id, nodeTrafficSchema.safeParse(await page.catch(() => undefined)).data] as const;
+          }),
         );
-        return [id, nodeTrafficSchema.safeParse(await page.catch(() => undefined)).data];
-      };
-      const [report, ...peerReports] = await Promise.all([
+      const peerIds = node.peers().flatMap(({ id, up }) => (up ? [id] : []));
+      const [report, peerReports] = await Promise.all([
         buildReport(options, user),
-        ...node.peers().flatMap(({ id, up }) => (up ? [fetchReport(id)] : [])),
+        fetchReports(peerIds, '', reportTimeoutMs),
       ]);
       const reports = new Map(peerReports);
       const members: readonly MemberTraffic[] = [
@@ -76,10 +88,51 @@ export function trafficRoutes(options: TrafficRoutesOptions): readonly Route[] {
           up: member.isUp,
           resources: member.report?.resources ?? null,
         })),
-        ...diagnose(members),
+        ...diagnose(members, await fetchGroupAdvice(options, report, peerReports, fetchReports)),
       } satisfies TrafficPage);
     }),
   ];
+}
+
+/** Asks the peers for their requests under the contended prefixes: a node without conflicts may serve the plain ones. */
+async function fetchGroupAdvice(
+  { node, history }: TrafficRoutesOptions,
+  ownReport: NodeTraffic,
+  peerReports: PeerReports,
+  fetchReports: ReportFetcher,
+): Promise<Finding | undefined> {
+  const candidates = [ownReport, ...peerReports.map(([, report]) => report)]
+    .flatMap((report) => report?.contended_prefixes ?? [])
+    .sort((left, right) => right.conflicts - left.conflicts);
+  const prefixes = [...new Set(candidates.map(({ prefix }) => prefix))].slice(0, candidatesMax);
+  if (prefixes.length === 0) return undefined;
+  const ids = peerReports.flatMap(([id, report]) => (report?.contended_prefixes === undefined ? [] : [id]));
+  const query = `?prefixes=${prefixes.map((prefix) => Buffer.from(prefix).toString('base64url')).join()}`;
+  const replies = await fetchReports(ids, query, followUpTimeoutMs);
+  const mixes = replies.flatMap(([, report]) => report?.prefix_requests ?? []);
+  return adviseGroups(
+    node,
+    candidates.filter(({ prefix }) => prefixes.includes(prefix)),
+    (prefix) =>
+      mixes
+        .filter((mix) => mix.prefix === prefix)
+        .reduce(
+          (sum, { plain, other }) => ({ plain: sum.plain + plain, other: sum.other + other }),
+          history.traffic.prefixes.countRequests(Buffer.from(prefix)),
+        ),
+  );
+}
+
+/** Counts the requests under `?prefixes=`. The counts would let a user guess key names, so they need the permission to read those keys. */
+function reportPrefixes(
+  { history }: TrafficRoutesOptions,
+  query: string,
+  user: User | undefined,
+): NodeTraffic['prefix_requests'] {
+  return (new URLSearchParams(query).get('prefixes')?.split(',', candidatesMax) ?? [])
+    .map((text) => Buffer.from(text, 'base64url'))
+    .filter((prefix) => user?.mayRead(prefix) !== false)
+    .map((prefix) => ({ prefix: prefix.toString(), ...history.traffic.prefixes.countRequests(prefix) }));
 }
 
 async function buildReport(
@@ -107,11 +160,15 @@ async function buildReport(
           },
     slow_disk: !health.ok && health.code === 'DISK_SLOW',
     keys: {
-      busiest: reportKeys(traffic.keys.busiest, user),
+      busiest: reportKeys(
+        { total: traffic.keys.busiest.total, list: () => listBusiest(traffic, user) },
+        user,
+      ),
       contended: reportKeys(traffic.keys.contended, user),
       largest: reportKeys(traffic.keys.largest, user),
       delayed: reportKeys(traffic.keys.delayed, user),
     },
+    contended_prefixes: listCandidates(node, traffic.prefixes, user),
     scripts: traffic.scripts
       .list()
       .slice(0, reportedKeysMax)
@@ -125,8 +182,19 @@ async function buildReport(
   };
 }
 
+/** Ranks hash tags among the keys. A tag is left out if one key has all of its requests, or if it came from a key that the user may not read. */
+function listBusiest({ keys, tags }: Traffic, user: User | undefined): readonly Tally<unknown>[] {
+  const tallies = new Map<string, Tally<unknown>>(keys.busiest.list().map((tally) => [tally.name, tally]));
+  for (const tag of tags.list()) {
+    const { name, sum, detail: keyName = '' } = tag;
+    const isVisible = user?.mayRead(Buffer.from(keyName, 'latin1')) !== false;
+    if (isVisible && sum > (tallies.get(keyName)?.sum ?? 0)) tallies.set(name, tag);
+  }
+  return [...tallies.values()].sort((left, right) => right.sum - left.sum);
+}
+
 /** The heaviest keys that the user may read and, without its name, the heaviest other key. */
-function reportKeys(ranking: TopKeys, user: User | undefined): KeyRanking {
+function reportKeys(ranking: Pick<TopKeys<unknown>, 'total' | 'list'>, user: User | undefined): KeyRanking {
   const top: KeyRanking['top'] = [];
   let hasHiddenKey = false;
   for (const { name, count, sum, max } of ranking.list()) {

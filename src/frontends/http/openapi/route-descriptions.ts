@@ -315,7 +315,12 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'GET /debug/traffic': {
     summary: "The cluster's recent traffic, its hot keys, and the causes of slow requests.",
   },
-  'GET /debug/traffic/node': { summary: "This node's part of /debug/traffic." },
+  'GET /debug/traffic/node': {
+    summary: "This node's part of /debug/traffic.",
+    query: z.object({
+      prefixes: z.string().optional().describe('key prefixes in base64url, separated by commas'),
+    }),
+  },
   'GET /debug/requests': { summary: 'Recent failed and slow requests.', query: z.object(nodeScopeParameter) },
   'GET /debug/repair': { summary: 'The progress of a repair.' },
   'POST /debug/repair': {

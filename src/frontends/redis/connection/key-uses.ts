@@ -18,9 +18,15 @@ export function listCallKeys(session: Session, { command, args }: Call, reply: R
     if (command.name === 'mget') return measureItem(reply, index);
     return command.name === 'mset' ? (args[2 * index + 2]?.length ?? 0) : 0;
   };
-  return keys
-    .slice(0, accountedKeysMax)
-    .map((key, index) => ({ key: session.toStoredKey(key), bytes: measure(index), isContended: false }));
+  const { flags, script, deleteMode, isBlind } = command;
+  const isPlain =
+    script === undefined && (flags[0] === 'readonly' || deleteMode !== undefined || isBlind?.(args) === true);
+  return keys.slice(0, accountedKeysMax).map((key, index) => ({
+    key: session.toStoredKey(key),
+    bytes: measure(index),
+    isContended: false,
+    isPlain,
+  }));
 }
 
 export function listTransactionKeys(
@@ -38,7 +44,8 @@ export function listTransactionKeys(
   return calls
     .slice(0, accountedKeysMax)
     .flatMap((call, index) => listCallKeys(session, call, getItem(reply, index)))
-    .slice(0, accountedKeysMax);
+    .slice(0, accountedKeysMax)
+    .map((use) => (calls.length > 1 ? { ...use, isPlain: false } : use));
 }
 
 /** The bytes of a call's arguments, apart from the text of a script. */

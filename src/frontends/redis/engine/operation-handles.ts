@@ -22,6 +22,7 @@ import {
 } from './key-handle.ts';
 import type { DecodedValueCache } from './decoded-value-cache.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
+import type { FinishedTransaction } from '../../recent/prefix-traffic.ts';
 import type { ScriptProgress } from '../../recent/traffic.ts';
 import type { Script } from '../scripts/script-cache.ts';
 import { Outbox } from '../pubsub/outbox.ts';
@@ -260,6 +261,11 @@ export class OperationHandles implements OperationContext {
   /** The stored names of the keys that the run has accessed so far. */
   get storedKeys(): readonly Uint8Array[] {
     return this.#entries.map(({ storedKey }) => storedKey);
+  }
+
+  /** The versions that the run has read; undefined if it has accessed only one key. */
+  get transactionVersions(): FinishedTransaction['versions'] | undefined {
+    return this.#otherEntries && this.#entries.map(({ handle }) => handle.dot);
   }
 
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
