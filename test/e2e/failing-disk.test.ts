@@ -45,9 +45,16 @@ test('a full disk refuses writes, serves reads, says so, and recovers when there
   assert.ok(acknowledged.size > 50, `only ${acknowledged.size} writes fitted`);
   assert.match(refusal, /^507 .*"code":"DISK_FULL"/);
   for (const [key, value] of acknowledged) await expectRead(client, key, value);
-  const health = await checkHealth(cluster.node('n1').address);
-  assert.ok(health.kind === 'failed', 'the node calls itself healthy with a full disk');
-  assert.match(health.message, /DISK_FULL/);
+  // Seconds after a refusal, the node is healthy again if smaller writes fit. So each check follows a write.
+  const saysFull = async (): Promise<boolean> => {
+    await client.put(`more-${Math.random()}`, 'x'.repeat(100 * kibibyte));
+    const health = await checkHealth(cluster.node('n1').address);
+    return health.kind === 'failed' && health.message.includes('DISK_FULL');
+  };
+  assert.ok(
+    await waitUntil(saysFull, { timeoutMs: waitTimeoutMs }),
+    'the node calls itself healthy with a full disk',
+  );
 
   await rm(ballast);
   const recovered = await waitUntil(async () => hasStatus(await client.put('after', 'space'), 204), {
