@@ -208,6 +208,8 @@ export const clientLimits = {
   redisPopGraceMs: 10_000,
   /** The grace period for requests in flight at a step-down. It is enough for a healthy write, and lets every reply leave within 250 ms. */
   redisDrainMs: 200,
+  /** The time for the rest of a pipeline to arrive at a planned failover or a shutdown. It leaves most of `redisDrainMs` to run it. */
+  redisHandOverReadMs: 40,
   /** Maximum pages of keys that one `SCAN` reads while it searches for a live key. */
   redisScanPagesMax: 16,
   /**

@@ -246,7 +246,7 @@ export class NodeNetwork {
       },
     });
     closers.add(() => httpFrontend.stop());
-    this.#drainRequests = () => Promise.all([httpFrontend.stop(), redis.stop()]);
+    this.#drainRequests = () => Promise.all([httpFrontend.stop(), redis.stop('unhealthy')]);
 
     const listenOn = this.#createListenFunction(closers, openPorts);
     const frontends = {

@@ -29,6 +29,8 @@ export interface RedisLimits extends RequestLimits {
   readonly lingerMs: number;
   /** How long accepted requests may still run after the node has stepped down. */
   readonly drainMs: number;
+  /** How long a busy connection is still read at a planned failover or a shutdown. */
+  readonly handOverReadMs: number;
 }
 
 /**
@@ -73,5 +75,6 @@ export function computeRedisLimits(valueBytesMax: number): RedisLimits {
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,
     drainMs: clientLimits.redisDrainMs,
+    handOverReadMs: clientLimits.redisHandOverReadMs,
   };
 }

@@ -19,6 +19,7 @@ import type { User, Users } from '../access/users.ts';
 import type { NodeAccess } from '../operations/execute-operation.ts';
 import type { GatewayRequest } from '../operations/redis-gateway.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
+import type { StepDownCause } from '../../replica/advertised-node/master-tracker.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { CommandError, ProtocolVersion, Reply } from './protocol/reply.ts';
@@ -194,7 +195,7 @@ export class Session implements WaitingClient {
   /** Closes the connection immediately. The connection installs this function. */
   hangUp: (reason: string) => void = () => {};
   /** Answers every received request within `drainMs`, and closes the connection. The connection installs this function. */
-  drain: () => void = () => {};
+  drain: (cause: StepDownCause) => void = () => {};
   /** Returns the size of the replies and messages that wait to be sent. The connection installs this function. */
   countUnsentBytes: () => number = () => 0;
   /** Called when the client has closed its side of the connection. */

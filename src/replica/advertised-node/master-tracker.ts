@@ -30,6 +30,9 @@ import {
 } from './choose-master.ts';
 import type { DiskWatchdog } from './disk-watchdog.ts';
 
+/** Why a node sends its clients away. If an operator has `planned` it, the node can still run their requests. */
+export type StepDownCause = 'planned' | 'unhealthy';
+
 export interface MasterListener {
   /** Called when the named node changes; undefined means that there is none. */
   onMasterChange(master: NodeId | undefined): void;
@@ -39,7 +42,7 @@ export interface MasterListener {
    * Called when this node's clients should look up the named node again. If this node can't serve, the call repeats at each heartbeat while
    * peers may still advertise this node. After a forced failover, it comes once.
    */
-  onStepDown?(): void;
+  onStepDown?(cause: StepDownCause): void;
   /** Called every `heartbeatMs`. */
   onHeartbeat?(): void;
 }
@@ -218,7 +221,8 @@ export class MasterTracker implements MasterApi {
     // A client that is disconnected too early may ask a peer that still advertises this node.
     const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
     if (shouldStepDown) this.#wasDeposed = false;
-    if (shouldShed || shouldStepDown) for (const listener of this.#listeners) listener.onStepDown?.();
+    if (shouldShed || shouldStepDown)
+      for (const listener of this.#listeners) listener.onStepDown?.(shouldShed ? 'unhealthy' : 'planned');
     for (const listener of this.#listeners) listener.onHeartbeat?.();
     // This comes last, so that the requests that wait for a hung disk get their replies before their connections are closed.
     this.#checkDisk();

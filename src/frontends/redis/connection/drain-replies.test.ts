@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { suspendReads, suspendWrites } from '../../../../test/support/frontends/suspended-operations.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
@@ -12,7 +13,7 @@ import {
   type RawRedisClient,
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
-import type { MasterListener } from '../../../replica/advertised-node/master-tracker.ts';
+import type { MasterListener, StepDownCause } from '../../../replica/advertised-node/master-tracker.ts';
 
 const neverMs = 3_600_000;
 
@@ -21,18 +22,23 @@ interface DrainHarness extends RedisHarness {
   readonly writes: ReturnType<typeof suspendWrites>;
   /** Sends the requests in one write, and waits until the node has read from the socket. */
   readonly send: (...requests: readonly string[]) => Promise<void>;
-  readonly stepDown: () => void;
+  readonly stepDown: (cause?: StepDownCause) => void;
   /** The first word of each reply up to the end of the connection. */
   readonly readCodes: () => Promise<string[]>;
 }
 
-async function start(context: TestContext, drainMs: number): Promise<DrainHarness> {
+async function start(
+  context: TestContext,
+  drainMs: number,
+  options: Parameters<typeof startRedisHarness>[1] = {},
+): Promise<DrainHarness> {
   const node = new MemoryNode();
   const listeners: MasterListener[] = [];
   node.master.follow = (listener) => void listeners.push(listener);
   const harness = await startRedisHarness(context, {
+    ...options,
     node,
-    limits: { drainMs, lingerMs: neverMs, stopGraceMs: 1 },
+    limits: { drainMs, lingerMs: neverMs, stopGraceMs: 1, ...options.limits },
   });
   const client = await harness.connect();
   const { stats } = harness.frontend;
@@ -45,8 +51,8 @@ async function start(context: TestContext, drainMs: number): Promise<DrainHarnes
       client.send(Buffer.concat(requests.map((request) => multibulk(...request.split(' ')))));
       await until(() => stats.inputBytes > inputBytes);
     },
-    stepDown: () => {
-      for (const listener of listeners) listener.onStepDown?.();
+    stepDown: (cause = 'unhealthy') => {
+      for (const listener of listeners) listener.onStepDown?.(cause);
     },
     readCodes: async () => (await client.ended()).match(/^\S+/gm) ?? [],
   };
@@ -136,3 +142,75 @@ test('a stopping node answers a write that outlasts its grace period', async (co
   await frontend.stop();
   assert.deepEqual(await readCodes(), ['-UNKNOWN']);
 });
+
+test('a node that stops after a fatal error starts no further request', async (context) => {
+  const { frontend, send, writes, readCodes } = await start(context, neverMs, {
+    limits: { stopGraceMs: neverMs },
+  });
+  await send('SET a 1');
+  void frontend.stop('unhealthy');
+  await send('INCR a');
+  writes[0]?.complete();
+  assert.deepEqual(await readCodes(), ['+OK', '-BUSY']);
+});
+
+const handOvers: Readonly<Record<string, (harness: DrainHarness) => void>> = {
+  'a planned failover': ({ stepDown }) => stepDown('planned'),
+  'a shutdown': ({ frontend }) => void frontend.stop(),
+};
+
+for (const [name, handOver] of Object.entries(handOvers)) {
+  const limits = { stopGraceMs: neverMs, handOverReadMs: neverMs / 2, pipelineMax: 1 };
+
+  test(`${name} runs all of a pipeline that arrives in parts`, async (context) => {
+    const harness = await start(context, neverMs, { limits });
+    await harness.send('SET a 1', 'INCR b');
+    handOver(harness);
+    await harness.send('INCR b');
+    harness.writes[0]?.complete();
+    assert.deepEqual(await harness.readCodes(), ['+OK', ':1', ':2']);
+  });
+
+  test(`${name} reads on if it has paused within a request`, async (context) => {
+    const harness = await start(context, neverMs, { limits: { ...limits, handOverReadMs: 1 } });
+    harness.client.send('SET a 1\r\nINCR b\r\nINC');
+    await until(() => harness.writes.length === 1);
+    handOver(harness);
+    await until(() => harness.sockets[0]?.isPaused() === true);
+    harness.client.send('R b\r\n');
+    harness.writes[0]?.complete();
+    assert.deepEqual(await harness.readCodes(), ['+OK', ':1', ':2']);
+  });
+
+  test(`${name} leaves a blocked command unanswered only if its pipeline is safe to resend`, async (context) => {
+    for (const { requests, codes } of [
+      { requests: ['BLPOP a 0', 'INCR b'], codes: [] },
+      { requests: ['BLPOP a 0', 'NOSUCH'], codes: ['-UNBLOCKED', '-ERR'] },
+      { requests: ['INCR b', 'BLPOP a 0', 'BLPOP a 0'], codes: [':1', '-UNBLOCKED', '-UNBLOCKED'] },
+    ]) {
+      const harness = await start(context, neverMs, { limits: { stopGraceMs: neverMs } });
+      await harness.send(...requests);
+      await until(() => harness.node.watchers.size === 1);
+      handOver(harness);
+      assert.deepEqual(await harness.readCodes(), codes);
+    }
+  });
+}
+
+for (const cause of ['planned', 'unhealthy'] as const) {
+  for (const reason of ['not_allowed', 'messages_not_read']) {
+    test(`a subscriber is closed at once during a step-down: ${cause}, ${reason}`, async (context) => {
+      const { access } = createAccess({ ada: { channels: [''], write: [''] } });
+      const harness = await start(context, neverMs, { access, limits: { outputBytesMax: 2_000 } });
+      for (const request of ['HELLO 3 AUTH ada ada-token', 'SUBSCRIBE a'])
+        await call(harness.client, request);
+      await harness.send('SET a 1');
+      harness.stepDown(cause);
+      if (reason === 'not_allowed') access.users = createUsers({});
+      const message = { channel: Buffer.from('a'), content: Buffer.alloc(3_000), isSharded: false };
+      for (let count = 0; count < 2; count++) await harness.node.messages.publish(message);
+      assert.deepEqual(await harness.readCodes(), []);
+      assert.ok(harness.counts.has(`redis.disconnected.${reason}`));
+    });
+  }
+}

@@ -269,13 +269,14 @@ test('a value of the maximum size is accepted; one more byte is an error, but ke
 });
 
 test('stopping replies to the requests in flight and closes every connection', async (context) => {
-  const harness = await startRedisHarness(context);
+  const harness = await startRedisHarness(context, { limits: { stopGraceMs: 60_000 } });
   const writes = suspendWrites(harness.node);
   const idle = await harness.connect();
   const busy = await harness.connect();
   busy.send(multibulk('SET', 'a', '1'));
   await until(() => writes.length === 1);
   const stopped = harness.frontend.stop();
+  await until(() => harness.sockets[1]?.isPaused() === true);
   busy.send(multibulk('SET', 'b', '2'));
   assert.equal(await idle.ended(), '');
   writes[0]?.complete();

@@ -9,7 +9,7 @@
 
 import { matchesGlob } from '../../../core/keys/glob.ts';
 import type { SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
-import type { MasterApi } from '../../../replica/advertised-node/master-tracker.ts';
+import type { MasterApi, StepDownCause } from '../../../replica/advertised-node/master-tracker.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { withReachableHost, type ClientAddresses } from '../cluster/member-address.ts';
 import { textReply, type Reply } from '../protocol/reply.ts';
@@ -19,7 +19,7 @@ export interface SentinelClient extends ClientAddresses {
   readonly subscriptions: { readonly total: number; listNames(kind: SubscriptionKind): readonly Buffer[] };
   push(reply: Reply): void;
   /** Answers the received requests, and closes the connection. Only the clients of the client port are drained. */
-  drain?(): void;
+  drain?(cause: StepDownCause): void;
 }
 
 interface Server {
@@ -63,7 +63,7 @@ export class Sentinel {
         this.#announceReplicas();
       },
       onHealthChange: () => this.#announceReplicas(),
-      ...(portRole.kind === 'client' && { onStepDown: () => this.#disconnectClients() }),
+      ...(portRole.kind === 'client' && { onStepDown: (cause) => this.#disconnectClients(cause) }),
     });
   }
 
@@ -143,12 +143,12 @@ export class Sentinel {
   }
 
   /** Drains all client connections, except those that use this node as a sentinel. */
-  #disconnectClients(): void {
+  #disconnectClients(cause: StepDownCause): void {
     for (const client of this.#server.sessions) {
       const isSubscribed = (['channels', 'patterns'] as const).some((kind) =>
         client.subscriptions.listNames(kind).some((name) => isSentinelChannel(kind, name)),
       );
-      if (!isSubscribed && !this.#sentinelClients.has(client)) client.drain?.();
+      if (!isSubscribed && !this.#sentinelClients.has(client)) client.drain?.(cause);
     }
   }
 }
