@@ -55,8 +55,16 @@ export const scriptMutations: readonly Mutation[] = [
     name: 'lua-hashes-all-bytes',
     guarantee: 'similar long strings do not collide in Lua',
     file: 'src/frontends/redis/scripts/lua-patches.ts',
-    find: '[hashAllBytes]',
+    find: '[hashAllBytes, hashByWords]',
     replace: '[]',
+    tests: ['src/frontends/redis/scripts/lua-libraries.test.ts'],
+  },
+  {
+    name: 'lua-hashes-by-words',
+    guarantee: 'appending to a long string stays cheap in Lua',
+    file: 'src/frontends/redis/scripts/lua-patches.ts',
+    find: '[hashAllBytes, hashByWords]',
+    replace: '[hashAllBytes]',
     tests: ['src/frontends/redis/scripts/lua-libraries.test.ts'],
   },
   {

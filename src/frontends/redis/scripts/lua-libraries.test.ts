@@ -103,11 +103,19 @@ test('long strings cost the same wherever they differ', async (context) => {
   const source = `local jobs, head, tail = {}, ('x'):rep(500 - ARGV[1]), ('x'):rep(ARGV[1])
     for id = 1001, 1500 do jobs[#jobs + 1] = head .. id .. tail end
     return #jobs`;
-  for (const tailBytes of ['0', '1', '250', '500']) {
+  for (const tailBytes of ['0', '1', '12', '20', '28', '36', '44', '52', '250', '500']) {
     mock.resetCalls();
     assert.equal(await call('EVAL', source, '0', tailBytes), ':500\r\n');
     assert.ok(mock.callCount() < 200, `${mock.callCount()} reads with a tail of ${tailBytes} bytes`);
   }
+});
+
+test('appending to a long string does not hash it byte by byte', async (context) => {
+  const { call } = await startRedisHarness(context);
+  const { mock } = context.mock.method(operationClock, 'monotonicMs', () => 0);
+  const source = "local text, row = '', ('x'):rep(100) for _ = 1, 500 do text = text .. row end return #text";
+  assert.equal(await call('EVAL', source, '0'), ':50000\r\n');
+  assert.ok(mock.callCount() < 200, `${mock.callCount()} reads`);
 });
 
 test('another build of the VM is refused rather than left unpatched', () => {

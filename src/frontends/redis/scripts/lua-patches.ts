@@ -1,5 +1,5 @@
 /**
- * Patches that make the VM, which is stock Lua 5.1.5 for 32 bits, hash strings and convert integers as a 64-bit Redis does.
+ * Patches that make the VM, which is stock Lua 5.1.5 for 32 bits, hash whole strings and convert integers as a 64-bit Redis does.
  *
  * Function indexes and instructions are those of the pinned `liblua5.1.wasm`, as `wasm-objdump -d` shows them. With another build, the
  * patches no longer match, and the VM fails to load. Wrappers in Lua would slow down every call, and change the text of errors.
@@ -22,6 +22,27 @@ const twoTo64 = '44 000000000000f043';
 
 /** The step of the hash is `(length >> 5) + 1`, so similar long strings collide. A shift by 31 makes it cover every byte. */
 const hashAllBytes: Patch = { find: '4105 76', replace: '411f 76' };
+
+/** `i64.mul` by 2^64 divided by the golden ratio. */
+const scramble = '42 95f8a9fa97b7de9b9e7f 7e';
+/**
+ * A script that appends to a string in a loop hashes all of it each time, which is ten times slower by bytes than by words. So this loop
+ * runs first, and leaves at most 64 bytes to Lua's own.
+ */
+const hashByWords: Patch = {
+  find: '2002 2103',
+  replace: [
+    '2002 2103', // left = length
+    '0340 2003 41c000 4b 0440', // while (left > 64)
+    '2003 41c000 6b 2103 2004 ad', // left -= 64; sum = hash
+    // sum = rotl(sum, 29) + scramble(the i64 at text + left + offset)
+    ...['00', '08', '10', '18', '20', '28', '30', '38'].map(
+      (offset) => `421d 89 2001 2003 6a 2900${offset} ${scramble} 7c`,
+    ),
+    `421d 89 ${scramble} 4220 88 a7 2104`, // hash = scramble(rotl(sum, 29)) >> 32
+    '0c01 0b 0b',
+  ].join(' '),
+};
 
 /** `abs(x) < 2^31 ? (i32) x : MIN` becomes `abs(x) < 2^63 ? (i32) (i64) x : 0`. So a C `int` argument keeps its low 32 bits. */
 const wrapInteger: Patch = {
@@ -57,7 +78,7 @@ const formatInt64: readonly Patch[] = [
 
 const patchesByFunction: Readonly<Record<number, readonly Patch[]>> = {
   48: [wrapInteger], // lua_tointeger
-  389: [hashAllBytes], // luaS_newlstr
+  389: [hashAllBytes, hashByWords], // luaS_newlstr
   391: [{ ...clampOptionalPosition, count: 2 }], // str_byte
   396: [clampOptionalPosition], // str_find_aux
   397: formatInt64, // str_format
