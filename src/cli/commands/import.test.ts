@@ -99,6 +99,13 @@ test('a piped append-only file is checked before the first write, and can be res
   assert.equal(await redis.call('MGET', 'a', 'live'), '*2\r\n$-1\r\n$1\r\n3\r\n');
 });
 
+test('in a text file, DISCARD drops a SELECT, and a nested MULTI drops nothing', async (t) => {
+  const { redis, run } = await setUpImport(t);
+  const input = Buffer.from('MULTI\nSELECT 1\nDISCARD\nINCR n\nMULTI\nINCR n\nMULTI\nINCR n\nEXEC\n');
+  assert.equal((await run('--plain', input)).code, 0);
+  assert.equal(await redis.call('GET', 'n'), '$1\r\n3\r\n');
+});
+
 test('a text file of commands is imported, and its errors name their lines', async (t) => {
   const { redis, folder, run } = await setUpImport(t);
   const path = join(folder, 'seed.txt');

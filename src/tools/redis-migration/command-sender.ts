@@ -140,6 +140,8 @@ export class CommandSender implements Disposable {
     let [database, number, precedesSelect] = [0, from, true];
     /** The entries of the current transaction, buffered until its `EXEC`. */
     let transactionEntries: RedisEntry[] | undefined;
+    /** What `DISCARD` restores, since it also drops a `SELECT`. */
+    let beforeTransaction = { database, precedesSelect };
     for await (const { args, line } of commands) {
       if (args === undefined) {
         yield unreadableEntry(
@@ -150,8 +152,15 @@ export class CommandSender implements Disposable {
       }
       const name = toKeyword(args[0]);
       if (name === 'select') [database, precedesSelect] = [Number(args[1]), false];
-      if (name === 'multi') transactionEntries = [];
-      if (name === 'discard') transactionEntries = undefined;
+      if (name === 'multi') {
+        // In a text file, a nested `MULTI` is ignored, as by Redis. In an AOF, it follows a transaction that a crash cut off.
+        if (line !== undefined && transactionEntries !== undefined) continue;
+        [transactionEntries, beforeTransaction] = [[], { database, precedesSelect }];
+      }
+      if (name === 'discard' && transactionEntries !== undefined) {
+        ({ database, precedesSelect } = beforeTransaction);
+        transactionEntries = undefined;
+      }
       if (name === 'exec' && transactionEntries !== undefined) {
         yield* transactionEntries;
         transactionEntries = undefined;
