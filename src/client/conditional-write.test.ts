@@ -7,7 +7,11 @@ import {
   connectThrough,
   startClientHarness,
 } from '../../test/support/frontends/client-harness.ts';
-import { assertAppliedOnce, assertSizeLimit } from '../../test/support/frontends/resent-writes.ts';
+import {
+  assertAppliedOnce,
+  assertSizeLimit,
+  startRedirector,
+} from '../../test/support/frontends/resent-writes.ts';
 import type { ClientEnvironment } from './client.ts';
 
 const valueBytesMax = 200_000;
@@ -49,13 +53,23 @@ test("an update whose reply an older node loses is unknown, although that node r
   assert.equal((await db.get('balance'))?.value, 90);
 });
 
-test('a conditional write follows a redirect that turns POST into GET', async (t) => {
+test('conditional writes apply once after a redirect, whose target gets no credentials', async (t) => {
+  for (const status of [301, 307]) {
+    const { url } = await startClientHarness(t);
+    await assertAppliedOnce(await startRedirector(t, url, status));
+  }
   const { url } = await startClientHarness(t);
-  const db = connectThrough(url, (target, init) =>
-    fetch(target, init.method === 'POST' ? { ...init, method: 'GET', body: null } : init),
-  );
-  const { version } = await db.put('k', 1, { ifAbsent: true });
-  assert.deepEqual(await db.get('k'), { value: 1, version });
+  const sent: (string | null)[][] = [];
+  const observe: ClientEnvironment['fetch'] = (target, init) => {
+    sent.push(['authorization', 'cookie'].map((name) => new Headers(init.headers).get(name)));
+    return fetch(target, init);
+  };
+  const options = { user: 'a', headers: { Cookie: 'b' } };
+  await connectThrough(await startRedirector(t, url, 302), observe, options).put('k', 1, { ifAbsent: true });
+  assert.deepEqual(sent, [
+    ['Basic YTo=', 'b'],
+    [null, null],
+  ]);
 });
 
 test('in a Bun that resends POST, a conditional write does not reuse a connection', () => {

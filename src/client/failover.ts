@@ -78,6 +78,8 @@ export interface Failure {
   readonly context?: string | undefined;
   /** Whether the node replied `not-applied`. If so, the earlier attempts listed in the request's `X-Retry-Of` were not applied either. */
   readonly isConfirmedNotApplied?: boolean;
+  /** The URL that replied, if `fetch` followed a redirect. */
+  readonly redirectUrl?: string | undefined;
 }
 
 const defaultTimeoutMs = 10_000;
@@ -114,6 +116,8 @@ interface Attempt {
   readonly round: number;
   readonly retryOf?: string | undefined;
   readonly context?: string | undefined;
+  /** The URL to use instead of the node's, which has redirected this request there. */
+  readonly redirectUrl?: string | undefined;
 }
 
 const placeholderNode: Node = { baseUrl: '', headers: {} };
@@ -350,10 +354,13 @@ export class ClientSession {
     const isRefused =
       'error' in response && !response.isRetryable && response.error.outcome === 'not-applied';
     const fallback = isRefused ? request.fallback?.(response.error) : undefined;
-    if (fallback === undefined) return response;
+    if (!isRefused || fallback === undefined) return response;
     request.signal?.throwIfAborted();
-    return await this.#sendWithFallback(node, fallback, {
+    // After a 301 or 302, `fetch` has turned the `POST` into a `GET`, so the target has yet to see this form of the request.
+    const redirectUrl = attempt.redirectUrl === undefined ? response.redirectUrl : undefined;
+    return await this.#sendWithFallback(node, redirectUrl === undefined ? fallback : request, {
       ...attempt,
+      redirectUrl,
       remainingMs: this.remainingMs(deadline),
     });
   }
@@ -361,7 +368,7 @@ export class ClientSession {
   async #sendOnce(
     node: Node,
     request: ClientRequest,
-    { remainingMs, round, retryOf, context }: Attempt,
+    { remainingMs, round, retryOf, context, redirectUrl }: Attempt,
   ): Promise<ClientResponse | Failure> {
     const { baseUrl, headers: authHeaders } = node;
     const { method, path, headers, body, isIdempotent = false } = request;
@@ -383,13 +390,12 @@ export class ClientSession {
     let cancelTimer = this.#environment.after(timeoutMs, abort);
     const deadlineHeader = isWrite ? this.#createDeadlineHeader(timeoutMs) : {};
     try {
-      const response = await this.#environment.fetch(baseUrl + path, {
+      const response = await this.#environment.fetch(redirectUrl ?? baseUrl + path, {
         method,
         // Ask for errors as JSON. Values are still returned with their stored content type.
         headers: {
           Accept: 'application/json, */*;q=0.5',
-          ...authHeaders,
-          ...this.#headers,
+          ...withoutForeignCredentials({ ...authHeaders, ...this.#headers }, { baseUrl, redirectUrl }),
           ...headers,
           ...deadlineHeader,
           ...(retryOf === undefined ? {} : { 'X-Retry-Of': retryOf }),
@@ -430,12 +436,13 @@ export class ClientSession {
           contentType: responseHeaders.get('content-type') ?? '',
           body: bytes,
         };
-        return request.extractFailure?.(result) ?? result;
+        const extracted = request.extractFailure?.(result);
+        return extracted === undefined ? result : withRedirectUrl(extracted, response);
       }
       const failure = parseFailure(response, bytes, { isWrite, isIdempotent });
       if (status >= 500 && !isNodeError(failure.error)) this.#liveness.recordFailure(baseUrl);
       const isTooLate = failure.error.code === 'REQUEST_TIMEOUT' && 'X-Counts-Until' in deadlineHeader;
-      if (!isTooLate) return failure;
+      if (!isTooLate) return withRedirectUrl(failure, response);
       // The node reports that the deadline has passed, but the client has not timed out. The clock estimate must be wrong, so retry without
       // a deadline.
       this.#monotonicOffsetMs = undefined;
@@ -496,6 +503,21 @@ export class ClientSession {
 
 function isWriteRequest({ method, isRead = method === 'GET' || method === 'HEAD' }: ClientRequest): boolean {
   return !isRead;
+}
+
+function withRedirectUrl(failure: Failure, { redirected, url }: Response): Failure {
+  return redirected ? { ...failure, redirectUrl: url } : failure;
+}
+
+/** Removes the headers that `fetch` itself withholds after a redirect to another origin. */
+function withoutForeignCredentials(
+  headers: Readonly<Record<string, string>>,
+  { baseUrl, redirectUrl }: Pick<Node, 'baseUrl'> & Pick<Attempt, 'redirectUrl'>,
+): Readonly<Record<string, string>> {
+  if (redirectUrl === undefined || new URL(redirectUrl).origin === new URL(baseUrl).origin) return headers;
+  return Object.fromEntries(
+    Object.entries(headers).filter(([name]) => !/^(?:(?:proxy-)?authorization|cookie|host)$/i.test(name)),
+  );
 }
 
 /** The timeout of one attempt of a retryable request that sends or receives `bytes`. */

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { assertAppliedOnce, assertSizeLimit } from '../support/frontends/resent-writes.ts';
+import { assertAppliedOnce, assertSizeLimit, startRedirector } from '../support/frontends/resent-writes.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { supportedReleases } from '../support/releases/release-list.ts';
 import { Program } from './failover/client-port-clients.ts';
@@ -34,6 +34,7 @@ for (const release of supportedReleases) {
     };
     assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), node.output);
     await assertAppliedOnce(addr);
+    await assertAppliedOnce(await startRedirector(t, `http://${addr}`, 301));
     await assertSizeLimit(addr, valueBytesMax);
   });
 }

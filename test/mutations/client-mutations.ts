@@ -84,6 +84,14 @@ export const clientMutations: readonly Mutation[] = [
     tests: ['src/client/conditional-write.test.ts'],
   },
   {
+    name: 'client-conditional-redirect',
+    guarantee: 'a redirected conditional write stays a POST',
+    file: 'src/client/failover.ts',
+    find: 'redirected ? { ...failure, redirectUrl: url } : failure',
+    replace: 'failure',
+    tests: ['src/client/conditional-write.test.ts'],
+  },
+  {
     name: 'client-moved-founder',
     guarantee: "a joined node gives clients a founder's current address",
     file: 'src/replica/members/membership.ts',

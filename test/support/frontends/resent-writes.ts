@@ -1,6 +1,10 @@
 /** What the client's conditional writes must do with a node of any release. */
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { TestContext } from 'node:test';
 
 import type { ClientEnvironment } from '../../../src/client/client.ts';
 import { waitTimeoutMs } from '../../e2e/wait-timeout.ts';
@@ -29,6 +33,17 @@ export async function assertAppliedOnce(
   const bytes = Uint8Array.of(255, 0, 63);
   await db.put(bytes, bytes, { ifAbsent: true });
   assert.deepEqual((await db.get(bytes))?.value, bytes);
+  await db.delete(bytes, { mode: 'strict' });
+}
+
+/** Returns the URL of a server that redirects every request to `target`. */
+export async function startRedirector(t: TestContext, target: string, status: number): Promise<string> {
+  const server = createServer(({ url = '' }, response) => {
+    response.writeHead(status, { Location: target + url, Connection: 'close' }).end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => void server.close());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
 export async function assertSizeLimit(
