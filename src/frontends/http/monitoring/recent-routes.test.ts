@@ -116,6 +116,17 @@ test('a refused flush is logged and shown in status with its setting: alone, in 
   );
 });
 
+test('a flush in a script is shown in status, even if the script ignores the refusal', async (context) => {
+  const { redis, read } = await startWithUsers(context);
+  await redis.call('EVAL', "redis.pcall('DBSIZE') redis.pcall('FLUSHDB')", '0');
+  await redis.call('EVAL', "redis.call('FLUSHALL')", '1', 'key');
+  const { failed } = await read<RequestsPage>('/debug/requests');
+  assert.deepEqual(
+    failed.map(({ code, cause }) => `${code} ${cause.replace(/\..*/, '')}`),
+    ['FLUSHALL', 'FLUSHDB'].map((name) => `FLUSH_DISABLED a script cannot call ${name}`),
+  );
+});
+
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
   const { node, http, redis, read } = await startWithUsers(context);
   node.peers = () => [

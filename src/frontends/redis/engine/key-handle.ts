@@ -62,6 +62,8 @@ export interface OperationContext {
   readonly valueCache?: DecodedValueCache | undefined;
   /** The `Session.returnedMessages` of the client whose request is running. A batch runs the requests of several clients. */
   returnedMessages?: ChannelMessage[] | undefined;
+  /** Called with a command that scripts may not call, before it is refused. */
+  onForbiddenCall?: ((args: readonly Buffer[]) => void) | undefined;
   /** Called before a script runs a write command. It aborts a trial read (scripts/trial-reads.ts). */
   beforeWrite?: () => void;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */

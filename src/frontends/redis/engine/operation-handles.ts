@@ -113,6 +113,7 @@ export class OperationHandles implements OperationContext {
   messages: Outbox | undefined;
   meter: OperationMeter | undefined = undefined;
   returnedMessages: ChannelMessage[] | undefined = undefined;
+  onForbiddenCall: OperationContext['onForbiddenCall'] = undefined;
   eventCount = 0;
   readonly #operation: OperationState;
   /** Whether the access path can handle several keys atomically. */

@@ -32,6 +32,20 @@ export const flushCommands: readonly Command[] = [
   ),
 ];
 
+/** Records a command that a script was not allowed to call, if it is a flush. */
+export function recordFlushInScript(session: Session, args: readonly Buffer[]): void {
+  const command = flushCommands.find(({ name }) => name === toKeyword(args[0]));
+  if (command === undefined) return;
+  const message = `a script cannot call ${command.name.toUpperCase()}. Send it as a command, which needs "redisFlush": true`;
+  recordRefusedFlush(session, { command, args }, message);
+}
+
+/** Cache libraries ignore the reply, and go on serving the values that they meant to delete. */
+function recordRefusedFlush(session: Session, call: Call, message: string): void {
+  const refusal = { event: 'redis.flush-disabled', code: flushDisabledCode, message };
+  recordRefusal(session, refusal, { name: call.command.name, getCall: () => call });
+}
+
 function defineFlush(name: string, summary: string): Command {
   const command: Command = defineCommand(
     `${name} [ASYNC | SYNC]`,
@@ -52,9 +66,7 @@ async function flush(session: Session, call: Call): Promise<Reply> {
     const message =
       `${name} is disabled because it deletes all keys in the cluster. To enable it, set "redisFlush": true in ` +
       'nodes.json and restart the nodes';
-    // Cache libraries ignore the reply, and go on serving the values that they meant to delete.
-    const refusal = { event: 'redis.flush-disabled', code: flushDisabledCode, message };
-    recordRefusal(session, refusal, { name: command.name, getCall: () => call });
+    recordRefusedFlush(session, call, message);
     throw new CommandError(`ERR ${message}`);
   }
   const { access, database } = session.server;

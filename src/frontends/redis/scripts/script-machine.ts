@@ -218,7 +218,10 @@ export class ScriptMachine {
       if (command.name !== 'time') return keyless(handle, args);
       return (this.#currentRun.timeReply ??= keyless(handle, args));
     }
-    if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
+    if (onKey === undefined) {
+      handle.operation.onForbiddenCall?.(args);
+      throw new CommandError('ERR This Redis command is not allowed from script');
+    }
     // Fast path for single-key commands, since a script may run dozens of them.
     const onlyKey = keyIndex === undefined ? undefined : args[keyIndex];
     const firstHandle =
