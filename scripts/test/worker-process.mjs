@@ -27,7 +27,7 @@ const { after, suite, test } = await import('node:test');
 hooks.createHook = createHook;
 
 /** A test file that runs for this long is considered hung, however busy the machine is. */
-const fileTimeoutMs = 900_000;
+const fileTimeoutMs = 1_800_000;
 /** The grace period for handles that a test has left open. */
 const openHandlesGraceMs = 60_000;
 

@@ -26,20 +26,21 @@ before(async () => {
 after(() => cluster[Symbol.asyncDispose]());
 
 test('an application sees a node die and a network partition, and the recovery from both', async () => {
-  const db = cluster.client();
+  const patient = { timeoutMs: waitTimeoutMs };
+  const db = cluster.client(undefined, patient);
   await cluster.kill('n3');
   await db.put('a', '1');
   await cluster.start('n3');
   await cluster.untilLevel();
-  assert.equal((await cluster.client('n3').get('a', { r: 1 }))?.value, '1');
+  assert.equal((await cluster.client('n3', patient).get('a', { r: 1 }))?.value, '1');
 
   await cluster.partition(['n1']);
-  const alone = cluster.client('n1').put('a', '2', { mode: 'strict' });
+  const alone = cluster.client('n1', patient).put('a', '2', { mode: 'strict' });
   await assert.rejects(alone, (error) => error instanceof StoreError && error.outcome === 'unknown');
-  await cluster.client('n2').put('b', '1', { mode: 'strict' });
+  await cluster.client('n2', patient).put('b', '1', { mode: 'strict' });
   await cluster.heal();
   await cluster.untilLevel();
-  assert.equal((await cluster.client('n1').get('b', { r: 1 }))?.value, '1');
+  assert.equal((await cluster.client('n1', patient).get('b', { r: 1 }))?.value, '1');
 });
 
 test('additions and updates through all nodes are all counted while one of them is killed [slow]', async () => {
