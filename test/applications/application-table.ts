@@ -2,11 +2,14 @@
  * Prints the table of applications in docs/guides/compatible-packages.md.
  *
  *   node test/applications/application-table.ts [--only RQ,Dramatiq] [--checkout <built checkout>] [--groups rq:]
- *     [--no-kill] [--long-timeouts] [--verbose]
+ *     [--baseline <built checkout>] [--no-kill] [--no-advice] [--long-timeouts] [--verbose]
  *
  * Each scenario runs against Redis 7.4 with `appendfsync always`, against three nodes with default settings, and once more while a node is
  * killed. The program exits with 1 if a result differs from that on Redis. It needs Linux with network namespaces, and the programs of
  * `scripts/test/install-test-tools.mjs --applications`. It installs the libraries itself.
+ *
+ * Some applications get a second row, with the key group that `status` proposes. `--baseline` adds the speed-up over another checkout, which
+ * runs with the default key groups.
  */
 
 import { resolve } from 'node:path';
@@ -23,6 +26,8 @@ const { values } = parseArgs({
   options: {
     only: { type: 'string', default: names.join() },
     checkout: { type: 'string' },
+    baseline: { type: 'string' },
+    advice: { type: 'boolean', default: true },
     groups: { type: 'string' },
     kill: { type: 'boolean', default: true },
     'long-timeouts': { type: 'boolean', default: false },
@@ -37,8 +42,9 @@ if (problem !== undefined) {
   console.error(problem);
   process.exit(2);
 }
+const programPath = 'bin/mini-dynamo.mjs';
 const options = {
-  program: values.checkout && resolve(values.checkout, 'bin/mini-dynamo.mjs'),
+  program: values.checkout && resolve(values.checkout, programPath),
   groups: values.groups?.split(',') ?? [],
   isVerbose: values.verbose,
   hasLongTimeouts: values['long-timeouts'],
@@ -46,38 +52,73 @@ const options = {
 
 const { cpu, cores } = describeCpus();
 console.log(`On ${cores} cores of ${cpu}:\n`);
-console.log(
-  "| application | scenario | same result as Redis | with a node killed | time | time ÷ Redis's |\n|---|---|---|---|---|---|",
-);
+const titles = [
+  'application',
+  'scenario',
+  'same result as Redis',
+  'with a node killed',
+  'time',
+  "time ÷ Redis's",
+];
+if (values.baseline !== undefined) titles.push("baseline's time", 'speed-up');
+printRow(titles);
+printRow(titles.map(() => '---'));
 for (const application of applications.filter(({ name }) => chosenNames.includes(name)))
-  console.log(`| ${(await measureRow(application)).join(' | ')} |`);
+  await measure(application);
 
-async function measureRow(application: Application): Promise<readonly string[]> {
+async function measure(application: Application): Promise<void> {
   const { name, scenario } = application;
   const { command, version } = await application.install();
   const expected = await runScenario({ command, server: 'redis', ...options });
   if (!expected.isComplete) throw new Error(`${name} fails on Redis:\n${formatOutcome(expected)}`);
 
   /** Resolves to the duration, or to undefined if the results differ. */
-  const compare = async (server: Run['server']): Promise<number | undefined> => {
-    const outcome = await runScenario({ command, server, ...options });
+  const compare = async (server: Run['server'], overrides?: Partial<Run>): Promise<number | undefined> => {
+    const outcome = await runScenario({ command, server, ...options, ...overrides });
     const isSame = outcome.isComplete && isDeepStrictEqual(outcome.results, expected.results);
-    if (!isSame) console.error(`${name}, ${server}:\n${formatOutcome(outcome)}`);
+    if (!isSame) console.error(`${name}, ${overrides?.program ?? server}:\n${formatOutcome(outcome)}`);
     if (isSame) return outcome.durationMs;
     console.error(`${name}, redis:\n${formatOutcome(expected)}`);
     process.exitCode = 1;
     return undefined;
   };
+  const baselineMs =
+    values.baseline === undefined
+      ? undefined
+      : await compare('cluster', { program: resolve(values.baseline, programPath), groups: [] });
+  const formatTimes = (timeMs: number | undefined): readonly string[] => [
+    formatRatio(timeMs, 1_000, ' s'),
+    formatRatio(timeMs, expected.durationMs),
+    ...(values.baseline === undefined
+      ? []
+      : [formatRatio(baselineMs, 1_000, ' s'), formatRatio(baselineMs, timeMs)]),
+  ];
   const durationMs = await compare('cluster');
-  return [
+  const killVerdict = values.kill ? formatVerdict(await compare('node killed')) : '–';
+  printRow([
     `${name} ${version}`,
     scenario,
     formatVerdict(durationMs),
-    values.kill ? formatVerdict(await compare('node killed')) : '–',
-    ...(durationMs === undefined
-      ? ['–', '–']
-      : [`${(durationMs / 1_000).toFixed(1)} s`, (durationMs / expected.durationMs).toFixed(1)]),
-  ];
+    killVerdict,
+    ...formatTimes(durationMs),
+  ]);
+  if (!application.takesAdvice || !values.advice) return;
+  const advisedMs = await compare('advised', { groups: [] });
+  printRow([
+    '',
+    'the same, with the key group that `status` proposes',
+    formatVerdict(advisedMs),
+    '–',
+    ...formatTimes(advisedMs),
+  ]);
+}
+
+function printRow(cells: readonly string[]): void {
+  console.log(`| ${cells.join(' | ')} |`);
+}
+
+function formatRatio(dividend: number | undefined, divisor: number | undefined, unit = ''): string {
+  return dividend === undefined || divisor === undefined ? '–' : `${(dividend / divisor).toFixed(1)}${unit}`;
 }
 
 function formatVerdict(durationMs: number | undefined): string {

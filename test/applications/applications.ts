@@ -3,7 +3,7 @@
  *
  * Each has a scenario: a program that uses the application unmodified, and prints a line `result <what it observed>` after each step. The
  * first result marks the end of its startup. Results do not depend on time or chance, so they can be compared between servers. A scenario's
- * arguments are the server's port, and the timeout in seconds for rspamd and redis-py.
+ * arguments are the server's port, the timeout in seconds for rspamd and redis-py, and one port for each worker of a queue.
  */
 
 import { existsSync } from 'node:fs';
@@ -24,6 +24,8 @@ export interface Application {
   readonly name: string;
   /** What the scenario does, for the table. */
   readonly scenario: string;
+  /** Whether the scenario can keep up its load while the key group that `status` proposes is added (node/fleet.ts). */
+  readonly takesAdvice?: true;
   install(): Promise<Installation>;
 }
 
@@ -70,6 +72,18 @@ export const applications: readonly Application[] = [
     name: 'BullMQ',
     scenario: 'with a prefix outside key groups: drains 2,000 jobs, then runs and cleans 2,000',
     install: () => useNodeScenario('bullmq.ts', tooling.devDependencies.bullmq),
+  },
+  {
+    name: 'GroupMQ',
+    scenario: 'adds and runs 400 jobs in 40 ordered groups',
+    takesAdvice: true,
+    install: () => useNodeScenario('groupmq.ts', tooling.devDependencies.groupmq),
+  },
+  {
+    name: 'Bottleneck',
+    scenario: 'runs 400 calls under one shared quota',
+    takesAdvice: true,
+    install: () => useNodeScenario('bottleneck.ts', tooling.devDependencies.bottleneck),
   },
 ];
 

@@ -4,12 +4,14 @@
  */
 
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 
 import { startRedis } from '../../benchmark/redis-process.ts';
 import defaultSettings from '../../nodes.json' with { type: 'json' };
@@ -24,8 +26,11 @@ import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
 
 export interface Run {
   readonly command: CommandLine;
-  /** The application connects to n1 of three nodes. With `node killed`, n3 is killed shortly after the first result. */
-  readonly server: 'redis' | 'cluster' | 'node killed';
+  /**
+   * The application connects to n1 of three nodes, and its workers to all of them. With `node killed`, nothing connects to n3, which is killed
+   * shortly after the first result. With `advised`, the command that `status` prints is run during the scenario's warm-up.
+   */
+  readonly server: 'redis' | 'cluster' | 'node killed' | 'advised';
   /** The `mini-dynamo` program; by default that of this checkout. */
   readonly program?: string | undefined;
   /** Key groups to add to those of the default `nodes.json`. */
@@ -47,10 +52,15 @@ export interface Outcome {
 }
 
 interface Server {
-  readonly port: number;
+  readonly ports: readonly number[];
+  followAdvice?(): Promise<void>;
   injectFault?(): Promise<void>;
 }
 
+const workerCount = 8;
+const adviceTimeoutMs = 30_000;
+/** About as long as it takes to get the advice and follow it, so that nodes are equally warm with and without a group. */
+const warmUpMs = 15_000;
 /** Long enough for requests to be in flight. */
 const faultDelayMs = 300;
 const longTiming = { requestTimeoutMs: 30_000, peerDownAfterMs: 10_000 };
@@ -69,12 +79,8 @@ export async function runScenario(run: Run): Promise<Outcome> {
   }
 }
 
-async function startServer({
-  server,
-  program = mainPath,
-  groups = [],
-  hasLongTimeouts,
-}: Run): Promise<Server> {
+async function startServer(run: Run): Promise<Server> {
+  const { server, program = mainPath, groups = [], hasLongTimeouts } = run;
   if (server === 'redis') {
     const { urls } = await startRedis(join(pinnedRedisFolder, 'redis-server'), [
       '--appendonly',
@@ -82,7 +88,7 @@ async function startServer({
       '--appendfsync',
       'always',
     ]);
-    return { port: Number(urls[0]?.port) };
+    return { ports: [Number(urls[0]?.port)] };
   }
   const cluster = await TemporaryCluster.create({
     nodes: 3,
@@ -100,18 +106,64 @@ async function startServer({
     assert.ok(await waitUntil(hasId, { timeoutMs: waitTimeoutMs }));
   }
   return {
-    port: cluster.node('n1').address.port,
+    ports: cluster.nodes.slice(0, server === 'node killed' ? 2 : 3).map(({ address }) => address.port),
+    ...(server === 'advised' && {
+      followAdvice: () => followAdvice(run, cluster),
+    }),
     ...(server === 'node killed' && { injectFault: () => cluster.kill('n3') }),
   };
 }
 
-async function observe(
-  { command: [program, ...args], hasLongTimeouts, isVerbose }: Run,
-  server: Server,
-): Promise<Outcome> {
+/** Pastes the command that `status` prints into a shell, and waits until the existing keys are in their group. */
+async function followAdvice(
+  { program = mainPath, hasLongTimeouts, isVerbose }: Run,
+  cluster: TemporaryCluster,
+): Promise<void> {
+  const startMs = performance.now();
+  const timeoutMs = hasLongTimeouts === true ? waitTimeoutMs : adviceTimeoutMs;
+  const run = promisify(execFile);
+  // Under npm, `status` would suggest `npx`, which does not find this checkout from a temporary folder.
+  const env = {
+    ...process.env,
+    npm_command: undefined,
+    PATH: [dirname(process.execPath), process.env['PATH']].join(delimiter),
+  };
+  const { address } = cluster.node('n1');
+  const isProposed = async (): Promise<boolean> =>
+    (await callRouteOrUndefined(address, 'GET /debug/traffic'))?.findings.some(({ groups }) => groups) ===
+    true;
+  assert.ok(await waitUntil(isProposed, { timeoutMs, intervalMs: 1_000 }), 'no key group was proposed');
+  const proposedAfterMs = performance.now() - startMs;
+  const { stdout } = await run(process.execPath, [program, 'status', '--config', cluster.local.configPath], {
+    env,
+  });
+  const command = /run: (.* settings --groups .*)/.exec(stdout)?.[1] ?? assert.fail(stdout);
+  if (isVerbose === true) printStep(proposedAfterMs, command);
+  await run('sh', ['-c', command], { env });
+  const isMigrated = async (): Promise<boolean> =>
+    (await callRouteOrUndefined(address, 'GET /cluster'))?.groups_taking_in.length === 0;
+  assert.ok(await waitUntil(isMigrated, { timeoutMs: waitTimeoutMs, intervalMs: 1_000 }));
+}
+
+async function warmUp(run: Run, server: Server): Promise<void> {
+  const hasTimedNodes = run.server === 'cluster' || run.server === 'advised';
+  await Promise.all([server.followAdvice?.(), sleep(hasTimedNodes ? warmUpMs : 0)]);
+}
+
+function printStep(durationMs: number, text: string): void {
+  console.error(`${durationMs.toFixed(0).padStart(7)} ms  ${text}`);
+}
+
+async function observe(run: Run, server: Server): Promise<Outcome> {
+  const {
+    command: [program, ...args],
+    hasLongTimeouts,
+    isVerbose,
+  } = run;
+  const { ports } = server;
+  const workerPorts = Array.from({ length: workerCount }, (_, index) => ports[index % ports.length]);
   const timeoutSeconds = hasLongTimeouts === true ? waitTimeoutMs / 1_000 : clientTimeoutSeconds;
-  const child = spawn(program, [...args, String(server.port), String(timeoutSeconds)], {
-    stdio: ['ignore', 'pipe', 'pipe'],
+  const child = spawn(program, [...args, ...[ports[0], timeoutSeconds, ...workerPorts].map(String)], {
     timeout: 3 * waitTimeoutMs,
     killSignal: 'SIGKILL',
   });
@@ -120,6 +172,7 @@ async function observe(
   let log = '';
   for (const input of [child.stdout, child.stderr]) {
     createInterface({ input }).on('line', (line) => {
+      if (line === 'warming up') return void warmUp(run, server).then(() => child.stdin.end());
       const [, result] = /^result (.*)/.exec(line) ?? [];
       if (result === undefined) {
         log = `${log}${line.slice(0, logCharactersMax / 10)}\n`.slice(-logCharactersMax);
@@ -128,8 +181,7 @@ async function observe(
       if (results.length === 0) setTimeout(() => void server.injectFault?.(), faultDelayMs);
       results.push(result);
       const nowMs = performance.now();
-      if (isVerbose === true)
-        console.error(`${(nowMs - (timesMs.at(-1) ?? nowMs)).toFixed(0).padStart(7)} ms  ${result}`);
+      if (isVerbose === true) printStep(nowMs - (timesMs.at(-1) ?? nowMs), result);
       timesMs.push(nowMs);
     });
   }

@@ -2,6 +2,8 @@
 
 import { Queue, Worker } from 'bullmq';
 
+import { workerAddresses } from './fleet.ts';
+
 const jobCount = 2_000;
 const options = { prefix: 'shop', connection: { host: '127.0.0.1', port: Number(process.argv[2]) } };
 const queue = new Queue<number>('mails', options);
@@ -15,23 +17,27 @@ await report('drained');
 
 await queue.addBulk(jobs);
 let attempts = 0;
-const worker = new Worker<number>(
-  'mails',
-  ({ data, attemptsMade }) => {
-    attempts++;
-    return data % 100 === 0 && attemptsMade === 0
-      ? Promise.reject(new Error('try again'))
-      : Promise.resolve(data);
-  },
-  { ...options, concurrency: 16 },
+const workers = workerAddresses.map(
+  (connection) =>
+    new Worker<number>(
+      'mails',
+      ({ data, attemptsMade }) => {
+        attempts++;
+        return data % 100 === 0 && attemptsMade === 0
+          ? Promise.reject(new Error('try again'))
+          : Promise.resolve(data);
+      },
+      { ...options, connection, concurrency: 2 },
+    ),
 );
 await new Promise<void>((resolve, reject) => {
   let completed = 0;
-  worker.on('error', reject).on('completed', () => {
-    if (++completed === jobCount) resolve();
-  });
+  for (const worker of workers)
+    worker.on('error', reject).on('completed', () => {
+      if (++completed === jobCount) resolve();
+    });
 });
-await worker.close();
+await Promise.all(workers.map((worker) => worker.close()));
 await report(`ran ${attempts} attempts`);
 await report(`cleaned ${(await queue.clean(0, 0, 'completed')).length}`);
 await queue.obliterate();

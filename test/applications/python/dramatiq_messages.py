@@ -1,4 +1,4 @@
-"""Dramatiq: eight threads work off 2,000 messages. Some succeed when they are retried, and some become dead letters."""
+"""Dramatiq: workers run 2,000 messages. Some succeed when they are retried, and some become dead letters."""
 
 import logging
 import sys
@@ -10,7 +10,9 @@ from dramatiq.brokers.redis import RedisBroker
 MESSAGES = 2000
 
 logging.disable(logging.ERROR)
-broker = RedisBroker(host="127.0.0.1", port=int(sys.argv[1]), socket_timeout=int(sys.argv[2]))
+broker, *worker_brokers = [
+    RedisBroker(host="127.0.0.1", port=int(port), socket_timeout=int(sys.argv[2])) for port in [sys.argv[1], *sys.argv[3:]]
+]
 dramatiq.set_broker(broker)
 attempts = [0] * MESSAGES
 
@@ -27,14 +29,18 @@ for number in range(MESSAGES):
     deliver.send(number)
 print(f"result sent {broker.do_qsize('default')}")
 
-worker = dramatiq.Worker(broker, worker_threads=8, worker_timeout=100)
-worker.start()
+workers = [dramatiq.Worker(each, worker_threads=1, worker_timeout=100) for each in worker_brokers]
+for worker in workers:
+    worker.broker.declare_actor(deliver)
+    worker.start()
 # `join` reads the queue and its delay queue separately, so it can miss a retry that moves from one to the other.
 for _ in range(3):
     broker.join("default")
-    worker.join()
+    for worker in workers:
+        worker.join()
 print(f"result messages by number of attempts: {sorted(Counter(attempts).items())}")
 print(f"result {broker.do_qsize('default')} queued, {broker.client.zcard('dramatiq:default.XQ')} dead")
 broker.flush_all()
 print(f"result {broker.client.zcard('dramatiq:default.XQ')} dead after a flush")
-worker.stop()
+for worker in workers:
+    worker.stop()

@@ -1,5 +1,6 @@
 """RQ: enqueues 2,000 jobs in one transaction, runs some, of which a few fail, and deletes the others with one script."""
 
+import multiprocessing
 import sys
 
 from redis import Redis
@@ -8,8 +9,19 @@ from rq.job import Job
 
 JOBS = 2000
 JOBS_RUN = 200
+WORKER_PORTS = sys.argv[3:]
 
-redis = Redis(host="127.0.0.1", port=int(sys.argv[1]), socket_timeout=int(sys.argv[2]))
+
+def connect(port: str) -> Redis:
+    return Redis(host="127.0.0.1", port=int(port), socket_timeout=int(sys.argv[2]))
+
+
+def work(port: str) -> None:
+    worker = SimpleWorker(["reports"], connection=connect(port))
+    worker.work(burst=True, max_jobs=JOBS_RUN // len(WORKER_PORTS), logging_level="CRITICAL")
+
+
+redis = connect(sys.argv[1])
 queue = Queue("reports", connection=redis)
 ids = [f"report-{number}" for number in range(JOBS)]
 print(f"result started with {queue.count} jobs")
@@ -20,7 +32,12 @@ queue.enqueue_many(
 )
 print(f"result enqueued {queue.count}, in order: {queue.job_ids == ids}")
 
-SimpleWorker([queue], connection=redis).work(burst=True, max_jobs=JOBS_RUN, logging_level="CRITICAL")
+workers = [multiprocessing.get_context("fork").Process(target=work, args=(port,)) for port in WORKER_PORTS]
+for process in workers:
+    process.start()
+for process in workers:
+    process.join()
+    assert process.exitcode == 0
 total = sum(job.return_value() or 0 for job in Job.fetch_many(ids[:JOBS_RUN], connection=redis))
 print(f"result finished {queue.finished_job_registry.count} with the sum {total}, failed {queue.failed_job_registry.count}")
 
