@@ -37,6 +37,9 @@ const roundMs = 20;
 /** A prefix *keeps* conflicting if it has this many conflicts in each of this many intervals of the last minute. */
 const conflictsMin = 10;
 const intervalsMin = 2;
+/** Under heavy contention few transactions finish. So one that is slow weighs as much as several, but never enough on its own. */
+const msPerConflict = 100;
+const weightMax = conflictsMin / 2;
 /** Enough for the longest name of a group. */
 const prefixBytesMax = 200;
 const separators = /[:/_.|#-]/g;
@@ -61,11 +64,12 @@ export class PrefixTraffic {
     const keys = transaction.listKeys();
     // A key cannot change groups. And a recent plain write through another node is no contention.
     if (keys.some((key) => node.groupOf(key)) || !keys.some((key) => node.isContended(key))) return;
-    this.recordConflict(keys);
+    this.recordConflict(keys, node.wallNow() - transaction.startedAtMs);
   }
 
-  recordConflict(keys: readonly Uint8Array[]): void {
-    for (const prefix of listCommonPrefixes(keys)) this.#currentConflicts.add(prefix, 1);
+  recordConflict(keys: readonly Uint8Array[], tookMs = 0): void {
+    const weight = Math.min(Math.max(1, tookMs / msPerConflict), weightMax);
+    for (const prefix of listCommonPrefixes(keys)) this.#currentConflicts.add(prefix, weight);
   }
 
   /** Records the first key of a request that stands for `weight` requests. */
@@ -90,8 +94,8 @@ export class PrefixTraffic {
   }
 
   endInterval(nowMs: number): void {
-    for (const { name, sum } of this.#currentConflicts.list())
-      if (sum >= conflictsMin) this.#conflicts.add(name, sum);
+    for (const { name, sum, count } of this.#currentConflicts.list())
+      if (sum >= conflictsMin) this.#conflicts.add(name, count);
     this.#currentConflicts.clear();
     this.#conflicts.endInterval(nowMs);
     const retained = this.#endedSamples.filter(({ endedAtMs }) => endedAtMs > nowMs - keyWindowMs);

@@ -55,6 +55,17 @@ test('the proposal is the narrowest valid prefix that covers the conflicts, and 
     assert.equal(advise(new MemoryNode(), ...transactions)?.groups, groups);
 });
 
+test('a few conflicts are enough only if they are slow', () => {
+  const traffic = new PrefixTraffic();
+  for (const nowMs of [5_000, 10_000]) {
+    for (const [prefix, timesMs] of Object.entries({ fast: [9, 9, 9], slow: [500, 500], single: [4_000] }))
+      for (const tookMs of timesMs)
+        traffic.recordConflict([Buffer.from(`${prefix}:a`), Buffer.from(`${prefix}:b`)], tookMs);
+    traffic.endInterval(nowMs);
+  }
+  assert.deepEqual(listCandidates(new MemoryNode(), traffic), [{ prefix: 'slow:', conflicts: 4 }]);
+});
+
 test('the advice keeps the existing groups, and states the price and the reversible remedy', async () => {
   const node = new MemoryNode();
   await node.members.upgrade();
