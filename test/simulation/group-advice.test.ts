@@ -33,7 +33,7 @@ const workloads: Readonly<Record<string, Workload>> = {
 };
 
 for (const [title, { request, members = [0, 1, 2], workers = 1, groups }] of Object.entries(workloads)) {
-  test(title, () =>
+  test(`${title} [slow]`, () =>
     withWorkers(workers, {}, async ({ nodes, connect }) => {
       const clients = members.map((index) => connect(nodes[index] ?? assert.fail()));
       const { node, history } = clients[0]?.session.server ?? assert.fail();
@@ -44,9 +44,11 @@ for (const [title, { request, members = [0, 1, 2], workers = 1, groups }] of Obj
       });
       for (const nowMs of [5_000, 10_000]) {
         assert.equal(logged.length, 0, 'one burst is not enough');
+        // A node keeps its lease for several scripts, so the number of conflicts depends on time.
+        const endMs = node.wallNow() + (groups === undefined ? 200 : 1_200);
         await Promise.all(
           clients.map(async (client) => {
-            for (let count = 0; count < 25; count++) await client.call(request);
+            while (node.wallNow() < endMs) await client.call(request);
           }),
         );
         history.traffic.endInterval(nowMs);
