@@ -57,6 +57,5 @@ for (const [title, { request, members = [0, 1, 2], workers = 1, groups }] of Obj
       logAdvice();
       assert.deepEqual(logged, groups === undefined ? [] : [groups]);
       assert.deepEqual(node.members.settings.groups, ['{}']);
-    }),
-  );
+    }));
 }

@@ -2,13 +2,14 @@
 
 import { Queue, Worker } from 'bullmq';
 
-import { workerAddresses } from './fleet.ts';
+import { exitWithError, workerAddresses } from './fleet.ts';
 
 const jobCount = 2_000;
 const options = { prefix: 'shop', connection: { host: '127.0.0.1', port: Number(process.argv[2]) } };
 const queue = new Queue<number>('mails', options);
 const jobs = Array.from({ length: jobCount }, (_, data) => ({ name: 'send', data, opts: { attempts: 2 } }));
 
+process.on('uncaughtException', exitWithError);
 await report('started');
 await queue.addBulk(jobs);
 await report('added');

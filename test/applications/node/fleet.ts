@@ -25,6 +25,7 @@ export async function runBatches(runBatch: () => Promise<string>): Promise<never
 
 /** Fails the scenario. Libraries catch what their error listeners throw. */
 export function exitWithError(error: unknown): never {
-  console.error(error);
+  // The other fields of a reply error hold the whole script, which would push the message out of the log.
+  console.error(error instanceof Error ? error.stack : error);
   process.exit(1);
 }
