@@ -172,6 +172,12 @@ export const replicaLimits = {
   roundMsPerRecord: 0.3,
   /** The maximum number of leases that one batch takes. They are acquired one by one, and the first must not expire meanwhile. */
   leasesPerBatch: 64,
+  /** How often a batch reruns updates that have discovered keys before it releases its leases. Other nodes wait meanwhile. */
+  rerunsPerLease: 4,
+  /** A committed intent is resolved after one to two such periods, in which a busy client usually writes the key again. */
+  intentDeferralMs: 10,
+  /** The longest deferral while the key has an update in flight. That update will probably replace the intent, but may only read the key. */
+  intentDeferralMsMax: 200,
   /** The number of a transaction's intents that are sent, or resolved, at once. Other requests are served between two such batches. */
   intentsPerBatch: 256,
   /** Transactions share a ledger only while their records total at most this size, because each commit rewrites all of them. */

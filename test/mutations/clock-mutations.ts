@@ -42,8 +42,8 @@ export const clockMutations: readonly Mutation[] = [
     name: 'expiry-by-earliest-time',
     guarantee: 'a value expires for a round once a majority of the clocks has passed its expiry',
     file: 'src/replica/consensus/decide.ts',
-    find: 'new KeyStates(roundRecords, time.earliestMs',
-    replace: 'new KeyStates(roundRecords, time.nowMs',
+    find: 'roundRecords,\n        time.earliestMs',
+    replace: 'roundRecords,\n        time.nowMs',
     tests: ofLeases,
   },
   {

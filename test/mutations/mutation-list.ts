@@ -13,6 +13,7 @@ import { homeMutations } from './home-mutations.ts';
 import { hungDiskMutations } from './hung-disk-mutations.ts';
 import { repairMutations } from './repair-mutations.ts';
 import { interactionMutations } from './interaction-mutations.ts';
+import { joinedKeyMutations } from './joined-key-mutations.ts';
 import { lateWriteMutations } from './late-write-mutations.ts';
 import { membersMutations } from './members-mutations.ts';
 import type { Mutation } from './mutation.ts';
@@ -46,6 +47,7 @@ export const mutations: readonly Mutation[] = [
   ...groupMutations,
   ...clientMutations,
   ...transactionMutations,
+  ...joinedKeyMutations,
   ...cacheMutations,
   ...clockMutations,
   ...membersMutations,

@@ -35,8 +35,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'pages-of-earlier-rounds-are-loaded',
     guarantee: 'an update that reuses the result of an earlier round can still fetch its pages',
     file: 'src/replica/consensus/decide.ts',
-    find: 'trackPageLoaders(updates, combinePageLoaders(roundRecords))',
-    replace: 'combinePageLoaders(roundRecords)',
+    find: 'trackPageLoaders(updates, combinePageLoaders(context))',
+    replace: 'combinePageLoaders(context)',
     tests: [aborted],
   },
   {

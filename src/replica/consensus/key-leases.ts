@@ -21,11 +21,13 @@ export class KeyLeases {
   readonly #getNodeContext: () => NodeContext;
   readonly #replicaSetOf: (token: Token) => ReplicaSet;
   readonly #contended: ContendedRecords;
+  readonly #awaited: ContendedRecords;
 
   constructor(nodeContext: () => NodeContext, replicaSetOf: (token: Token) => ReplicaSet) {
     this.#getNodeContext = nodeContext;
     this.#replicaSetOf = replicaSetOf;
     this.#contended = new ContendedRecords(nodeContext().clock);
+    this.#awaited = new ContendedRecords(nodeContext().clock);
   }
 
   markContended(key: NamedKey): void {
@@ -33,6 +35,11 @@ export class KeyLeases {
   }
 
   readonly isContended = (key: NamedKey): boolean => this.#contended.has(key);
+
+  /** Whether this node has recently waited for another node's lease. `isContended` is weaker: a round without a quorum sets it too. */
+  hasWaitedFor(key: NamedKey): boolean {
+    return this.#awaited.has(key);
+  }
 
   /**
    * Acquires or extends the lease on the first contended records. `recordKeys` must be sorted by name, to prevent deadlocks between nodes.
@@ -57,7 +64,10 @@ export class KeyLeases {
       let result: LeaseResult;
       while ((result = await requestLease(nodeContext, { keeperId, key, timeoutMs })) === 'retry')
         onExtended();
-      if (result === 'granted-after-wait') this.markContended(key);
+      if (result === 'granted-after-wait') {
+        this.markContended(key);
+        this.#awaited.add(key);
+      }
       heldLeases.set(key.name, {
         extend: () => void requestLease(nodeContext, { keeperId, key, timeoutMs }),
         release: () => {

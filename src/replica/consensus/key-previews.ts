@@ -1,5 +1,5 @@
 /**
- * Likely values of the keys that an update function uses without having declared them.
+ * Likely values of the keys that an update function uses without having declared them, and that cannot join its round (joined-records.ts).
  *
  * Such a key is not in the round, so the run is discarded, and the next round includes the key. If the key appeared to be absent, a script
  * would usually fail at that point, and need a round for each key. With a preview it continues, so one run finds all its keys. A preview may

@@ -61,7 +61,8 @@ export function refuseIfUpdatedElsewhere(
   );
 }
 
-function isUpdatedElsewhere({ token }: NamedKey, { replica, clock, config }: NodeContext): boolean {
+/** Whether this node's copy of a record is a recent update by another node. */
+export function isUpdatedElsewhere({ token }: NamedKey, { replica, clock, config }: NodeContext): boolean {
   const dot = replica.promises.consensusDot(token);
   if (dot === undefined || clock.wallNow() - dot.wallMs >= replicaLimits.contentionMs) return false;
   return !isOwnNode(dot.actor, config);

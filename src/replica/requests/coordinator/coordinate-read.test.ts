@@ -139,6 +139,7 @@ async function startCoordinator(
     inFlightWrites: new InFlightWrites(),
     leases: new LeaseKeeper(clock, defaultTiming),
     consensus: {
+      hasCommitted: () => false,
       completePlainWrite: () => assert.fail('nothing is agreed on here'),
       replay: () => assert.fail('there are no hints'),
       adopt: () => assert.fail('nothing comes from another region'),

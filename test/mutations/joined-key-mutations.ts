@@ -1,0 +1,83 @@
+/** The rules for undeclared keys (J1 to J3), for deferred intents, and for timeouts under contention. */
+
+import type { Mutation } from './mutation.ts';
+
+const joined = ['src/replica/consensus/joined-records.test.ts'];
+const round = 'src/replica/consensus/round.ts';
+const keyStates = 'src/replica/consensus/key-states.ts';
+const batchRounds = 'src/replica/consensus/batch-rounds.ts';
+
+export const joinedKeyMutations: readonly Mutation[] = [
+  {
+    name: 'joined-keys-save-reruns',
+    guarantee: 'N waiting scripts with undeclared keys cost N runs',
+    file: round,
+    find: 'canJoin && this.#batch.tryLock(key.name) ? base : undefined',
+    replace: 'undefined',
+    tests: joined,
+  },
+  {
+    name: 'joined-keys-take-the-fast-path',
+    guarantee: 'a replica checks the base of a key that was not prepared',
+    file: round,
+    find: ' && this.#joined?.has(key) !== true',
+    replace: '',
+    tests: joined,
+  },
+  {
+    name: 'joined-keys-are-validated',
+    guarantee: 'a script cannot write a reserved key by not declaring it',
+    file: round,
+    find: 'if (update.hasDiscoveredKeys) this.#validate(update);',
+    replace: 'void update;',
+    tests: joined,
+  },
+  {
+    name: 'joined-keys-of-a-retry',
+    guarantee: 'a retry looks for its earlier attempt in its undeclared keys too',
+    file: keyStates,
+    find: 'if (wasAttempted) return false;',
+    replace: '',
+    tests: joined,
+  },
+  {
+    name: 'reruns-keep-their-leases',
+    guarantee: 'no other node changes the data from which a script has computed its keys before the rerun',
+    file: batchRounds,
+    find: 'this.#canRerunUnderLeases(result)',
+    replace: 'false',
+    tests: joined,
+  },
+  {
+    name: 'reruns-are-limited',
+    guarantee: 'a script that keeps discovering keys lets other nodes have the leases',
+    file: batchRounds,
+    find: 'this.#rerunCount++;',
+    replace: '',
+    tests: joined,
+  },
+  {
+    name: 'contention-needs-a-quorum',
+    guarantee: 'a timeout names contention only if a quorum is answering',
+    file: 'src/replica/consensus/atomic-updates.ts',
+    find: ' && keys.every(hasQuorum)',
+    replace: '',
+    tests: joined,
+  },
+  {
+    name: 'deferred-intents-need-a-later-version',
+    guarantee: 'a commit record stays until a later version of each key is chosen',
+    file: 'src/replica/transactions/deferred-intents.ts',
+    find: ' || compareDots(ballot, intent.dot) <= 0',
+    replace: '',
+    tests: ['src/replica/transactions/deferred-intents.test.ts'],
+  },
+  {
+    name: 'deferred-intents-exempt-urgent-keys',
+    guarantee: 'an intent for which others may be waiting is resolved at once',
+    file: 'src/replica/transactions/deferred-intents.ts',
+    find: ' || this.#options.isUrgent(key)',
+    replace: '',
+    tests: ['src/replica/transactions/deferred-intents.test.ts'],
+  },
+];
