@@ -12,6 +12,7 @@ import { parseArgs } from 'node:util';
 import { SeedRunner, type SeedReport } from '../../src/cli/simulate/seed-runner.ts';
 import { derivePlan } from '../../src/sim/plans/run-seed.ts';
 import { hungDisks } from '../../src/sim/scenarios/hung-disks.ts';
+import { healthyJobQueues, jobQueues } from '../../src/sim/scenarios/job-queues.ts';
 import { longOutage } from '../../src/sim/scenarios/long-outage.ts';
 import { mixedWrites } from '../../src/sim/scenarios/mixed-writes.ts';
 import { partialFailover } from '../../src/sim/scenarios/partial-failover.ts';
@@ -26,7 +27,17 @@ const { values } = parseArgs({
     only: { type: 'string', default: '' },
   },
 });
-const names = [pipelines, healthyPipelines, hungDisks, mixedWrites, longOutage, regions, partialFailover]
+const names = [
+  pipelines,
+  healthyPipelines,
+  hungDisks,
+  jobQueues,
+  healthyJobQueues,
+  mixedWrites,
+  longOutage,
+  regions,
+  partialFailover,
+]
   .map(({ name }) => name)
   .filter((name) => name.includes(values.only));
 if (names.length === 0) throw new Error(`no scenario that uses connections matches ${values.only}`);

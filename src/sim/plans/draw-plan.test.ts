@@ -41,7 +41,7 @@ const expectations: readonly Expectation[] = [
   ],
 ];
 
-/** The pipeline and hung-disk scenarios choose their own cluster and workload. */
+/** The pipeline, job-queue and hung-disk scenarios choose their own cluster and workload. */
 const pipelineExpectations: readonly Expectation[] = [
   ...[3, 5].flatMap((count) =>
     [1, 2].map((workers): Expectation => [
@@ -57,8 +57,7 @@ const byScenario = groupBy(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
   test(`seeds draw ${name} with every kind of cluster and workload that it supports`, () => {
-    const expected =
-      name.endsWith('pipelines') || name === 'hung-disks' ? pipelineExpectations : expectations;
+    const expected = /pipelines|job-queues|hung-disks/.test(name) ? pipelineExpectations : expectations;
     const missing = expected.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
     assert.deepEqual(
       missing.map(([what]) => what),

@@ -25,7 +25,7 @@ import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 /** About how many requests a writer sends in one burst. */
 const requestsPerBurst = 15;
 /** A crash that is armed at the start of a burst happens within this many sends and disk operations, and so among its requests. */
-const crashOperationsMax = 150;
+export const crashOperationsMax = 150;
 
 export const pipelines: Scenario = {
   name: 'pipelines',

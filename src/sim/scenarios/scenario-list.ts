@@ -8,6 +8,7 @@ import { durableWrites } from './durable-writes.ts';
 import { groupTransfers } from './group-transfers.ts';
 import { homeRequests } from './home-requests.ts';
 import { hungDisks } from './hung-disks.ts';
+import { healthyJobQueues, jobQueues } from './job-queues.ts';
 import { longOutage } from './long-outage.ts';
 import { membershipChange } from './membership-change.ts';
 import { messages } from './messages.ts';
@@ -33,6 +34,8 @@ const choices: readonly {
   { scenario: pipelines, oneIn: 10, randomLabel: 'pipelines' },
   { scenario: healthyPipelines, oneIn: 10, randomLabel: 'healthy pipelines' },
   { scenario: hungDisks, oneIn: 32, randomLabel: 'hung disks' },
+  { scenario: jobQueues, oneIn: 32, randomLabel: 'job queues' },
+  { scenario: healthyJobQueues, oneIn: 32, randomLabel: 'healthy job queues' },
   { scenario: longOutage, oneIn: 12, randomLabel: 'long outage' },
   { scenario: partialFailover, oneIn: 24, randomLabel: 'partial failover' },
   { scenario: homeRequests, oneIn: 24, randomLabel: 'home requests' },
