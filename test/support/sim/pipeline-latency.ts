@@ -10,7 +10,7 @@ import { createDefaultCluster } from '../../../src/sim/default-cluster.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
 
-const usualDelays = { roundTripMicros: 1_000, syncMicros: 1_500 };
+export const usualDelays = { roundTripMicros: 1_000, syncMicros: 1_500 };
 /** One way, between the client and its node. */
 const clientDelayMicros = 100;
 /** How much R or F is lengthened to count it. The step is small, so that it changes no race. */
@@ -111,25 +111,9 @@ async function measureOpenLoop({ world, timeMicros }: Harness): Promise<number> 
   return latencies[Math.floor(0.99 * latencies.length)] ?? NaN;
 }
 
-async function simulate(
-  { setUp, measure }: LatencyCase,
-  { roundTripMicros, syncMicros }: typeof usualDelays,
-): Promise<number> {
-  const flow = async (world: World): Promise<number> => {
-    const cluster = createDefaultCluster(world, {
-      config: { groups: ['{}'] },
-      store: { segmentBytesMax: 2 ** 26 },
-    });
-    assert.ok(await cluster.startAll(60e6));
-    const [delayMicrosMin, delayMicrosMax] = [roundTripMicros / 2, roundTripMicros / 2];
-    cluster.network.conditions = { ...cluster.network.conditions, delayMicrosMin, delayMicrosMax };
-    for (const node of cluster.nodes) {
-      node.diskLatency = { operationMicrosMax: 1, syncMicrosMin: syncMicros, syncMicrosMax: syncMicros };
-      node.hardware.hasJitter = false;
-    }
-    await world.sleep(8e6);
-    const redis = new SimRedis(world, { drawDelayMicros: () => clientDelayMicros });
-    const clients = cluster.nodes.map((node) => redis.connect(node) ?? assert.fail());
+function simulate({ setUp, measure }: LatencyCase, delays: typeof usualDelays): Promise<number> {
+  return withTimedCluster(delays, async (world, connect) => {
+    const clients = [0, 1, 2].map(connect);
     const timeMicros: Harness['timeMicros'] = async (commands) => {
       const startMicros = world.scheduler.nowMicros;
       await send(clients[0] ?? assert.fail(), commands);
@@ -140,6 +124,35 @@ async function simulate(
     await Promise.all(clients.map((client, index) => send(client, repeat(6, `INCR awake${index}$`))));
     await world.sleep(25_000);
     return await measure({ world, timeMicros });
+  });
+}
+
+/** Runs a measurement on three settled nodes. The delay of each message varies by up to `jitterMicros` either way. */
+export async function withTimedCluster(
+  { roundTripMicros, syncMicros, jitterMicros = 0 }: typeof usualDelays & { readonly jitterMicros?: number },
+  measure: (world: World, connect: (nodeIndex: number) => SimRedisClient) => Promise<number>,
+): Promise<number> {
+  const flow = async (world: World): Promise<number> => {
+    const cluster = createDefaultCluster(world, {
+      config: { groups: ['{}'] },
+      store: { segmentBytesMax: 2 ** 26 },
+    });
+    assert.ok(await cluster.startAll(60e6));
+    const [delayMicrosMin, delayMicrosMax] = [
+      roundTripMicros / 2 - jitterMicros,
+      roundTripMicros / 2 + jitterMicros,
+    ];
+    cluster.network.conditions = { ...cluster.network.conditions, delayMicrosMin, delayMicrosMax };
+    for (const node of cluster.nodes) {
+      node.diskLatency = { operationMicrosMax: 1, syncMicrosMin: syncMicros, syncMicrosMax: syncMicros };
+      node.hardware.hasJitter = false;
+    }
+    await world.sleep(8e6);
+    const redis = new SimRedis(world, { drawDelayMicros: () => clientDelayMicros });
+    return await measure(
+      world,
+      (index) => redis.connect(cluster.nodes[index] ?? assert.fail()) ?? assert.fail(),
+    );
   };
   return (await inMacrotask(() => runWorld({ seed: 1 }, flow))).result;
 }
