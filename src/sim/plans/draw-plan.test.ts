@@ -58,7 +58,9 @@ const byScenario = groupBy(plans, ({ scenario }) => scenario);
 for (const { name } of scenarios) {
   test(`seeds draw ${name} with every kind of cluster and workload that it supports`, () => {
     const expected = /pipelines|job-queues|hung-disks/.test(name) ? pipelineExpectations : expectations;
-    const missing = expected.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
+    const missing = expected
+      .filter(([what]) => !name.endsWith('job-queues') || what !== '5 nodes of 2 workers')
+      .filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
     assert.deepEqual(
       missing.map(([what]) => what),
       [],

@@ -1,5 +1,5 @@
 /**
- * Scenarios: producers and workers share a job queue through all nodes (`job-queue-workload.ts`), on the clusters of the pipeline scenarios.
+ * Scenarios: producers and workers share a job queue through all nodes (`job-queue-workload.ts`), on three nodes or five.
  * `job-queues` runs under the seed's faults. `healthy-job-queues` has none, so there no request may fail, and no worker may starve.
  */
 
@@ -34,10 +34,11 @@ export const healthyJobQueues: Scenario = {
   runScenario,
 };
 
-/** Each member gets at least one worker of the queue. */
+/** Keeps at most six members, so that a run is cheap and each member gets a worker of the queue. */
 function withWorkers(plan: SwarmPlan, scenario: string, operationsPerClient: number): SwarmPlan {
-  const clients = Math.max(plan.nodes, 3 * plan.workload.clients);
-  return { ...plan, scenario, workload: { ...plan.workload, clients, operationsPerClient } };
+  const clients = 3 * plan.workload.clients;
+  const size = plan.nodes > 6 ? { nodes: 5, workers: 1 } : {};
+  return { ...plan, ...size, scenario, workload: { ...plan.workload, clients, operationsPerClient } };
 }
 
 async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<ScenarioReport> {
