@@ -79,7 +79,7 @@ test('a stale copy that joins a prepared round decides nothing', () =>
 test('a retry finds its earlier attempt in an undeclared key', () =>
   withSimCluster({}, async ({ node, world }) => {
     const append: Script = (read) => ({ log: `${read('log')}x` });
-    const first = await run(node(1), append);
+    const first = await run(node(1), append, { key: bytes('log'), keys: [] });
     assert.ok(first.kind === 'done' && first.dot !== undefined);
     await world.sleep(second / 10);
     assert.equal((await run(node(1), append, { retryOf: [first.dot] })).kind, 'repeated');
