@@ -5,6 +5,8 @@
  * bytes, a script's CPU time, or time in which a process did not run. Signs that a victim shows too count only if there is no such finding.
  */
 
+import { NamedGroups } from '../../../core/groups/named-groups.ts';
+import { keyBytes } from '../../../core/record/key-bytes.ts';
 import { formatRoughDuration } from '../../../core/text/format-duration.ts';
 import { formatRoundedSize } from '../../../core/text/format-size.ts';
 import { withoutDatabase } from '../../recent/prefix-traffic.ts';
@@ -49,6 +51,8 @@ const thresholds = {
 
 const remedies = {
   busiest: 'Spread the load over several keys or hash tags, or cache the value in the application.',
+  grouped:
+    'A key group is one record, so more keys within it would not help. Connect its clients through Sentinel, and so to one node, or move some of the work to another prefix.',
   contended:
     'Replace the read-modify-write loop with an update that runs in the store (add, INCR, HINCRBY or a script), or split the key.',
   largest:
@@ -57,10 +61,11 @@ const remedies = {
     'Split the work of the script into smaller calls. SLOWLOG GET shows who calls it, and SCRIPT KILL or FUNCTION KILL stops a run.',
 } as const;
 
-/** `groupAdvice` is the finding of group-advice.ts. */
+/** `groupAdvice` is the finding of group-advice.ts. `groups` are the names of the existing key groups. */
 export function diagnose(
   members: readonly MemberTraffic[],
   groupAdvice?: Finding,
+  groups: readonly string[] = [],
 ): Pick<TrafficPage, 'hot_keys' | 'findings'> {
   const reports = members.flatMap(({ report }) => report ?? []);
   const merge = (name: keyof Rankings): KeyRanking => ({
@@ -88,10 +93,10 @@ export function diagnose(
     causes,
     findLostTime(members, 'throttled'),
     findSlowNodes(members),
-    findBusyKey(rankings),
+    findBusyKey(rankings, groups),
   ];
   return {
-    hot_keys: listHotKeys(rankings, groupAdvice?.prefixes ?? []),
+    hot_keys: listHotKeys(rankings, groupAdvice?.prefixes ?? [], groups),
     findings: [...(candidates.find(({ length }) => length > 0) ?? [])],
   };
 }
@@ -99,6 +104,7 @@ export function diagnose(
 function listHotKeys(
   { busiest, contended, largest }: Rankings,
   proposedGroups: readonly string[],
+  groups: readonly string[],
 ): TrafficPage['hot_keys'] {
   const list = (
     { top }: KeyRanking,
@@ -119,7 +125,7 @@ function listHotKeys(
       : entry,
   );
   return {
-    busiest: { keys: busiestKeys, remedy: remedies.busiest },
+    busiest: { keys: busiestKeys, remedy: chooseBusyRemedy(busiestKeys[0] ?? {}, groups) },
     contended: {
       keys: list(contended, 'sum', Math.max(thresholds.conflicts, (contended.top[0]?.sum ?? 0) / 2)),
       remedy: remedies.contended,
@@ -225,17 +231,23 @@ function findContendedKeys({ contended, busiest }: Rankings): readonly Finding[]
 }
 
 /** Finds a key that has most of the requests, or most of the slow and failed ones. */
-function findBusyKey({ busiest, delayed }: Rankings): readonly Finding[] {
+function findBusyKey({ busiest, delayed }: Rankings, groups: readonly string[]): readonly Finding[] {
   const find = ({ top: [tally], total }: KeyRanking, countMin: number, noun: string): Finding | undefined => {
     if (tally === undefined || tally.count < 10 || tally.sum < countMin || tally.sum <= total / 2)
       return undefined;
     const summary = `Hot key: ${formatKey(tally)} had ${Math.round((100 * tally.sum) / total)}% of the ${noun} in the last minute.`;
-    return { kind: 'hot-key', ...pickKey(tally), summary, remedy: remedies.busiest };
+    return { kind: 'hot-key', ...pickKey(tally), summary, remedy: chooseBusyRemedy(tally, groups) };
   };
   const finding =
     find(delayed, thresholds.delayedRequests, 'slow and failed requests') ??
     find(busiest, thresholds.busyRequests, 'requests');
   return finding === undefined ? [] : [finding];
+}
+
+/** A hash tag's group, and the catch-all group, are relieved by more hash tags. */
+function chooseBusyRemedy({ key = '' }: KeyFields, groups: readonly string[]): string {
+  const group = new NamedGroups(groups).recordKeyOf(keyBytes(Buffer.from(key)));
+  return group === undefined || Buffer.from(group).includes('{') ? remedies.busiest : remedies.grouped;
 }
 
 /** Keeps the heaviest tally and those close to it. The others tend to be its victims, such as the other keys of a transaction. */

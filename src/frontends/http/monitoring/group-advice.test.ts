@@ -106,6 +106,7 @@ test('no group is proposed for mostly plain requests, even if another node serve
   const [history, peerHistory] = [createRequestHistory(node), createRequestHistory(peerNode)];
   const peer = await startHarness(context, { node: peerNode, history: peerHistory });
   const redis = await startRedisHarness(context, { node: peerNode, history: peerHistory });
+  let answersFollowUp = true;
   const http = await startHarness(context, {
     node,
     history,
@@ -113,7 +114,9 @@ test('no group is proposed for mostly plain requests, even if another node serve
       urlOf: () => undefined,
       getStats: () => Promise.resolve(undefined),
       fetchJson: async (id, path): Promise<unknown> =>
-        id === 'n2' ? JSON.parse(await get(peer, path)) : undefined,
+        id === 'n2' && (answersFollowUp || !path.includes('?'))
+          ? JSON.parse(await get(peer, path))
+          : undefined,
     },
   });
   keepConflicting(history.traffic.prefixes, 'user:a user:b', 'q:a q:b');
@@ -126,6 +129,9 @@ test('no group is proposed for mostly plain requests, even if another node serve
   }
   for (let count = 0; count < 24; count++) await redis.call('INCR', 'q:a');
   assert.deepEqual(await readProposal(http), ['q:']);
+  answersFollowUp = false;
+  assert.deepEqual(await readProposal(http), []);
+  answersFollowUp = true;
   history.traffic.endInterval(70_000);
   assert.deepEqual(await readProposal(http), []);
 });

@@ -88,7 +88,11 @@ export function trafficRoutes(options: TrafficRoutesOptions): readonly Route[] {
           up: member.isUp,
           resources: member.report?.resources ?? null,
         })),
-        ...diagnose(members, await fetchGroupAdvice(options, report, peerReports, fetchReports)),
+        ...diagnose(
+          members,
+          await fetchGroupAdvice(options, report, peerReports, fetchReports),
+          node.members.settings.groups,
+        ),
       } satisfies TrafficPage);
     }),
   ];
@@ -109,6 +113,8 @@ async function fetchGroupAdvice(
   const ids = peerReports.flatMap(([id, report]) => (report?.contended_prefixes === undefined ? [] : [id]));
   const query = `?prefixes=${prefixes.map((prefix) => Buffer.from(prefix).toString('base64url')).join()}`;
   const replies = await fetchReports(ids, query, followUpTimeoutMs);
+  // A group is permanent, and the missing report may be the one that rules it out.
+  if (replies.some(([, report]) => report === undefined)) return undefined;
   const mixes = replies.flatMap(([, report]) => report?.prefix_requests ?? []);
   return adviseGroups(
     node,
