@@ -141,6 +141,14 @@ export const operatorMutations: readonly Mutation[] = [
     tests: ['src/storage/log/unlink-detector.test.ts'],
   },
   {
+    name: 'group-advice-loads-no-value',
+    guarantee: 'counting conflicts never fails a transaction',
+    file: 'src/frontends/recent/prefix-traffic.ts',
+    find: 'node.groupOf(key) ?? value?.isUnreadable',
+    replace: 'false',
+    tests: ['test/simulation/commit-operations.test.ts', 'test/simulation/group-advice.test.ts'],
+  },
+  {
     name: 'group-advice-needs-permission',
     guarantee: 'a contended prefix is named only to users who may read its keys',
     file: 'src/frontends/http/monitoring/group-advice.ts',

@@ -9,6 +9,7 @@ import { alwaysNext, ReplyAccount, Reservation } from '../../src/frontends/memor
 import type { DatabaseContext } from '../../src/frontends/redis/session.ts';
 import { CommitOperations } from '../../src/frontends/redis/transactions/commit-operations.ts';
 import { SimulatedRedis } from '../support/redis/simulated-redis.ts';
+import { corruptValue } from '../support/replica/corrupt-value.ts';
 import { second, withSimCluster } from '../support/replica/sim-harness.ts';
 
 interface Attempt {
@@ -87,4 +88,15 @@ test('concurrent checkouts through five nodes share a counter and a queue withou
     });
     for (const { outcome } of await Promise.all(checkouts)) assert.equal(outcome, 'applied');
     assert.deepEqual([await clients[0]?.call('GET sold'), await clients[0]?.call('XLEN mails')], ['40', 40]);
+  }));
+
+test('a commit replaces an unreadable value', () =>
+  withSimCluster({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async ({ world, machine }) => {
+    const client = new SimulatedRedis(world).connect(machine(1)) ?? assert.fail();
+    await client.call('SET key precious NX');
+    await corruptValue(machine(1), 'precious');
+    await world.sleep(2 * second);
+    const body = { changes: [{ key: 'key', value: 'again' }] };
+    assert.deepEqual(await commit(client.session.server, body, {}), { outcome: 'applied' });
+    assert.equal(await client.call('GET key'), 'again');
   }));

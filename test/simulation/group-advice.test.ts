@@ -5,6 +5,7 @@ import { test } from 'node:test';
 
 import { createAdviceLogger } from '../../src/frontends/http/monitoring/group-advice.ts';
 import { withWorkers } from '../support/redis/simulated-workers.ts';
+import { second } from '../support/replica/sim-harness.ts';
 
 const limit = (prefix: string): string =>
   `EVAL "for _, key in ipairs(KEYS) do redis.call('INCR', key) end" 2 ${prefix}settings ${prefix}running`;
@@ -59,3 +60,13 @@ for (const [title, { request, members = [0, 1, 2], workers = 1, groups }] of Obj
       assert.deepEqual(node.members.settings.groups, ['{}']);
     }));
 }
+
+test('a script gets its reply if it has not loaded a large value of its key group', () =>
+  withWorkers(1, { nodes: 5 }, async ({ world, nodes, machine, connect }) => {
+    assert.equal(await connect(machine(1)).call('SETRANGE {a}large 19999 x'), 20_000);
+    const script = `"return redis.call('INCRBY', KEYS[1], redis.call('EXISTS', KEYS[2]))"`;
+    for (const [index, node] of nodes.entries()) {
+      await world.sleep(second);
+      assert.equal(await connect(node).call(`EVAL ${script} 2 {a}count {a}large`), index + 1);
+    }
+  }));

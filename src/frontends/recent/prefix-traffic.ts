@@ -8,14 +8,15 @@
 
 import { actorNodeId, type Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
+import type { CurrentValue } from '../../replica/requests/api/update-request.ts';
 import { keyWindowMs, TopKeys, type Tally } from './top-keys.ts';
 
 /** An atomic update of several keys, whether it committed or not. */
 export interface FinishedTransaction {
   /** Wall-clock time. */
   readonly startedAtMs: number;
-  /** The versions that its last run read. */
-  readonly versions: readonly (Dot | undefined)[];
+  /** The stored keys and values that its last run accessed. */
+  readonly reads: readonly { readonly key: Uint8Array; readonly value: CurrentValue | undefined }[];
   /** Its declared and undeclared keys. */
   listKeys(): readonly Uint8Array[];
 }
@@ -58,13 +59,16 @@ export class PrefixTraffic {
 
   /** Called on the member that ran the transaction. */
   recordTransaction(node: NodeApi, transaction: FinishedTransaction): void {
-    const sinceMs = transaction.startedAtMs - roundMs;
-    if (!transaction.versions.some((dot) => dot && dot.wallMs >= sinceMs && isFromOtherNode(node, dot)))
+    const { reads, startedAtMs } = transaction;
+    // `dot` throws for an unreadable value, and for a grouped one whose pages the run did not load.
+    if (reads.some(({ key, value }) => node.groupOf(key) ?? value?.isUnreadable)) return;
+    const sinceMs = startedAtMs - roundMs;
+    if (!reads.some(({ value }) => value && value.dot.wallMs >= sinceMs && isFromOtherNode(node, value.dot)))
       return;
     const keys = transaction.listKeys();
     // A key cannot change groups. And a recent plain write through another node is no contention.
     if (keys.some((key) => node.groupOf(key)) || !keys.some((key) => node.isContended(key))) return;
-    this.recordConflict(keys, node.wallNow() - transaction.startedAtMs);
+    this.recordConflict(keys, node.wallNow() - startedAtMs);
   }
 
   recordConflict(keys: readonly Uint8Array[], tookMs = 0): void {

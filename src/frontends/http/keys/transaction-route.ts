@@ -223,7 +223,7 @@ async function runTransaction(
 ): Promise<void> {
   const { keys } = transaction;
   const startedAtMs = store.wallNow();
-  let versions: FinishedTransaction['versions'] = [];
+  let reads: FinishedTransaction['reads'] = [];
   const outcome = await runAtomicUpdate(store, exchange, {
     key: keys[0] ?? noBytes,
     keys,
@@ -232,11 +232,11 @@ async function runTransaction(
       const decision = decideTransaction(transaction, current, time);
       // A key group would not cure a failed condition.
       if (decision !== 'unfinished' && decision.result.kind === 'applied')
-        versions = keys.map((key) => current(key)?.dot);
+        reads = keys.map((key) => ({ key, value: current(key) }));
       return decision;
     },
   });
-  history.traffic.prefixes.recordTransaction(store.node, { startedAtMs, versions, listKeys: () => keys });
+  history.traffic.prefixes.recordTransaction(store.node, { startedAtMs, reads, listKeys: () => keys });
   if (outcome === undefined) return;
   if (outcome.kind === 'repeated') return exchange.send(204, ['ETag', formatEntityTag(outcome.attempt)]);
   const { result } = outcome;

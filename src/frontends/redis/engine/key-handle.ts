@@ -251,6 +251,11 @@ export class KeyHandle {
     checkFieldExpirySupport({ storesFieldExpiries: this.operation.storesFieldExpiries === true });
   }
 
+  /** The value before the operation, not decoded. */
+  get stored(): CurrentValue | undefined {
+    return this.#stored;
+  }
+
   /** The id of the version that the operation read; undefined if the key was missing. */
   get dot(): Dot | undefined {
     return this.#stored?.dot;

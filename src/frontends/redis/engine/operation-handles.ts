@@ -264,9 +264,11 @@ export class OperationHandles implements OperationContext {
     return this.#entries.map(({ storedKey }) => storedKey);
   }
 
-  /** The versions that the run has read; undefined if it has accessed only one key. */
-  get transactionVersions(): FinishedTransaction['versions'] | undefined {
-    return this.#otherEntries && this.#entries.map(({ handle }) => handle.dot);
+  /** The values that the run started from; undefined if it has accessed only one key. */
+  get transactionReads(): FinishedTransaction['reads'] | undefined {
+    return (
+      this.#otherEntries && this.#entries.map(({ storedKey: key, handle }) => ({ key, value: handle.stored }))
+    );
   }
 
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
