@@ -134,9 +134,14 @@ async function followAdvice(
     true;
   assert.ok(await waitUntil(isProposed, { timeoutMs, intervalMs: 1_000 }), 'no key group was proposed');
   const proposedAfterMs = performance.now() - startMs;
-  const { stdout } = await run(process.execPath, [program, 'status', '--config', cluster.local.configPath], {
-    env,
-  });
+  const statusArgs = [program, 'status', '--config', cluster.local.configPath];
+  let stdout = '';
+  // A busy node may miss the deadline for its report.
+  const isPrinted = async (): Promise<boolean> => {
+    ({ stdout } = await run(process.execPath, statusArgs, { env }));
+    return stdout.includes(' settings --groups ');
+  };
+  await waitUntil(isPrinted, { timeoutMs, intervalMs: 1_000 });
   const command = /run: (.* settings --groups .*)/.exec(stdout)?.[1] ?? assert.fail(stdout);
   if (isVerbose === true) printStep(proposedAfterMs, command);
   await run('sh', ['-c', command], { env });
