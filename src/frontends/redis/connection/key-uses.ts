@@ -2,7 +2,7 @@
 
 import { accountedKeysMax, type KeyUse } from '../../recent/traffic.ts';
 import { extractKeys, type Call } from '../command/command.ts';
-import { measureReply, nullReply, type Reply } from '../protocol/reply.ts';
+import { CommandError, measureReply, nullReply, type Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 
 /** What an `EXEC` runs. */
@@ -18,9 +18,7 @@ export function listCallKeys(session: Session, { command, args }: Call, reply: R
     if (command.name === 'mget') return measureItem(reply, index);
     return command.name === 'mset' ? (args[2 * index + 2]?.length ?? 0) : 0;
   };
-  const { flags, script, deleteMode, isBlind } = command;
-  const isPlain =
-    script === undefined && (flags[0] === 'readonly' || deleteMode !== undefined || isBlind?.(args) === true);
+  const isPlain = isPlainCall({ command, args });
   return keys.slice(0, accountedKeysMax).map((key, index) => ({
     key: session.toStoredKey(key),
     bytes: measure(index),
@@ -52,6 +50,17 @@ export function listTransactionKeys(
 export function measureArgs({ command, args }: Call): number {
   const bytes = args.reduce((sum, { length }) => sum + length, 0);
   return command.script === undefined ? bytes : bytes - (args[1]?.length ?? 0);
+}
+
+function isPlainCall({ command: { flags, script, deleteMode, isBlind }, args }: Call): boolean {
+  if (script !== undefined) return false;
+  try {
+    return flags[0] === 'readonly' || deleteMode !== undefined || isBlind?.(args) === true;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    // The client has the syntax error as its reply.
+    return false;
+  }
 }
 
 /** Of a reply that is already encoded, only the size of the largest item is known. */
