@@ -121,3 +121,37 @@ test('a timeout on contended keys names the quorum if none is answering', () =>
     cluster.network.partition([machine(1).id], [machine(2).id, machine(3).id]);
     assert.match(JSON.stringify(await outcome), /timed out after \d+ ms without a quorum/);
   }));
+
+test('the intents of contended keys are not deferred', () =>
+  withSimCluster({}, async (harness) => {
+    const isDeferred = async (): Promise<boolean | undefined> => {
+      await run(harness.node(1), addJob);
+      await harness.world.sleep(((replicaLimits.intentDeferralMs - 1) * second) / 1_000);
+      const { store } = harness.machine(1);
+      return (await store?.get(bytes('id'), store.partitioner.tokenOf(bytes('id'))))?.isIntent;
+    };
+    assert.equal(await isDeferred(), true);
+    await contend(harness);
+    // Until the other nodes have resolved their own intents, they might replace this one too.
+    await harness.world.sleep(second / 3);
+    assert.equal(await isDeferred(), false);
+  }));
+
+test('scripts that keep using its keys undeclared do not starve a waiting transaction', () =>
+  withSimCluster({}, async ({ node, world }) => {
+    let scriptCount = 0;
+    const ended = new AbortController();
+    const names = Array.from({ length: 16 }, (_, index) => `k${index}`);
+    const clients = names.map(async (name, index) => {
+      await world.sleep(index * 700);
+      for (; !ended.signal.aborted && scriptCount < 500; scriptCount++)
+        await run(node(1), () => ({ [name]: 'x' }), { key: bytes(`own${name}`), keys: [] });
+    });
+    await world.sleep(second / 80);
+    scriptCount = 0;
+    const outcome = await run(node(1), () => ({ id: '1' }), { keys: names.map((name) => bytes(name)) });
+    ended.abort();
+    assert.equal(outcome.kind, 'done');
+    assert.ok(scriptCount <= 3 * names.length, `${scriptCount} scripts went first`);
+    await Promise.all(clients);
+  }));

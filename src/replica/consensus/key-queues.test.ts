@@ -188,3 +188,16 @@ test('an update of many records is queued, blocked and started in linear time', 
   harness.finish(0);
   assert.deepEqual(harness.look(), [wide.name]);
 });
+
+test('batches that take its queues in turns do not starve a waiting update', () => {
+  const harness = new Harness();
+  harness.add('a', 'x', 'y', 'z');
+  harness.look();
+  harness.add('ab');
+  for (const [at, name] of ['b', 'a', 'b'].entries()) {
+    assert.deepEqual(harness.look(), []);
+    harness.batches[at + 1]?.tryLock(name);
+    harness.finish(at);
+  }
+  assert.deepEqual(harness.look(), ['ab']);
+});
