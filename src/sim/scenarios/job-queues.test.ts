@@ -11,6 +11,15 @@ test('neither a lagging clock nor the reruns of other nodes starve a worker [slo
     await coverRarePaths(derivePlan(firstSeed, healthyJobQueues.name), { paths: [], firstSeed });
 });
 
+for (const [firstSeed, cause] of [
+  [1_104_268_585, 'a node that reuses its lease for joined rounds'],
+  [1_104_269_237, 'a lease holder that awaits a transaction record which has come and gone'],
+] as const) {
+  test(`no worker is starved by ${cause} [slow]`, async () => {
+    await coverRarePaths(derivePlan(firstSeed), { paths: [], firstSeed });
+  });
+}
+
 for (const nodes of [3, 5]) {
   test(`on ${nodes} healthy nodes, no request of a job queue fails, and no worker starves [slow]`, async () => {
     const plan = { ...healthyJobQueues.adaptPlan(benchmarkPlan), nodes, workers: 1 };
