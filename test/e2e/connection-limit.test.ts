@@ -23,7 +23,10 @@ test('at the connection limit, peers connect and probes get through TLS, but cli
   const cluster = await TemporaryCluster.create({ nodes: 2, settings: { tls, n: 2, r: 2, w: 2 } });
   const serve = ['serve', '--config', cluster.local.configPath];
   const servers = ['n1', 'n2'].map((id) =>
-    startCommand([...serve, '--id', id, '--data-dir', cluster.dataDirectory(id)], { nodeOptions }),
+    startCommand([...serve, '--id', id, '--data-dir', cluster.dataDirectory(id)], {
+      nodeOptions,
+      runsSources: true,
+    }),
   );
   context.after(async () => {
     for (const { child } of servers) child.kill('SIGKILL');
