@@ -144,8 +144,8 @@ export const operatorMutations: readonly Mutation[] = [
     name: 'group-advice-loads-no-value',
     guarantee: 'counting conflicts never fails a transaction',
     file: 'src/frontends/recent/prefix-traffic.ts',
-    find: 'node.groupOf(key) ?? value?.isUnreadable',
-    replace: 'false',
+    find: 'isRival(readDot(value))',
+    replace: 'isRival(value?.dot)',
     tests: ['test/simulation/commit-operations.test.ts', 'test/simulation/group-advice.test.ts'],
   },
   {

@@ -60,11 +60,10 @@ export class PrefixTraffic {
   /** Called on the member that ran the transaction. */
   recordTransaction(node: NodeApi, transaction: FinishedTransaction): void {
     const { reads, startedAtMs } = transaction;
-    // `dot` throws for an unreadable value, and for a grouped one whose pages the run did not load.
-    if (reads.some(({ key, value }) => node.groupOf(key) ?? value?.isUnreadable)) return;
-    const sinceMs = startedAtMs - roundMs;
-    if (!reads.some(({ value }) => value && value.dot.wallMs >= sinceMs && isFromOtherNode(node, value.dot)))
-      return;
+    if (reads.some(({ key }) => node.groupOf(key))) return;
+    const isRival = (dot: Dot | undefined): boolean =>
+      dot !== undefined && dot.wallMs >= startedAtMs - roundMs && isFromOtherNode(node, dot);
+    if (!reads.some(({ value }) => isRival(readDot(value)))) return;
     const keys = transaction.listKeys();
     // A key cannot change groups. And a recent plain write through another node is no contention.
     if (keys.some((key) => node.groupOf(key)) || !keys.some((key) => node.isContended(key))) return;
@@ -148,4 +147,13 @@ function listCommonPrefixes(keys: readonly Uint8Array[]): readonly string[] {
 
 function toName(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1', 0, prefixBytesMax);
+}
+
+/** Undefined if the value is missing or unreadable. The transaction has its outcome already, so accounting must not fail it. */
+function readDot(value: CurrentValue | undefined): Dot | undefined {
+  try {
+    return value?.dot;
+  } catch {
+    return undefined;
+  }
 }
