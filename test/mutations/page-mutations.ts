@@ -64,4 +64,20 @@ export const pageMutations: readonly Mutation[] = [
     replace: 'false',
     tests: [contract],
   },
+  {
+    name: 'pages-split-two-children',
+    guarantee: 'a growing B+tree has logarithmic height',
+    file: 'src/core/btree/page-split.ts',
+    find: ' && remainingCount >= itemsMin',
+    replace: '',
+    tests: ['src/core/btree/page-split.test.ts'],
+  },
+  {
+    name: 'pages-merge-only-child',
+    guarantee: 'a B+tree with long separators gets lower as it shrinks',
+    file: 'src/core/btree/page-split.ts',
+    find: 'page.branches.length < branchesMin',
+    replace: 'false',
+    tests: ['src/core/btree/page-split.test.ts'],
+  },
 ];

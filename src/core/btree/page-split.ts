@@ -12,7 +12,7 @@ import {
 } from './page.ts';
 
 export interface PageLimits {
-  /** A page larger than this is split, unless it has only one entry. */
+  /** A page larger than this is split, unless it has only one entry, or too few children for two pages. */
   readonly pageBytesMax: number;
   /** Maximum size of an inline value. A larger value gets its own page, so that editing a neighbouring entry does not rewrite it. */
   readonly inlineBytesMax: number;
@@ -93,18 +93,20 @@ function splitItems<Item>(
   const chunks: Item[][] = [];
   let chunk: Item[] = [];
   let chunkBytes = 1;
+  let remainingCount = items.length;
   for (const item of items) {
     const itemBytes = bytesOf(item);
     const isFull =
       chunkBytes + itemBytes > pageBytesMax ||
       (growthPoint === 'within' && chunkBytes + itemBytes / 2 > targetBytes);
-    if (isFull && chunk.length >= itemsMin) {
+    if (isFull && chunk.length >= itemsMin && remainingCount >= itemsMin) {
       chunks.push(chunk);
       chunk = [];
       chunkBytes = 1;
     }
     chunk.push(item);
     chunkBytes += itemBytes;
+    remainingCount--;
   }
   chunks.push(chunk);
   return chunks;
@@ -202,13 +204,15 @@ export function mergeIfUnderfull(
   const branch = branches[index];
   const page = branch && childIfUnstored(branch);
   if (page === undefined || branches.length < 2) return;
-  if (pageBytes(page, limits) > limits.pageBytesMax * underfullRatio) return;
+  // With long separators, even a page with one child is large. Left alone, such pages would keep a shrinking tree at its height.
+  const lacksBranches = page.kind === 'inner' && page.branches.length < branchesMin;
+  if (!lacksBranches && pageBytes(page, limits) > limits.pageBytesMax * underfullRatio) return;
   const leftIndex = index > 0 ? index - 1 : index;
   const [left, right] = branches.slice(leftIndex, leftIndex + 2);
   if (left === undefined || right === undefined) return;
   const merged = mergePages(load(left), load(right), right.key);
-  if (pageBytes(merged, limits) > limits.pageBytesMax * mergedRatioMax) return;
-  branches.splice(leftIndex, 2, createBranch(merged, left.key, limits));
+  if (!lacksBranches && pageBytes(merged, limits) > limits.pageBytesMax * mergedRatioMax) return;
+  branches.splice(leftIndex, 2, ...createBranches(splitPage(merged, limits, 'within'), left.key, limits));
 }
 
 function mergePages(left: TreePage, right: TreePage, rightKey: Uint8Array): TreePage {
