@@ -22,6 +22,35 @@ export function mapSliced<Result, Mapped>(
   return isSliced(work) ? runThenMap(work, map) : map(work);
 }
 
+/** Like `mapSliced`, for a second step that may be sliced too. */
+export function flatMapSliced<Result, Mapped>(
+  work: MaybeSliced<Result>,
+  map: (result: Result) => MaybeSliced<Mapped>,
+): MaybeSliced<Mapped> {
+  return isSliced(work) ? runThenFlatMap(work, map) : map(work);
+}
+
+/** Lets a generator delegate to work that may already be done: `yield* toSliced(work)`. */
+export function* toSliced<Result>(work: MaybeSliced<Result>): Sliced<Result> {
+  return isSliced(work) ? yield* work : work;
+}
+
+/** Runs all parts at once, for a caller that cannot pause. */
+export function runUnsliced<Result>(work: MaybeSliced<Result>): Result {
+  if (!isSliced(work)) return work;
+  for (;;) {
+    const step = work.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+function* runThenFlatMap<Result, Mapped>(
+  work: Sliced<Result>,
+  map: (result: Result) => MaybeSliced<Mapped>,
+): Sliced<Mapped> {
+  return yield* toSliced(map(yield* work));
+}
+
 /**
  * This function is declared at top level, because a nested generator function would be recreated on each call. V8 would give each such
  * function its own hidden class, which keeps the call's variables alive until the next full garbage collection. A getter in an object

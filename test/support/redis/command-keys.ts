@@ -6,6 +6,7 @@
  */
 
 import assert from 'node:assert/strict';
+import { runUnsliced } from '../../../src/core/async/time-slicing.ts';
 import { argToText } from '../../../src/frontends/redis/collections/elements.ts';
 import { extractKeys, type Command } from '../../../src/frontends/redis/command/command.ts';
 import { matchesArity } from '../../../src/frontends/redis/command/command-table.ts';
@@ -121,7 +122,7 @@ export class CommandKeys {
     const handle = new KeyHandle(held && createCurrentValue(held, held.trees), step, { name, database: 0 });
     try {
       if (!matchesArity(command, args.length)) throw arityError(command.name);
-      const reply = this.#encode(command.onKey?.(handle, args) ?? { kind: 'null' });
+      const reply = this.#encode(runUnsliced(command.onKey?.(handle, args) ?? { kind: 'null' }));
       return { change: handle.mutation, reply };
     } catch (error) {
       return { change: { kind: 'keep' }, reply: this.#encode(errorToReply(error)) };

@@ -8,7 +8,7 @@
  */
 
 import { isValidInEveryDatabase } from '../databases/database.ts';
-import type { Sliced } from '../../../core/async/time-slicing.ts';
+import type { Sliced, MaybeSliced } from '../../../core/async/time-slicing.ts';
 import type { Permission } from '../../access/permission.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import type { MeteredRequest } from '../memory/operation-meter.ts';
@@ -26,9 +26,9 @@ export type CommandHandler = (
 
 /**
  * Runs a command on the value of its first key. The result must depend only on `handle` and `args`. To reject the call, the handler must
- * throw `CommandError` before it changes the key.
+ * throw `CommandError` before it changes the key. Long work returns a generator, and the node serves other clients whenever it yields.
  */
-export type KeyHandler = (handle: KeyHandle, args: readonly Buffer[]) => Reply;
+export type KeyHandler = (handle: KeyHandle, args: readonly Buffer[]) => MaybeSliced<Reply>;
 
 export type CommandFlag = 'readonly' | 'write' | 'fast' | 'admin' | 'loading' | 'stale';
 export type CommandGroup =

@@ -3,7 +3,7 @@
  * clients between the parts, but the command still takes effect atomically.
  */
 
-import type { MaybeSliced, Sliced } from '../../../core/async/time-slicing.ts';
+import { toSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import type { Args } from '../command/command-args.ts';
 import type { Call, KeyHandler } from '../command/command.ts';
 import type { KeyHandle } from './key-handle.ts';
@@ -48,7 +48,7 @@ function* runChunks(
   for (const args of chunks) {
     if (replies.length > 0) yield;
     try {
-      replies.push(onKey(handle, args));
+      replies.push(yield* toSliced(onKey(handle, args)));
     } catch (error) {
       // Abort the whole operation, so that the changes of the earlier parts are discarded.
       if (replies.length > 0 && error instanceof CommandError) throw new OperationAbortedError(error);

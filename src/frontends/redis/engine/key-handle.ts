@@ -6,7 +6,7 @@
  */
 
 import { append } from '../../../core/append.ts';
-import type { MaybeSliced } from '../../../core/async/time-slicing.ts';
+import { isSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import type { Dot } from '../../../core/record/dot.ts';
 import { hasPassed, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
@@ -128,6 +128,13 @@ export interface OperationKeyGroup {
 export type OperationBody<Result = Reply> = (handle: KeyHandle) => MaybeSliced<Result>;
 
 type ValueOfKind<Kind extends ValueKind> = Extract<RedisValue, { readonly kind: Kind }>;
+
+interface StateBeforeCommand {
+  readonly exists: boolean;
+  readonly changeCount: number;
+  readonly eventCount: number;
+  readonly expiresAtMs: number;
+}
 
 const noBytes = new Uint8Array(0);
 const emptyKey: DatabaseKey = { name: Buffer.alloc(0), database: 0 };
@@ -391,7 +398,7 @@ export class KeyHandle {
 
   /**
    * Runs one command on this key. If the command changes the key but raises no keyspace event itself, this method raises `event`. Pass an
-   * empty `event` to disable this.
+   * empty `event` to disable this. If `run` returns a generator, the event is raised when that ends.
    */
   withEvent<Result>(
     event: string,
@@ -399,12 +406,26 @@ export class KeyHandle {
     args: readonly Buffer[] = [],
   ): Result {
     if (event === '') return run(this, args);
-    const { exists } = this;
-    const changeCount = this.#changeCount;
-    const eventCount = this.events.length;
-    const expiresAtMs = event === 'set' ? this.expiresAtMs : 0;
+    const before: StateBeforeCommand = {
+      exists: this.exists,
+      changeCount: this.#changeCount,
+      eventCount: this.events.length,
+      expiresAtMs: event === 'set' ? this.expiresAtMs : 0,
+    };
     const result = run(this, args);
-    if (this.#changeCount === changeCount || this.events.length > eventCount) return result;
+    if (isSliced<unknown>(result)) return this.#raiseAfter(result, event, before) as Result;
+    this.#raiseIfChanged(event, before);
+    return result;
+  }
+
+  *#raiseAfter<Result>(work: Sliced<Result>, event: string, before: StateBeforeCommand): Sliced<Result> {
+    const result = yield* work;
+    this.#raiseIfChanged(event, before);
+    return result;
+  }
+
+  #raiseIfChanged(event: string, { exists, changeCount, eventCount, expiresAtMs }: StateBeforeCommand): void {
+    if (this.#changeCount === changeCount || this.events.length > eventCount) return;
     if (this.#value !== undefined) {
       this.raise(event);
       if (event === 'set' && this.#expiresAtMs !== 0 && this.#expiresAtMs !== expiresAtMs)
@@ -414,7 +435,6 @@ export class KeyHandle {
       if (!/^(?:del|expire|\w*store)$/.test(event)) this.raise(event);
       this.raise('del');
     }
-    return result;
   }
 
   /** The write that the store must apply so that the key matches this handle. */

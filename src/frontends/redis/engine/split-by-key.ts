@@ -3,6 +3,7 @@
  * when the keys are not all in one key group.
  */
 
+import { runUnsliced } from '../../../core/async/time-slicing.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
 import type { ReadOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import type { AccessMode } from '../../operations/execute-operation.ts';
@@ -104,7 +105,7 @@ async function runBatches(
       .slice(0, 1)
       .concat(args.slice(1 + doneCount * step, 1 + (doneCount += batchSize) * step));
     const work: OperationRequest['work'] = (handle) => {
-      const reply = onKey?.(handle, batchArgs) ?? nullReply;
+      const reply = runUnsliced(onKey?.(handle, batchArgs) ?? nullReply);
       return reply.kind === 'lazy' ? materializeReply(reply) : reply;
     };
     const reply = await runOperation(session.server, [session], {

@@ -1,5 +1,6 @@
 /** Geospatial commands on sorted sets, such as `GEOADD` and `GEOSEARCH`. A search scans every member. */
 
+import type { MaybeSliced } from '../../../core/async/time-slicing.ts';
 import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { argToText, elementReply } from '../collections/elements.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
@@ -160,7 +161,7 @@ export const geoCommands: readonly Command[] = [
   }),
 ];
 
-function add(handle: KeyHandle, args: Args): Reply {
+function add(handle: KeyHandle, args: Args): MaybeSliced<Reply> {
   let firstPointIndex = 2;
   while (/^(?:nx|xx|ch)$/.test(toKeyword(args[firstPointIndex]))) firstPointIndex++;
   const options = args.slice(2, firstPointIndex);

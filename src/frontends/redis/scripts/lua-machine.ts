@@ -5,12 +5,13 @@
  * Every run starts from the same memory snapshot. So a script's changes to globals, libraries or the state of `math.random` do not outlive
  * the run, and runs are deterministic. A run that exceeds its time or memory limit is aborted with a `CommandError`.
  *
- * A long run pauses every few milliseconds, so that the process can do other work. Lua can pause between any two instructions, except in
- * code that is called from a C function, such as `pcall`, `table.sort` or `string.gsub`.
+ * A long run pauses every few milliseconds, so that the process can do other work. Lua can pause between any two instructions, and within
+ * a sliced host function, except in code that is called from a C function, such as `pcall`, `table.sort` or `string.gsub`.
  */
 
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { runUnsliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { operationClock } from '../engine/time-sliced-operation.ts';
@@ -62,8 +63,14 @@ interface LuaExports extends LuaApi {
 /** A snapshot of a VM's memory. It can be restored into any VM, since all VMs are initialised identically. */
 export type MemorySnapshot = readonly { readonly start: number; readonly bytes: Uint8Array }[];
 
-/** A host function that scripts can call. It reads its arguments from the stack, pushes its results, and returns the number of results. */
-export type HostFunction = (stack: LuaStack) => number;
+/**
+ * A host function that scripts can call. It reads its arguments from the stack, pushes its results, and returns the number of results. Long
+ * work returns a generator, at whose yields the run may pause.
+ */
+export type HostFunction = (stack: LuaStack) => number | SlicedHostCall;
+
+/** Ends with one value on the stack: its result, or an error to raise. It must not raise that itself, since it may run outside Lua. */
+export type SlicedHostCall = Sliced<'return' | 'raise'>;
 
 /**
  * The name of the WebAssembly import that Lua's instrumented loops call periodically to check the time limit. The import originally serves
@@ -76,6 +83,8 @@ const emptyPage = Buffer.alloc(pageBytes);
 const largeCopyBytes = pageBytes;
 /** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
 const countHookMask = 8;
+/** Lua's status code `LUA_ERRRUN`. */
+const runtimeErrorCode = 2;
 /** `LUA_GCCOUNT`: makes `lua_gc` return the size of Lua's heap. */
 const gcCountOption = 3;
 /**
@@ -116,6 +125,9 @@ export class LuaMachine {
   #nextCheckMs = Infinity;
   #mayPause = false;
   #hasPaused = false;
+  #isSliceOver = false;
+  /** The host function within which the run has paused. */
+  #pausedCall: SlicedHostCall | undefined;
 
   /**
    * `prelude` is Lua source that runs once, with a table of `functions` as its argument. Its return values are on the stack at the start of
@@ -188,6 +200,7 @@ export class LuaMachine {
     this.#lua.stackRestore(this.#cStackStart);
     this.#beginSlice();
     this.#isFirstSlice = true;
+    this.#pausedCall = undefined;
     return this.mainStack;
   }
 
@@ -197,13 +210,18 @@ export class LuaMachine {
     if (!this.#isFirstSlice) this.#beginSlice();
     this.#isFirstSlice = false;
     this.#mayPause = true;
-    const code = this.#lua.lua_resume(this.#threadState, 0);
+    const outcome = this.#pausedCall && this.#continueCall(this.#pausedCall);
+    if (outcome === 'paused') return outcome;
+    // A call can pause only outside `pcall`, so its error ends the script.
+    if (outcome === 'raise') return runtimeErrorCode;
+    const code = this.#lua.lua_resume(this.#threadState, outcome === 'return' ? 1 : 0);
     return this.#hasPaused ? 'paused' : code;
   }
 
   #beginSlice(): void {
     this.#mayPause = false;
     this.#hasPaused = false;
+    this.#isSliceOver = false;
     this.#memory.copiedBytes = 0;
     this.#sliceStartCpuMs = operationClock.cpuMs();
     this.#nextCheckMs = operationClock.monotonicMs() + clientLimits.timeSliceMsMax;
@@ -226,11 +244,27 @@ export class LuaMachine {
     this.#checkTime();
     const stack = new LuaStack(this.#memory, state);
     try {
-      return this.#hostFunctions[stack.hostFunctionId]?.(stack) ?? 0;
+      const call = this.#hostFunctions[stack.hostFunctionId]?.(stack) ?? 0;
+      if (typeof call === 'number') return call;
+      const canPause = state === this.#threadState && !this.#isInCFunction(state);
+      const outcome = canPause ? this.#continueCall(call) : runUnsliced(call);
+      if (outcome !== 'paused') return outcome === 'raise' ? stack.raise() : 1;
+      return this.#pause(state, stack.top);
     } catch (error) {
       if (!(error instanceof LuaError)) throw error;
       return stack.raiseText(error.message);
     }
+  }
+
+  /** Runs a host function until it ends, or the time slice does. */
+  #continueCall(call: SlicedHostCall): 'return' | 'raise' | 'paused' {
+    this.#pausedCall = undefined;
+    do {
+      const step = call.next();
+      if (step.done === true) return step.value;
+    } while (!this.#isSliceOver && operationClock.monotonicMs() <= this.#nextCheckMs);
+    this.#pausedCall = call;
+    return 'paused';
   }
 
   #checkTime(): void {
@@ -244,6 +278,7 @@ export class LuaMachine {
           'has changed nothing. Scripts pause automatically, except inside pcall, table.sort, string.gsub or a coroutine',
       );
     }
+    this.#isSliceOver = true;
     if (this.#mayPause) this.#pauseAfter(1);
   }
 
@@ -252,16 +287,20 @@ export class LuaMachine {
   }
 
   #tryToPause(state: number): void {
-    if (
-      this.#memory.bytes.readUInt16LE(state + nestedCallsOffset) >
-      this.#memory.bytes.readUInt16LE(state + nestedCallsOffset + 2)
-    ) {
-      this.#pauseAfter(pauseRetryInstructions);
-      return;
-    }
+    if (this.#isInCFunction(state)) this.#pauseAfter(pauseRetryInstructions);
+    else this.#pause(state, 0);
+  }
+
+  #isInCFunction(state: number): boolean {
+    const { bytes } = this.#memory;
+    return bytes.readUInt16LE(state + nestedCallsOffset) > bytes.readUInt16LE(state + nestedCallsOffset + 2);
+  }
+
+  /** Yields the thread. The top `keptCount` values of its stack stay accessible during the pause. */
+  #pause(state: number, keptCount: number): number {
     this.#lua.lua_sethook(state, 0, 0, 0);
     this.#hasPaused = true;
-    this.#lua.lua_yield(state, 0);
+    return this.#lua.lua_yield(state, keptCount);
   }
 
   #createImports(module: LuaModule): Imports {

@@ -3,18 +3,16 @@
  * https://redis.io/docs/latest/develop/programmability/lua-api/#data-type-conversion
  */
 
+import { runUnsliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { ReplyBuilder } from '../memory/reply-builder.ts';
 import { formatDouble } from '../command/numbers.ts';
-import {
-  arrayReply,
-  materializeReply,
-  type LazyReply,
-  type ProtocolVersion,
-  type Reply,
-} from '../protocol/reply.ts';
+import { arrayReply, type LazyReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
 import type { LuaStack } from './lua-stack.ts';
 import type { Int64 } from '../../values/int64.ts';
+
+/** The number of elements of a lazy reply that are pushed between two chances to pause. */
+const elementsPerPart = 1_024;
 
 /** Pushes a reply as a Lua value. `protocol` is 3 if the script has selected RESP3 with `redis.setresp`. */
 export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersion): void {
@@ -31,7 +29,7 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
     case 'chunks':
       return stack.push(Buffer.concat(reply.chunks));
     case 'lazy':
-      return pushLazy(stack, reply, protocol);
+      return runUnsliced(pushLazy(stack, reply, protocol));
     case 'found':
       return stack.push(reply.version.value);
     case 'text':
@@ -117,20 +115,30 @@ function pushList(stack: LuaStack, items: readonly Reply[], protocol: ProtocolVe
 }
 
 /** Pushes the items of a lazy reply as they are produced, so that only Lua's memory holds them all. */
-function pushLazy(stack: LuaStack, reply: LazyReply, protocol: ProtocolVersion): void {
-  const { shape, elements, toItems } = reply;
-  if (protocol === 3 && shape !== 'array') return pushReply(stack, materializeReply(reply), protocol);
+export function* pushLazy(stack: LuaStack, reply: LazyReply, protocol: ProtocolVersion): Sliced<void> {
+  const { elements, toItems } = reply;
+  const shape = protocol === 3 ? reply.shape : 'array';
+  const isKeyed = shape === 'map' || shape === 'set';
+  if (isKeyed) {
+    stack.pushTable();
+    stack.push(shape);
+  }
   stack.pushTable();
-  let count = 0;
-  const append = (item: Reply): void => {
+  let [elementCount, itemCount] = [0, 0];
+  const push = (item: Reply): void => {
     pushReply(stack, item, protocol);
-    stack.setItem(-2, ++count);
+    if (!isKeyed) stack.setItem(-2, ++itemCount);
   };
   for (const element of elements) {
     const items = toItems(element);
-    if ('kind' in items) append(items);
-    else for (const item of items) append(item);
+    if ('kind' in items) push(items);
+    else if (shape === 'pairs') push(arrayReply(items));
+    else for (const item of items) push(item);
+    if (shape === 'set') stack.push(true);
+    if (isKeyed) stack.set(-3);
+    if (++elementCount % elementsPerPart === 0) yield;
   }
+  if (isKeyed) stack.set(-3);
 }
 
 function toReply(stack: LuaStack, protocol: ProtocolVersion, meter?: OperationMeter): Reply {

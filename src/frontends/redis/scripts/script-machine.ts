@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { isSliced, type Sliced, type MaybeSliced } from '../../../core/async/time-slicing.ts';
 import { StoreError } from '../../../core/errors.ts';
 import { limits } from '../../../core/limits.ts';
 import { isValidInEveryDatabase, measureStoredKey } from '../databases/database.ts';
@@ -16,10 +16,10 @@ import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../p
 import { isCommandRefusal } from '../engine/store-replies.ts';
 import { bitOperations } from './bit-operations.ts';
 import { jsonDefaults, JsonLibrary } from './lua-json.ts';
-import { LuaMachine, type HostFunction, type MemorySnapshot } from './lua-machine.ts';
+import { LuaMachine, type HostFunction, type MemorySnapshot, type SlicedHostCall } from './lua-machine.ts';
 import { msgpackFunctions } from './lua-msgpack.ts';
 import { prelude } from './lua-prelude.ts';
-import { popReply, pushReply } from './lua-replies.ts';
+import { popReply, pushLazy, pushReply } from './lua-replies.ts';
 import { LuaError, outOfMemoryError, type LuaStack } from './lua-stack.ts';
 import { structFunctions } from './lua-struct.ts';
 import type { Script } from './script-cache.ts';
@@ -171,16 +171,28 @@ export class ScriptMachine {
     };
   }
 
-  #redisCall(stack: LuaStack, shouldRaise: boolean): number {
-    let reply: Reply;
+  #redisCall(stack: LuaStack, shouldRaise: boolean): number | SlicedHostCall {
+    let reply: MaybeSliced<Reply>;
     try {
       reply = this.#runCommand(popArgs(stack));
     } catch (error) {
-      if (!isCommandRefusal(error)) throw error;
-      reply = error.reply;
+      reply = refusalToReply(error);
     }
+    if (isSliced(reply) || reply.kind === 'lazy') return this.#finishCall(stack, reply, shouldRaise);
     pushReply(stack, reply, this.#protocol);
     return shouldRaise && reply.kind === 'error' ? stack.raise() : 1;
+  }
+
+  *#finishCall(stack: LuaStack, work: MaybeSliced<Reply>, shouldRaise: boolean): SlicedHostCall {
+    let reply: Reply;
+    try {
+      reply = isSliced(work) ? yield* work : work;
+    } catch (error) {
+      reply = refusalToReply(error);
+    }
+    if (reply.kind === 'lazy') yield* pushLazy(stack, reply, this.#protocol);
+    else pushReply(stack, reply, this.#protocol);
+    return shouldRaise && reply.kind === 'error' ? 'raise' : 'return';
   }
 
   /** Looks up a command. Lookup errors are reworded to match Redis' errors for scripts. */
@@ -201,7 +213,7 @@ export class ScriptMachine {
   }
 
   /** Runs a command for the current script. Throws `CommandError` if the command is rejected. */
-  #runCommand(args: readonly Buffer[]): Reply {
+  #runCommand(args: readonly Buffer[]): MaybeSliced<Reply> {
     if (this.#currentRun === undefined)
       throw new Error('expected a running script when Lua calls a Redis command');
     const { call, handle } = this.#currentRun;
@@ -230,6 +242,12 @@ export class ScriptMachine {
         : openKeys(handle, call, extractKeys(command, args));
     return firstHandle.withEvent(event, onKey, args);
   }
+}
+
+/** The reply of a refused command. Rethrows any other error, which aborts the script. */
+function refusalToReply(error: unknown): Reply {
+  if (!isCommandRefusal(error)) throw error;
+  return error.reply;
 }
 
 /** Like `KeyHandle.forKeys`. Aborts the script for an invalid key that the store has not checked, because it counted as an argument. */
