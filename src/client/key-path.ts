@@ -18,6 +18,22 @@ export function encodeKey(key: Key): string {
   return path;
 }
 
+/** A key as messages show it. */
+export function formatKey(key: Key): string {
+  return typeof key === 'string' ? key : encodeKey(key);
+}
+
+export function uniqueKeys(keys: Iterable<Key>): Key[] {
+  return [...new Map(Array.from(keys, (key) => [encodeKey(key), key])).values()];
+}
+
+/** Compares two keys in byte order. */
+export function compareKeys(first: Key, second: Key): number {
+  const [left, right] = [toBytes(first), toBytes(second)];
+  const index = left.findIndex((byte, position) => byte !== right[position]);
+  return index < 0 ? left.length - right.length : (left[index] ?? 0) - (right[index] ?? -1);
+}
+
 /** Converts a key to bytes. The type is checked because an untyped JavaScript caller may pass anything, such as a numeric row id. */
 function toBytes(key: unknown): Uint8Array {
   if (key instanceof Uint8Array) return key;

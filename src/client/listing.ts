@@ -1,12 +1,13 @@
 /** The two listings of `GET /keys`: all keys in no particular order, and the keys of one key group in order, with their values. */
 
 import type { ClientSession } from './failover.ts';
-import { encodeKey } from './key-path.ts';
+import { compareKeys, encodeKey } from './key-path.ts';
 import type { ListOptions, RequestOptions } from './options.ts';
 import type { Found, Key } from './read-result.ts';
 import { namingKey } from './store-error.ts';
 import { parseValueEntry, type ValueEntry } from './stored-siblings.ts';
 import { decodeValue, parseKeyFields, type KeyFields } from './value-encoding.ts';
+import { warnOnce } from './warnings.ts';
 
 /** A key with its value and version. A key that is not UTF-8 is returned as bytes. */
 export interface ListEntry<Value> extends Omit<Found<Value>, 'context'> {
@@ -46,6 +47,7 @@ export async function listPage(session: ClientSession, options: ListOptions): Pr
   const { prefix, start, end, reverse, limit, cursor, as, signal, timeoutMs } =
     options as Partial<ListOptions>;
   if (prefix === undefined) throw new TypeError("list needs a prefix, as in list({ prefix: '{ada}order/' })");
+  warnOfBounds(options);
   const order = reverse === true ? 'desc' : 'asc';
   const fields = {
     order,
@@ -73,4 +75,17 @@ export async function listPage(session: ClientSession, options: ListOptions): Pr
     return { key, value, version, ...(expiresAtMs === undefined ? {} : { expiresAtMs }) };
   });
   return { entries, cursor: page.cursor ?? undefined };
+}
+
+/** Warns of bounds that select all keys or none. */
+function warnOfBounds({ prefix, start, end }: ListOptions): void {
+  for (const [name, bound] of Object.entries({ start, end })) {
+    if (bound && !encodeKey(bound).startsWith(encodeKey(prefix)))
+      warnOnce(
+        `list selects all keys or none if "${name}" is outside the prefix`,
+        'pass a whole key, with the prefix',
+      );
+  }
+  if (start && end && compareKeys(start, end) > 0)
+    warnOnce('list selects no keys if "start" is above "end"', 'start is the lower bound, also with reverse');
 }

@@ -46,12 +46,22 @@ const ignoredOptionsByMethod: Readonly<Partial<Record<string, readonly IgnoredOp
     ['match pattern', 'use prefix'],
     ['limit cursor reverse start end', 'use list'],
   ],
+  list: [
+    ['order orderby sort direction desc descending rev scanindexforward', 'use reverse'],
+    ['gt gte from min since startat startkey', 'use start, which is inclusive'],
+    ['lt lte to max until before endat endbefore endkey', 'use end, which is exclusive'],
+    ['after startafter exclusivestartkey offset skip page', 'use the cursor of the previous page'],
+    ['count take pagesize maxkeys', 'use limit'],
+    ['match pattern filter where delimiter', 'use prefix, or filter the entries'],
+  ],
 };
 
 export function warnOfIgnoredOptions(method: string, options: object): void {
   for (const [names, advice] of ignoredOptionsByMethod[method] ?? []) {
     for (const [name, value] of Object.entries(options)) {
-      if (value !== undefined && value !== false && ` ${names} `.includes(` ${name.toLowerCase()} `))
+      // `false` turns an option off, except in DynamoDB's way to ask for descending order.
+      const isSet = value !== undefined && (value !== false || name === 'ScanIndexForward');
+      if (isSet && ` ${names} `.includes(` ${name.toLowerCase()} `))
         warnOnce(`${method} ignores the option "${name}"`, advice);
     }
   }
