@@ -17,7 +17,14 @@ export function createLockKeyAccess(session: ClientSession, key: Key): LockKeyAc
     write: async (holderId, { ifVersion, ttlMs, ...options }) => {
       const condition = ifVersion === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${ifVersion}"` };
       const headers = { 'Content-Type': 'text/plain; charset=utf-8', ...condition };
-      const request = { key, options, headers, body: holderId, query: { ttl: ttlMs }, isIdempotent: true };
+      const request = {
+        key,
+        options,
+        headers,
+        body: holderId,
+        query: { ttl: Math.ceil(ttlMs) },
+        isIdempotent: true,
+      };
       return parseVersion(await sendKeyRequest(session, { method: 'PUT', ...request })).version;
     },
     remove: (version, options) =>

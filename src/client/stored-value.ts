@@ -32,6 +32,8 @@ export interface NewValue {
 export interface NewValueOptions {
   /** How the replaced value was decoded. */
   readonly as?: Decoding | undefined;
+  /** The decoding that a transaction's `get` chose instead of `as`. */
+  readonly readAs?: Decoding | undefined;
   readonly contentType?: string | undefined;
   readonly ttlMs?: number | undefined;
 }
@@ -83,7 +85,10 @@ export function encodeReplacement(
   { numbers, isMerged = false }: { readonly numbers: ExactNumbers; readonly isMerged?: boolean },
 ): NewValue {
   const { as, ttlMs } = options;
-  const { body, contentType } = encodeValue(value);
+  const { body, contentType } =
+    typeof value === 'string' && replacesJsonString(previous, options)
+      ? { body: JSON.stringify(value), contentType: 'application/json' }
+      : encodeValue(value);
   const expiresAtMs = ttlMs === undefined ? previous?.expiresAtMs : undefined;
   const typedPrevious = previous?.storedType === undefined ? previous : undefined;
   const hasSameDecoding =
@@ -99,6 +104,24 @@ export function encodeReplacement(
   };
 }
 
+/**
+ * Whether the application saw `previous` as a JSON string, without its quotes. Over any other value, or with an explicit content type, a
+ * string is written as it is, because programs pass JSON that they have serialized themselves.
+ */
+function replacesJsonString(
+  previous: StoredValue | undefined,
+  { as, readAs = as, contentType }: NewValueOptions,
+): boolean {
+  if (previous === undefined || contentType !== undefined) return false;
+  if ((readAs ?? chooseDecoding(previous.contentType, previous.body)) !== 'json') return false;
+  try {
+    return typeof decodeValue(previous, 'json') === 'string';
+  } catch {
+    // A transaction may overwrite invalid JSON without reading it.
+    return false;
+  }
+}
+
 /** The value that expires last. */
 export function findLastToExpire<Value extends StoredValue>(values: readonly Value[]): Value | undefined {
   const [first, ...others] = values;
@@ -109,7 +132,8 @@ export function findLastToExpire<Value extends StoredValue>(values: readonly Val
   );
 }
 
-/** The `ttl` query parameter; undefined for no expiry. */
+/** The `ttl` query parameter, rounded up so that nothing expires early; undefined for no expiry. */
 export function toTtlParameter(ttlMs: number | undefined): number | undefined {
-  return ttlMs === Infinity ? undefined : ttlMs;
+  if (ttlMs === Infinity) return undefined;
+  return typeof ttlMs === 'number' ? Math.ceil(ttlMs) : ttlMs;
 }

@@ -20,7 +20,8 @@ type Unserializable =
   | ReadonlyMap<unknown, unknown>
   | ReadonlySet<unknown>
   | PromiseLike<unknown>;
-type IsUnserializable<Value> = [0] extends [1 & Value]
+// Only `any` passes the first check. The usual check, `0 extends 1 & Value`, would reject a type parameter that extends `object`.
+type IsUnserializable<Value> = [Value] extends [{ readonly isAny: never }]
   ? false
   : Value extends { toJSON(): unknown }
     ? false
@@ -28,7 +29,7 @@ type IsUnserializable<Value> = [0] extends [1 & Value]
       ? true
       : false;
 
-/** `Value` itself, or `never` if it can't be stored. An unconstrained type, such as `unknown` or a type parameter, is allowed. */
+/** `Value` itself, or `never` if it can't be stored. `any`, `unknown` and type parameters are allowed. */
 export type Storable<Value> = true extends IsUnserializable<Value> ? never : Value;
 
 /**
