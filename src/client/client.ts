@@ -15,7 +15,7 @@
 import { runBlockingCommand } from './blocking-command.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { ExactNumbers } from './exact-numbers.ts';
-import { parseReadResponse, isMissing, parseVersion, type Found, type Key, type Sum } from './read-result.ts';
+import { parseReadResponse, parseVersion, type Found, type Key, type Sum } from './read-result.ts';
 import { ClientSession, type ClientResponse } from './failover.ts';
 import { withLock, type Held, type LockOptions } from './lock.ts';
 import { createLockKeyAccess } from './lock-key.ts';
@@ -47,13 +47,12 @@ import {
   decodeForUpdate,
   encodeReplacement,
   findLastToExpire,
-  parseStoredValue,
   toTtlParameter,
   type NewValue,
 } from './stored-value.ts';
 import { isolatesRequests } from './runtime.ts';
 import type { Siblings, Written } from './results.ts';
-import { createRedirectError, namingKey, StoreError, withKey } from './store-error.ts';
+import { namingKey, StoreError, withKey } from './store-error.ts';
 import { openSubscription, type Message, type SubscribeOptions, type Subscription } from './subscription.ts';
 import {
   diagnoseMergeFailure,
@@ -61,14 +60,10 @@ import {
   parseSiblings,
   parseVersionTimestampMs,
 } from './stored-siblings.ts';
-import {
-  BufferedTransaction,
-  type NewValues,
-  type KeyRead,
-  type Transaction,
-  type ValuesOrNone,
-} from './transaction.ts';
-import { retryOnConflict } from './optimistic-retry.ts';
+import type { NewValues, Transaction, ValuesOrNone } from './transaction.ts';
+import { readForUpdate, retryOnConflict } from './optimistic-retry.ts';
+import { runTransaction } from './run-transaction.ts';
+import { warnOnce } from './warnings.ts';
 import type { WatchTarget } from './watch-request.ts';
 import { watchKeys, type WatchDependencies } from './watch.ts';
 import { decodeValue, encodeValue, type Storable } from './value-encoding.ts';
@@ -117,9 +112,6 @@ export type WriteOutcome = KeyOutcome<Key, Written>;
 
 /** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
-
-/** Updates that queue in this process never conflict, so no node would see their hot key. Reads report a queue of at least this length. */
-const reportedQueueLengthMin = 8;
 
 /** Creates a client for the cluster of the given nodes. One address is enough; with several, the client fails over when a node is down. */
 export function connect(nodes: string | readonly string[], options: ConnectOptions = {}): Client {
@@ -334,8 +326,9 @@ export class Client {
     options: UpdateOptions = {},
   ): Promise<Found<Value>> {
     checkOptions('update', options);
-    return await retryOnConflict(this.#session, [key], options, async (remainingOptions) => {
-      const current = await this.#readForUpdate(key, remainingOptions());
+    const target = { keys: [key], access: 'write' } as const;
+    return await retryOnConflict(this.#session, target, options, async (remainingOptions) => {
+      const current = await readForUpdate(this.#session, key, remainingOptions());
       const numbers = new ExactNumbers();
       const previous = current && namingKey(key, () => decodeForUpdate(current.stored, options.as, numbers));
       const value: Value = await change(previous as Value | undefined);
@@ -343,10 +336,11 @@ export class Client {
         encodeReplacement(value, current?.stored, options, { numbers }),
       );
       const condition = current === undefined ? { ifAbsent: true } : { ifVersion: current.version };
-      return async () => {
+      const commit = async (): Promise<Found<Value>> => {
         const { version } = await this.#write(key, encodedValue, { ...condition, ...remainingOptions() });
         return { value, version };
       };
+      return { writtenKeys: [key], commit };
     });
   }
 
@@ -384,8 +378,8 @@ export class Client {
   }
 
   /**
-   * Runs an optimistic multi-key transaction, and returns the result of `change`. `change` reads and writes the given keys through its
-   * `Transaction` argument, and runs again if another client writes one of the keys first. If `change` throws, nothing is written.
+   * Runs an optimistic multi-key transaction, and returns the result of `change`. `change` reads the given keys, and writes any keys,
+   * through its `Transaction` argument. It runs again if another client writes one of the keys first. If `change` throws, nothing is written.
    */
   async transact<Result>(
     keys: Iterable<Key>,
@@ -393,33 +387,7 @@ export class Client {
     options: TransactOptions = {},
   ): Promise<Result> {
     checkOptions('transact', options);
-    return await this.#transact(keys, change, options);
-  }
-
-  async #transact<Result>(
-    keys: Iterable<Key>,
-    change: (transaction: BufferedTransaction) => Result | Promise<Result>,
-    options: TransactOptions,
-  ): Promise<Result> {
-    const uniqueKeys = [...new Map(Array.from(keys, (key) => [encodeKey(key), key])).values()];
-    return await retryOnConflict(this.#session, uniqueKeys, options, async (remainingOptions) => {
-      // These reads are not a consistent snapshot. That is safe, because the commit checks that all versions are still current.
-      const reads = uniqueKeys.map(async (key) => ({
-        key,
-        current: await this.#readForUpdate(key, remainingOptions()),
-      }));
-      const transaction = new BufferedTransaction(await Promise.all(reads), options.as);
-      const result = await change(transaction);
-      return async () => {
-        if (transaction.canSkipCommit) return result;
-        const { commitBody: body, routingKey: key, isIdempotent } = transaction;
-        const headers = { 'Content-Type': 'application/json' };
-        const request = { method: 'POST', path: '/keys', key, headers, body, isIdempotent };
-        const { status } = await this.#session.send({ ...request, ...remainingOptions() });
-        if (status !== 204) throw createRedirectError(status);
-        return result;
-      };
-    });
+    return await runTransaction(this.#session, keys, change, options);
   }
 
   /**
@@ -437,20 +405,11 @@ export class Client {
     const { ttlMs = onceTtlMs, ...rest } = options;
     const allKeys = [id, ...keys];
     return await retryWhileUnknown(this.#session, options, (remainingMs) =>
-      this.#transact(allKeys, (transaction) => runOnce(transaction, { id, ttlMs }, change), {
+      runTransaction(this.#session, allKeys, (transaction) => runOnce(transaction, { id, ttlMs }, change), {
         ...rest,
         timeoutMs: remainingMs,
       }),
     );
-  }
-
-  async #readForUpdate(key: Key, options: RequestOptions): Promise<KeyRead['current']> {
-    const queueLength = this.#session.updateQueues.lengthOf(encodeKey(key));
-    const headers = queueLength < reportedQueueLengthMin ? {} : { 'X-Queued-Updates': String(queueLength) };
-    const response = await this.#request({ method: 'GET', key, options, headers, query: {} });
-    return namingKey(key, () => isMissing(response))
-      ? undefined
-      : { stored: parseStoredValue(response), version: parseVersion(response).version };
   }
 
   /**
@@ -622,7 +581,10 @@ export class Client {
    * Lists one page of the keys of a key group in byte order, with their values and versions. A page is a snapshot, and its cost does not
    * depend on the size of the group. Rejects with `BAD_REQUEST` unless all keys with the prefix are in one group.
    */
-  async list<Value = unknown>(options: ListOptions): Promise<ListPage<Value>> {
+  list<Value = unknown>(options: ListOptions): Promise<ListPage<Value>>;
+  async list<Value>(options: ListOptions, ignored?: unknown): Promise<ListPage<Value>> {
+    if (typeof ignored === 'object')
+      warnOnce('list ignores its second argument', 'pass all options beside prefix');
     checkOptions('list', options);
     return (await listPage(this.#session, options)) as ListPage<Value>;
   }

@@ -9,7 +9,7 @@
 
 import type { ClientSession } from './failover.ts';
 import type { Key } from './read-result.ts';
-import { encodeKey } from './key-path.ts';
+import { formatKey } from './key-path.ts';
 import type { OnceOptions } from './options.ts';
 import type { StoredValue } from './stored-value.ts';
 import { namingKey, StoreError, withUnknownOutcome } from './store-error.ts';
@@ -56,7 +56,7 @@ export async function runOnce<Result>(
   { id, ttlMs }: { readonly id: Key; readonly ttlMs: number },
   change: (transaction: Transaction) => Result | Promise<Result>,
 ): Promise<Result> {
-  const advice = `pass once() an id that is not one of your data keys, such as once/${formatId(id)}`;
+  const advice = `pass once() an id that is not one of your data keys, such as once/${formatKey(id)}`;
   const stored = transaction.getStoredValue(id);
   if (stored !== undefined) {
     const record = namingKey(id, () => parseOnceRecord(stored, ttlMs));
@@ -97,10 +97,6 @@ export async function retryWhileUnknown<Result>(
       await session.sleepWithJitter(backoffMsMax, signal);
     }
   }
-}
-
-function formatId(id: Key): string {
-  return typeof id === 'string' ? id : encodeKey(id);
 }
 
 /** Parses a stored value as an idempotency record. Returns undefined if `once` did not write the value. */

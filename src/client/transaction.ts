@@ -7,7 +7,7 @@
 import { findFirstKey } from './command-keys.ts';
 import { ExactNumbers } from './exact-numbers.ts';
 import type { Key } from './read-result.ts';
-import { encodeKey } from './key-path.ts';
+import { encodeKey, formatKey, uniqueKeys } from './key-path.ts';
 import {
   decodeForUpdate,
   encodeReplacement,
@@ -19,19 +19,19 @@ import {
 import { encodeArgument, parseCommandName, type CommandArgument } from './redis-command.ts';
 import { namingKey } from './store-error.ts';
 import { encodeBase64, type Decoding, type Storable } from './value-encoding.ts';
-import { warnOfIgnoredOptions } from './warnings.ts';
+import { warnOfIgnoredOptions, warnOnce } from './warnings.ts';
 
 /**
  * The transaction object that `transact` passes to the application. All its writes commit atomically, and only if none of its keys has
  * changed since it was read.
  */
 export interface Transaction {
-  /** Returns the value of one of the transaction's keys; undefined if the key does not exist. */
+  /** Returns the value of a key that the transaction has declared or written; undefined if the key does not exist. */
   get(key: Key, as: 'text'): string | undefined;
   get(key: Key, as: 'bytes'): Uint8Array | undefined;
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the type, as for `Client.get`
   get<Value = unknown>(key: Key, as?: Decoding): Value | undefined;
-  /** Sets the value of one of the transaction's keys. By default, the key keeps its expiry. */
+  /** Sets the value of a key, which need not be declared. By default, the key keeps its expiry. */
   set<Value>(key: Key, value: Storable<Value>, options?: SetOptions): void;
   delete(key: Key): void;
   /**
@@ -70,8 +70,8 @@ export interface KeyRead {
 }
 
 type PendingWrite =
-  | { readonly kind: 'set'; readonly value: unknown; readonly options: NewValueOptions }
-  | { readonly kind: 'delete' };
+  | { readonly kind: 'set'; readonly key: Key; readonly value: unknown; readonly options: NewValueOptions }
+  | { readonly kind: 'delete'; readonly key: Key };
 
 export class BufferedTransaction implements Transaction {
   readonly #decoding: Decoding | undefined;
@@ -79,11 +79,14 @@ export class BufferedTransaction implements Transaction {
   readonly #writes = new Map<string, PendingWrite>();
   readonly #operations: { readonly key: Key | undefined; readonly fields: object }[] = [];
   readonly #exactNumbers = new ExactNumbers();
+  /** How `get` last decoded each key. */
+  readonly #readDecodings = new Map<string, Decoding | undefined>();
+  #isClosed = false;
 
   /** `as` is the default decoding for `get`. */
   constructor(reads: readonly KeyRead[], as: Decoding | undefined) {
     this.#decoding = as;
-    for (const entry of reads) this.#reads.set(encodeKey(entry.key), entry);
+    this.addReads(reads);
   }
 
   get(key: Key, as: 'text'): string | undefined;
@@ -91,45 +94,81 @@ export class BufferedTransaction implements Transaction {
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the type, as for `Client.get`
   get<Value = unknown>(key: Key, as?: Decoding): Value | undefined;
   get(key: Key, as = this.#decoding): unknown {
-    const { encodedKey, current } = this.#lookUp(key);
+    const encodedKey = encodeKey(key);
     const write = this.#writes.get(encodedKey);
     if (write !== undefined) return write.kind === 'set' ? write.value : undefined;
-    return current && namingKey(key, () => decodeForUpdate(current.stored, as, this.#exactNumbers));
+    const stored = this.getStoredValue(key);
+    this.#readDecodings.set(encodedKey, as);
+    return stored && namingKey(key, () => decodeForUpdate(stored, as, this.#exactNumbers));
   }
 
   set<Value>(key: Key, value: Storable<Value>, options: SetOptions = {}): void {
-    const { encodedKey, current } = this.#lookUp(key);
-    const mergedOptions = { as: this.#decoding, ...options };
+    this.#warnIfClosed('set');
+    const encodedKey = encodeKey(key);
+    const mergedOptions = { as: this.#decoding, readAs: this.#readDecodings.get(encodedKey), ...options };
     warnOfIgnoredOptions('set', mergedOptions);
-    namingKey(key, () => {
-      if (current !== undefined) rejectCollection(current.stored);
-      // Encode the value now only to validate it, so that the error is thrown by `set` rather than at commit.
-      encodeReplacement(value, current?.stored, mergedOptions, { numbers: this.#exactNumbers });
-    });
-    this.#writes.set(encodedKey, { kind: 'set', value, options: mergedOptions });
+    const write = { kind: 'set', key, value, options: mergedOptions } as const;
+    this.#checkWrite(write, this.#reads.get(encodedKey)?.current?.stored);
+    this.#writes.set(encodedKey, write);
   }
 
   delete(key: Key): void {
-    this.#writes.set(this.#lookUp(key).encodedKey, { kind: 'delete' });
+    this.#warnIfClosed('delete');
+    this.#writes.set(encodeKey(key), { kind: 'delete', key });
   }
 
   add(key: Key, by: number | bigint = 1, ...options: readonly unknown[]): void {
+    this.#warnIfClosed('add');
     if (options.length > 0)
       throw new TypeError('add takes no options in a transaction: check a limit with get and set');
-    const encodedKey = encodeKey(key);
+    encodeKey(key); // Throws for an invalid key.
     if (typeof by !== 'bigint' && !Number.isSafeInteger(by))
-      throw new TypeError(`the amount to add to ${encodedKey} must be a safe integer or a bigint`);
+      throw new TypeError(`the amount to add to ${formatKey(key)} must be a safe integer or a bigint`);
     this.#operations.push({ key, fields: { ...toKeyFields(key), add: String(by) } });
   }
 
   command(...args: readonly CommandArgument[]): void {
+    this.#warnIfClosed('command');
     const key = findFirstKey(parseCommandName(args), args);
     this.#operations.push({ key, fields: { command: args.map(encodeArgument) } });
   }
 
   /** The value that was read for a key. */
   getStoredValue(key: Key): StoredValue | undefined {
-    return this.#lookUp(key).current?.stored;
+    const read = this.#reads.get(encodeKey(key));
+    if (read === undefined)
+      throw new TypeError(
+        `${formatKey(key)} is not one of the keys of this transaction: declare it to read it`,
+      );
+    return read.current?.stored;
+  }
+
+  /** Notes that the application's function has returned. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** The keys that were set or deleted, and the declared keys that an operation changes. */
+  get writtenKeys(): Key[] {
+    const operationKeys = this.#operations.flatMap(({ key }) =>
+      key !== undefined && this.#reads.has(encodeKey(key)) ? [key] : [],
+    );
+    const keys = [...Array.from(this.#writes.values(), ({ key }) => key), ...operationKeys];
+    return uniqueKeys(keys);
+  }
+
+  /** The undeclared keys that were set or deleted. The commit needs their versions, expiries and types, from `addReads`. */
+  get unreadKeys(): Key[] {
+    return [...this.#writes].flatMap(([encodedKey, { key }]) => (this.#reads.has(encodedKey) ? [] : [key]));
+  }
+
+  /** Throws `VALUE_INVALID` if a key that was set turns out to hold a collection. */
+  addReads(reads: readonly KeyRead[]): void {
+    for (const read of reads) {
+      const encodedKey = encodeKey(read.key);
+      this.#reads.set(encodedKey, read);
+      if (read.current !== undefined) this.#checkWrite(this.#writes.get(encodedKey), read.current.stored);
+    }
   }
 
   /** Whether a key was set or deleted. */
@@ -153,9 +192,10 @@ export class BufferedTransaction implements Transaction {
 
   /**
    * Whether the commit is safe to retry. A commit that sets or deletes an existing key is safe, because that key's version can match only
-   * once. A command may leave its key unchanged, so it proves nothing.
+   * once. A command may leave its key unchanged, so it proves nothing. A commit without writes is always safe.
    */
   get isIdempotent(): boolean {
+    if (!this.isChanged) return true;
     return [...this.#writes.keys()].some((encodedKey) => this.#reads.get(encodedKey)?.current !== undefined);
   }
 
@@ -176,11 +216,19 @@ export class BufferedTransaction implements Transaction {
     return JSON.stringify(operations.length === 0 ? { changes } : { changes, operations });
   }
 
-  #lookUp(key: Key): { readonly encodedKey: string; readonly current: KeyRead['current'] } {
-    const encodedKey = encodeKey(key);
-    const read = this.#reads.get(encodedKey);
-    if (read === undefined) throw new TypeError(`${encodedKey} is not one of the keys of this transaction`);
-    return { encodedKey, current: read.current };
+  #checkWrite(write: PendingWrite | undefined, previous: StoredValue | undefined): void {
+    if (write?.kind !== 'set') return;
+    namingKey(write.key, () => {
+      if (previous !== undefined) rejectCollection(previous);
+      // Encode the value now only to validate it, so that the error is thrown by `set` rather than at commit.
+      encodeReplacement(write.value, previous, write.options, { numbers: this.#exactNumbers });
+    });
+  }
+
+  #warnIfClosed(method: string): void {
+    if (!this.#isClosed) return;
+    const advice = 'the write may miss the commit, so await all work inside the function';
+    warnOnce(`${method} was called after the transaction's function had returned`, advice);
   }
 }
 

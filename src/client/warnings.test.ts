@@ -8,7 +8,9 @@ test('a lost nested value or an ignored option causes one warning, and the call 
   const { db } = await startClientHarness(t);
   const { mock } = t.mock.method(console, 'warn', () => undefined);
   const untyped = (options: unknown): never => options as never;
-  const cases: readonly [warning: RegExp, call: () => Promise<unknown>][] = [
+  const prefix = '{ada}order/';
+  const ended = await db.transact([], (tx) => tx);
+  const cases: readonly [warning: RegExp, call: () => unknown][] = [
     [/Set is stored as \{\}.*"tags"/, () => db.put('k', { user: [{ tags: new Set([1]) }] })],
     [/Map is stored as \{\}/, () => db.update('k', () => ({ field: new Map([[1, 2]]) }))],
     [/Promise is stored as \{\}/, () => db.transact(['k'], (tx) => tx.set('k', [Promise.resolve()]))],
@@ -20,10 +22,24 @@ test('a lost nested value or an ignored option causes one warning, and the call 
     [/"expireIn": use ttlMs/, () => db.putMany([['k', 1]], untyped({ expireIn: 60 }))],
     [/"ifVersion"/, () => db.update('k', () => 2, untyped({ ifVersion: 'stale' }))],
     [/"min": use least/, () => db.add('k', -5, untyped({ min: 0 }))],
+    [/set was called after/, () => ended.set('k', 1)],
+    [/delete was called after/, () => ended.delete('k')],
+    [/add was called after/, () => ended.add('k')],
+    [/command was called after/, () => ended.command('INCR', 'k')],
+    [/"order": use reverse/, () => db.list(untyped({ prefix, order: 'desc' }))],
+    [/"ScanIndexForward"/, () => db.list(untyped({ prefix, ScanIndexForward: false }))],
+    [/"after": use the cursor/, () => db.list(untyped({ prefix, after: `${prefix}1` }))],
+    [/"offset"/, () => db.list(untyped({ prefix, offset: 5 }))],
+    [/"lt": use end/, () => db.list(untyped({ prefix, lt: `${prefix}1` }))],
+    [/"start" is outside the prefix/, () => db.list({ prefix, start: '3' })],
+    [/"end" is outside the prefix/, () => db.list({ prefix, end: Uint8Array.of(3) })],
+    [/"start" is above "end"/, () => db.list({ prefix, start: `${prefix}é`, end: `${prefix}z` })],
+    [/second argument/, () => Reflect.apply(db.list.bind(db), db, [{ prefix }, { limit: 1 }]) as unknown],
   ];
   forgetWarnings();
   const harmless = { empty: {}, none: null, at: new Date(), own: { set: new Set(), toJSON: () => 1 } };
   await db.put('k', harmless, untyped({ nx: false, shop: 'eu' }));
+  await db.list({ prefix, start: prefix, end: `${prefix}é`, reverse: true });
   for (const [index, [warning, call]] of cases.entries()) {
     await call();
     await call();

@@ -1,0 +1,197 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import {
+  connectObserved,
+  connectThrough,
+  startClientHarness,
+} from '../../test/support/frontends/client-harness.ts';
+import { StoreError, type Client, type Transaction } from './client.ts';
+
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+
+/** A client whose first transaction reads the key `a` before `interfere` runs, and the key `b` after it. */
+function connectTearing(url: string, interfere: () => Promise<unknown>): Client {
+  let onFirstRead = (): void => undefined;
+  const interference = new Promise<void>((resolve) => (onFirstRead = resolve)).then(interfere);
+  return connectThrough(url, async (target, init) => {
+    if (target.includes('/kv/b')) await interference;
+    const response = await fetch(target, init);
+    if (target.includes('/kv/a')) onFirstRead();
+    return response;
+  });
+}
+
+test('an error that half of a transfer has caused never reaches the caller', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  await db.updateTogether(['a', 'b'], () => [0, 10]);
+  const torn = connectTearing(url, () => db.updateTogether(['a', 'b'], () => [10, 0]));
+  const sums: number[] = [];
+  await torn.transact(['a', 'b'], (tx) => {
+    sums.push(Number(tx.get('a')) + Number(tx.get('b')));
+    if (sums.at(-1) === 0) throw new RangeError('insufficient funds');
+  });
+  assert.deepEqual(sums, [0, 10]);
+});
+
+test('a repeated once that sees the effect of the first, but not its record, returns the stored result', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  const buy = (client: Client): Promise<string> =>
+    client.once('a', ['b'], (tx) => {
+      if (tx.get('b') !== undefined) throw new RangeError('sold out');
+      tx.set('b', 'sold');
+      return 'bought';
+    });
+  assert.equal(await buy(connectTearing(url, () => buy(db))), 'bought');
+});
+
+test('an error from a valid state is rethrown as it is, after one run and without a write', async (t) => {
+  const { db } = await startClientHarness(t);
+  for (const error of [
+    new RangeError('no'),
+    new StoreError('CONDITION_FAILED', 'no', { outcome: 'conflict' }),
+  ]) {
+    let runCount = 0;
+    const call = db.transact(['a', 'b'], (tx) => {
+      tx.set('a', ++runCount);
+      tx.add('c');
+      throw error;
+    });
+    await assert.rejects(call, (thrown) => thrown === error);
+    assert.deepEqual([runCount, await db.has('a'), await db.has('c')], [1, false, false]);
+  }
+});
+
+test("if the reads cannot be validated, the function's error is only the cause", async (t) => {
+  const { url } = await startClientHarness(t);
+  const db = connectThrough(url, async (target, init) =>
+    init.method === 'POST' ? new Response('', { status: 405 }) : await fetch(target, init),
+  );
+  const cause = new RangeError('no');
+  const call = db.transact(['a', 'b'], () => Promise.reject(cause));
+  await assert.rejects(call, { code: 'HTTP_405', outcome: 'not-applied', cause });
+});
+
+test('transactions that only read a key run together, also after it has changed, and report no hot key [slow]', async (t) => {
+  const { db: other, url } = await startClientHarness(t);
+  const mentions: string[] = [];
+  const send: Parameters<typeof connectThrough>[1] = (target, init) => {
+    if (new Headers(init.headers).has('X-Queued-Updates')) mentions.push('queue');
+    if (target.includes('/keys/turn') && JSON.stringify(init.body).includes('members'))
+      mentions.push('lease');
+    return fetch(target, init);
+  };
+  const db = connectThrough(url, send, { timeoutMs: 30_000 });
+  let onAllRun = (): void => undefined;
+  const changed = new Promise<void>((resolve) => (onAllRun = resolve)).then(() =>
+    other.put('{r}members', 'ada'),
+  );
+  let runCount = 0;
+  const post = (index: number): Promise<unknown> =>
+    db.transact(['{r}members', `{r}${index}`], async (tx) => {
+      if (++runCount === 40) onAllRun();
+      if (index > 0) await changed;
+      tx.set(`{r}${index}`, index);
+      return tx.get('{r}members');
+    });
+  const [, ...seen] = await Promise.all(range(40).map(post));
+  assert.deepEqual([[...new Set(seen)], mentions], [['ada'], []]);
+});
+
+test('a transaction whose read key keeps changing leases that key too', async (t) => {
+  const { db: other, url } = await startClientHarness(t);
+  let isLeased = false;
+  const db = connectThrough(url, (target, init) => {
+    isLeased ||= target.includes('/keys/turn') && JSON.stringify(init.body).includes('hot');
+    return fetch(target, init);
+  });
+  await db.transact(['hot'], async (tx) => {
+    if (!isLeased) await other.add('hot');
+    tx.set('copy', tx.get('hot') ?? 0);
+  });
+  assert.equal((await db.get('copy'))?.value, 3);
+});
+
+test('one transaction draws a number and stores a message under it, also behind a reader [slow]', async (t) => {
+  const { db } = await startClientHarness(t);
+  const post = (index: number): Promise<void> =>
+    db.transact(['{r}last'], (tx) => {
+      const number = (tx.get<number>('{r}last') ?? 0) + 1;
+      tx.set('{r}last', number);
+      tx.set(`{r}message/${number}`, index);
+      assert.equal(tx.get(`{r}message/${number}`), index);
+      tx.delete(`{r}message/${number - 8}`);
+    });
+  await Promise.all([db.transact(['{r}last'], () => undefined), ...range(9).map(post)]);
+  const { entries } = await db.list({ prefix: '{r}message/' });
+  assert.deepEqual(
+    entries.map(({ key }) => key),
+    range(8).map((index) => `{r}message/${index + 2}`),
+  );
+  assert.equal(new Set(entries.map(({ value }) => value)).size, 8);
+});
+
+test('an undeclared key keeps its expiry, is validated, and must not be a collection', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  let expiresAtMs: number | undefined;
+  const overtaken = connectObserved(url, async (request) => {
+    if (request !== 'GET /kv/k' || expiresAtMs !== undefined) return;
+    await db.put('k', 1, { ttlMs: 600_000 });
+    expiresAtMs = (await db.get('k'))?.expiresAtMs;
+  });
+  await overtaken.transact([], (tx) => tx.set('k', 2));
+  const found = await db.get('k');
+  assert.deepEqual([found?.value, found?.expiresAtMs ?? 'none'], [2, expiresAtMs]);
+  await db.command('RPUSH', 'list', 'a');
+  await assert.rejects(
+    db.transact([], (tx) => tx.set('list', 1)),
+    { code: 'VALUE_INVALID', key: 'list' },
+  );
+  await assert.rejects(
+    db.transact([], (tx) => tx.get('{r}a/1')),
+    /\{r\}a\/1 is not one of the keys/,
+  );
+});
+
+test('a string gets quotes only where it replaces a JSON string', async (t) => {
+  const { db } = await startClientHarness(t);
+  const copy = (as: 'json' | 'text') => (tx: Transaction) => tx.set('k', tx.get('k', as));
+  const as = 'json';
+  const cases: readonly [before: string | undefined, call: () => Promise<unknown>, after: string][] = [
+    ['"dark"', () => db.update('k', (theme) => theme, { as }), '"dark"'],
+    ['\uFEFF "dark"\r\n', () => db.update('k', () => 'a"b', { as }), '"a\\"b"'],
+    ['"dark"', () => db.updateTogether(['k'], () => ['light'], { as }), '"light"'],
+    ['"dark"', () => db.transact(['k'], copy('json')), '"dark"'],
+    ['"dark"', () => db.transact(['k'], copy('text'), { as }), '"dark"'],
+    ['"dark"', () => db.once('id', ['k'], copy('json'), { as }), '"dark"'],
+    ['"dark"', () => db.update('k', () => 'light', { as: 'text' }), 'light'],
+    ['"dark"', () => db.update('k', () => '"light"', { as, contentType: 'application/json' }), '"light"'],
+    ['{"a":1}', () => db.update('k', () => '{"a":2}', { as }), '{"a":2}'],
+    ['"torn', () => db.transact([], (tx) => tx.set('k', 'light'), { as }), 'light'],
+    [undefined, () => db.update('k', () => 'light', { as }), 'light'],
+  ];
+  for (const [before, call, after] of cases) {
+    await (before === undefined ? db.delete('k') : db.command('SET', 'k', before));
+    await call();
+    assert.equal(await db.command('GET', 'k'), after, String(call));
+  }
+  assert.equal(await db.command('GET', 'id'), '{"result_types":{"type":"undefined"}}');
+  await db.put('k', '"dark"', { contentType: 'application/json' });
+  await db.update('k', () => 'light');
+  assert.deepEqual([await db.command('GET', 'k'), (await db.get('k'))?.value], ['"light"', 'light']);
+});
+
+test('every method takes a generic object and a fractional TTL', async (t) => {
+  const { db } = await startClientHarness(t);
+  const options = { ttlMs: 600_000.6 };
+  async function save<Value extends object>(value: Value): Promise<Value> {
+    await db.put('put', value, options);
+    await db.updateTogether<[Value]>(['together'], () => [value], options);
+    await db.once('once', [], (tx) => tx.set('set', value, options), options);
+    return (await db.update<Value>('update', () => value, options)).value;
+  }
+  await db.lock('lock', () => save({ apples: 1 }), options);
+  await db.add('add', 1, options);
+  for (const { key, result } of await db.getMany(['put', 'together', 'once', 'set', 'update', 'add']))
+    assert.ok(Number.isInteger(result?.expiresAtMs), String(key));
+});
