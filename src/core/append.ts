@@ -7,3 +7,8 @@ export function append<Item>(list: Item[], item: Item): Item[] {
   list.push(item);
   return list;
 }
+
+/** Appends any number of items. `list.push(...items)` passes them on the stack, which overflows at about 120,000. */
+export function appendAll<Item>(list: Item[], items: Iterable<Item>): void {
+  for (const item of items) list.push(item);
+}

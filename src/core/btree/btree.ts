@@ -8,6 +8,7 @@
  * Simplification: a small page is merged with one neighbour; entries are not otherwise rebalanced between pages.
  */
 
+import { appendAll } from '../append.ts';
 import { compareBytes } from '../bytes/bytes.ts';
 import { StoreError } from '../errors.ts';
 import {
@@ -454,7 +455,7 @@ export class BTree {
       if (child === undefined) continue;
       if (childEdits === edits) growthPoint = child.growthPoint;
       if (child.pages.length === 1) mergeCandidates.push(newBranches.length);
-      newBranches.push(...createBranches(child.pages, branch.key, this.#limits));
+      appendAll(newBranches, createBranches(child.pages, branch.key, this.#limits));
     }
     for (; copiedCount < branches.length; copiedCount++) newBranches.push(branchAt(branches, copiedCount));
     for (const index of mergeCandidates.reverse())
@@ -487,7 +488,9 @@ export class BTree {
     const branch = branchAt(branches, index);
     const edges = { isFirst: isFirst && index === 0, isLast: isLast && index === branches.length - 1 };
     const { pages, growthPoint } = this.#insert(this.#loadChild(branch), offset, newEntries, edges);
-    const newBranches = branches.toSpliced(index, 1, ...createBranches(pages, branch.key, this.#limits));
+    const newBranches = branches
+      .slice(0, index)
+      .concat(createBranches(pages, branch.key, this.#limits), branches.slice(index + 1));
     if (pages.length === 1) this.#mergeIfUnderfull(newBranches, index);
     return {
       pages: splitPage({ kind: 'inner', branches: newBranches }, this.#limits, growthPoint),

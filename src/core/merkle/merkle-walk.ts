@@ -10,6 +10,7 @@
  * remaining tree, so a walk always terminates.
  */
 
+import { appendAll } from '../append.ts';
 import { assert } from '../errors.ts';
 import { merkleChildren, merkleRange, merkleRoot, type MerkleNode } from './merkle-tree.ts';
 import { limits } from '../limits.ts';
@@ -108,13 +109,13 @@ export class MerkleWalk {
   }): void {
     (lists.sparse ? this.#sparseRangesToList : this.#rangesToList).push(...lists.rest);
     const tokens = findTokensToFetch({ ...lists, upToMs: this.#upToMs });
-    this.#tokensToFetch.push(...tokens);
+    appendAll(this.#tokensToFetch, tokens);
   }
 
   /** Requeues the range or tokens that a partial fetch did not cover. */
   onFetched(rest: { readonly range?: TokenRange | undefined; readonly tokens?: readonly Token[] }): void {
     if (rest.range !== undefined) this.#rangesToFetch.unshift(rest.range);
-    if (rest.tokens !== undefined) this.#tokensToFetch.push(...rest.tokens);
+    if (rest.tokens !== undefined) appendAll(this.#tokensToFetch, rest.tokens);
   }
 
   #compare(node: MerkleNode, local: RangeHash, remote: RangeHash): void {

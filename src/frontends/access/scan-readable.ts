@@ -7,6 +7,7 @@
  */
 
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { appendAll } from '../../core/append.ts';
 import { compareTokens, type Token } from '../../core/ring/token.ts';
 import { scanPositionOf } from '../../replica/groups/group-scan.ts';
 import type { KeyValueApi } from '../../replica/node-api.ts';
@@ -41,7 +42,10 @@ export async function scanReadable(
     const visibleInPage = page.entries
       .filter(isVisible)
       .map((entry) => ({ entry, token: scanPositionOf(entry, node.partitioner) }));
-    visible.push(...visibleInPage.sort((left, right) => compareTokens(left.token, right.token)));
+    appendAll(
+      visible,
+      visibleInPage.sort((left, right) => compareTokens(left.token, right.token)),
+    );
     const nextVisibleHigh = visible.slice(limit).find(({ token }) => token.high > from.high)?.token.high;
     const cursorHigh =
       nextVisibleHigh ?? (next !== undefined && now() >= deadlineMs ? (next.high & cursorMask) >>> 0 : 0);

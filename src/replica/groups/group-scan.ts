@@ -9,6 +9,7 @@
  * record that the scan has fetched if the replicas have confirmed that version, and otherwise reads the group from a majority.
  */
 
+import { appendAll } from '../../core/append.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
 import { compareBytes, equalBytes } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
@@ -102,7 +103,10 @@ export class GroupScan {
             answered: group.answered,
             required: group.required,
           };
-        entries.push(...listing.keys.map((key) => toKeyEntry(key, entry, token)));
+        appendAll(
+          entries,
+          listing.keys.map((key) => toKeyEntry(key, entry, token)),
+        );
         const last = listing.keys.at(-1);
         if (listing.isTruncated && last !== undefined) {
           return { kind: 'page', entries, next: { ...token, afterKey: last.key } };
@@ -194,7 +198,7 @@ async function listKeys(
       return nextKeys.filter(({ key }) => startsWith(keyBytes(key), prefix));
     });
     if (lookup === undefined) return undefined;
-    keys.push(...lookup.result.slice(0, count));
+    appendAll(keys, lookup.result.slice(0, count));
     if (lookup.result.length <= count) return { keys, isTruncated: false };
     if (keys.length >= limit) return { keys, isTruncated: true };
   }

@@ -9,6 +9,7 @@
  * second even if no key has changed. If a number is skipped or the heartbeats stop, the receiver knows that it may have missed changes.
  */
 
+import { appendAll } from '../../core/append.ts';
 import type { NodeId } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { copyKey, keyBytes, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
@@ -244,7 +245,7 @@ export class KeyNotifications {
     if (changes.length === 0) return;
     this.#notifyListeners(changes);
     if (this.#clock.monotonicNow() >= this.#interestUntilMs) return;
-    this.#pendingChanges.push(...changes);
+    appendAll(this.#pendingChanges, changes);
     // Batch all changes of one event-loop tick into one message.
     if (this.#pendingChanges.length === changes.length) this.#clock.setImmediate(() => void this.#send());
   }

@@ -8,6 +8,7 @@
  * Both numbers wrap at 2^32 on the wire, and are restored to their full values here.
  */
 
+import { appendAll } from '../../core/append.ts';
 import { unwrapSerial } from '../../core/clock/serial-number.ts';
 
 /** The position of a message in its sender's order; see `PublishRequest`. */
@@ -68,7 +69,7 @@ export class ReorderBuffer<Item> {
     for (const sequence of sequences.sort((left, right) => left - right)) {
       if (!this.#buffered.has(sequence)) continue;
       this.#nextSequence = sequence;
-      items.push(...this.#drainReady());
+      appendAll(items, this.#drainReady());
     }
     return items;
   }

@@ -78,7 +78,7 @@ export class CommandEffectResolver {
   }
 
   async #fetchKeys(args: readonly Buffer[]): Promise<readonly Buffer[]> {
-    const reply = await (await this.#serverClients.get(0)).call('COMMAND', 'GETKEYS', ...args);
+    const reply = await (await this.#serverClients.get(0)).callWith(['COMMAND', 'GETKEYS', ...args]);
     // This invocation has no keys, for example a script that declares none.
     if (reply instanceof RedisError || !Array.isArray(reply)) return [];
     return (reply as readonly RedisReply[]).filter((key) => Buffer.isBuffer(key));

@@ -233,7 +233,7 @@ export class CommandSender implements Disposable {
     let client: RedisClient | undefined;
     try {
       client = await this.#clients.get(database);
-      return await client.call(...args);
+      return await client.callWith(args);
     } catch (error) {
       if (!(error instanceof ConnectionLostError)) throw error;
       return client === undefined ? new RedisError(`NOT_READY ${error.message}`) : error;

@@ -81,8 +81,13 @@ export class RedisClient implements Disposable {
   }
 
   /** Sends a command and returns its reply. An error reply is returned, not thrown. Throws `ConnectionLostError` if the connection fails. */
-  async call(...args: readonly Arg[]): Promise<RedisReply> {
-    this.send(...args);
+  call(...args: readonly Arg[]): Promise<RedisReply> {
+    return this.callWith(args);
+  }
+
+  /** Like `call`, for a command that may have more arguments than fit on the stack. */
+  async callWith(args: readonly Arg[]): Promise<RedisReply> {
+    this.#socket.write(encodeCommand(args));
     const reply = new Promise<RedisReply>((resolve, reject) =>
       this.#pendingReplies.push({ resolve, reject }),
     );

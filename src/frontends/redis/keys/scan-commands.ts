@@ -9,6 +9,7 @@
  * Cluster-mode clients query every node, and get from each node only the keys in its hash slots (`cluster/cluster-clients.ts`).
  */
 
+import { appendAll } from '../../../core/append.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { scanReadable } from '../../access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
@@ -212,7 +213,7 @@ async function scanLivePage(
       await session.node.scan({ from: next, limit, prefix, client: session, splitsGroups }),
     );
     splitsGroups = true;
-    entries.push(...page.entries);
+    appendAll(entries, page.entries);
     next = page.next;
     liveCount += filterLiveKeys(session, filterByDbAndSlots(session, page.entries, share), undefined).length;
     const isPageFull =

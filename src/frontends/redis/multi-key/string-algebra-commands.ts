@@ -37,7 +37,7 @@ function combineBits(handle: KeyHandle, args: Args): Reply {
   if (operation === 'not' && sources.length !== 1) {
     throw new CommandError('ERR BITOP NOT must be called with a single source key.');
   }
-  const length = Math.max(...sources.map((source) => source.length));
+  const length = sources.reduce((longest, source) => Math.max(longest, source.length), 0);
   const [first = emptyBuffer, ...others] = sources;
   const result = new Uint8Array(length);
   result.set(first);

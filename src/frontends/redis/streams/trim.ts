@@ -124,9 +124,9 @@ function trimAcknowledged(
   stream: Stream,
   { count, candidateCount }: { readonly count: number; readonly candidateCount: number },
 ): number {
-  const end = Math.min(
+  const end = stream.groups.reduce(
+    (lowest, { position }) => Math.min(lowest, stream.findRange(minStreamId, position.lastId).end),
     candidateCount,
-    ...stream.groups.map(({ position }) => stream.findRange(minStreamId, position.lastId).end),
   );
   const ids: StreamId[] = [];
   for (let start = 0; start < end && ids.length < count;) {

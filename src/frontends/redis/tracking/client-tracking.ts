@@ -6,6 +6,7 @@
  * whole cache. As in Redis, a client gets one invalidation for a key, and no more until it reads the key again.
  */
 
+import { appendAll } from '../../../core/append.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -194,7 +195,7 @@ export class ClientTracking implements KeyChangeListener {
     if (readKeys.length > 0) await this.#subscribe();
     for (const key of readKeys) this.#trackRead(client, key);
     for (const key of storedWriteKeys) this.#readers.get(key)?.delete(client);
-    writesInFlight.push(...storedWriteKeys);
+    appendAll(writesInFlight, storedWriteKeys);
     const startedAtMs = this.#server.node.wallNow();
     try {
       return await run();

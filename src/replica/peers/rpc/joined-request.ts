@@ -4,6 +4,7 @@
  * request for records is therefore joined only if its caller fetches the omitted records again, as the caller of a prepare always does.
  */
 
+import { appendAll } from '../../../core/append.ts';
 import type { Checksum } from '../../../core/bytes/crc32.ts';
 import { limits } from '../../../core/limits.ts';
 import { buildRun, type RunPage } from '../../../core/record/entry-run.ts';
@@ -96,11 +97,11 @@ export class JoinedRequest {
     const keys: TokenKey[] = [];
     const tokens: number[] = [];
     for (const part of this.#parts) {
-      if (part.kind === 'get') keys.push(...part.keys);
-      else if (part.kind === 'get-fingerprints') tokens.push(...part.tokens);
+      if (part.kind === 'get') appendAll(keys, part.keys);
+      else if (part.kind === 'get-fingerprints') appendAll(tokens, part.tokens);
       else {
-        records.push(...part.run.records);
-        if (part.run.pages !== undefined) pages.push(...part.run.pages);
+        appendAll(records, part.run.records);
+        if (part.run.pages !== undefined) appendAll(pages, part.run.pages);
       }
     }
     if ('run' in first) return { ...first, run: buildRun(records, this.#options.checksum, pages) };

@@ -14,6 +14,7 @@
  * A scan transfers the values as well as the keys, so it is meant for operators and migrations, not for serving application requests.
  */
 
+import { appendAll } from '../../../core/append.ts';
 import type { NodeId } from '../../../core/config.ts';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { KeyFilter } from '../../../core/keys/key-branch.ts';
@@ -112,7 +113,7 @@ export async function coordinateScan(
     // On failure, return the keys found so far, if any. The next page starts at the failed partition, and reports the failure.
     if (page.kind === 'unavailable')
       return entries.length === 0 ? page : { kind: 'page', entries, next: from };
-    entries.push(...page.entries);
+    appendAll(entries, page.entries);
     from = page.next;
     partitionCount = limits.merkleRangesPerRequest;
   }
