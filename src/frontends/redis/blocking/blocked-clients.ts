@@ -12,6 +12,7 @@
  * read again to confirm that they are empty.
  */
 
+import { runUnsliced } from '../../../core/async/time-slicing.ts';
 import { formatDot } from '../../../core/record/dot.ts';
 import type { VersionFingerprint } from '../../../core/record/record.ts';
 import type { Span } from '../../../ports/tracing.ts';
@@ -311,7 +312,9 @@ class WaiterQueue {
   #take(waiter: Waiter, handle: KeyHandle): TakeResult | undefined {
     const isNew = this.#firstCheckWaiters.has(waiter);
     try {
-      return waiter.request.take(handle, waiter.queues.get(this) ?? 0, isNew ? 'first' : 'retry');
+      return runUnsliced(
+        waiter.request.take(handle, waiter.queues.get(this) ?? 0, isNew ? 'first' : 'retry'),
+      );
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       // A client that is already blocked keeps waiting until the key has the right type.

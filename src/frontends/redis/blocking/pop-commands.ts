@@ -4,6 +4,9 @@
  * The keys are tried in order, and only one of them changes. Commands that move an item change two keys atomically.
  */
 
+import { mapInSlices } from '../../../core/async/sliced-arrays.ts';
+import { runUnsliced, type Sliced } from '../../../core/async/time-slicing.ts';
+import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { elementReply } from '../collections/elements.ts';
@@ -15,7 +18,7 @@ import { checkDestinationLength } from '../databases/database.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble } from '../command/numbers.ts';
 import { arrayReply, CommandError, nullReply, type Reply } from '../protocol/reply.ts';
-import { unblockOnError, type TakeResult } from './take-request.ts';
+import { unblockOnError, type TakeRequest, type TakeResult } from './take-request.ts';
 
 type PopFunction = (handle: KeyHandle) => TakeResult | undefined;
 
@@ -95,7 +98,7 @@ function definePop(
   syntax: string,
   traits: Traits,
   summary: string,
-  parsePop: (args: Args) => PopFunction,
+  parsePop: (args: Args) => TakeRequest['take'],
 ): Command {
   const timeoutIndex = syntax.endsWith(' timeout') ? -1 : syntax.includes(' timeout ') ? 1 : undefined;
   return defineCommand(syntax, traits, summary, {
@@ -203,27 +206,28 @@ function moveElement([, , destination = Buffer.alloc(0)]: Args, from: ListEnd, t
 
 function popOneMember(end: 'min' | 'max'): PopFunction {
   return (handle) => {
-    const popped = handle.withEvent(`zpop${end}`, () => popSortedMembers(handle, 1, end));
+    const popped = runUnsliced(handle.withEvent(`zpop${end}`, () => popSortedMembers(handle, 1, end)));
     const reply = arrayReply([keyNameReply(handle), ...popped.flatMap(scoredMemberReplies)]);
     return popped.length === 0 ? undefined : { reply, restore: createMemberRestorer(popped) };
   };
 }
 
-function popMembers(args: Args, numKeysIndex: number): PopFunction {
+function popMembers(args: Args, numKeysIndex: number): TakeRequest['take'] {
   const [endArg, count] = parseEndAndCount(args, numKeysIndex);
   const end = toKeyword(endArg);
   if (end !== 'min' && end !== 'max') throw syntaxError();
-  return (handle) => {
-    const popped = handle.withEvent(`zpop${end}`, () => popSortedMembers(handle, count, end));
-    const members = arrayReply(popped.map((member) => arrayReply(scoredMemberReplies(member))));
-    return popped.length === 0
-      ? undefined
-      : { reply: arrayReply([keyNameReply(handle), members]), restore: createMemberRestorer(popped) };
-  };
+  return (handle) => takeMembers(handle, count, end);
+}
+
+function* takeMembers(handle: KeyHandle, count: number, end: 'min' | 'max'): Sliced<TakeResult | undefined> {
+  const popped = yield* handle.withEvent(`zpop${end}`, () => popSortedMembers(handle, count, end));
+  if (popped.length === 0) return undefined;
+  const members = arrayReply(yield* mapInSlices(popped, (member) => arrayReply(scoredMemberReplies(member))));
+  return { reply: arrayReply([keyNameReply(handle), members]), restore: createMemberRestorer(popped) };
 }
 
 /** Puts popped members back. A member that was added again in the meantime keeps its new score. */
-function createMemberRestorer(popped: ReturnType<typeof popSortedMembers>): (handle: KeyHandle) => void {
+function createMemberRestorer(popped: readonly ScoredMember[]): (handle: KeyHandle) => void {
   return (handle) => {
     const zset = getSortedSet(handle);
     for (const [member, score] of popped) if (!zset.has(member)) zset.set(member, score);

@@ -6,6 +6,7 @@
  * client may never send its command, so the keys are also rechecked at every heartbeat.
  */
 
+import { runUnsliced } from '../../../core/async/time-slicing.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { CommandWait, WaitListener, WaitRequest } from '../../operations/redis-gateway.ts';
@@ -64,7 +65,7 @@ export class ReadinessWaits {
       isReadOnly: true,
       cacheKey: isReadOnly === true ? cacheKey : () => undefined,
       take: (handle, keyIndex) => {
-        const result = take(handle, keyIndex, 'retry');
+        const result = runUnsliced(take(handle, keyIndex, 'retry'));
         // The dry run of `XREADGROUP` consumes nothing. Wake one client of the group: its read changes the stream, which wakes the next.
         if (result?.reply === okReply) {
           const groups = this.#wokenGroups.get(handle) ?? new Set();

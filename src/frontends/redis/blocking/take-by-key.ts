@@ -1,5 +1,6 @@
 /** Pops or reads from a command's keys, using one operation per key. Blocks the client if no key has data. */
 
+import { mapSliced, runUnsliced } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { deferredReply, type OperationMeter } from '../memory/operation-meter.ts';
 import { chargeReply } from '../memory/reply-builder.ts';
@@ -43,7 +44,7 @@ function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest 
   /** The names of the keys that have data for the client, or have not been read yet. */
   const candidateKeys = new Set<string | undefined>(request.keys.map((key) => key.toString('latin1')));
   const take: TakeRequest['take'] = (handle, keyIndex, attempt) => {
-    const result = request.take(handle, keyIndex, attempt);
+    const result = runUnsliced(request.take(handle, keyIndex, attempt));
     if (handle.operation.isDryRun !== true) return result;
     const name = request.keys[keyIndex]?.toString('latin1');
     if (result === undefined) {
@@ -88,11 +89,16 @@ export async function takeWithoutBlocking(
       options: mode === 'update' ? undefined : { memory: meter },
       work: (handle) => {
         if (meter.isDeferred) return deferredReply;
-        const reply = request.take(handle, keyIndex, 'first')?.reply ?? timeoutReply;
-        // Once data has been taken from one key, the command cannot start again.
-        if (!hasTaken)
-          meter.chargeReply(heapFactor * measureReply(reply), request.keys.length === 1 ? 'last' : undefined);
-        return reply;
+        return mapSliced(request.take(handle, keyIndex, 'first'), (result) => {
+          const reply = result?.reply ?? timeoutReply;
+          // Once data has been taken from one key, the command cannot start again.
+          if (!hasTaken)
+            meter.chargeReply(
+              heapFactor * measureReply(reply),
+              request.keys.length === 1 ? 'last' : undefined,
+            );
+          return reply;
+        });
       },
     });
   return await meter.run(async () => {

@@ -3,6 +3,7 @@
  * clients (`blocked-clients.ts`), non-blocking calls, transactions and scripts.
  */
 
+import { toSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, type Reply } from '../protocol/reply.ts';
 
@@ -20,7 +21,11 @@ export interface TakeRequest {
    * Takes data from `keys[keyIndex]`; returns undefined if the key has no data. `attempt` is `first` for the initial attempt, and `retry` once the
    * client is blocked. Throws `CommandError` if the key has the wrong type, and `UnblockingError` if there will never be data.
    */
-  readonly take: (handle: KeyHandle, keyIndex: number, attempt: 'first' | 'retry') => TakeResult | undefined;
+  readonly take: (
+    handle: KeyHandle,
+    keyIndex: number,
+    attempt: 'first' | 'retry',
+  ) => MaybeSliced<TakeResult | undefined>;
   /**
    * Throws the error that the first call of `take` would throw, without changing anything. A multi-key command checks all keys first,
    * because it must not fail after changing some of them.
@@ -59,11 +64,11 @@ export function unblockOnError<Result>(check: () => Result): Result {
 }
 
 /** Pops or reads within an operation that covers all the keys. `handle` is the working copy of any one of these keys. */
-export function takeInOperation(handle: KeyHandle, request: TakeRequest): Reply {
+export function* takeInOperation(handle: KeyHandle, request: TakeRequest): Sliced<Reply> {
   for (const [keyIndex, key] of request.keys.entries()) request.check?.(handle.forKey(key), keyIndex);
   const replies: Reply[] = [];
   for (const [keyIndex, key] of request.keys.entries()) {
-    const result = request.take(handle.forKey(key), keyIndex, 'first');
+    const result = yield* toSliced(request.take(handle.forKey(key), keyIndex, 'first'));
     if (result !== undefined && replies.push(result.reply) > 0 && request.merge === undefined) break;
   }
   return mergeTakeReplies(request, replies);

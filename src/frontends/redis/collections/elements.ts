@@ -87,32 +87,35 @@ export function reserveElementHeap(handle: KeyHandle, collections: readonly AnyC
   );
 }
 
-/** An array reply with one item per element, built at once. Throws `CommandError` if the reply grows too large. */
+/** An array reply with one item per element, built at once. Throws `CommandError` if several elements make it too large. */
 export function toArrayReply<Element>(
   elements: Iterable<Element>,
   toReply: (element: Element) => Reply,
 ): Reply {
-  return arrayReply(mapWithinLimit(elements, (element) => [toReply(element)]).flat());
-}
-
-/** Like `toArrayReply`, but each element becomes a pair: a name, and its value or score. */
-export function toPairsReply<Element>(
-  elements: Iterable<Element>,
-  toPair: (element: Element) => readonly [Reply, Reply],
-): Reply {
-  return { kind: 'pairs', entries: mapWithinLimit(elements, toPair) };
+  const items: Reply[] = [];
+  let bytes = 0;
+  for (const element of elements) {
+    const item = toReply(element);
+    bytes += measureReply(item) + itemBytesMin;
+    if (bytes > replyBytesMax && items.length > 0) throw replyTooLargeError();
+    items.push(item);
+  }
+  return arrayReply(items);
 }
 
 /** Collects the elements that a command pops from a collection. Throws `CommandError` if they are too large for the reply. */
 export function collectPopped(elements: Iterable<BinaryText>): BinaryText[] {
-  const popped: BinaryText[] = [];
-  let bytes = 0;
-  for (const element of elements) {
-    bytes += element.length + itemBytesMin;
-    if (bytes > replyBytesMax && popped.length > 0) throw replyTooLargeError();
-    popped.push(element);
-  }
-  return popped;
+  return Array.from(elements, createPopLimit());
+}
+
+/** Returns a function that passes popped elements through, and throws `CommandError` once several are too large for one reply. */
+export function createPopLimit(overheadBytes: number = itemBytesMin): (element: BinaryText) => BinaryText {
+  let [count, bytes] = [0, 0];
+  return (element) => {
+    bytes += element.length + overheadBytes;
+    if (count++ > 0 && bytes > replyBytesMax) throw replyTooLargeError();
+    return element;
+  };
 }
 
 /** Reserves the heap for `count` elements that a command pops, and for their replies. May abort the operation. */
@@ -126,23 +129,4 @@ export function reservePopMemory(handle: KeyHandle, collection: AnyCollection, c
 /** Throws `CommandError` if a reply with `count` elements would be too large even if every element were empty. */
 export function checkReplyCount(count: number): void {
   if (count * itemBytesMin > replyBytesMax) throw replyTooLargeError();
-}
-
-/**
- * Converts elements to replies. Throws `CommandError` if their total size exceeds the client output limit. A single element is always
- * allowed.
- */
-function mapWithinLimit<Element, Replies extends readonly Reply[]>(
-  elements: Iterable<Element>,
-  toReplies: (element: Element) => Replies,
-): Replies[] {
-  const items: Replies[] = [];
-  let bytes = 0;
-  for (const element of elements) {
-    const replies = toReplies(element);
-    for (const reply of replies) bytes += measureReply(reply) + itemBytesMin;
-    if (bytes > replyBytesMax && items.length > 0) throw replyTooLargeError();
-    items.push(replies);
-  }
-  return items;
 }

@@ -1,5 +1,7 @@
 /** Commands on sets. Members keep their insertion order. */
 
+import { mapInSlices } from '../../../core/async/sliced-arrays.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import type { Command } from '../command/command.ts';
@@ -13,7 +15,7 @@ import {
   estimateSampleBytes,
   lazyReply,
   reservePopMemory,
-  collectPopped,
+  createPopLimit,
   argToText,
 } from './elements.ts';
 import { parseCount, parseSignedCount } from './positions.ts';
@@ -118,16 +120,18 @@ function remove(handle: KeyHandle, names: readonly BinaryText[]): number {
   return removedCount;
 }
 
-function popMembers(handle: KeyHandle, args: Args): Reply {
+function* popMembers(handle: KeyHandle, args: Args): Sliced<Reply> {
   if (args.length > 3) throw syntaxError();
   const count = args.length === 3 ? parseCount(args[2]) : undefined;
-  const members = getSet(handle).elements;
+  const set = getSet(handle);
+  const members = set.elements;
   if (count === undefined && members.length === 0) return nullReply;
-  reservePopMemory(handle, getSet(handle), count ?? 1);
-  const popped =
-    count === undefined ? [pickRandom(handle, members)] : [...sampleRandom(handle, members, count)];
-  const names = collectPopped(popped.map(([member]) => member));
-  remove(handle, names);
+  reservePopMemory(handle, set, count ?? 1);
+  const popped = count === undefined ? [pickRandom(handle, members)] : sampleRandom(handle, members, count);
+  const addToReply = createPopLimit();
+  const names = yield* mapInSlices(popped, ([member]) => addToReply(member));
+  yield* set.deleteAll(new Set(names));
+  if (names.length > 0) handle.put(set);
   return count === undefined ? elementReply(names[0]) : lazyReply('set', names, elementReply);
 }
 

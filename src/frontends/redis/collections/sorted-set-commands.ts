@@ -1,5 +1,6 @@
 /** Commands on sorted sets, except those that read a range (`sorted-set-range-commands.ts`). */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
@@ -7,7 +8,7 @@ import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
-import { elementReply, estimateSampleBytes, lazyReply, toPairsReply, argToText } from './elements.ts';
+import { elementReply, estimateSampleBytes, lazyReply, argToText } from './elements.ts';
 import { parseCount } from './positions.ts';
 import { sampleRandom, pickRandom, parseRandomRequest } from './random-elements.ts';
 import { parseElementCursor, emptyScanReply, scanReply } from './scan-elements.ts';
@@ -199,13 +200,13 @@ function rankReply(handle: KeyHandle, args: Args, from: 'min' | 'max'): Reply {
   return withScore ? arrayReply([integerReply(rank), scoreReply(score)]) : integerReply(rank);
 }
 
-function pop(handle: KeyHandle, args: Args, end: 'min' | 'max'): Reply {
+function* pop(handle: KeyHandle, args: Args, end: 'min' | 'max'): Sliced<Reply> {
   if (args.length > 3) throw syntaxError();
   const count = args.length === 3 ? parseCount(args[2]) : undefined;
-  const popped = popSortedMembers(handle, count ?? 1, end);
+  const popped = yield* popSortedMembers(handle, count ?? 1, end);
   return count === undefined
     ? arrayReply(popped.flatMap(scoredMemberReplies))
-    : toPairsReply(popped, scoredMemberReplies);
+    : membersReply(popped, { withScores: true, expectedBytes: 0 });
 }
 
 function randomMembers(handle: KeyHandle, args: Args): Reply {

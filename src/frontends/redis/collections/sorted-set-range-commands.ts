@@ -1,5 +1,6 @@
 /** Commands on a range of a sorted set: `ZRANGE`, its legacy variants, and commands that count or remove members. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { Indexable } from '../../values/collections/collection.ts';
 import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
@@ -10,7 +11,7 @@ import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { estimateReplyBytes } from './elements.ts';
-import { checkRemovalLimit, membersReply, removeMembers, getSortedSet } from './sorted-set.ts';
+import { membersReply, removeRanks, getSortedSet } from './sorted-set.ts';
 import { parseRangeSelector, type RangeKind } from './sorted-set-ranges.ts';
 
 export const sortedSetRangeCommands: readonly Command[] = [
@@ -188,11 +189,7 @@ function countRange(handle: KeyHandle, args: Args, kind: RangeKind): number {
   return end - start;
 }
 
-function removeRange(handle: KeyHandle, args: Args, kind: RangeKind): Reply {
+function* removeRange(handle: KeyHandle, args: Args, kind: RangeKind): Sliced<Reply> {
   const selector = parseRangeSelector(kind, args[2], args[3]);
-  const zset = getSortedSet(handle);
-  const { start, end } = selector(zset);
-  checkRemovalLimit(zset, end - start);
-  const members = zset.elements.slice(start, end).map(([member]) => member);
-  return integerReply(removeMembers(handle, members));
+  return integerReply(yield* removeRanks(handle, selector(getSortedSet(handle))));
 }

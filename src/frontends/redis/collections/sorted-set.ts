@@ -1,13 +1,16 @@
 /** Helpers that the sorted set commands share: reading members, removing members and building replies. */
 
+import { mapInSlices } from '../../../core/async/sliced-arrays.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
-import { CommandError, nullReply, OperationAbortedError, type Reply } from '../protocol/reply.ts';
-import { elementReply, lazyReply } from './elements.ts';
+import { nullReply, type Reply } from '../protocol/reply.ts';
+import { createPopLimit, elementReply, lazyReply, reservePopMemory } from './elements.ts';
 
-/** Maximum members that one command may remove from a large sorted set. Removing this many blocks the node for about half a second. */
-const removalCountMax = 50_000;
+/** The most that a score and the framing of its pair add to a reply. */
+const scoreReplyBytesMax = 48;
 
 /** Returns the key's sorted set, or an empty one if the key does not exist. */
 export function getSortedSet(handle: KeyHandle): SortedSet {
@@ -27,37 +30,48 @@ export function prefetchSortedSet(
 
 /** Removes members; returns how many existed. */
 export function removeMembers(handle: KeyHandle, names: readonly BinaryText[]): number {
-  checkRemovalLimit(getSortedSet(handle), names.length);
   const zset = prefetchSortedSet(handle, names);
   const removedCount = names.filter((name) => zset.delete(name)).length;
   if (removedCount > 0) handle.put(zset);
   return removedCount;
 }
 
-/** Aborts the operation if more than `removalCountMax` members would be removed from a large sorted set. Call it before reading the members. */
-export function checkRemovalLimit({ isLarge }: SortedSet, count: number): void {
-  if (!isLarge || count <= removalCountMax) return;
-  throw new OperationAbortedError(
-    new CommandError(`ERR cannot remove ${count} members in one command; the limit is ${removalCountMax}`),
-  );
+/** Removes the members in a range of ranks; returns their number. */
+export function* removeRanks(handle: KeyHandle, range: TreeRange): Sliced<number> {
+  const zset = getSortedSet(handle);
+  const count = range.end - range.start;
+  if (count <= 0) return 0;
+  if (count === zset.size) handle.delete();
+  else {
+    yield* zset.deleteRange(range);
+    handle.put(zset);
+  }
+  return count;
 }
 
-/** Removes and returns up to `count` members with the lowest (`min`) or highest (`max`) scores. */
-export function popSortedMembers(
+/**
+ * Removes and returns up to `count` members with the lowest (`min`) or highest (`max`) scores. Throws `CommandError` if they are too large
+ * for a reply.
+ */
+export function* popSortedMembers(
   handle: KeyHandle,
   count: number,
   end: 'min' | 'max',
-): readonly ScoredMember[] {
+): Sliced<readonly ScoredMember[]> {
   const zset = getSortedSet(handle);
-  const { size, elements } = zset;
-  checkRemovalLimit(zset, Math.min(count, size));
-  const popped =
-    end === 'min' ? elements.slice(0, count) : elements.slice(Math.max(0, size - count), size).toReversed();
-  removeMembers(
-    handle,
-    popped.map(([member]) => member),
-  );
-  return popped;
+  const { size } = zset;
+  const range =
+    end === 'min'
+      ? { start: 0, end: Math.min(count, size) }
+      : { start: Math.max(0, size - count), end: size };
+  reservePopMemory(handle, zset, count);
+  const addToReply = createPopLimit(scoreReplyBytesMax);
+  const popped = yield* mapInSlices(zset.walk(range), ([name, score]): ScoredMember => [
+    addToReply(name),
+    score,
+  ]);
+  yield* removeRanks(handle, range);
+  return end === 'min' ? popped : popped.reverse();
 }
 
 /** The reply for a member's score, or null if the member is missing. -0 is returned as 0. */

@@ -48,6 +48,8 @@ export interface OperationContext {
   nextTimeMicros?(): number;
   /** The number of keyspace events that have been raised, for all keys. */
   eventCount?: number;
+  /** The keys whose collections the running command may have made too large for their small form (run-handler.ts). */
+  grownHandles?: KeyHandle[] | undefined;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
@@ -136,6 +138,9 @@ interface StateBeforeCommand {
   readonly expiresAtMs: number;
 }
 
+/** A small collection is measured whenever it has gained this many elements, since measuring encodes it. */
+const growthPerMeasurement = 512;
+
 const noBytes = new Uint8Array(0);
 const emptyKey: DatabaseKey = { name: Buffer.alloc(0), database: 0 };
 
@@ -159,6 +164,8 @@ export class KeyHandle {
   #changeCount = 0;
   /** The number of changes, out of `#changeCount`, that affected only the expiry. */
   #expiryChangeCount = 0;
+  /** The number of elements at which the collection was last known to fit its small form. */
+  #measuredSize = 0;
 
   constructor(
     stored: CurrentValue | undefined,
@@ -235,6 +242,7 @@ export class KeyHandle {
     const value = stored && (this.operation.valueCache?.decode(this, stored) ?? openValue(stored));
     this.#value = value;
     this.#expiresAtMs = stored?.expiresAtMs ?? 0;
+    if (value !== undefined && isSmallCollection(value)) this.#measuredSize = value.size;
     if (value?.kind === 'hash') {
       this.#hideExpiredFields(value);
       if (value.size === 0) this.#value = undefined;
@@ -338,6 +346,21 @@ export class KeyHandle {
     this.#value = value !== this.#value && value.kind === 'hash' ? value.compactForCopy() : value;
     this.#ownedBuffer = undefined;
     this.#changeCount++;
+    if (isSmallCollection(value) && value.size > this.#measuredSize + growthPerMeasurement) {
+      this.#measuredSize = value.size;
+      (this.operation.grownHandles ??= []).push(this);
+    }
+  }
+
+  /** Converts a small collection to B+trees if it would be stored as such. Call it between commands, since it replaces the value's object. */
+  *convertIfLarge(): Sliced<void> {
+    const value = this.#value;
+    if (value === undefined || !isSmallCollection(value) || this.treeThresholdBytes === Infinity) return;
+    const stored = toStored(value, this.treeThresholdBytes);
+    if ('value' in stored) return;
+    const trees = value.kind === 'list' ? value.trees : yield* value.buildTrees();
+    this.#value = openLargeValue({ trees, contentType: stored.contentType });
+    this.#hideExpiredFields(this.#value);
   }
 
   /**
@@ -386,6 +409,7 @@ export class KeyHandle {
     this.#isDecoded = true;
     this.#value = undefined;
     this.#expiresAtMs = 0;
+    this.#measuredSize = 0;
     this.#ownedBuffer = undefined;
   }
 
@@ -454,6 +478,11 @@ export class KeyHandle {
       ? { kind: 'put', value: encoded.value, contentType: encoded.contentType, expiresAtMs, isExpiryOnly }
       : Object.assign(encoded, { expiresAtMs, isExpiryOnly });
   }
+}
+
+/** Whether a value is held in a map or an array. A stream is held in B+trees at any size. */
+function isSmallCollection(value: RedisValue): value is ValueOfKind<'hash' | 'set' | 'zset' | 'list'> {
+  return value.kind !== 'string' && value.kind !== 'stream' && !value.isLarge;
 }
 
 function stringTooLargeError(length: number, valueBytesMax: number): CommandError {

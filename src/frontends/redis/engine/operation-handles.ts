@@ -115,6 +115,7 @@ export class OperationHandles implements OperationContext {
   returnedMessages: ChannelMessage[] | undefined = undefined;
   onForbiddenCall: OperationContext['onForbiddenCall'] = undefined;
   eventCount = 0;
+  grownHandles: KeyHandle[] | undefined = undefined;
   readonly #operation: OperationState;
   /** Whether the access path can handle several keys atomically. */
   readonly #isAtomic: boolean;

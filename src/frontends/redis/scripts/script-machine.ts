@@ -13,6 +13,7 @@ import type { KeyHandle } from '../engine/key-handle.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { formatDouble } from '../command/numbers.ts';
 import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
+import { runHandler } from '../engine/run-handler.ts';
 import { isCommandRefusal } from '../engine/store-replies.ts';
 import { bitOperations } from './bit-operations.ts';
 import { jsonDefaults, JsonLibrary } from './lua-json.ts';
@@ -225,7 +226,7 @@ export class ScriptMachine {
     }
     if (isWrite) handle.operation.beforeWrite?.();
     if (handle.operation.isMonitored === true) handle.outbox.addMonitorLine({ command, args });
-    const { keyless, onKey, event, keyIndex } = command;
+    const { keyless, onKey, keyIndex } = command;
     if (keyless !== undefined) {
       if (command.name !== 'time') return keyless(handle, args);
       return (this.#currentRun.timeReply ??= keyless(handle, args));
@@ -240,7 +241,7 @@ export class ScriptMachine {
       onlyKey !== undefined && isValidInEveryDatabase(onlyKey)
         ? handle.forKey(onlyKey)
         : openKeys(handle, call, extractKeys(command, args));
-    return firstHandle.withEvent(event, onKey, args);
+    return runHandler(firstHandle, { command, args }, onKey);
   }
 }
 

@@ -1,10 +1,11 @@
 /** The HyperLogLog commands `PFADD`, `PFCOUNT` and `PFMERGE`: approximate counts of distinct elements, in a string of at most 12 KiB. */
 
+import { mapSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
-import { integerReply, okReply } from '../protocol/reply.ts';
+import { integerReply, okReply, type Reply } from '../protocol/reply.ts';
 import {
   addElement,
   checkHeader,
@@ -15,18 +16,16 @@ import {
   type Registers,
 } from './hyperloglog.ts';
 
+/** Hashing this many elements, or merging this many keys, takes a few tens of milliseconds at most. */
+const elementsPerPart = 4_096;
+const keysPerPart = 32;
+
 export const hyperLogLogCommands: readonly Command[] = [
   defineCommand(
     'pfadd key [element ...]',
     'string write fast 2.8.9 denyoom @hyperloglog',
     'Adds elements to a HyperLogLog. Returns 1 if its estimate may have changed.',
-    (handle, args) => {
-      let isChanged = !handle.exists;
-      if (isChanged) handle.putBytes(emptyHyperLogLog);
-      checkHeader(handle.borrowBytes());
-      for (const element of args.slice(2)) if (addElement(handle, element)) isChanged = true;
-      return integerReply(isChanged ? 1 : 0);
-    },
+    add,
   ),
   defineCommand(
     'pfcount key [key ...]',
@@ -34,7 +33,8 @@ export const hyperLogLogCommands: readonly Command[] = [
     'Estimates the number of distinct elements in the union of one or more HyperLogLogs.',
     {
       isPipelineBarrier: () => false,
-      onKey: (handle, args) => integerReply(estimateCardinality(mergeRegisters(handle, args))),
+      onKey: (handle, args) =>
+        mapSliced(mergeRegisters(handle, args), (union) => integerReply(estimateCardinality(union))),
     },
   ),
   defineCommand(
@@ -43,18 +43,36 @@ export const hyperLogLogCommands: readonly Command[] = [
     'Merges HyperLogLogs into the first key, which is created if it is missing.',
     {
       event: 'pfadd',
-      onKey: (handle, args) => {
-        handle.putBytes(encodeRegisters(mergeRegisters(handle, args)));
+      *onKey(handle, args) {
+        handle.putBytes(encodeRegisters(yield* mergeRegisters(handle, args)));
         return okReply;
       },
     },
   ),
 ];
 
+function* add(handle: KeyHandle, args: Args): Sliced<Reply> {
+  let isChanged = !handle.exists;
+  if (isChanged) handle.putBytes(emptyHyperLogLog);
+  checkHeader(handle.borrowBytes());
+  for (const [index, element] of args.slice(2).entries()) {
+    if (index > 0 && index % elementsPerPart === 0) yield;
+    if (addElement(handle, element)) isChanged = true;
+  }
+  return integerReply(isChanged ? 1 : 0);
+}
+
 /** The union of the HyperLogLogs at the command's keys. Each register of the union is the maximum of that register across all keys. */
-function mergeRegisters(handle: KeyHandle, args: Args): Registers {
-  const registerSets = args.slice(1).map((key) => decodeRegisters(handle.forKey(key).as('string')?.bytes));
-  return registerSets.reduce((union, registers) =>
-    union.map((rank, index) => Math.max(rank, registers[index] ?? 0)),
-  );
+function* mergeRegisters(handle: KeyHandle, args: Args): Sliced<Registers> {
+  const union = decodeRegisters(undefined);
+  for (const [keyIndex, key] of args.slice(1).entries()) {
+    if (keyIndex > 0 && keyIndex % keysPerPart === 0) yield;
+    raiseRegisters(union, decodeRegisters(handle.forKey(key).as('string')?.bytes));
+  }
+  return union;
+}
+
+function raiseRegisters(union: Registers, registers: Registers): void {
+  for (let index = 0; index < union.length; index++)
+    union[index] = Math.max(union[index] ?? 0, registers[index] ?? 0);
 }

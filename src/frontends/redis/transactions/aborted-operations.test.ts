@@ -319,17 +319,6 @@ test('workers that lost their disk together do not confirm the level of the clus
     assert.match(String(reply), /^-TRYAGAIN this node has yet to learn its cluster configuration/);
   }));
 
-test('a script changes nothing if one of its commands meets more members than it may handle [slow]', async (context) => {
-  const { node, call } = await startRedisHarness(context);
-  const namesOf = (count: number): string[] => Array.from({ length: count }, (_, at) => String(at));
-  await call('ZADD', 'delayed', ...namesOf(50_000).flatMap((name) => [name, name]));
-  node.treeThresholdBytes = 4_096;
-  await call('ZADD', 'delayed', '-1', 'first');
-  const script = `redis.call('RPUSH', KEYS[1], 'job') return redis.pcall('ZREMRANGEBYRANK', 'delayed', 0, 50000)`;
-  assert.match(await call('EVAL', script, '1', 'ready'), /^-ERR cannot remove 50001 members/);
-  assert.equal(await call('EXISTS', 'ready'), ':0\r\n');
-});
-
 test('a script cannot write a transaction record through a key that it has not declared', () =>
   withSimCluster({ nodes: 3 }, async (harness) => {
     const client = clientsOf(harness)(1);

@@ -16,9 +16,10 @@
  * A hash without field expiries uses format 1 if it is small, or a single tree if it is large.
  */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { assert } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
-import type { BTree } from '../../../core/btree/btree.ts';
+import { BTree, noPages } from '../../../core/btree/btree.ts';
 import {
   toBytes,
   encodeVarint,
@@ -28,7 +29,7 @@ import {
   type BinaryText,
 } from '../text-codec.ts';
 import type { Element, InlineEncoding, Indexable, ScanBatch } from './collection.ts';
-import { MapCollection, scanNames, buildTree } from './map-collection.ts';
+import { MapCollection, scanNames } from './map-collection.ts';
 import { SortedSet } from './sorted-set.ts';
 import { UnexpiredFields, type Field } from './unexpired-fields.ts';
 
@@ -106,14 +107,21 @@ export class Hash extends MapCollection<BinaryText> {
     if (this.#fieldExpiries === undefined || this.#fieldExpiries.size === 0) return super.trees;
     const recordExpiry =
       this.recordExpiry &&
-      buildTree([
-        { key: Uint8Array.of(0), value: toBytes(encodeRecordExpiry(this.recordExpiry)), expiresAtMs: 0 },
-      ]);
+      BTree.of(
+        [{ key: Uint8Array.of(0), value: toBytes(encodeRecordExpiry(this.recordExpiry)), expiresAtMs: 0 }],
+        noPages,
+      );
     return [
       ...super.trees,
       ...this.#fieldExpiries.trees,
       ...(recordExpiry === undefined ? [] : [recordExpiry]),
     ];
+  }
+
+  /** Omits `recordExpiry`, which is computed again before each write. */
+  override *buildTrees(): Sliced<readonly BTree[]> {
+    const expiryTrees = this.#fieldExpiries === undefined ? [] : yield* this.#fieldExpiries.buildTrees();
+    return [...(yield* super.buildTrees()), ...expiryTrees];
   }
 
   override get size(): number {

@@ -3,6 +3,8 @@
  * large collection is a B+tree, ordered by a hash code of each name.
  */
 
+import { mapInSlices, sortInSlices } from '../../../core/async/sliced-arrays.ts';
+import { runUnsliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { BTree, noPages } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { decodeKeyHash, minKeyForHash, encodeNameKey } from '../../../core/btree/tree-keys.ts';
@@ -18,6 +20,20 @@ export interface ValueCodec<Value> {
 }
 
 type MapEntry<Value> = readonly [name: BinaryText, value: Value];
+
+/** Existing elements, both as a list and as a predicate, so that the cheaper form can be used. */
+interface Selection<Value> {
+  readonly count: number;
+  readonly names: Iterable<BinaryText>;
+  readonly includes: (name: BinaryText, value: Value) => boolean;
+}
+
+/**
+ * Names are spread evenly over a tree, so this many deletions per remaining page change nearly every page. It is then cheaper to rebuild the
+ * tree, unless the deletions are few.
+ */
+const rebuildDeletionsPerPage = 2;
+const rebuildDeletionsMin = 16;
 
 export abstract class MapCollection<Value> implements AnyCollection, Iterable<MapEntry<Value>> {
   abstract readonly kind: string;
@@ -52,13 +68,29 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   abstract get inline(): InlineEncoding;
 
   get trees(): readonly BTree[] {
-    if (this.#map === undefined) return [this.#editor.tree];
-    const entries = Array.from(this.#map, ([name, value]) => ({
+    return [this.isLarge ? this.#editor.tree : runUnsliced(this.#buildNameTree())];
+  }
+
+  /** Like `trees`, in parts. The collection must be small. */
+  *buildTrees(): Sliced<readonly BTree[]> {
+    return [yield* this.#buildNameTree()];
+  }
+
+  #buildNameTree(): Sliced<BTree> {
+    return this.buildTree((name, value) => ({
       key: encodeNameKey(toBytes(name)),
       value: this.#codec.encode(value),
       expiresAtMs: 0,
     }));
-    return [buildTree(entries)];
+  }
+
+  /** Builds a tree with one entry for each element of a small collection. */
+  protected *buildTree(toEntry: (name: BinaryText, value: Value) => Entry): Sliced<BTree> {
+    const entries = yield* mapInSlices(this.#map ?? [], ([name, value]) => toEntry(name, value));
+    return BTree.of(
+      yield* sortInSlices(entries, (left, right) => compareBytes(left.key, right.key)),
+      noPages,
+    );
   }
 
   get(name: BinaryText): Value | undefined {
@@ -102,6 +134,25 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
     this.#treeSize--;
     this.#editor.delete(name);
     return true;
+  }
+
+  /** Deletes any number of elements, in parts. The caller must update its own indexes. */
+  protected *deleteSelection({ count, names, includes }: Selection<Value>): Sliced<void> {
+    if (this.#map !== undefined) {
+      for (const name of names) this.#map.delete(name);
+      return;
+    }
+    const editor = this.#editor;
+    const remainingShare = 1 - count / this.#treeSize;
+    if (count < rebuildDeletionsMin || count < rebuildDeletionsPerPage * remainingShare * editor.tree.pages)
+      yield* editor.deleteEach(names);
+    else {
+      const { tree } = editor;
+      yield* editor.rebuildWithout((entry) =>
+        includes(editor.nameOf(entry), this.#codec.decode(tree.valueOf(entry))),
+      );
+    }
+    this.#treeSize -= count;
   }
 
   keys(): Iterable<BinaryText> {
@@ -179,12 +230,4 @@ function scanMap<Value>(
 ): ScanBatch<MapEntry<Value>> {
   const { elements, next } = scanNames(map.keys(), cursor, count);
   return { elements: elements.map((name) => [name, map.get(name) as Value]), next };
-}
-
-/** Builds a tree from unsorted entries. */
-export function buildTree(entries: Entry[]): BTree {
-  return BTree.of(
-    entries.sort((left, right) => compareBytes(left.key, right.key)),
-    noPages,
-  );
 }

@@ -1,5 +1,6 @@
 /** A Redis set, implemented as a map from each member to an empty value. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { BTree } from '../../../core/btree/btree.ts';
 import { encodeWithLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { InlineEncoding } from './collection.ts';
@@ -26,6 +27,15 @@ export class MemberSet extends MapCollection<undefined> {
 
   add(member: BinaryText): this {
     return this.has(member) ? this : this.set(member, undefined);
+  }
+
+  /** Deletes any number of members, all of which must exist. */
+  deleteAll(members: ReadonlySet<BinaryText>): Sliced<void> {
+    return this.deleteSelection({
+      count: members.size,
+      names: members,
+      includes: (name) => members.has(name),
+    });
   }
 
   /** Serialises the members in insertion order. */

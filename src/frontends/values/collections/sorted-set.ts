@@ -3,6 +3,7 @@
  * member, and an index in score order.
  */
 
+import { runUnsliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import type { BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { encodeScoreKey, scoreBytes, decodeKeyScore } from '../../../core/btree/tree-keys.ts';
@@ -16,7 +17,7 @@ import {
 } from '../text-codec.ts';
 import type { InlineEncoding, Indexable } from './collection.ts';
 import { TreeEditor, iterateBatches, type TreeRange } from './tree-editor.ts';
-import { MapCollection, buildTree } from './map-collection.ts';
+import { MapCollection } from './map-collection.ts';
 
 export type ScoredMember = readonly [member: BinaryText, score: number];
 
@@ -48,13 +49,19 @@ export class SortedSet extends MapCollection<number> {
   }
 
   override get trees(): readonly BTree[] {
-    if (this.isLarge) return [...super.trees, this.#scoreIndex.tree];
-    const entries = Array.from(this, ([member, score]) => ({
+    return [...super.trees, this.isLarge ? this.#scoreIndex.tree : runUnsliced(this.#buildScoreIndex())];
+  }
+
+  override *buildTrees(): Sliced<readonly BTree[]> {
+    return [...(yield* super.buildTrees()), yield* this.#buildScoreIndex()];
+  }
+
+  #buildScoreIndex(): Sliced<BTree> {
+    return this.buildTree((member, score) => ({
       key: encodeScoreKey(score, toBytes(member)),
       value: noValue,
       expiresAtMs: 0,
     }));
-    return [...super.trees, buildTree(entries)];
   }
 
   get inline(): InlineEncoding {
@@ -90,6 +97,22 @@ export class SortedSet extends MapCollection<number> {
     return super.delete(member);
   }
 
+  /** Deletes the members in a range of ranks, which must lie within the set. */
+  *deleteRange(range: TreeRange): Sliced<void> {
+    const { start, end } = range;
+    const { elements } = this;
+    const [first, last] = [elements.at(start), elements.at(end - 1)];
+    if (first === undefined || last === undefined) return;
+    yield* this.deleteSelection({
+      count: end - start,
+      names: namesOf(this.walk(range)),
+      includes: (...member) =>
+        compareScoredMembers(member, first) >= 0 && compareScoredMembers(member, last) <= 0,
+    });
+    if (this.isLarge) this.#scoreIndex.removeRange(range);
+    this.#sortedMembers = undefined;
+  }
+
   /** Removes a member from the score index, and invalidates the cached sort order. */
   #unindex(member: BinaryText): void {
     this.#sortedMembers = undefined;
@@ -110,11 +133,17 @@ export class SortedSet extends MapCollection<number> {
   }
 
   override [Symbol.iterator](): IterableIterator<ScoredMember> {
-    return this.isLarge ? this.#walk() : this.elements.slice(0, this.size)[Symbol.iterator]();
+    return this.walk({ start: 0, end: this.size });
   }
 
-  *#walk(): Generator<ScoredMember> {
-    for (const entries of iterateBatches(this.#scoreIndex.tree)) yield* entries.map(decodeScoredMember);
+  /** Iterates over a range of ranks. */
+  walk(range: TreeRange): IterableIterator<ScoredMember> {
+    return this.isLarge ? this.#walkIndex(range) : this.elements.slice(range.start, range.end).values();
+  }
+
+  *#walkIndex({ start, end }: TreeRange): Generator<ScoredMember> {
+    for (const entries of iterateBatches(this.#scoreIndex.tree, start, end))
+      yield* entries.map(decodeScoredMember);
   }
 
   /** The rank of `member`, given its score. */
@@ -169,6 +198,10 @@ function compareScoredMembers(
   if (score !== otherScore) return score < otherScore ? -1 : 1;
   if (member === otherMember) return 0;
   return member < otherMember ? -1 : 1;
+}
+
+function* namesOf(members: Iterable<ScoredMember>): Generator<BinaryText> {
+  for (const [name] of members) yield name;
 }
 
 function toIndexKey(member: BinaryText, score: number): BinaryText {

@@ -3,6 +3,7 @@
  * rewritten only once.
  */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { noPages, BTree, type KeyEdit } from '../../../core/btree/btree.ts';
 import { valueLength, type Entry } from '../../../core/btree/page.ts';
 import { hashBytes, encodeNameKey } from '../../../core/btree/tree-keys.ts';
@@ -27,6 +28,11 @@ export const hashedMapping: KeyMapping = { toKey: encodeNameKey, nameStart: hash
 
 /** The maximum number of cached lookups. A single call to `prefetch` may exceed it. */
 const lookupCacheMax = 1_024;
+/** Applying this many buffered edits takes up to about 50 ms. A script may make any number, so they are applied in between. */
+const bufferedEditsMax = 2_048;
+/** Sliced work pauses after this many entries. A long name counts as one more entry for each `nameBytesPerEntry`. */
+const entriesPerPart = 1_024;
+const nameBytesPerEntry = 128;
 /** The number of entries that an iteration reads at a time. */
 const batchEntriesMax = 1_024;
 /** A batch of an iteration is cut short once its values exceed this size. */
@@ -90,6 +96,7 @@ export class TreeEditor {
 
   /** Looks up several names in one batch and caches the results, so that their pages are fetched together. */
   prefetch(names: readonly BinaryText[]): void {
+    if (this.#edits.size >= bufferedEditsMax) this.#resetTo(this.tree);
     const keys = names.map((name) => this.#mapping.toKey(toBytes(name)));
     const entries = this.#baseTree.findMany(keys);
     this.#lookupCache = new Map(
@@ -162,6 +169,31 @@ export class TreeEditor {
 
   removeRange({ start, end }: TreeRange): void {
     this.#resetTo(this.tree.removeRange(start, end));
+  }
+
+  /** Deletes names, and applies the edits part by part. */
+  *deleteEach(names: Iterable<BinaryText>): Sliced<void> {
+    let weight = 0;
+    for (const name of names) {
+      this.delete(name);
+      weight += 1 + Math.floor(name.length / nameBytesPerEntry);
+      if (weight < entriesPerPart) continue;
+      this.#resetTo(this.tree);
+      weight = 0;
+      yield;
+    }
+  }
+
+  /** Reads the whole tree once, and builds a new one from the entries that stay. */
+  *rebuildWithout(isDeleted: (entry: Entry) => boolean): Sliced<void> {
+    const { tree } = this;
+    let rebuilt = tree.removeRange(0, tree.length);
+    for (const entries of iterateBatches(tree)) {
+      const survivors = entries.filter((entry) => !isDeleted(entry));
+      if (survivors.length > 0) rebuilt = rebuilt.insertAt(rebuilt.length, survivors);
+      if (tree.length > entriesPerPart) yield;
+    }
+    this.#resetTo(rebuilt);
   }
 }
 
