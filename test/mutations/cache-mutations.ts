@@ -98,9 +98,9 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'reads-wait-for-a-cut',
     guarantee: 'a read waits while only some replicas know that its key was evicted',
-    file: 'src/replica/requests/coordinator/reconcile-read.ts',
-    find: "return this.#hasPurgedVersion && !this.#hasTimedOut ? 'stale' : this.#toUnavailable();",
-    replace: 'return this.#toUnavailable();',
+    file: 'src/replica/requests/coordinator/read-tally.ts',
+    find: "return this.#hasDiscarded ? 'retry' : 'fail';",
+    replace: "return 'fail';",
     tests: ofTrimmer,
   },
   {

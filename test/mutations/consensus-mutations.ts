@@ -104,9 +104,9 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'agreement-reads-settle',
     guarantee: 'a read does not return a version that a later round may still discard',
-    file: 'src/replica/requests/coordinator/reconcile-read.ts',
-    find: "this.#isBlockedByPromise ||= refusal?.code === 'CLAIMED';",
-    replace: "if (refusal?.code === 'CLAIMED') this.#tally.recordAck(from, record.version);",
+    file: 'src/replica/requests/coordinator/read-tally.ts',
+    find: "this.#isBlockedByPromise ||= result === 'CLAIMED';",
+    replace: "if (result === 'CLAIMED') this.recordAck(from, writeBack.version);",
     tests: [agreement],
   },
   {

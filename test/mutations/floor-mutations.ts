@@ -6,9 +6,9 @@ export const floorMutations: readonly Mutation[] = [
   {
     name: 'past-version-not-shown',
     guarantee: 'a version that a replica refuses as stale is not returned',
-    file: 'src/replica/requests/coordinator/reconcile-read.ts',
-    find: '    if (isPurged) {',
-    replace: '    if (isPurged && this.#replyCount < 0) {',
+    file: 'src/replica/requests/coordinator/read-tally.ts',
+    find: "if (this.#writeBack?.isPurged === true) return 'discard';",
+    replace: '',
     tests: ['src/replica/floor/floor-advancer.test.ts'],
   },
   {

@@ -65,7 +65,7 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'hung-disk-write-back-is-hedged',
     guarantee: 'a read does not wait for a write-back to a hung disk',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
-    find: '      isOverdue = true;\n      this.#fanOut.queryNext();\n',
+    find: "      this.#tally.markWriteBack('overdue');\n      this.#fanOut.queryNext();\n",
     replace: '',
     tests,
   },

@@ -168,10 +168,10 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'members-shown-versions-are-held-by-both',
     guarantee: 'the version that a read returns is held by R of the new owners too',
-    file: 'src/core/ring/quorum.ts',
+    file: 'src/replica/requests/coordinator/read-tally.ts',
     find: 'return minCount(this.#sumVotes(',
     replace: 'return 0xffff & (this.#sumVotes(',
-    tests: ['src/core/ring/quorum.test.ts'],
+    tests: ['src/replica/requests/coordinator/read-tally.test.ts'],
   },
   {
     name: 'members-owners-to-be-vouch-for-nothing',

@@ -5,17 +5,11 @@
  * the move. Every quorum must be met in both sets (joint consensus: Ongaro and Ousterhout 2014, §6). If the partition is not moving, the
  * two sets are equal, so callers need no special case.
  *
- * Like Riak's `riak_kv_get_core`, these classes only count replies. They send no messages and set no timers; their callers decide which
- * node to contact next.
- *
- * A replica's reply is authoritative if the replica has lost no acknowledged write in the partition. Only then can its "not found" be
- * trusted. A fallback is a node that stands in for an unreachable owner in a sloppy quorum.
+ * A fallback is a node that stands in for an unreachable owner in a sloppy quorum.
  */
 
 import type { NodeId } from '../config.ts';
 import { assert } from '../errors.ts';
-import { compareVersions } from '../record/merge.ts';
-import type { VersionFingerprint } from '../record/record.ts';
 
 /** The nodes that must store a key or partition. */
 export interface ReplicaSet {
@@ -42,7 +36,8 @@ export type JointCount = number;
 
 export const [oldSetVote, newSetVote, jointVote] = [1, 0x1_0000, 0x1_0001];
 
-function oldSetCount(votes: JointCount): number {
+/** The count for `before`. */
+export function oldSetCount(votes: JointCount): number {
   return votes & 0xffff;
 }
 
@@ -118,115 +113,5 @@ export class AckTallies {
   /** Whether the outcome is decided: the quorum has been met, or can no longer be met. */
   isDecided(index = 0): boolean {
     return this.isMet(index) || !this.canBeMet(index);
-  }
-}
-
-/** One node's reply to a read. `fingerprint` is undefined if the node has no version of the key. */
-export interface ReadReply {
-  readonly from: NodeId;
-  readonly isAuthoritative: boolean;
-  readonly fingerprint: VersionFingerprint | undefined;
-}
-
-/**
- * Tally of one read. It counts authoritative replies towards R, and tracks the newest version and the stale replicas.
- *
- * Only the owners in `before` are authoritative for earlier writes. But R of the owners in `after` must also hold the version that a read
- * returns. Otherwise a later read might not find that version.
- */
-export class ReadTally {
-  readonly required: number;
-  readonly #replicaSet: ReplicaSet;
-  readonly #isStrictQuorum: boolean;
-  readonly #replies = new Map<NodeId, ReadReply>();
-  #newest: VersionFingerprint | undefined;
-
-  /** If `isStrictQuorum` is true, replies from fallbacks do not count. */
-  constructor(required: number, replicaSet: ReplicaSet, isStrictQuorum: boolean) {
-    this.required = required;
-    this.#replicaSet = replicaSet;
-    this.#isStrictQuorum = isStrictQuorum;
-  }
-
-  /** Number of authoritative replies. */
-  get authoritativeCount(): number {
-    return oldSetCount(this.#sumVotes([...this.#replies.values()]));
-  }
-
-  get newest(): VersionFingerprint | undefined {
-    return this.#newest;
-  }
-
-  /** Adds a reply, replacing any earlier reply from the same node. Returns whether the reply counts as authoritative. */
-  add(reply: ReadReply): boolean {
-    this.#replies.set(reply.from, reply);
-    if (reply.fingerprint !== undefined) this.observe(reply.fingerprint);
-    return oldSetCount(this.#sumVotes([reply])) > 0;
-  }
-
-  /**
-   * Records a version as the newest if it is newer than all seen so far. The version may be the result of merging several replies, so it is
-   * possible that no node stores it yet.
-   */
-  observe(version: VersionFingerprint): void {
-    if (this.#newest === undefined || compareVersions(version, this.#newest) > 0) this.#newest = version;
-  }
-
-  /**
-   * Records that a replica has acknowledged a version. The replica now counts as holding that version, unless it had reported a newer one.
-   */
-  recordAck(from: NodeId, version: VersionFingerprint): void {
-    const reportedVersion = this.#replies.get(from)?.fingerprint;
-    const isNewer = reportedVersion !== undefined && compareVersions(reportedVersion, version) > 0;
-    this.add({ from, isAuthoritative: true, fingerprint: isNewer ? reportedVersion : version });
-  }
-
-  /** Counts a node's reply as the newest version, because it has the same content under another dot. */
-  markUpToDate(from: NodeId): void {
-    const reply = this.#replies.get(from);
-    if (reply !== undefined) this.#replies.set(from, { ...reply, fingerprint: this.#newest });
-  }
-
-  /**
-   * Forgets a version that a replica refused because the version is older than the tombstone floor. Replies with that version are
-   * then treated as empty and non-authoritative.
-   */
-  discard(version: VersionFingerprint): void {
-    this.#newest = undefined;
-    for (const reply of this.#replies.values()) {
-      const isDiscarded =
-        reply.fingerprint !== undefined && compareVersions(reply.fingerprint, version) === 0;
-      this.add(isDiscarded ? { from: reply.from, isAuthoritative: false, fingerprint: undefined } : reply);
-    }
-  }
-
-  get hasQuorum(): boolean {
-    return this.authoritativeCount >= this.required;
-  }
-
-  /** Number of authoritative replies with the newest version. If no node holds a version, all authoritative replies count. */
-  get upToDateCount(): number {
-    if (this.#newest === undefined) return this.authoritativeCount;
-    return minCount(this.#sumVotes([...this.#replies.values()].filter((reply) => this.#isNewest(reply))));
-  }
-
-  /** Nodes that replied with an older version, or with none. */
-  staleReplicas(): NodeId[] {
-    return [...this.#replies.values()].filter((reply) => !this.#isNewest(reply)).map(({ from }) => from);
-  }
-
-  /** Counts replies per set. A non-authoritative reply still counts in `after`, because it shows which version the node holds. */
-  #sumVotes(replies: readonly ReadReply[]): JointCount {
-    let sum = 0;
-    for (const { from, isAuthoritative } of replies) {
-      const votes = voteWeight(this.#replicaSet, from, this.#isStrictQuorum);
-      sum += isAuthoritative ? votes : votes & newSetVote;
-    }
-    return sum;
-  }
-
-  #isNewest(reply: ReadReply): boolean {
-    if (this.#newest === undefined) return true;
-    return reply.fingerprint !== undefined && compareVersions(reply.fingerprint, this.#newest) === 0;
   }
 }

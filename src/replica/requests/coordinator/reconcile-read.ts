@@ -2,9 +2,8 @@
  * Reads one key by fetching and merging the versions that R replicas hold. Used when the replicas differ, or when a replica reports that it is not authoritative because
  * it may have lost writes.
  *
- * Reads are monotonic (P5 in docs/internals/consensus.md). If fewer than R of the replying nodes hold the newest version, that version is
- * written back before the client sees it, so a later read can't miss it (Attiya, Bar-Noy, Dolev 1995). Other lagging replicas are repaired
- * after the client has been answered.
+ * This file is the flow: it sends the messages and sets the timers, and read-tally.ts decides. Lagging replicas that the read does not need
+ * are repaired after the client has been answered.
  */
 
 import type { NodeId } from '../../../core/config.ts';
@@ -16,13 +15,14 @@ import { buildRun } from '../../../core/record/entry-run.ts';
 import { isSameExpiryUpdate } from '../../../core/record/expiry-update.ts';
 import { compareVersions } from '../../../core/record/merge.ts';
 import { reconcileRecords } from '../../../core/siblings/sibling-record.ts';
-import { ReadTally, type ReplicaSet } from '../../../core/ring/quorum.ts';
+import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { readsAsDeleted, verifyRecord, type StoredRecord } from '../../../core/record/record.ts';
 import type { ReplicaRecords } from '../../../protocol/messages.ts';
-import { sleep } from '../../../ports/clock.ts';
+import { sleep, type CancelTimer } from '../../../ports/clock.ts';
 import { sendRecords, type NodeContext } from '../../node-context.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
+import { ReadTally } from './read-tally.ts';
 import type { ReadRepair } from '../../repair/read-repair.ts';
 
 /** The delay before a read is retried after a replica has refused the write-back as stale. */
@@ -41,6 +41,8 @@ interface ReconcileRequest {
   readonly deadlineMs: number;
 }
 
+type AttemptOutcome = ReadOutcome | 'run paxos' | 'retry';
+
 export async function reconcileRead(
   nodeContext: NodeContext,
   readRepair: ReadRepair,
@@ -49,12 +51,12 @@ export async function reconcileRead(
   const { clock, consensus } = nodeContext;
   for (;;) {
     const outcome = await new ReconciledRead(nodeContext, readRepair, request).run();
-    if (outcome === 'stale') {
+    if (outcome === 'retry') {
       // In a cache, the key has been evicted on some replicas but not yet on the others. Wait for them to catch up.
       await sleep(clock, purgedRetryMs);
       continue;
     }
-    if (outcome !== 'blocked-by-promise') return outcome;
+    if (outcome !== 'run paxos') return outcome;
     // A Paxos promise blocks the write-back. Run a Paxos round that rewrites the value, which decides the winning version. Then read again
     // (P5).
     const remainingMs = request.deadlineMs - clock.monotonicNow();
@@ -73,12 +75,8 @@ class ReconciledRead {
   /** The record that each node sent, and the newest of these records. */
   readonly #recordsByNode = new Map<NodeId, StoredRecord>();
   #newest: StoredRecord | undefined;
-  /** The number of replies so far, including failures. */
-  #replyCount = 0;
   #hasTimedOut = false;
-  #isBlockedByPromise = false;
-  /** True if a replica has refused a write-back as stale. */
-  #hasPurgedVersion = false;
+  #cancelHedge: CancelTimer | undefined;
   #isFinished = false;
   #wake: () => void = () => undefined;
 
@@ -105,42 +103,58 @@ class ReconciledRead {
     });
   }
 
-  /**
-   * Resolves to the read's outcome, or to a reason to retry:
-   *
-   * - `blocked-by-promise`: a replica refused the write-back because it has promised a higher ballot.
-   * - `stale`: a replica refused a version as stale, so the replies with that version were discarded, and too few replies remain.
-   */
-  async run(): Promise<ReadOutcome | 'blocked-by-promise' | 'stale'> {
+  /** Resolves to the read's outcome, or to what must happen before it is read again. */
+  async run(): Promise<AttemptOutcome> {
     const { r, replicaSet } = this.#request;
     // During a rebalance, query all nodes. The read needs a quorum of the former owners and a quorum of the new owners, and the first R
     // nodes rarely provide both.
     this.#fanOut.start(replicaSet.isMoving ? Number.POSITIVE_INFINITY : r, 'records');
-    const outcome = await this.#resolveQuorum();
+    const outcome = await this.#followTally();
     this.#isFinished = true;
     this.#fanOut.stop();
     if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.staleReplicas());
-    if (outcome === 'blocked-by-promise' || outcome === 'stale') return outcome;
+    if (outcome === 'run paxos' || outcome === 'retry') return outcome;
     const { observer } = this.#nodeContext;
     observer.count(outcome.kind === 'unavailable' ? 'gets.unavailable' : 'gets.answered');
     return outcome;
   }
 
-  /** Collects replies and writes the newest version back to lagging replicas, until R nodes hold it or the deadline passes. */
-  async #resolveQuorum(): Promise<ReadOutcome | 'blocked-by-promise' | 'stale'> {
+  /** Does what the tally decides, until that ends the attempt. */
+  async #followTally(): Promise<AttemptOutcome> {
     for (;;) {
-      while (!this.#tally.hasQuorum && !this.#fanOut.isExhausted && !this.#hasTimedOut)
-        await this.#nextReply();
-      if (!this.#tally.hasQuorum)
-        return this.#hasPurgedVersion && !this.#hasTimedOut ? 'stale' : this.#toUnavailable();
-      if (this.#tally.upToDateCount >= this.#tally.required) return this.#toOutcome();
-      if (!(await this.#writeBack()))
-        return this.#isBlockedByPromise ? 'blocked-by-promise' : this.#toUnavailable();
+      const action = this.#tally.next({
+        isExhausted: this.#fanOut.isExhausted,
+        hasTimedOut: this.#hasTimedOut,
+      });
+      if (action !== 'wait') this.#cancelHedge?.();
+      switch (action) {
+        case 'wait':
+          await new Promise<void>((resolve) => (this.#wake = resolve));
+          break;
+        case 'write back':
+          // A late acknowledgement can name a version whose record has been discarded.
+          if (this.#newest === undefined) return this.#toUnavailable();
+          this.#writeBack(this.#newest);
+          break;
+        case 'query next':
+          this.#tally.markWriteBack('abandoned');
+          this.#fanOut.queryNext();
+          break;
+        case 'discard':
+          this.#discard();
+          break;
+        case 'answer':
+          return this.#toOutcome();
+        case 'fail':
+          return this.#toUnavailable();
+        case 'run paxos':
+        case 'retry':
+          return action;
+      }
     }
   }
 
   #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
-    this.#replyCount++;
     if (!this.#tallyReply(from, reply)) {
       if (!this.#isFinished) this.#fanOut.queryNext();
     } else if (this.#isFinished && this.#newest !== undefined && this.#tally.staleReplicas().includes(from)) {
@@ -151,17 +165,12 @@ class ReconciledRead {
 
   /** Adds a reply to the tally. Returns true if it is valid and authoritative. */
   #tallyReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): boolean {
-    if (reply === undefined || reply instanceof Fingerprints) return false;
-    const { nodeClock, observer, config } = this.#nodeContext;
-    const { key } = this.#request;
+    if (reply === undefined || reply instanceof Fingerprints || !this.#admit(from, reply.records[0])) {
+      this.#tally.addFailure();
+      return false;
+    }
     const [record] = reply.records;
     if (record !== undefined) {
-      // Refuse a version whose timestamp is far in the future: if it were adopted, later writes would lose to it.
-      if (!nodeClock.observe(record)) {
-        observer.count('clock.refused');
-        return false;
-      }
-      if (from !== config.id && !isIntact(this.#nodeContext, record, key)) return false;
       this.#recordsByNode.set(from, record);
       this.#newest = this.#mergeWithNewest(record);
     }
@@ -172,6 +181,18 @@ class ReconciledRead {
     });
     if (this.#newest !== undefined) this.#observe(this.#newest);
     return isAuthoritative;
+  }
+
+  /** Advances this node's clock to a record's timestamp. Returns false if the record must not be used. */
+  #admit(from: NodeId, record: StoredRecord | undefined): boolean {
+    if (record === undefined) return true;
+    const { nodeClock, observer, config } = this.#nodeContext;
+    // Refuse a version whose timestamp is far in the future: if it were adopted, later writes would lose to it.
+    if (!nodeClock.observe(record)) {
+      observer.count('clock.refused');
+      return false;
+    }
+    return from === config.id || isIntact(this.#nodeContext, record, this.#request.key);
   }
 
   /** The hint of an expiry update keeps a lower dot than the update has on the replicas (`mergeIntoHint`), but it confirms the update. */
@@ -189,99 +210,44 @@ class ReconciledRead {
     return newest === undefined ? record : reconcileRecords(newest, record, checksum, siblingKeys);
   }
 
-  /** Sends the newest version to lagging replicas. Returns false if too few of them stored it in time. */
-  async #writeBack(): Promise<boolean> {
-    const record = this.#newest;
-    if (record === undefined) return false;
-    const replyCountBefore = this.#replyCount;
-    const { observer, checksum } = this.#nodeContext;
-    const { replicaSet, timeoutMs } = this.#request;
-    const staleReplicas = this.#tally.staleReplicas().filter((node) => replicaSet.replicaIds.includes(node));
-    let pendingCount = staleReplicas.length;
-    let isPurged = false;
+  /** Sends the newest version to lagging replicas, and queries another node if they are late. */
+  #writeBack(record: StoredRecord): void {
+    const { observer, checksum, clock, config } = this.#nodeContext;
+    const writeBack = this.#tally.startWriteBack(record.version);
     observer.count('reads.written-back');
     // A lagging replica may have to fetch most of a large value before it can store the value, so query another replica in the meantime.
     if (record.isTree) this.#fanOut.queryNext();
     sendRecords(this.#nodeContext, {
       run: buildRun([record], checksum),
-      nodeIds: staleReplicas,
+      nodeIds: [...writeBack.pendingIds],
       hintFor: undefined,
       path: 'read',
       ageMsMax: undefined,
-      timeoutMs,
-      onResult: (from, result) => {
-        pendingCount--;
-        const refusal = result.kind === 'stored' ? result.refusals[0] : undefined;
-        if (result.kind === 'stored' && refusal === undefined) this.#tally.recordAck(from, record.version);
-        isPurged ||= refusal?.code === 'STALE_VERSION';
-        this.#isBlockedByPromise ||= refusal?.code === 'CLAIMED';
+      timeoutMs: this.#request.timeoutMs,
+      onResult: (from, reply) => {
+        const result = reply.kind === 'stored' ? (reply.refusals[0]?.code ?? 'stored') : 'no reply';
+        this.#tally.addWriteBackResult(writeBack, from, result);
         this.#wake();
       },
     });
-    await this.#awaitWriteBack(
-      () => isPurged || this.#tally.upToDateCount >= this.#tally.required || pendingCount === 0,
-      replyCountBefore,
-    );
-    if (isPurged) {
-      this.#discard(record);
-      return true;
-    }
-    if (this.#tally.upToDateCount >= this.#tally.required) return true;
-    if (this.#hasTimedOut || this.#isBlockedByPromise) return false;
-    // Try again if another node has replied in the meantime. That node may already hold this version or a newer one. If it does not, it
-    // gets the next write-back.
-    if (this.#replyCount > replyCountBefore) return true;
-    this.#fanOut.queryNext();
-    // Give up only if no node is left to query and no reply is outstanding.
-    if (this.#fanOut.isExhausted) return false;
-    await this.#waitUntil(() => this.#replyCount > replyCountBefore);
-    return true;
-  }
-
-  /**
-   * A replica with a hung disk answers reads, but never a write-back. So once the write-back is overdue, another node is queried, and the
-   * wait ends as soon as the read has another way to finish.
-   */
-  async #awaitWriteBack(isDone: () => boolean, replyCountBefore: number): Promise<void> {
-    const { clock, config } = this.#nodeContext;
-    let isOverdue = false;
-    const cancel = clock.startTimer(config.timing.hedgeAfterMs, () => {
-      isOverdue = true;
+    this.#cancelHedge = clock.startTimer(config.timing.hedgeAfterMs, () => {
+      this.#tally.markWriteBack('overdue');
       this.#fanOut.queryNext();
       this.#wake();
     });
-    const hasAlternative = (): boolean => this.#isBlockedByPromise || this.#replyCount > replyCountBefore;
-    await this.#waitUntil(() => isDone() || (isOverdue && hasAlternative()));
-    cancel();
   }
 
-  /**
-   * Discards a version that a replica refused as stale. The refusal means that the version was deleted and that the replica has already
-   * purged the tombstone.
-   */
-  #discard(purgedRecord: StoredRecord): void {
+  /** Drops the records of a purged version, and merges the others again. */
+  #discard(): void {
     this.#nodeContext.observer.count('reads.past-versions');
-    this.#hasPurgedVersion = true;
-    this.#tally.discard(purgedRecord.version);
+    const purgedVersion = this.#tally.discard();
     this.#newest = undefined;
     for (const [from, record] of this.#recordsByNode) {
-      if (compareVersions(record.version, purgedRecord.version) === 0) this.#recordsByNode.delete(from);
+      if (compareVersions(record.version, purgedVersion) === 0) this.#recordsByNode.delete(from);
       else this.#newest = this.#mergeWithNewest(record);
     }
     if (this.#newest !== undefined) this.#observe(this.#newest);
     if (!this.#tally.hasQuorum) this.#fanOut.queryNext();
-  }
-
-  /** Waits until a condition holds or the deadline passes. Checks the condition after every reply. */
-  async #waitUntil(condition: () => boolean): Promise<void> {
-    while (!condition() && !this.#hasTimedOut) await this.#nextReply();
-  }
-
-  /** Resolves at the next reply, or at the deadline. */
-  #nextReply(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = resolve;
-    });
   }
 
   #toOutcome(): ReadOutcome {
