@@ -105,6 +105,15 @@ export const replicaLimits = {
   keysPerListBatch: 1_000,
   /** Each update of a key group also removes expired keys. It may remove as many keys as it adds, plus this number. */
   expiredPerUpdate: 100,
+  /** The number of key groups that the expiry sweep reads and updates at once. Their updates share RPCs and fsyncs. */
+  groupsPerSweepBatch: 64,
+  /**
+   * The share of its time that a node spends on the expiry sweep. It is half of a budget of 2% of a core, since the node also accepts the
+   * updates of other nodes' sweeps, and collects the dead pages.
+   */
+  expirySweepTimeShare: 0.01,
+  /** A batch that would earn a longer pause has waited for a timeout, not used the CPU. */
+  expirySweepPauseMsMax: 60_000,
   /** The maximum number of updates in one consensus round. About this many queue up for a hot counter during a round. */
   updatesPerRound: 256,
   /**

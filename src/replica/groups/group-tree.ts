@@ -17,7 +17,8 @@
  * A large collection is stored as trees nested in its entry (core/btree/page.ts), with the fields above as their header. So renaming,
  * copying or deleting a key touches only a few pages, however large its value is.
  *
- * Expired keys are hidden, and later updates remove them. Once all keys have expired, the record expires too. A deleted key has no entry.
+ * Expired keys are hidden, until a later update or `expiry-sweep.ts` removes them. Once all keys have expired, the record expires too.
+ * A deleted key has no entry.
  *
  * A migration moves existing keys into the group. While a key is being moved, its entry is hidden by a reserved expiry value. For a large
  * collection, the entry holds the part that has been copied so far.

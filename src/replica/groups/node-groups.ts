@@ -1,6 +1,6 @@
 /**
- * Wires up a node's key groups: their configuration, request handling, and the background task
- * that migrates existing keys into their groups.
+ * Wires up a node's key groups: their configuration, request handling, and the background tasks
+ * that migrate existing keys into their groups and remove expired keys.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -20,7 +20,8 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens } from '../../core/ring/token.ts';
-import { GroupCleanup } from './group-cleanup.ts';
+import { ExpirySweep } from './expiry-sweep.ts';
+import { GroupCleanup, type GroupCleanupOptions } from './group-cleanup.ts';
 import { GroupMigration } from './group-migration.ts';
 import { GroupedKeys } from './grouped-keys.ts';
 import type { RecordRequests } from './key-migration.ts';
@@ -28,7 +29,11 @@ import type { RecordRequests } from './key-migration.ts';
 export interface NodeGroupsOptions {
   readonly records: RecordRequests;
   readonly keys: GroupKeys;
-  readonly store: Pick<Store, 'partitioner' | 'listCorrupt' | 'branches'>;
+  readonly store: Pick<
+    Store,
+    'partitioner' | 'listCorrupt' | 'branches' | 'homes' | 'listFiltered' | 'readTokens'
+  >;
+  readonly nodeContext: () => NodeContext;
   /** The settings from the nodes file. `config` returns the settings that are currently in effect. */
   readonly fileConfig: NodeConfig;
   readonly config: () => NodeConfig;
@@ -44,6 +49,7 @@ export class NodeGroups extends GroupedKeys {
   readonly #options: NodeGroupsOptions;
   readonly #groupKeys: GroupKeys;
   readonly #migrationTask: BackgroundTask;
+  readonly #expiryTask: BackgroundTask;
   /** When the group settings were last applied, in monotonic time. */
   #appliedAtMs = 0;
 
@@ -66,12 +72,22 @@ export class NodeGroups extends GroupedKeys {
     this.#groupKeys = keys;
     const isFirstLiveMember = (): boolean =>
       config().members.find(({ id }) => options.isUp(id))?.id === fileConfig.id;
-    const cleanup = new GroupCleanup({
+    const cleanupOptions: GroupCleanupOptions = {
       records,
       keys,
       partitioner,
+      homes: store.homes,
       isFirstLiveMember,
       haveOldUpdatesEnded: () => this.#hasGraceElapsed(),
+    };
+    const cleanup = new GroupCleanup(cleanupOptions);
+    const sweep = new ExpirySweep({ ...cleanupOptions, store, nodeContext: options.nodeContext });
+    this.#expiryTask = new BackgroundTask({
+      name: 'group-expiry',
+      clock,
+      observer,
+      iterate: () => sweep.iterate(),
+      errorBackoffMs: fileConfig.timing.floorMs,
     });
     const migration = new GroupMigration({
       records,
@@ -88,7 +104,11 @@ export class NodeGroups extends GroupedKeys {
       name: 'group-intake',
       clock,
       observer,
-      iterate: () => cleanup.iterate().then(() => migration.iterate()),
+      iterate: () => {
+        // The sweep has no work until the first groups are enabled and migrated.
+        if (keys.hasGroups && keys.isMigrated) this.#expiryTask.start();
+        return cleanup.iterate().then(() => migration.iterate());
+      },
       errorBackoffMs: replicaLimits.migrationIdleMs,
       initialDelayMs: replicaLimits.migrationPauseMs,
     });
@@ -148,7 +168,7 @@ export class NodeGroups extends GroupedKeys {
   }
 
   async stop(): Promise<void> {
-    await this.#migrationTask.stop();
+    await Promise.all([this.#migrationTask.stop(), this.#expiryTask.stop()]);
   }
 
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */

@@ -29,6 +29,8 @@ import type { TreeCompleteness } from './tree-completeness.ts';
 /** A tree is swept once it has more than `liveIds * deadRatioMax + deadPagesMin` dead pages. */
 const deadRatioMax = 1 / 2;
 const deadPagesMin = 8;
+/** A page may hold a large value. If pages are large on average, `deadPagesMin` shrinks to the number of pages that have this size. */
+const deadBytesMin = 32 * 1024;
 const sweepIntervalMs = 10_000;
 /** How long to wait for a committed version to reach the local disk, which may be the slowest of all replicas. */
 const localWriteWaitMs = 500;
@@ -131,7 +133,7 @@ export class PageSweep {
   }
 
   async #sweepTree(
-    { tree, pages: pageCount, corruptPages: corruptCount }: StoredTree,
+    { tree, pages: pageCount, bytes, corruptPages: corruptCount }: StoredTree,
     signal: AbortSignal,
   ): Promise<NextVisit> {
     const { replica, placement, observer } = this.#nodeContext;
@@ -157,7 +159,8 @@ export class PageSweep {
     if (root !== undefined && !this.#isPurgeOverdue(root, partition)) {
       const isComplete = corruptCount === 0 || (await this.#completeness.repair(root));
       const livePageCount = countPages(decodeTreeValue(root.version.value));
-      if (pageCount <= livePageCount * (1 + deadRatioMax) + deadPagesMin)
+      const toleratedCount = Math.min(deadPagesMin, (pageCount * deadBytesMin) / bytes);
+      if (pageCount <= livePageCount * (1 + deadRatioMax) + toleratedCount)
         return isComplete ? { expiresAtMs: root.expiresAtMs } : 'next-sweep';
     }
     const [record, ...others] = records;

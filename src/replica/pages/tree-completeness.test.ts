@@ -96,7 +96,10 @@ test('wherever a fetch is interrupted, no page is stored without the pages below
     assert.equal(trees.isComplete(root), isFilled);
     if (!isFilled) continue;
     assert.ok(answers > 2);
-    assert.deepEqual(store.stored(), [{ tree: name, pages: pages.size, corruptPages: 0 }]);
+    assert.deepEqual(
+      store.stored().map(({ bytes: _, ...counts }) => counts),
+      [{ tree: name, pages: pages.size, corruptPages: 0 }],
+    );
     return;
   }
 });

@@ -90,8 +90,8 @@ export class LogPages implements PageStore {
   }
 
   stored(): readonly StoredTree[] {
-    return [...this.#options.index.trees].flatMap(([tree, { keyCount, tables }]) =>
-      keyCount === 0 ? [] : [{ tree, pages: keyCount, corruptPages: tables[0]?.corruptCount ?? 0 }],
+    return [...this.#options.index.trees].flatMap(([tree, { keyCount, bytes, tables }]) =>
+      keyCount === 0 ? [] : [{ tree, pages: keyCount, bytes, corruptPages: tables[0]?.corruptCount ?? 0 }],
     );
   }
 

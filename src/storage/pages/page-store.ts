@@ -16,6 +16,8 @@ import type { Token } from '../../core/ring/token.ts';
 export interface StoredTree {
   readonly tree: TreeName;
   readonly pages: number;
+  /** Total size of the pages in the log. */
+  readonly bytes: number;
   /** Number of unreadable pages. */
   readonly corruptPages: number;
 }

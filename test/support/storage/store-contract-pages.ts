@@ -81,7 +81,10 @@ export function testPageContract(withStore: WithStore): void {
       await readable(store, [1_000, 1_001, 1_002, 1_003]),
       namesOf(1_000, 1_001, 1_002, 1_003),
     );
-    assert.deepEqual(store.pages.stored(), [{ tree, pages: 8, corruptPages: 0 }]);
+    assert.deepEqual(
+      store.pages.stored().map(({ bytes: _, ...counts }) => counts),
+      [{ tree, pages: 8, corruptPages: 0 }],
+    );
   });
 
   withStore('a power cut leaves no version without its pages', async (first, harness) => {
@@ -145,7 +148,10 @@ export function testPageContract(withStore: WithStore): void {
     assert.ok(page !== undefined);
     const store = await harness.corrupt(page.record);
     await store.scrub({ bytesPerSecond: 1e9 });
-    assert.deepEqual(store.pages.stored(), [{ tree, pages: 2, corruptPages: 1 }]);
+    assert.deepEqual(
+      store.pages.stored().map(({ bytes: _, ...counts }) => counts),
+      [{ tree, pages: 2, corruptPages: 1 }],
+    );
     assert.deepEqual(await readable(store, [1_000]), [formatPageName(nameOf(1_000, 1))]);
     await store.pages.put(buildRun([], crc32, [page]));
     assert.deepEqual(await readable(await harness.reopen(), [1_000]), namesOf(1_000));
