@@ -80,4 +80,28 @@ export const pageMutations: readonly Mutation[] = [
     replace: 'false',
     tests: ['src/core/btree/page-split.test.ts'],
   },
+  {
+    name: 'pages-fetch-sample',
+    guarantee: 'a sample fetches its missing pages together',
+    file: 'src/core/btree/read-each.ts',
+    find: '++lookaheadCount >= lookaheadReadsMax',
+    replace: 'true',
+    tests: ['test/simulation/page-fetches.test.ts'],
+  },
+  {
+    name: 'pages-fetch-batch',
+    guarantee: 'a long MULTI does not prefetch the whole collection',
+    file: 'src/replica/pages/tree-pages.ts',
+    find: 'return size > 1 &&',
+    replace: 'return false &&',
+    tests: ['src/replica/pages/tree-pages.test.ts'],
+  },
+  {
+    name: 'pages-fetch-reruns',
+    guarantee: 'a script that misses a few pages at each step is not rerun for each step',
+    file: 'src/replica/pages/tree-pages.ts',
+    find: ' && this.#lookupCount <= size * lookupsPerMissMax',
+    replace: '',
+    tests: ['src/replica/pages/tree-pages.test.ts'],
+  },
 ];

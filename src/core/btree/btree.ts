@@ -55,15 +55,18 @@ export const noPages: PageSource = { getPage: () => undefined };
 /** Thrown by a read or an edit that needs pages that are not in memory. The caller loads them and retries. */
 export class MissingPagesError extends Error {
   readonly ids: readonly PageId[];
+  /** The total size of the missing pages that hold values. */
+  readonly valueBytes: number;
 
-  constructor(ids: readonly PageId[]) {
+  constructor(ids: readonly PageId[], valueBytes = 0) {
     super(`${ids.length} B+tree pages are not loaded`);
     this.ids = ids;
+    this.valueBytes = valueBytes;
   }
 }
 
 /** Maximum number of missing pages that one read reports. The limit ensures that all reported pages fit in memory for the retry. */
-const missingPagesMax = 1_024;
+export const missingPagesMax = 1_024;
 
 /** A range of more entries than this is a scan, whose leaves are not kept decoded. */
 const scanEntriesMin = 128;
@@ -196,7 +199,7 @@ export class BTree {
     if (value instanceof Uint8Array) return value;
     if (!isOverflow(value)) return this.#openNestedTrees(value);
     const page = this.#source.getPage(value.name, value.length);
-    if (page === undefined) throw new MissingPagesError([value.name]);
+    if (page === undefined) throw new MissingPagesError([value.name], value.length);
     if (page.kind === 'value') return page.value;
     if (page.kind === 'trees') return this.#openNestedTrees(page);
     throw unexpectedTypeError();
@@ -564,9 +567,10 @@ interface PositionRange {
 }
 
 /** Collects the names of missing pages, so that they can be fetched in one batch. */
-class MissingPageIds {
+export class MissingPageIds {
   /** Undefined until a page is missing, which is rare. */
   #ids: PageMap<PageId> | undefined;
+  valueBytes = 0;
 
   get hasMissing(): boolean {
     return this.#ids !== undefined;
@@ -583,12 +587,13 @@ class MissingPageIds {
     } catch (error) {
       if (!(error instanceof MissingPagesError)) throw error;
       for (const id of error.ids) (this.#ids ??= new PageMap()).set(id, id);
+      this.valueBytes += error.valueBytes;
       return undefined;
     }
   }
 
   throwIfAny(): void {
-    if (this.#ids !== undefined) throw new MissingPagesError(this.#ids.values());
+    if (this.#ids !== undefined) throw new MissingPagesError(this.#ids.values(), this.valueBytes);
   }
 }
 

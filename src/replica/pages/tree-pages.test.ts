@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { compareBytes } from '../../core/bytes/bytes.ts';
 import { NewPages, encodeVersionId } from '../../core/btree/page-id.ts';
-import { encodePage } from '../../core/btree/page.ts';
+import { encodePage, type Entry } from '../../core/btree/page.ts';
 import { noPages, pageLimits, BTree } from '../../core/btree/btree.ts';
 import { decodeTreeValue, encodeTreeValue } from '../../core/btree/tree-value.ts';
 import { formatTreeName } from '../../core/btree/tree-name.ts';
@@ -36,7 +36,16 @@ test('pages that were just written are available, although the disk may not have
   assert.equal(next.hasMissing, false);
 });
 
-test('a command that reads entry after entry reruns a few times, not once for each page', async () => {
+interface RemoteTree {
+  readonly pages: TreePages;
+  readonly tree: BTree;
+  readonly entries: readonly (Entry & { readonly value: Uint8Array })[];
+  /** The number of pages in each fetch so far. */
+  readonly fetchSizes: readonly number[];
+}
+
+function createRemoteTree(): RemoteTree {
+  const fetchSizes: number[] = [];
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
   const keyAt = (index: number): Uint8Array => new TextEncoder().encode(`job:${index}`);
   const entries = Array.from({ length: 3_000 }, (_, index) => {
@@ -62,22 +71,42 @@ test('a command that reads entry after entry reruns a few times, not once for ea
       store: { get: () => undefined },
       cache: new PageCache(),
       limits: pageLimits,
-      fetch: (_, names) => Promise.resolve(names.flatMap((name) => held.get(formatPageName(name)) ?? [])),
+      fetch: (_, names) => {
+        fetchSizes.push(names.length);
+        return Promise.resolve(names.flatMap((name) => held.get(formatPageName(name)) ?? []));
+      },
     },
   });
-  const load = pages.load.bind(pages);
-  let loads = 0;
-  pages.load = () => {
-    loads++;
-    return load();
-  };
-  const [tree] = pages.trees;
-  const done = await withPages(pages, () =>
-    entries.every(({ key, value }) => {
-      const entry = tree?.find(key);
-      return entry !== undefined && tree?.valueOf(entry)[0] === value[0];
-    }),
-  );
-  assert.deepEqual(done, { result: true });
-  assert.ok(loads < 30, `it has begun ${loads} times`);
+  return { pages, tree: pages.trees[0] ?? assert.fail(), entries, fetchSizes };
+}
+
+for (const [stepSize, fetchCountMax] of [
+  [1, 30],
+  [5, 60],
+] as const) {
+  test(`a command that reads entries ${stepSize} at a time reruns a few times, not once for each step`, async () => {
+    const { pages, tree, entries, fetchSizes } = createRemoteTree();
+    const done = await withPages(pages, () => {
+      const values: Uint8Array[] = [];
+      while (values.length < entries.length)
+        values.push(...readValues(tree, entries.slice(values.length, values.length + stepSize)));
+      return values.map(([byte]) => byte);
+    });
+    assert.deepEqual(done, { result: entries.map(({ value }) => value[0]) });
+    assert.ok(fetchSizes.length < fetchCountMax, `it has begun ${fetchSizes.length} times`);
+  });
+}
+
+test('a long transaction that reports missing pages in each of its time slices fetches only those pages', async () => {
+  const { pages, tree, entries, fetchSizes } = createRemoteTree();
+  for (let slice = 0; slice < 20; slice++) {
+    const used = entries.filter((_, index) => index % 300 === 15 * slice);
+    assert.ok(await withPages(pages, () => readValues(tree, used)));
+  }
+  const fetchedCount = fetchSizes.reduce((sum, size) => sum + size);
+  assert.ok(fetchedCount <= 2 * 200, `${fetchedCount} pages for 200 values and their leaves`);
 });
+
+function readValues(tree: BTree, entries: readonly Entry[]): Uint8Array[] {
+  return tree.readValues(tree.findMany(entries.map(({ key }) => key)).map((entry) => entry ?? assert.fail()));
+}

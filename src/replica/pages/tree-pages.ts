@@ -3,12 +3,13 @@
  *
  * Commands run synchronously, on pages that are in memory. If a command needs a page that is not in memory, the command's result is
  * discarded. The command runs again once `load` has fetched the page. Each `load` also prefetches more pages than the previous call did. So
- * a script that reads many pages in sequence is rerun only a few times, instead of once for each page.
+ * a script that reads many pages in sequence is rerun only a few times, instead of once for each page. A request that reports
+ * its missing pages together, such as a sample or a `MULTI`, gets only those pages.
  */
 
 import { PageMap } from '../../core/btree/page-map.ts';
 import type { PageId } from '../../core/btree/page-id.ts';
-import { BTree, type PageSource } from '../../core/btree/btree.ts';
+import { BTree, missingPagesMax, type PageSource } from '../../core/btree/btree.ts';
 import { decodePage, pageRefs, type Page } from '../../core/btree/page.ts';
 import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { decodeTreeValue, type TreeValue } from '../../core/btree/tree-value.ts';
@@ -33,6 +34,8 @@ const decodedPagesMax = 1_024;
 
 /** The number of `load` calls that a command needs to get from the root to a leaf. Prefetching starts only after this many calls. */
 const loadsBeforePrefetch = 3;
+/** A run that looks up more pages than this for each missing one is mostly repeating earlier work, which prefetching avoids. */
+const lookupsPerMissMax = 32;
 /** The maximum number of pages that one `load` call prefetches, and their maximum size. */
 const prefetchPagesMax = 8_192;
 const prefetchBytesMax = 8 * 1024 * 1024;
@@ -74,6 +77,8 @@ export class TreePages implements PageSource {
   #loaded: LoadedPages = { pages: new PageMap(), loadCount: 0, bytes: 0 };
   #missingIds = new PageMap<PageId>();
   #missingBytes = 0;
+  /** The number of page lookups since the last `load`. */
+  #lookupCount = 0;
   /** The size of the largest missing page that holds a large value. */
   #missingValueBytes = 0;
 
@@ -107,6 +112,7 @@ export class TreePages implements PageSource {
   }
 
   getPage(id: PageId, bytes = 0): Page | undefined {
+    this.#lookupCount++;
     const decoded = this.#loaded.pages.get(id);
     if (decoded !== undefined) return decoded;
     const page =
@@ -145,12 +151,14 @@ export class TreePages implements PageSource {
   async load(): Promise<boolean> {
     const { store } = this.#sources;
     const missingIds = this.#missingIds.values();
-    const prefetchIds = this.#choosePrefetch(
-      Math.min(prefetchPagesMax, 2 ** (++this.#loaded.loadCount - loadsBeforePrefetch)),
-    );
+    const prefetchIds = this.#isBatchOfMisses
+      ? []
+      : this.#choosePrefetch(
+          Math.min(prefetchPagesMax, 2 ** (++this.#loaded.loadCount - loadsBeforePrefetch)),
+        );
     this.#missingIds = new PageMap();
     const valueBytes = this.#missingValueBytes;
-    this.#missingBytes = this.#missingValueBytes = 0;
+    this.#missingBytes = this.#missingValueBytes = this.#lookupCount = 0;
     const ids = [...missingIds, ...prefetchIds];
     const stored = await Promise.all(ids.map(async (id) => await store.get(this.name, id)));
     const idsToFetch = ids.filter((_, index) => stored[index] === undefined);
@@ -158,6 +166,12 @@ export class TreePages implements PageSource {
       idsToFetch.length === 0 ? [] : await this.#sources.fetch(this.name, idsToFetch, valueBytes);
     for (const record of [...stored, ...fetched]) if (record !== undefined) this.#addLoaded(record);
     return missingIds.every((id) => this.#loaded.pages.has(id));
+  }
+
+  /** Whether the last run has found several missing pages with little work. A scan that has reached its limit needs more than it reports. */
+  get #isBatchOfMisses(): boolean {
+    const { size } = this.#missingIds;
+    return size > 1 && size < missingPagesMax && this.#lookupCount <= size * lookupsPerMissMax;
   }
 
   /** Selects up to `countMax` unloaded pages to prefetch. The search starts after the first missing page, in tree order, and wraps around. */

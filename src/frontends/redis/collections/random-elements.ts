@@ -1,5 +1,6 @@
 /** Picks random elements of a collection, for `SPOP`, `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`. */
 
+import { readEach } from '../../../core/btree/read-each.ts';
 import type { Indexable } from '../../values/collections/collection.ts';
 import { syntaxError, toKeyword, type Args } from '../command/command-args.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
@@ -32,25 +33,32 @@ export function pickRandom<Element>(handle: KeyHandle, elements: Indexable<Eleme
 }
 
 /** Yields up to `count` distinct random elements. For a negative count, yields exactly `-count` elements, which may repeat. */
-export function* sampleRandom<Element>(
+export function sampleRandom<Element>(
   handle: KeyHandle,
   elements: Indexable<Element>,
   count: number,
 ): Generator<Element, void> {
-  if (elements.length === 0) return;
+  return readEach(
+    samplePositions(handle, elements.length, count),
+    (position) => elements.at(position) as Element,
+  );
+}
+
+function* samplePositions(handle: KeyHandle, length: number, count: number): Generator<number, void> {
+  if (length === 0) return;
   if (count < 0) {
     checkReplyCount(-count);
-    for (let remaining = -count; remaining > 0; remaining--) yield pickRandom(handle, elements);
+    for (let remaining = -count; remaining > 0; remaining--) yield Math.floor(handle.random() * length);
     return;
   }
-  const selectsAll = count >= elements.length;
+  const selectsAll = count >= length;
   // A partial Fisher-Yates shuffle. `swaps` maps each swapped position to the original index of the element that is now there.
   const swaps = new Map<number, number>();
-  for (let pickedCount = 0; pickedCount < Math.min(count, elements.length); pickedCount++) {
+  for (let pickedCount = 0; pickedCount < Math.min(count, length); pickedCount++) {
     const index = selectsAll
       ? pickedCount
-      : pickedCount + Math.floor(handle.random() * (elements.length - pickedCount));
-    yield elements.at(swaps.get(index) ?? index) as Element;
+      : pickedCount + Math.floor(handle.random() * (length - pickedCount));
+    yield swaps.get(index) ?? index;
     swaps.set(index, swaps.get(pickedCount) ?? pickedCount);
   }
 }
