@@ -97,8 +97,8 @@ test('wherever a fetch is interrupted, no page is stored without the pages below
     if (!isFilled) continue;
     assert.ok(answers > 2);
     assert.deepEqual(
-      store.stored().map(({ bytes: _, ...counts }) => counts),
-      [{ tree: name, pages: pages.size, corruptPages: 0 }],
+      store.stored().map((held) => [held.tree, held.pages, held.corruptPages]),
+      [[name, pages.size, 0]],
     );
     return;
   }

@@ -82,8 +82,8 @@ export function testPageContract(withStore: WithStore): void {
       namesOf(1_000, 1_001, 1_002, 1_003),
     );
     assert.deepEqual(
-      store.pages.stored().map(({ bytes: _, ...counts }) => counts),
-      [{ tree, pages: 8, corruptPages: 0 }],
+      store.pages.stored().map((held) => [held.tree, held.pages, held.corruptPages]),
+      [[tree, 8, 0]],
     );
   });
 
@@ -149,8 +149,8 @@ export function testPageContract(withStore: WithStore): void {
     const store = await harness.corrupt(page.record);
     await store.scrub({ bytesPerSecond: 1e9 });
     assert.deepEqual(
-      store.pages.stored().map(({ bytes: _, ...counts }) => counts),
-      [{ tree, pages: 2, corruptPages: 1 }],
+      store.pages.stored().map((held) => [held.tree, held.pages, held.corruptPages]),
+      [[tree, 2, 1]],
     );
     assert.deepEqual(await readable(store, [1_000]), [formatPageName(nameOf(1_000, 1))]);
     await store.pages.put(buildRun([], crc32, [page]));
