@@ -411,4 +411,28 @@ export const redisMutations: readonly Mutation[] = [
     replace: 'true',
     tests: ['src/replica/consensus/confirm-no-op.test.ts'],
   },
+  {
+    name: 'range-removal-keeps-later-members',
+    guarantee: 'removing a range of a sorted set keeps the members after it',
+    file: 'src/frontends/values/collections/sorted-set.ts',
+    find: ' && compareScoredMembers(member, last) <= 0',
+    replace: '',
+    tests: ['src/frontends/redis/collections/mass-removal.test.ts'],
+  },
+  {
+    name: 'grown-collection-becomes-tree',
+    guarantee: 'filling a new collection in one script takes linear time',
+    file: 'src/frontends/redis/engine/run-handler.ts',
+    find: 'for (const handle of grownHandles) yield* handle.convertIfLarge();',
+    replace: '',
+    tests: ['src/frontends/redis/engine/run-handler.test.ts'],
+  },
+  {
+    name: 'paused-command-error-ends-script',
+    guarantee: 'an error of redis.call ends its script, also after a pause',
+    file: 'src/frontends/redis/scripts/lua-machine.ts',
+    find: "if (outcome === 'raise') return runtimeErrorCode;",
+    replace: '',
+    tests: ['src/frontends/redis/scripts/paused-commands.test.ts'],
+  },
 ];

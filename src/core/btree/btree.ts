@@ -367,6 +367,8 @@ export class BTree {
   }
 
   #copyPage(page: TreePage, missing: MissingPageIds): TreePage {
+    // A leaf that names no other page is valid under any key, so its bytes are stored again as they are.
+    if (page instanceof StoredLeaf && !page.hasRefs) return page;
     if (page.kind === 'inner') {
       const branches = page.branches.map((branch) => {
         const { key, entries, pages: pageCount, expiresAtMs, lastExpiresAtMs } = branch;
@@ -422,9 +424,9 @@ export class BTree {
     }
     const branches = page.branches.map((branch) => {
       const child = childIfUnstored(branch);
-      return child === undefined
-        ? branch
-        : { ...branch, below: newPages.add(encodePage(this.#writePage(child, newPages))) };
+      if (child === undefined) return branch;
+      const bytes = child instanceof StoredLeaf ? child.bytes : encodePage(this.#writePage(child, newPages));
+      return { ...branch, below: newPages.add(bytes) };
     });
     return { kind: 'inner', branches };
   }

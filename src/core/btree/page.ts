@@ -272,6 +272,11 @@ export class StoredLeaf implements Leaf {
     for (; !reader.isAtEnd; this.count++) if (reader.skipEntry() !== undefined) this.hasRefs = true;
   }
 
+  /** The encoded page. */
+  get bytes(): Uint8Array {
+    return this.#bytes;
+  }
+
   get entries(): readonly Entry[] {
     return (this.#entries ??= this.decode());
   }

@@ -105,11 +105,11 @@ export function toArrayReply<Element>(
 
 /** Collects the elements that a command pops from a collection. Throws `CommandError` if they are too large for the reply. */
 export function collectPopped(elements: Iterable<BinaryText>): BinaryText[] {
-  return Array.from(elements, createPopLimit());
+  return Array.from(elements, createReplyLimit());
 }
 
-/** Returns a function that passes popped elements through, and throws `CommandError` once several are too large for one reply. */
-export function createPopLimit(overheadBytes: number = itemBytesMin): (element: BinaryText) => BinaryText {
+/** Returns a function that passes elements through, and throws `CommandError` once several are too large for one reply. */
+export function createReplyLimit(overheadBytes: number = itemBytesMin): (element: BinaryText) => BinaryText {
   let [count, bytes] = [0, 0];
   return (element) => {
     bytes += element.length + overheadBytes;

@@ -3,6 +3,7 @@
  * against the clocks of a majority of nodes (core/clock/time-bounds.ts).
  */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { hasPassed, remainingTtlMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Hash } from '../../values/collections/hash.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -18,9 +19,10 @@ import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, type Reply } from '../protocol/reply.ts';
-import { toArrayReply, elementReply } from './elements.ts';
+import { createReplyLimit, elementReply, lazyReply } from './elements.ts';
 import { parseFieldArguments, type FieldArguments } from './field-arguments.ts';
-import { prefetchFields } from './hash-commands.ts';
+import { getHash } from './hash-commands.ts';
+import { mapNames, prefetchEach } from './name-batches.ts';
 
 /** The per-field result codes. */
 const resultCodes = { missing: -2, noExpiry: -1, conditionNotMet: 0, set: 1, deleted: 2 } as const;
@@ -86,8 +88,8 @@ function defineExpiryQuery(
     `${summary}; -1 if a field has no expiry, -2 if it is missing.`,
     (handle, args) => {
       const { names } = parseFieldArguments(args);
-      const hash = prefetchFields(handle, names);
-      return toArrayReply(names, (field) => {
+      const hash = getHash(handle);
+      return lazyReply('array', prefetchEach(hash, names), (field) => {
         if (!hash.has(field)) return integerReply(resultCodes.missing);
         const atMs = hash.getFieldExpiry(field);
         return integerReply(atMs === 0 ? resultCodes.noExpiry : toResult(atMs, handle.time));
@@ -96,7 +98,7 @@ function defineExpiryQuery(
   );
 }
 
-function expire(handle: KeyHandle, args: Args, option: ExpiryOption): Reply {
+function* expire(handle: KeyHandle, args: Args, option: ExpiryOption): Sliced<Reply> {
   const { names, options } = parseFieldArguments(args, {
     firstIndex: 3,
     optionGroups: [['nx', 'xx', 'gt', 'lt']],
@@ -104,8 +106,8 @@ function expire(handle: KeyHandle, args: Args, option: ExpiryOption): Reply {
   });
   const atMs = parseExpiryTime(handle, args, option, args[2]);
   const expiry = toNewExpiry(handle, atMs);
-  const hash = prefetchFields(handle, names);
-  const results = names.map((name) => {
+  const hash = getHash(handle);
+  const results = yield* mapNames(hash, names, (name) => {
     if (!hash.has(name)) return resultCodes.missing;
     // A field without an expiry is treated as having an infinite TTL.
     const currentExpiryMs = hash.getFieldExpiry(name) || Infinity;
@@ -124,10 +126,10 @@ function expire(handle: KeyHandle, args: Args, option: ExpiryOption): Reply {
   return arrayReply(results.map(integerReply));
 }
 
-function persist(handle: KeyHandle, args: Args): Reply {
+function* persist(handle: KeyHandle, args: Args): Sliced<Reply> {
   const { names } = parseFieldArguments(args);
-  const hash = prefetchFields(handle, names);
-  const results = names.map((name) => {
+  const hash = getHash(handle);
+  const results = yield* mapNames(hash, names, (name) => {
     if (!hash.has(name)) return resultCodes.missing;
     if (hash.getFieldExpiry(name) === 0) return resultCodes.noExpiry;
     hash.expireAt(name, 0);
@@ -137,20 +139,29 @@ function persist(handle: KeyHandle, args: Args): Reply {
   return arrayReply(results.map(integerReply));
 }
 
-function getAndExpire(handle: KeyHandle, args: Args): Reply {
+function* getAndExpire(handle: KeyHandle, args: Args): Sliced<Reply> {
   const { names, options } = parseFieldArguments(args, { optionGroups: [[...expiryOptions, 'persist']] });
   const expiry = options.has('persist') ? 0 : parseExpiryOption(handle, args, options);
-  const hash = prefetchFields(handle, names);
+  const hash = getHash(handle);
   // Build the reply first: if it is too large, the call fails before anything changes.
-  const reply = toArrayReply(names, (name) => elementReply(hash.get(name)));
+  const addToReply = createReplyLimit();
+  const reply = arrayReply(
+    yield* mapNames(hash, names, (name) => {
+      const value = hash.get(name);
+      return elementReply(value && addToReply(value));
+    }),
+  );
   if (expiry === undefined) return reply;
-  const changedNames = names.filter((name) => hash.has(name) && hash.getFieldExpiry(name) !== expiry);
-  for (const name of changedNames) applyExpiry(hash, name, expiry);
-  if (changedNames.length > 0) putExpiries(handle, hash, expiry);
+  const changes = yield* mapNames(hash, names, (name) => {
+    const isChanged = hash.has(name) && hash.getFieldExpiry(name) !== expiry;
+    if (isChanged) applyExpiry(hash, name, expiry);
+    return isChanged;
+  });
+  if (changes.includes(true)) putExpiries(handle, hash, expiry);
   return reply;
 }
 
-function setAndExpire(handle: KeyHandle, args: Args): Reply {
+function* setAndExpire(handle: KeyHandle, args: Args): Sliced<Reply> {
   const optionGroups = [
     ['nx', 'xx'],
     ['fnx', 'fxx'],
@@ -158,16 +169,17 @@ function setAndExpire(handle: KeyHandle, args: Args): Reply {
   ];
   const { names, values, options } = parseFieldArguments(args, { optionGroups, hasValues: true });
   const expiry = parseExpiryOption(handle, args, options);
-  const hash = prefetchFields(handle, names);
-  const isRefused =
-    options.has(hash.size > 0 ? 'nx' : 'xx') ||
-    names.some((name) => options.has(hash.has(name) ? 'fnx' : 'fxx'));
-  if (isRefused) return integerReply(0);
-  for (const [index, name] of names.entries()) {
+  const hash = getHash(handle);
+  if (options.has(hash.size > 0 ? 'nx' : 'xx')) return integerReply(0);
+  if (options.has('fnx') || options.has('fxx')) {
+    const refusals = yield* mapNames(hash, names, (name) => options.has(hash.has(name) ? 'fnx' : 'fxx'));
+    if (refusals.includes(true)) return integerReply(0);
+  }
+  yield* mapNames(hash, names, (name, index) => {
     if (options.has('keepttl')) hash.update(name, values[index] ?? '');
     else hash.set(name, values[index] ?? '');
     if (expiry !== undefined) applyExpiry(hash, name, expiry);
-  }
+  });
   handle.put(hash);
   emitEvents(handle, hash, ['hset', ...(expiry === undefined ? [] : [expiryEventName(expiry)])]);
   return integerReply(1);

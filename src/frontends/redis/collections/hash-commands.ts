@@ -1,5 +1,6 @@
 /** Commands on hashes. Fields keep their insertion order. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import type { Command } from '../command/command.ts';
@@ -12,6 +13,7 @@ import { elementReply, estimateReplyBytes, estimateSampleBytes, lazyReply, argTo
 import { sampleRandom, pickRandom, parseRandomRequest } from './random-elements.ts';
 import { parseElementCursor, emptyScanReply, scanReply } from './scan-elements.ts';
 import { parseFieldArguments } from './field-arguments.ts';
+import { mapNames, prefetchEach } from './name-batches.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
 
 const fullReadHint = 'The command reads the whole hash. Use HSCAN to read it incrementally';
@@ -63,8 +65,8 @@ export const hashCommands: readonly Command[] = [
     'Returns the values of several fields.',
     (handle, args) => {
       const names = args.slice(2).map(argToText);
-      const hash = prefetchFields(handle, names);
-      return lazyReply('array', names, (name) => elementReply(hash.get(name)));
+      const hash = getHash(handle);
+      return lazyReply('array', prefetchEach(hash, names), (name) => elementReply(hash.get(name)));
     },
   ),
   defineCommand(
@@ -169,12 +171,12 @@ export const hashCommands: readonly Command[] = [
 ];
 
 /** Returns the key's hash, or an empty hash if the key does not exist. */
-function getHash(handle: KeyHandle): Hash {
+export function getHash(handle: KeyHandle): Hash {
   return handle.as('hash') ?? new Hash();
 }
 
 /** Like `getHash`, but also prefetches the named fields. For a large hash, their B+tree pages are fetched in one batch. */
-export function prefetchFields(handle: KeyHandle, names: readonly BinaryText[]): Hash {
+function prefetchFields(handle: KeyHandle, names: readonly BinaryText[]): Hash {
   const hash = getHash(handle);
   hash.prefetch(names);
   return hash;
@@ -199,11 +201,11 @@ function setFields(handle: KeyHandle, args: Args): number {
   return hash.size - sizeBefore;
 }
 
-function getAndDelete(handle: KeyHandle, args: Args): Reply {
+function* getAndDelete(handle: KeyHandle, args: Args): Sliced<Reply> {
   const { names } = parseFieldArguments(args);
-  const hash = prefetchFields(handle, names);
+  const hash = getHash(handle);
   const sizeBefore = hash.size;
-  const values = names.map((name) => {
+  const values = yield* mapNames(hash, names, (name) => {
     const value = hash.get(name);
     hash.delete(name);
     return elementReply(value);

@@ -15,9 +15,10 @@ import {
   estimateSampleBytes,
   lazyReply,
   reservePopMemory,
-  createPopLimit,
+  createReplyLimit,
   argToText,
 } from './elements.ts';
+import { prefetchEach } from './name-batches.ts';
 import { parseCount, parseSignedCount } from './positions.ts';
 import { sampleRandom, pickRandom } from './random-elements.ts';
 import { parseElementCursor, emptyScanReply, scanReply } from './scan-elements.ts';
@@ -69,8 +70,10 @@ export const setCommands: readonly Command[] = [
     'For each member, returns 1 if it is in the set, and 0 otherwise.',
     (handle, args) => {
       const names = args.slice(2).map(argToText);
-      const members = prefetchMembers(handle, names);
-      return lazyReply('array', names, (name) => integerReply(members.has(name) ? 1 : 0));
+      const members = getSet(handle);
+      return lazyReply('array', prefetchEach(members, names), (name) =>
+        integerReply(members.has(name) ? 1 : 0),
+      );
     },
   ),
   defineCommand('scard key', 'set readonly fast 1.0.0', 'Returns the number of members.', (handle) =>
@@ -128,7 +131,7 @@ function* popMembers(handle: KeyHandle, args: Args): Sliced<Reply> {
   if (count === undefined && members.length === 0) return nullReply;
   reservePopMemory(handle, set, count ?? 1);
   const popped = count === undefined ? [pickRandom(handle, members)] : sampleRandom(handle, members, count);
-  const addToReply = createPopLimit();
+  const addToReply = createReplyLimit();
   const names = yield* mapInSlices(popped, ([member]) => addToReply(member));
   yield* set.deleteAll(new Set(names));
   if (names.length > 0) handle.put(set);

@@ -9,6 +9,7 @@ import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble } from '../command/numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../protocol/reply.ts';
 import { elementReply, estimateSampleBytes, lazyReply, argToText } from './elements.ts';
+import { prefetchEach } from './name-batches.ts';
 import { parseCount } from './positions.ts';
 import { sampleRandom, pickRandom, parseRandomRequest } from './random-elements.ts';
 import { parseElementCursor, emptyScanReply, scanReply } from './scan-elements.ts';
@@ -67,8 +68,8 @@ export const sortedSetCommands: readonly Command[] = [
     'Returns the scores of several members.',
     (handle, args) => {
       const names = args.slice(2).map(argToText);
-      const zset = prefetchSortedSet(handle, names);
-      return lazyReply('array', names, (name) => scoreReply(zset.get(name)));
+      const zset = getSortedSet(handle);
+      return lazyReply('array', prefetchEach(zset, names), (name) => scoreReply(zset.get(name)));
     },
   ),
   defineCommand(

@@ -7,7 +7,7 @@ import { SortedSet, type ScoredMember } from '../../values/collections/sorted-se
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { nullReply, type Reply } from '../protocol/reply.ts';
-import { createPopLimit, elementReply, lazyReply, reservePopMemory } from './elements.ts';
+import { createReplyLimit, elementReply, lazyReply, reservePopMemory } from './elements.ts';
 
 /** The most that a score and the framing of its pair add to a reply. */
 const scoreReplyBytesMax = 48;
@@ -65,7 +65,7 @@ export function* popSortedMembers(
       ? { start: 0, end: Math.min(count, size) }
       : { start: Math.max(0, size - count), end: size };
   reservePopMemory(handle, zset, count);
-  const addToReply = createPopLimit(scoreReplyBytesMax);
+  const addToReply = createReplyLimit(scoreReplyBytesMax);
   const popped = yield* mapInSlices(zset.walk(range), ([name, score]): ScoredMember => [
     addToReply(name),
     score,

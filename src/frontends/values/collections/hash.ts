@@ -230,7 +230,7 @@ export class Hash extends MapCollection<BinaryText> {
     if (this.#isHidden(name)) this.#hiddenCount--;
     if (expiresAtMs === 0) this.#fieldExpiries?.delete(name);
     else {
-      (this.#fieldExpiries ??= new SortedSet()).set(name, expiresAtMs);
+      (this.#fieldExpiries ??= new SortedSet(this.isLarge ? [] : new Map())).set(name, expiresAtMs);
       this.#newExpiryCount++;
       if (expiresAtMs <= this.#hiddenUpToMs) this.#hiddenCount++;
     }

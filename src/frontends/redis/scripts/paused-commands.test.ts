@@ -1,0 +1,65 @@
+/** A script that pauses within a command sees the same replies and errors as one that does not. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { runUnsliced } from '../../../core/async/time-slicing.ts';
+import { noOutbox } from '../../../../test/support/redis/command-keys.ts';
+import { exactTime } from '../../../core/clock/time-bounds.ts';
+import { lazyReply } from '../collections/elements.ts';
+import { defineCommand } from '../command/define-command.ts';
+import { KeyHandle } from '../engine/key-handle.ts';
+import { operationClock } from '../engine/time-sliced-operation.ts';
+import { CommandError, integerReply } from '../protocol/reply.ts';
+import { ScriptMachine } from './script-machine.ts';
+
+test('a script pauses within a long command or reply, except in pcall or a coroutine', (context) => {
+  let nowMs = 0;
+  context.mock.method(operationClock, 'monotonicMs', () => nowMs);
+  const numbers = Array.from({ length: 1_500 }, (_, index) => index + 1);
+  const slow = defineCommand(
+    'slow key',
+    'string readonly 1.0.0',
+    'Takes three time slices.',
+    function* (_, args) {
+      nowMs += 100;
+      yield;
+      const shape = (['set', 'map', 'pairs'] as const).find((name) => name === String(args[1]));
+      if (shape === undefined) throw new CommandError('ERR late');
+      nowMs += 100;
+      return shape === 'set'
+        ? lazyReply(shape, numbers, (number) => integerReply(number))
+        : lazyReply(shape, numbers, (number) => [integerReply(number), integerReply(-number)]);
+    },
+  );
+  const machine = new ScriptMachine(() => slow);
+  for (const [source, expected, pauseCount] of [
+    ["local a, b, c = 1, redis.call('slow', 'map'), 2 return a .. b[3000] .. c", '1-15002', 2],
+    ["local function tail() return redis.call('slow', 'set') end return '' .. #tail()", '1500', 2],
+    ["redis.setresp(3) return '' .. redis.call('slow', 'map').map[1500]", '-1500', 2],
+    ["redis.setresp(3) return tostring(redis.call('slow', 'set').set[1500])", 'true', 2],
+    ["redis.setresp(3) return '' .. redis.call('slow', 'pairs')[1500][2]", '-1500', 2],
+    ["\nredis.call('slow', 'fail') return 'continued'", 'ERR late script: sha, on @user_script:2.', 1],
+    ["return 'caught ' .. redis.pcall('slow', 'fail').err", 'caught ERR late', 1],
+    ["return 'caught ' .. select(2, pcall(redis.call, 'slow', 'fail'))", 'caught ERR late', 0],
+    ["return '' .. coroutine.wrap(function() return #redis.call('slow', 'set') end)()", '1500', 0],
+  ] as const) {
+    const script = { sha: 'sha', source: Buffer.from(source), isReadOnly: true };
+    const handle = new KeyHandle(undefined, {
+      time: exactTime(1),
+      valueBytesMax: 1,
+      random: () => 0,
+      outbox: noOutbox,
+    });
+    const work = machine.run({ script, keys: [], args: [], isReadOnly: true }, handle, {
+      bytecode: machine.compile(script),
+    });
+    for (let count = 0; count < pauseCount; count++) assert.equal(work.next().done, false, source);
+    const reply = runUnsliced(work);
+    assert.equal(
+      reply.kind === 'bulk' ? String(reply.value) : reply.kind === 'error' && reply.text,
+      expected,
+      source,
+    );
+  }
+});
