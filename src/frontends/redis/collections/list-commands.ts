@@ -1,5 +1,9 @@
 /** Commands on lists. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { forEachInSlices, forEachBatch } from '../../../core/async/sliced-iteration.ts';
+import { appendAll } from '../../../core/append.ts';
+import type { List } from '../../values/collections/list.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
@@ -10,6 +14,9 @@ import { CommandError, integerReply, nullReply, okReply, type Reply } from '../p
 import { elementReply, estimateReplyBytes, lazyReply, argToText } from './elements.ts';
 import { pushItems, getList, replaceItems, popListItems, type ListEnd } from './list.ts';
 import { parseBounds, parseCount, toIndexRange, parseSignedCount } from './positions.ts';
+
+/** The number of items that a search reads first. */
+const firstSearchLength = 16;
 
 export const listCommands: readonly Command[] = [
   defineCommand(
@@ -148,29 +155,31 @@ function setItemAt(handle: KeyHandle, args: Args): Reply {
   return okReply;
 }
 
-function insert(handle: KeyHandle, args: Args): Reply {
+function* insert(handle: KeyHandle, args: Args): Sliced<Reply> {
   const side = toKeyword(args[2]);
   if (side !== 'before' && side !== 'after') throw syntaxError();
   const list = handle.as('list');
   if (list === undefined) return integerReply(0);
-  const [pivotIndex] = findPositions(list, argToText(args[3]), 1);
+  const [pivotIndex] = yield* findPositions(list, argToText(args[3]), { countMax: 1 });
   if (pivotIndex === undefined) return integerReply(-1);
   const position = side === 'before' ? pivotIndex : pivotIndex + 1;
   return integerReply(replaceItems(handle, { start: position, end: position }, [argToText(args[4])]));
 }
 
-function removeMatches(handle: KeyHandle, args: Args): Reply {
+function* removeMatches(handle: KeyHandle, args: Args): Sliced<Reply> {
   const count = parseInteger(args[2]);
   const list = getList(handle);
-  const matches = findPositions(list, argToText(args[3]));
-  const removedPositions =
-    count < 0 ? matches.slice(count) : matches.slice(0, count === 0 ? undefined : count);
-  for (const position of removedPositions.toReversed())
-    replaceItems(handle, { start: position, end: position + 1 });
-  return integerReply(removedPositions.length);
+  const isReverse = count < 0;
+  const positions = yield* findPositions(list, argToText(args[3]), {
+    countMax: Math.abs(count) || Infinity,
+    isReverse,
+  });
+  yield* forEachBatch(isReverse ? positions : positions.reverse(), (batch) => list.removeAt(batch));
+  if (positions.length > 0) handle.put(list);
+  return integerReply(positions.length);
 }
 
-function findMatches(handle: KeyHandle, args: Args): Reply {
+function* findMatches(handle: KeyHandle, args: Args): Sliced<Reply> {
   let [rank, count, maxLength]: [number, number | undefined, number] = [1, undefined, 0];
   for (let index = 3; index < args.length; index += 2) {
     const [option, value] = [toKeyword(args[index]), args[index + 1]];
@@ -182,13 +191,11 @@ function findMatches(handle: KeyHandle, args: Args): Reply {
   }
   const list = getList(handle);
   const scanLength = maxLength === 0 ? list.size : Math.min(maxLength, list.size);
-  const isReverse = rank < 0;
-  const start = isReverse ? list.size - scanLength : 0;
-  const matches = findPositions(list.walk({ start, end: start + scanLength }), argToText(args[2]));
-  const positions = (isReverse ? matches.reverse() : matches).slice(Math.abs(rank) - 1);
-  const positionReply = (position: number): Reply => integerReply(start + position);
-  if (count === undefined) return positions[0] === undefined ? nullReply : positionReply(positions[0]);
-  return lazyReply('array', count === 0 ? positions : positions.slice(0, count), positionReply);
+  const skipCount = Math.abs(rank) - 1;
+  const search = { countMax: skipCount + ((count ?? 1) || Infinity), isReverse: rank < 0, scanLength };
+  const positions = (yield* findPositions(list, argToText(args[2]), search)).slice(skipCount);
+  if (count === undefined) return positions[0] === undefined ? nullReply : integerReply(positions[0]);
+  return lazyReply('array', positions, integerReply);
 }
 
 function parseRank(arg: Buffer): number {
@@ -200,14 +207,34 @@ function parseRank(arg: Buffer): number {
   );
 }
 
-/** Returns the positions of up to `countMax` items that equal `target`. */
-function findPositions(elements: Iterable<BinaryText>, target: BinaryText, countMax = Infinity): number[] {
+interface ListSearch {
+  readonly countMax: number;
+  /** Whether the search starts at the tail. */
+  readonly isReverse?: boolean;
+  /** The maximum number of items to compare. */
+  readonly scanLength?: number;
+}
+
+/** Returns the positions of the first `countMax` items that equal `target`, in the order of the search. */
+function* findPositions(
+  list: List,
+  target: BinaryText,
+  { countMax, isReverse = false, scanLength = list.size }: ListSearch,
+): Sliced<number[]> {
+  const { size } = list;
   const positions: number[] = [];
-  let position = 0;
-  for (const item of elements) {
-    if (item === target) positions.push(position);
-    if (positions.length >= countMax) break;
-    position++;
+  // The window doubles without limit: a near match reads few pages, and a long search gets the read-ahead of `walk`.
+  for (let from = 0; from < scanLength && positions.length < countMax;) {
+    const to = Math.min(scanLength, 2 * from + firstSearchLength);
+    const range = isReverse ? { start: size - to, end: size - from } : { start: from, end: to };
+    const matches: number[] = [];
+    let position = range.start;
+    yield* forEachInSlices(list.walk(range), (item) => {
+      if (item === target) matches.push(position);
+      position++;
+    });
+    appendAll(positions, isReverse ? matches.reverse() : matches);
+    from = to;
   }
-  return positions;
+  return positions.slice(0, countMax);
 }

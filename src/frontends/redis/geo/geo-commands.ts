@@ -1,8 +1,10 @@
-/** Geospatial commands on sorted sets, such as `GEOADD` and `GEOSEARCH`. A search scans every member. */
+/** Geospatial commands on sorted sets, such as `GEOADD` and `GEOSEARCH`. */
 
-import type { MaybeSliced } from '../../../core/async/time-slicing.ts';
-import { SortedSet } from '../../values/collections/sorted-set.ts';
-import { argToText, elementReply } from '../collections/elements.ts';
+import { sortInSlices } from '../../../core/async/sliced-arrays.ts';
+import { forEachInSlices, splitIntoWindows } from '../../../core/async/sliced-iteration.ts';
+import type { MaybeSliced, Sliced } from '../../../core/async/time-slicing.ts';
+import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
+import { argToText, elementReply, lazyReply } from '../collections/elements.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
 import { getSortedSet } from '../collections/sorted-set.ts';
 import type { Command, KeySpec } from '../command/command.ts';
@@ -18,9 +20,10 @@ import {
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
-import { replaceValue } from '../multi-key/move-commands.ts';
+import { storeResult } from '../multi-key/move-commands.ts';
 import {
   distanceBetween,
+  findCoveringRanges,
   toGeohash,
   latitudeMax,
   longitudeMax,
@@ -181,20 +184,18 @@ function add(handle: KeyHandle, args: Args): MaybeSliced<Reply> {
   return zaddHandler?.(handle, [...args.slice(0, 2), ...options, ...scoreArgs]) ?? nullReply;
 }
 
-function search(handle: KeyHandle, query: SearchQuery): Reply {
+function* search(handle: KeyHandle, query: SearchQuery): Sliced<Reply> {
   const { extraFields, unitMeters } = query;
-  return arrayReply(
-    findMatches(handle, query).map((match) => {
-      const extras = [
-        ...(extraFields.has('withdist') ? [textReply((match.distance / unitMeters).toFixed(4))] : []),
-        ...(extraFields.has('withhash') ? [integerReply(match.score)] : []),
-        ...(extraFields.has('withcoord') ? [pointReply(match)] : []),
-      ];
-      return extras.length === 0
-        ? elementReply(match.member)
-        : arrayReply([elementReply(match.member), ...extras]);
-    }),
-  );
+  return lazyReply('array', yield* findMatches(handle, query), (match) => {
+    const extras = [
+      ...(extraFields.has('withdist') ? [textReply((match.distance / unitMeters).toFixed(4))] : []),
+      ...(extraFields.has('withhash') ? [integerReply(match.score)] : []),
+      ...(extraFields.has('withcoord') ? [pointReply(match)] : []),
+    ];
+    return extras.length === 0
+      ? elementReply(match.member)
+      : arrayReply([elementReply(match.member), ...extras]);
+  });
 }
 
 /** Defines a legacy radius command such as `GEORADIUS`, and its read-only `_RO` variant. */
@@ -275,41 +276,53 @@ interface StoreOptions {
   readonly event: string;
 }
 
-function storeMatches(query: SearchQuery, { source, target, storesDistance, event }: StoreOptions): Reply {
-  const matches = findMatches(source, query);
-  const zset = new SortedSet(
-    new Map(
-      matches.map(({ member, score, distance }) => [
-        member,
-        storesDistance ? distance / query.unitMeters : score,
-      ]),
-    ),
-  );
-  target.withEvent(event, () => replaceValue(target, zset));
-  return integerReply(zset.size);
+function* storeMatches(
+  query: SearchQuery,
+  { source, target, storesDistance, event }: StoreOptions,
+): Sliced<Reply> {
+  const scores = new Map<string, number>();
+  yield* forEachInSlices(yield* findMatches(source, query), ({ member, score, distance }) => {
+    scores.set(member, storesDistance ? distance / query.unitMeters : score);
+  });
+  return storeResult(target, new SortedSet(scores), event);
 }
 
 /** The heap that a search result takes, with its reply. */
 const matchHeapBytes = 512;
 
-function findMatches(handle: KeyHandle, query: SearchQuery): readonly SearchMatch[] {
+function* findMatches(handle: KeyHandle, query: SearchQuery): Sliced<readonly SearchMatch[]> {
   if (handle.as('zset') === undefined) return [];
   const { area, order, count, isAny } = query;
   const center = query.getCenter(handle);
   const matches: SearchMatch[] = [];
-  for (const [member, score] of getSortedSet(handle)) {
+  yield* forEachInSlices(iterateCandidates(getSortedSet(handle), center, query), ([member, score]) => {
     const point = decodeScore(score);
     const distance = distanceBetween(center, point);
     if (isWithin(area, { center, point, distance })) matches.push({ ...point, member, score, distance });
-    if (isAny && matches.length === count) break;
     if (matches.length % 1_024 === 0) handle.operation.meter?.reserveScratch(matches.length * matchHeapBytes);
-  }
+    return isAny && matches.length === count ? 'stop' : undefined;
+  });
   // `COUNT` returns the nearest members, unless `ANY` is given.
-  if (order !== undefined || (count < Infinity && !isAny)) {
-    const sign = order === 'desc' ? -1 : 1;
-    matches.sort((first, second) => sign * (first.distance - second.distance));
+  if (order === undefined && (count === Infinity || isAny)) return matches;
+  const sign = order === 'desc' ? -1 : 1;
+  const sorted = yield* sortInSlices(matches, (first, second) => sign * (first.distance - second.distance));
+  return sorted.slice(0, count);
+}
+
+/** The members in the grid cells that an area touches, in score order. */
+function* iterateCandidates(
+  zset: SortedSet,
+  center: GeoPoint,
+  { area, isAny }: SearchQuery,
+): Generator<ScoredMember> {
+  const reach =
+    'radius' in area
+      ? { eastWest: area.radius, northSouth: area.radius }
+      : { eastWest: area.width / 2, northSouth: area.height / 2 };
+  for (const [min, max] of findCoveringRanges(center, reach)) {
+    const range = zset.findScoreRange({ value: min, isExclusive: false }, { value: max, isExclusive: true });
+    for (const window of isAny ? splitIntoWindows(range) : [range]) yield* zset.walk(window);
   }
-  return matches.slice(0, count);
 }
 
 function isWithin(

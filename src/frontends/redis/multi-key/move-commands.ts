@@ -5,6 +5,7 @@
  * B+tree pages instead of being rewritten.
  */
 
+import type { Collection } from '../../values/collection-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { decodeValue, openLargeValue, toStored, type RedisValue } from '../../values/redis-value.ts';
 import { argToText } from '../collections/elements.ts';
@@ -102,6 +103,12 @@ export function replaceValue(handle: KeyHandle, value: RedisValue | undefined, e
   if (value === undefined) return;
   handle.put(value);
   handle.expireAt(expiresAtMs);
+}
+
+/** Replaces the destination of a command such as `SUNIONSTORE`, and replies with the number of elements. */
+export function storeResult(target: KeyHandle, result: Collection, event: string): Reply {
+  target.withEvent(event, () => replaceValue(target, result));
+  return integerReply(result.size);
 }
 
 function copy(handle: KeyHandle, args: Args): Reply {

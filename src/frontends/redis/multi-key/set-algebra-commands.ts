@@ -1,5 +1,8 @@
 /** Intersections, unions and differences of sets: `SINTER`, `SUNION`, `SDIFF` and their `…STORE` variants. */
 
+import { mapSliced, type Sliced } from '../../../core/async/time-slicing.ts';
+import { forEachInSlices } from '../../../core/async/sliced-iteration.ts';
+import { countCommon, forEachCommon, sortBySize, subtract } from './member-algebra.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { elementReply, lazyReply, reserveElementHeap } from '../collections/elements.ts';
@@ -9,35 +12,21 @@ import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, integerReply } from '../protocol/reply.ts';
-import { replaceValue } from './move-commands.ts';
+import { storeResult } from './move-commands.ts';
 import { getSet } from '../collections/set-commands.ts';
 
-/** Computes a union, intersection or difference. It first passes the sets whose members it will hold in memory to `reserve`. */
-type SetOperation = (
-  sets: readonly MemberSet[],
-  reserve: (retainedSets: readonly MemberSet[]) => void,
-) => Set<BinaryText>;
+type Members = Map<BinaryText, undefined>;
 
-/** The batch size for member lookups in a large set. The B+tree pages that a batch needs are fetched together. */
-const lookupBatchSize = 1_024;
+/** Computes a union, intersection or difference, and charges its memory to the operation of `handle`. */
+type SetOperation = (handle: KeyHandle, sets: readonly MemberSet[]) => Sliced<Members>;
 
 export const setAlgebraCommands: readonly Command[] = [
   ...defineSetOperation('sinter', 'Returns the intersection of sets.', intersect),
-  ...defineSetOperation('sunion', 'Returns the union of sets.', (sets, reserve) => {
-    reserve(sets);
-    const union = new Set<BinaryText>();
-    for (const members of sets) for (const member of members.keys()) union.add(member);
-    return union;
-  }),
+  ...defineSetOperation('sunion', 'Returns the union of sets.', unite),
   ...defineSetOperation(
     'sdiff',
     'Returns the members of the first set that are in none of the other sets.',
-    ([first, ...others], reserve) => {
-      reserve(first === undefined ? [] : [first]);
-      let difference = new Set(first?.keys());
-      for (const members of others) difference = new Set(filterNonMembers([...difference], members));
-      return difference;
-    },
+    computeDifference,
   ),
   defineCommand(
     'sintercard numkeys key [key ...] [LIMIT limit]',
@@ -45,14 +34,13 @@ export const setAlgebraCommands: readonly Command[] = [
     'Returns the size of the intersection of sets, up to a limit.',
     (handle, args) => {
       const { keys, limit } = parseLimit(parseNumKeys(args, 1));
-      return integerReply(Math.min(combineSets(handle, keys, intersect).size, limit));
+      return mapSliced(countCommon(getSets(handle, keys), limit), integerReply);
     },
   ),
 ];
 
-function combineSets(handle: KeyHandle, keys: Args, combine: SetOperation): Set<BinaryText> {
-  const sets = keys.map((key) => getSet(handle.forKey(key)));
-  return combine(sets, (retainedSets) => reserveElementHeap(handle, retainedSets));
+function getSets(handle: KeyHandle, keys: Args): readonly MemberSet[] {
+  return keys.map((key) => getSet(handle.forKey(key)));
 }
 
 function defineSetOperation(name: string, summary: string, combine: SetOperation): readonly Command[] {
@@ -61,46 +49,41 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
       `${name} key [key ...]`,
       'set readonly 1.0.0 nondeterministic_output_order',
       summary,
-      (handle, args) => lazyReply('set', combineSets(handle, args.slice(1), combine), elementReply),
+      (handle, args) =>
+        mapSliced(combine(handle, getSets(handle, args.slice(1))), (members) =>
+          lazyReply('set', members.keys(), elementReply),
+        ),
     ),
     defineCommand(
       `${name}store destination key [key ...]`,
       'set write 1.0.0 denyoom',
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
-      (handle, args) => {
-        const members = combineSets(handle, args.slice(2), combine);
-        handle.withEvent(`${name}store`, () => replaceValue(handle, MemberSet.of(members)));
-        return integerReply(members.size);
+      function* (handle, args) {
+        const members = yield* combine(handle, getSets(handle, args.slice(2)));
+        return storeResult(handle, new MemberSet(members), `${name}store`);
       },
     ),
   ];
 }
 
-function intersect(...[sets, reserve]: Parameters<SetOperation>): Set<BinaryText> {
-  const [smallest = new MemberSet(), ...others] = sets.toSorted((first, second) => first.size - second.size);
-  reserve([smallest]);
-  let intersection = [...smallest.keys()];
-  for (const members of others) intersection = filterMembers(intersection, members);
-  return new Set(intersection);
+function* intersect(handle: KeyHandle, sets: readonly MemberSet[]): Sliced<Members> {
+  reserveElementHeap(handle, sortBySize(sets).slice(0, 1));
+  const members: Members = new Map();
+  yield* forEachCommon(sets, (member) => members.set(member, undefined));
+  return members;
 }
 
-function filterMembers(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
-  return splitIntoBatches(names).flatMap((batch) => {
-    members.prefetch(batch);
-    return batch.filter((name) => members.has(name));
-  });
+function* unite(handle: KeyHandle, sets: readonly MemberSet[]): Sliced<Members> {
+  reserveElementHeap(handle, sets);
+  const members: Members = new Map();
+  for (const set of sets) yield* forEachInSlices(set.keys(), (member) => void members.set(member, undefined));
+  return members;
 }
 
-function filterNonMembers(names: readonly BinaryText[], members: MemberSet): BinaryText[] {
-  const commonNames = new Set(filterMembers(names, members));
-  return names.filter((name) => !commonNames.has(name));
-}
-
-function splitIntoBatches(names: readonly BinaryText[]): (readonly BinaryText[])[] {
-  const count = Math.ceil(names.length / lookupBatchSize);
-  return Array.from({ length: count }, (_, index) =>
-    names.slice(index * lookupBatchSize, (index + 1) * lookupBatchSize),
-  );
+function* computeDifference(handle: KeyHandle, sets: readonly MemberSet[]): Sliced<Members> {
+  const members = yield* unite(handle, sets.slice(0, 1));
+  yield* subtract(members, sets.slice(1));
+  return members;
 }
 
 /** Parses the `LIMIT` option that follows the keys. The limit is Infinity if the option is 0 or absent. Throws `CommandError`. */

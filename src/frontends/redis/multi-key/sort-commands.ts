@@ -5,16 +5,21 @@
  * Until the cluster's compatibility level supports transactions across key groups, all the keys must be in one key group.
  */
 
+import type { MemberSet } from '../../values/collections/member-set.ts';
+import type { ScoredMember, SortedSet } from '../../values/collections/sorted-set.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { mapInSlices, sortInSlices } from '../../../core/async/sliced-arrays.ts';
+import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import { List } from '../../values/collections/list.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import { elementReply, lazyReply, reserveElementHeap } from '../collections/elements.ts';
+import { elementReply, lazyReply, reserveElementHeap, reservePopMemory } from '../collections/elements.ts';
 import type { Command, KeySpec } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { tryParseDouble, parseInteger } from '../command/numbers.ts';
-import { CommandError, integerReply, wrongTypeError, type Reply } from '../protocol/reply.ts';
-import { replaceValue } from './move-commands.ts';
+import { CommandError, wrongTypeError, type Reply } from '../protocol/reply.ts';
+import { storeResult } from './move-commands.ts';
 
 interface SortOptions {
   readonly byPattern: Buffer | undefined;
@@ -61,28 +66,30 @@ export const sortCommands: readonly Command[] = [
   ),
 ];
 
-function sort(handle: KeyHandle, args: Args): Reply {
+function* sort(handle: KeyHandle, args: Args): Sliced<Reply> {
   const parsedOptions = parseSortOptions(args);
+  const { value = new List() } = handle;
+  if (value.kind !== 'list' && value.kind !== 'set' && value.kind !== 'zset') throw wrongTypeError();
   // A set has no defined order, so sort it even if `BY` disables sorting. A script or `STORE` must get the same order on every run.
-  const isUnordered = !shouldSort(parsedOptions.byPattern) && handle.value?.kind === 'set';
+  const isUnordered = !shouldSort(parsedOptions.byPattern) && value.kind === 'set';
   const options = isUnordered
     ? { ...parsedOptions, byPattern: undefined, isAlphabetic: true }
     : parsedOptions;
   const { byPattern, offset, count, getPatterns, destination } = options;
-  const start = Math.max(0, offset);
-  const sorted = shouldSort(byPattern)
-    ? sortElements(handle, readElements(handle, options), options)
-    : readElements(handle, options);
-  const page = sorted.slice(start, count < 0 ? undefined : start + count);
+  const start = Math.min(Math.max(0, offset), value.size);
+  const end = count < 0 ? value.size : Math.min(start + count, value.size);
+  const page =
+    value.kind === 'set' || shouldSort(byPattern)
+      ? (yield* sortElements(handle, value, options)).slice(start, end)
+      : yield* readUnsorted(handle, value, { start, end }, options);
   const results =
     getPatterns.length === 0
       ? page
-      : page.flatMap((element) => getPatterns.map((pattern) => resolvePattern(handle, pattern, element)));
+      : (yield* mapInSlices(page, (element) =>
+          getPatterns.map((pattern) => resolvePattern(handle, pattern, element)),
+        )).flat();
   if (destination === undefined) return lazyReply('array', results, elementReply);
-  const target = handle.forKey(destination);
-  const items = results.map((item) => item ?? '');
-  target.withEvent('sortstore', () => replaceValue(target, new List(items)));
-  return integerReply(items.length);
+  return storeResult(handle.forKey(destination), new List(results.map((item) => item ?? '')), 'sortstore');
 }
 
 /** A `BY` pattern without `*` disables sorting. */
@@ -90,44 +97,40 @@ function shouldSort(byPattern: Buffer | undefined): boolean {
   return byPattern?.includes('*') !== false;
 }
 
-/** Returns the elements in their stored order. `DESC` reverses this order only for a sorted set. */
-function readElements(handle: KeyHandle, { isDescending }: SortOptions): BinaryText[] {
-  const { value } = handle;
-  if (value !== undefined && value.kind !== 'string') reserveElementHeap(handle, [value]);
-  switch (value?.kind) {
-    case undefined:
-      return [];
-    case 'list':
-      return [...value];
-    case 'set':
-      return [...value.keys()];
-    case 'zset': {
-      const members = Array.from(value, ([member]) => member);
-      return isDescending ? members.reverse() : members;
-    }
-    default:
-      throw wrongTypeError();
-  }
+/** Reads a range of the elements in their stored order, or with `DESC` in the reverse of that order. */
+function* readUnsorted(
+  handle: KeyHandle,
+  value: List | SortedSet,
+  { start, end }: TreeRange,
+  { isDescending }: SortOptions,
+): Sliced<BinaryText[]> {
+  reservePopMemory(handle, value, end - start);
+  const range = isDescending ? { start: value.size - end, end: value.size - start } : { start, end };
+  const page = yield* mapInSlices<BinaryText | ScoredMember, BinaryText>(value.walk(range), (element) =>
+    typeof element === 'string' ? element : element[0],
+  );
+  return isDescending ? page.reverse() : page;
 }
 
-function sortElements(
+function* sortElements(
   handle: KeyHandle,
-  elements: readonly BinaryText[],
+  value: List | MemberSet | SortedSet,
   options: SortOptions,
-): BinaryText[] {
+): Sliced<BinaryText[]> {
   const { byPattern, isAlphabetic, isDescending } = options;
-  const weightedElements = elements.map((element) => {
+  reserveElementHeap(handle, [value]);
+  const weightedElements = yield* mapInSlices(value.kind === 'list' ? value : value.keys(), (element) => {
     const text = (byPattern === undefined ? element : resolvePattern(handle, byPattern, element)) ?? '';
     return { element, text, number: isAlphabetic ? 0 : parseWeight(text) };
   });
   const sign = isDescending ? -1 : 1;
-  weightedElements.sort((left, right) => {
+  const sorted = yield* sortInSlices(weightedElements, (left, right) => {
     const textOrder = left.text < right.text ? -1 : left.text > right.text ? 1 : 0;
     const order = isAlphabetic ? textOrder : left.number - right.number;
     // Break ties by comparing the elements themselves, so that the order is deterministic.
     return sign * (order || (left.element < right.element ? -1 : left.element > right.element ? 1 : 0));
   });
-  return weightedElements.map(({ element }) => element);
+  return sorted.map(({ element }) => element);
 }
 
 function parseWeight(text: BinaryText): number {

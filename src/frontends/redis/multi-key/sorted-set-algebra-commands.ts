@@ -1,8 +1,12 @@
 /** Intersections, unions and differences of sorted sets, their `…STORE` variants, and `ZRANGESTORE`. */
 
+import { mapSliced, type Sliced } from '../../../core/async/time-slicing.ts';
+import { sortInSlices } from '../../../core/async/sliced-arrays.ts';
+import { forEachInSlices } from '../../../core/async/sliced-iteration.ts';
+import { countCommon, forEachCommon, sortBySize, subtract, type AlgebraInput } from './member-algebra.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { reserveElementHeap, reservePopMemory } from '../collections/elements.ts';
-import { SortedSet } from '../../values/collections/sorted-set.ts';
+import { compareScoredMembers, SortedSet } from '../../values/collections/sorted-set.ts';
 import { membersReply, getSortedSet } from '../collections/sorted-set.ts';
 import { selectRange } from '../collections/sorted-set-range-commands.ts';
 import type { Command, KeySpec } from '../command/command.ts';
@@ -10,8 +14,8 @@ import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseDouble, parseInteger } from '../command/numbers.ts';
-import { CommandError, integerReply, wrongTypeError, type Reply } from '../protocol/reply.ts';
-import { replaceValue } from './move-commands.ts';
+import { CommandError, integerReply, wrongTypeError } from '../protocol/reply.ts';
+import { storeResult } from './move-commands.ts';
 import { parseLimit, type NumKeysArgs } from './set-algebra-commands.ts';
 
 type ScoreMap = Map<BinaryText, number>;
@@ -24,9 +28,21 @@ interface CombineOptions {
   readonly withScores: boolean;
 }
 
-/** Computes a union, intersection or difference. The scores in `sets` are already weighted. */
-type SetOperation = (sets: readonly ScoreMap[], aggregate: Aggregate) => ScoreMap;
+interface WeightedInput {
+  readonly input: AlgebraInput;
+  readonly size: number;
+  readonly weight: number;
+}
 
+/** Computes a union, intersection or difference, and charges its memory to the operation of `handle`. */
+type SetOperation = (
+  handle: KeyHandle,
+  inputs: readonly WeightedInput[],
+  aggregate: Aggregate,
+) => Sliced<ScoreMap>;
+
+/** The score of each member of an unsorted set. */
+const setMemberScore = 1;
 const emptyBuffer = Buffer.alloc(0);
 const storeKeySpec: KeySpec = {
   first: 1,
@@ -37,8 +53,9 @@ const storeKeySpec: KeySpec = {
 const aggregates: ReadonlyMap<string, Aggregate> = new Map([
   // The sum of +inf and -inf is zero, as in Redis.
   ['sum', (left: number, right: number) => nanToZero(left + right)],
-  ['min', Math.min],
-  ['max', Math.max],
+  // These ignore a NaN on the right, which is an infinite score with a weight of zero.
+  ['min', (left: number, right: number) => (right < left ? right : left)],
+  ['max', (left: number, right: number) => (right > left ? right : left)],
 ]);
 
 export const sortedSetAlgebraCommands: readonly Command[] = [
@@ -50,20 +67,12 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
   ...defineSetOperation(
     'zinter',
     'Returns the intersection of sorted sets. By default, scores are added.',
-    (sets, aggregate) => {
-      const [first = new Map<BinaryText, number>(), ...others] = sets.toSorted(
-        (left, right) => left.size - right.size,
-      );
-      const isCommon = (member: BinaryText): boolean => others.every((scores) => scores.has(member));
-      const commonMembers = new Set([...first.keys()].filter(isCommon));
-      return new Map([...computeUnion(sets, aggregate)].filter(([member]) => commonMembers.has(member)));
-    },
+    computeIntersection,
   ),
   ...defineSetOperation(
     'zdiff',
     'Returns the members of the first sorted set that are in none of the other sorted sets.',
-    ([first, ...others]) =>
-      new Map([...(first ?? [])].filter(([member]) => !others.some((scores) => scores.has(member)))),
+    computeDifference,
   ),
   defineCommand(
     'zintercard numkeys key [key ...] [LIMIT limit]',
@@ -71,49 +80,53 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'Returns the size of the intersection of sorted sets, up to a limit.',
     (handle, args) => {
       const { keys, limit } = parseLimit(parseInputKeys(args, 1));
-      reserveInputHeap(handle, keys);
-      const [first = new Map<BinaryText, number>(), ...others] = keys.map((key) =>
-        readWeightedScores(handle.forKey(key), 1),
-      );
-      const isCommon = (member: BinaryText): boolean => others.every((scores) => scores.has(member));
-      return integerReply(Math.min([...first.keys()].filter(isCommon).length, limit));
+      return mapSliced(countCommon(getInputs(handle, keys), limit), integerReply);
     },
   ),
   defineCommand(
     'zrangestore dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]',
     'sorted-set write 6.2.0 denyoom',
     'Like ZRANGE, but stores the result in a key. Returns the number of members.',
-    (handle, args) => {
+    function* (handle, args) {
       const rangeArgs = [...args.slice(0, 1), ...args.slice(2)];
       const source = handle.forKey(args[2] ?? emptyBuffer);
       const { members, countMax, withScores } = selectRange(source, rangeArgs, {});
       if (withScores) throw syntaxError();
       reservePopMemory(handle, getSortedSet(source), countMax);
-      return storeResult(handle, new Map(members), 'zrangestore');
+      const scores: ScoreMap = new Map();
+      yield* forEachInSlices(members, ([member, score]) => void scores.set(member, score));
+      return storeResult(handle, new SortedSet(scores), 'zrangestore');
     },
   ),
 ];
 
 function defineSetOperation(name: string, summary: string, combine: SetOperation): readonly Command[] {
   const options = name === 'zdiff' ? '' : ' [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]';
-  const combineInputs = (handle: KeyHandle, { keys, weights, aggregate }: CombineOptions): ScoreMap => {
-    reserveInputHeap(handle, keys);
-    const sets = keys.map((key, index) => readWeightedScores(handle.forKey(key), weights[index] ?? 1));
-    return combine(sets, aggregate);
+  const combineInputs = (
+    handle: KeyHandle,
+    { keys, weights, aggregate }: CombineOptions,
+  ): Sliced<ScoreMap> => {
+    const inputs = getInputs(handle, keys).map((input, index) => ({
+      input,
+      size: input.size,
+      weight: weights[index] ?? 1,
+    }));
+    return combine(handle, inputs, aggregate);
   };
   return [
     defineCommand(
       `${name} numkeys key [key ...]${options} [WITHSCORES]`,
       'sorted-set readonly 6.2.0',
       summary,
-      (handle, args): Reply => {
+      function* (handle, args) {
         const combineOptions = parseCombineOptions(args, {
           numKeysIndex: 1,
           isWeighted: name !== 'zdiff',
           hasDestination: false,
         });
-        const zset = new SortedSet(combineInputs(handle, combineOptions));
-        return membersReply(zset, { withScores: combineOptions.withScores, expectedBytes: 0 });
+        const scores = yield* combineInputs(handle, combineOptions);
+        const members = yield* sortInSlices([...scores], compareScoredMembers);
+        return membersReply(members, { withScores: combineOptions.withScores, expectedBytes: 0 });
       },
     ),
     defineCommand(
@@ -122,51 +135,87 @@ function defineSetOperation(name: string, summary: string, combine: SetOperation
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
       {
         keys: storeKeySpec,
-        onKey: (handle, args) => {
+        *onKey(handle, args) {
           const combineOptions = parseCombineOptions(args, {
             numKeysIndex: 2,
             isWeighted: name !== 'zdiff',
             hasDestination: true,
           });
-          return storeResult(handle, combineInputs(handle, combineOptions), `${name}store`);
+          const scores = yield* combineInputs(handle, combineOptions);
+          return storeResult(handle, new SortedSet(scores), `${name}store`);
         },
       },
     ),
   ];
 }
 
-/** Reserves the heap for a copy of each input, and for a result that is as large as all of them. */
-function reserveInputHeap(handle: KeyHandle, keys: Args): void {
-  const inputs = keys.flatMap((key) => {
-    const { value } = handle.forKey(key);
-    return value?.kind === 'set' || value?.kind === 'zset' ? [value] : [];
+function getInputs(handle: KeyHandle, keys: Args): readonly AlgebraInput[] {
+  return keys.map((key) => {
+    const { value = new SortedSet() } = handle.forKey(key);
+    if (value.kind !== 'set' && value.kind !== 'zset') throw wrongTypeError();
+    return value;
   });
-  reserveElementHeap(handle, [...inputs, ...inputs]);
 }
 
-function storeResult(handle: KeyHandle, scores: ScoreMap, event: string): Reply {
-  handle.withEvent(event, () => replaceValue(handle, new SortedSet(scores)));
-  return integerReply(scores.size);
+/** Reserves the heap for the members of these inputs, and for a sorted copy. */
+function reserveResultHeap(handle: KeyHandle, inputs: readonly WeightedInput[]): void {
+  reserveElementHeap(
+    handle,
+    inputs.flatMap(({ input }) => [input, input]),
+  );
 }
 
-function computeUnion(sets: readonly ScoreMap[], aggregate: Aggregate): ScoreMap {
-  const union = new Map<BinaryText, number>();
-  for (const scores of sets) {
-    for (const [member, score] of scores) {
-      const current = union.get(member);
-      union.set(member, current === undefined ? score : aggregate(current, score));
-    }
+/** Scores are aggregated from the smallest input to the largest, so that sums are rounded as in Redis. */
+function* computeUnion(
+  handle: KeyHandle,
+  inputs: readonly WeightedInput[],
+  aggregate: Aggregate,
+): Sliced<ScoreMap> {
+  reserveResultHeap(handle, inputs);
+  const union: ScoreMap = new Map();
+  for (const { input, weight } of sortBySize(inputs)) {
+    yield* forEachInSlices<readonly [BinaryText, number | undefined]>(
+      input,
+      ([member, score = setMemberScore]) => {
+        const [current, weighted] = [union.get(member), nanToZero(weight * score)];
+        union.set(member, current === undefined ? weighted : aggregate(current, weighted));
+      },
+    );
   }
   return union;
 }
 
-/** Returns the members of a sorted set with their weighted scores. Members of an unsorted set have a score of 1 before weighting. */
-function readWeightedScores(handle: KeyHandle, weight: number): ScoreMap {
-  const { value } = handle;
-  if (value === undefined) return new Map();
-  if (value.kind === 'set') return new Map(Array.from(value.keys(), (member) => [member, nanToZero(weight)]));
-  if (value.kind !== 'zset') throw wrongTypeError();
-  return new Map(Array.from(value, ([member, score]) => [member, nanToZero(weight * score)]));
+function* computeIntersection(
+  handle: KeyHandle,
+  inputs: readonly WeightedInput[],
+  aggregate: Aggregate,
+): Sliced<ScoreMap> {
+  const sorted = sortBySize(inputs);
+  reserveResultHeap(handle, sorted.slice(0, 1));
+  const intersection: ScoreMap = new Map();
+  yield* forEachCommon(
+    sorted.map(({ input }) => input),
+    (member) => {
+      const [first = 0, ...others] = sorted.map(
+        ({ input, weight }) => weight * (input.get(member) ?? setMemberScore),
+      );
+      intersection.set(member, others.reduce(aggregate, nanToZero(first)));
+    },
+  );
+  return intersection;
+}
+
+function* computeDifference(
+  handle: KeyHandle,
+  inputs: readonly WeightedInput[],
+  aggregate: Aggregate,
+): Sliced<ScoreMap> {
+  const difference = yield* computeUnion(handle, inputs.slice(0, 1), aggregate);
+  yield* subtract(
+    difference,
+    inputs.slice(1).map(({ input }) => input),
+  );
+  return difference;
 }
 
 function nanToZero(value: number): number {

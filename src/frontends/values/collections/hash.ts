@@ -140,12 +140,12 @@ export class Hash extends MapCollection<BinaryText> {
 
   /** Maps each visible field that has an expiry to its expiry time (wall-clock ms). */
   get fieldExpiries(): ReadonlyMap<BinaryText, number> {
-    const fieldExpiries = this.#fieldExpiries;
-    return new Map(
-      this.#hiddenCount === 0
-        ? fieldExpiries
-        : fieldExpiries?.elements.slice(this.#hiddenCount, fieldExpiries.size),
-    );
+    return new Map(this.walkExpiries());
+  }
+
+  /** Like `fieldExpiries`, but reads in batches. */
+  walkExpiries(): Iterable<readonly [name: BinaryText, expiresAtMs: number]> {
+    return this.#fieldExpiries?.walk({ start: this.#hiddenCount, end: this.#fieldExpiries.size }) ?? [];
   }
 
   /** Returns a hash with the same visible fields, for storing under another key. Copying it does not copy a mass of hidden fields. */

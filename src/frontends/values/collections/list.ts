@@ -7,6 +7,8 @@ import type { AnyCollection, Element, InlineEncoding, Indexable } from './collec
 import { iterateBatches, type TreeRange } from './tree-editor.ts';
 
 const noKey = new Uint8Array(0);
+/** Items that lie this close together are removed in one edit of the tree. */
+const removalGapMax = 16;
 
 export class List implements AnyCollection, Iterable<BinaryText> {
   readonly kind = 'list';
@@ -76,6 +78,27 @@ export class List implements AnyCollection, Iterable<BinaryText> {
       elements.map(([item]) => item),
     );
     return this;
+  }
+
+  /** Removes the items at these positions, which must descend. */
+  removeAt(positions: readonly number[]): void {
+    const removed = new Set(positions);
+    if (!(this.#content instanceof BTree)) {
+      this.#content = this.#content.filter((_, position) => !removed.has(position));
+      return;
+    }
+    let tree = this.#content;
+    let end: number | undefined;
+    for (const [index, start] of positions.entries()) {
+      end ??= start + 1;
+      if (start - (positions[index + 1] ?? -Infinity) <= removalGapMax) continue;
+      // The entries are moved as they are, so large items stay on their pages.
+      const survivors = tree.slice(start, end).filter((_, offset) => !removed.has(start + offset));
+      tree = tree.removeRange(start, end);
+      if (survivors.length > 0) tree = tree.insertAt(start, survivors);
+      end = undefined;
+    }
+    this.#content = tree;
   }
 
   /** Replaces the items in a range of positions. */

@@ -108,6 +108,12 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
     if (this.isLarge) this.#editor.prefetch(names);
   }
 
+  /** Filters `names` to those that exist. Their pages are fetched together. */
+  filterExisting(names: readonly BinaryText[]): BinaryText[] {
+    if (this.isLarge) this.#editor.prefetch(names);
+    return names.filter((name) => this.has(name));
+  }
+
   set(name: BinaryText, value: Value): this {
     if (this.#map !== undefined) this.#map.set(name, value);
     else {

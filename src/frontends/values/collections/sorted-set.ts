@@ -172,9 +172,16 @@ export class SortedSet extends MapCollection<number> {
    * otherwise the members are not sorted by name.
    */
   findLexRange(min: RangeBound<BinaryText>, max: RangeBound<BinaryText>): TreeRange {
-    const start = this.#findFirst(([member]) => (min.isExclusive ? member > min.value : member >= min.value));
-    const end = this.#findFirst(([member]) => (max.isExclusive ? member >= max.value : member > max.value));
-    return { start, end: Math.max(start, end) };
+    const score = this.isLarge ? this.elements.at(0)?.[1] : undefined;
+    const hasOneScore = score !== undefined && score === this.elements.at(this.size - 1)?.[1];
+    const rankOfName = (name: BinaryText): number => {
+      if (!hasOneScore) return this.#findFirst(([member]) => member >= name);
+      // The bound `+` is a character above all bytes.
+      return name.charCodeAt(0) > 0xff ? this.size : this.rankOf(name, score);
+    };
+    // Appending a zero byte gives the next possible name.
+    const start = rankOfName(min.isExclusive ? `${min.value}\0` : min.value);
+    return { start, end: Math.max(start, rankOfName(max.isExclusive ? max.value : `${max.value}\0`)) };
   }
 
   /** Binary search for the rank of the first member that satisfies `predicate`. All later members must satisfy it too. */
@@ -190,7 +197,8 @@ export class SortedSet extends MapCollection<number> {
   }
 }
 
-function compareScoredMembers(
+/** Orders members by score, and then by name. */
+export function compareScoredMembers(
   [member, score]: ScoredMember,
   [otherMember, otherScore]: ScoredMember,
 ): number {
