@@ -189,16 +189,20 @@ export const clientLimits = {
   /** Maximum blocked clients (`BLPOP`) served by one atomic update. */
   redisWaitersPerUpdate: 256,
   /**
-   * The default and maximum number of stream entries in one read. The number is limited because `XREADGROUP` blocks the event loop while it
-   * marks each entry as pending.
+   * The entries that `XREADGROUP` delivers without `COUNT`, so that it replies well within a client's timeout. Several streams share them,
+   * down to the minimum for each. Also the maximum in a transaction or script, where replies are built on the heap.
    */
-  streamEntriesDefault: 1_000,
-  streamEntriesMax: 10_000,
+  streamEntriesDefault: 10_000,
+  streamEntriesMin: 1_000,
+  /** Maximum entries that `XREADGROUP` marks as pending in one update. That takes seconds, and other updates of the stream wait. */
+  streamDeliveriesMax: 100_000,
   /**
    * Maximum bytes in one stream read: a quarter of `clientOutputBytesMax`. A reply larger than `clientOutputBytesMax` would disconnect the
    * client, and every retry would fetch the same oversized reply.
    */
   streamReadBytesMax: 8 * mebibyte,
+  /** The same for `XREAD` with `COUNT`, which reserves the memory for its reply. */
+  streamCountedReadBytesMax: 24 * mebibyte,
   /** The delay before a node retries a blocked client's command if the key's replicas are unreachable. */
   redisWaitRetryMs: 1_000,
   /**

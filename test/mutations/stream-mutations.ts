@@ -18,7 +18,7 @@ export const streamMutations: readonly Mutation[] = [
     name: 'stream-entry-for-one-consumer',
     guarantee: 'an entry that a consumer got is given to no other one of its group',
     file: deliveries,
-    find: 'group.moveTo(entries.reduce((position, { id }) => counter.advance(position, id), previousPosition));',
+    find: 'group.moveTo(batch.reduce((position, id) => counter.advance(position, id), group.position));',
     replace: '',
     tests: [stories],
   },

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
+import { runUnsliced } from '../../core/async/time-slicing.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { parseReply } from '../../../test/support/redis/command-keys.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
@@ -82,7 +83,7 @@ function snapshotWith(size: number): Buffer {
   const hash = new Hash().append(
     Array.from({ length: size }, (_, at) => [`f${at}`, 'v', at === 1 ? late : early]),
   );
-  const dump = encodeDump(hash);
+  const dump = runUnsliced(encodeDump(hash));
   const expiry = Buffer.alloc(9, 0xfc);
   expiry.writeBigUInt64LE(BigInt(keyMs), 1);
   const entry = [expiry, dump.subarray(0, 1), Buffer.from('\x01k'), dump.subarray(1, -10)];

@@ -2,6 +2,7 @@
  * Copies the current values of keys from a Redis server. Copying is idempotent, so it can be repeated after a restart or a lost reply.
  */
 
+import { runUnsliced } from '../../core/async/time-slicing.ts';
 import { StoreError } from '../../core/errors.ts';
 import { decodeDump } from '../../frontends/redis/keys/dump-codec.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
@@ -115,7 +116,9 @@ async function mapStoreErrors<Result>(work: () => Promise<Result>): Promise<Resu
 
 function parseStoredValue(dump: RedisReply): { readonly value: Uint8Array; readonly contentType: string } {
   try {
-    const value = decodeDump(Buffer.isBuffer(dump) ? dump : Buffer.alloc(0), storageLimits.valueBytesCeiling);
+    const value = runUnsliced(
+      decodeDump(Buffer.isBuffer(dump) ? dump : Buffer.alloc(0), storageLimits.valueBytesCeiling),
+    );
     if (value.kind === 'string') return { value: value.bytes, contentType: '' };
     return encodeCollection(value, Infinity);
   } catch (error) {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { runUnsliced } from '../../core/async/time-slicing.ts';
 import { Hash } from '../../frontends/values/collections/hash.ts';
 import { List } from '../../frontends/values/collections/list.ts';
 import { MemberSet } from '../../frontends/values/collections/member-set.ts';
@@ -117,7 +118,7 @@ function snapshotOf(keys: readonly (readonly [string, RedisValue])[]): Buffer {
     Buffer.from('REDIS0010'),
     Buffer.of(0xfe, 5),
     ...keys.flatMap(([key, value]) => {
-      const dump = encodeDump(value);
+      const dump = runUnsliced(encodeDump(value));
       return [
         dump.subarray(0, 1),
         encodeLength(key.length),

@@ -7,6 +7,7 @@
  * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the opcodes that can appear instead of a value type.
  */
 
+import { runUnsliced } from '../../core/async/time-slicing.ts';
 import { formatExactSize } from '../../core/text/format-size.ts';
 import {
   isStreamType,
@@ -267,7 +268,9 @@ async function* readValueEntries(
       const metadata = isLast
         ? await input.read(
             (reader) =>
-              readStreamMetadata(reader, type, { ...limits, entryCount: firstIndex + items.length }),
+              runUnsliced(
+                readStreamMetadata(reader, type, { ...limits, entryCount: firstIndex + items.length }),
+              ),
             {
               isLarge: true,
             },

@@ -12,7 +12,13 @@
  * read again to confirm that they are empty.
  */
 
-import { runUnsliced } from '../../../core/async/time-slicing.ts';
+import {
+  runUnsliced,
+  mapSliced,
+  toSliced,
+  type MaybeSliced,
+  type Sliced,
+} from '../../../core/async/time-slicing.ts';
 import { formatDot } from '../../../core/record/dot.ts';
 import type { VersionFingerprint } from '../../../core/record/record.ts';
 import type { Span } from '../../../ports/tracing.ts';
@@ -262,28 +268,29 @@ class WaiterQueue {
   }
 
   /** Finds the clients that would get an element or an error. */
-  #findReadyWaiters(handle: KeyHandle, candidates: readonly Waiter[]): CheckResult {
+  *#findReadyWaiters(handle: KeyHandle, candidates: readonly Waiter[]): Sliced<CheckResult> {
     const replies = new Map<Waiter, Reply>();
     /** Caches one result per class of clients that would get the same result (`TakeRequest.cacheKey`). */
     const resultCache = new Map<string, TakeResult | undefined>();
-    const tryTake = (waiter: Waiter): TakeResult | undefined => {
+    const tryTake = (waiter: Waiter): MaybeSliced<TakeResult | undefined> => {
       const cacheKey = waiter.request.cacheKey(waiter.queues.get(this) ?? 0);
       // New clients bypass the cache, because only they get an error if the key has the wrong type.
       if (this.#firstCheckWaiters.has(waiter) || cacheKey === undefined) return this.#take(waiter, handle);
       if (resultCache.has(cacheKey)) return resultCache.get(cacheKey);
-      const takeResult = this.#take(waiter, handle);
-      // An error may apply to this client alone, such as a lack of memory.
-      if (takeResult?.reply.kind !== 'error') resultCache.set(cacheKey, takeResult);
-      return takeResult;
+      return mapSliced(this.#take(waiter, handle), (takeResult) => {
+        // An error may apply to this client alone, such as a lack of memory.
+        if (takeResult?.reply.kind !== 'error') resultCache.set(cacheKey, takeResult);
+        return takeResult;
+      });
     };
     for (const waiter of candidates.filter(({ request }) => request.isReadOnly === true)) {
-      const takeResult = tryTake(waiter);
+      const takeResult = yield* runWhileWaiting(waiter, tryTake);
       if (takeResult !== undefined)
         replies.set(waiter, waiter.session.mayRead(this.key) ? takeResult.reply : noPermissionReply);
     }
     const poppingWaiters = candidates.filter(({ request }) => request.isReadOnly !== true);
     const firstIndex = poppingWaiters.findIndex((waiter) => {
-      const reply = tryTake(waiter)?.reply;
+      const reply = waiter.hasReplied ? undefined : runUnsliced(tryTake(waiter))?.reply;
       if (reply?.kind === 'error') replies.set(waiter, reply);
       return reply !== undefined && reply.kind !== 'error';
     });
@@ -309,10 +316,10 @@ class WaiterQueue {
     return end < 0 ? waiters : waiters.slice(0, end);
   }
 
-  #take(waiter: Waiter, handle: KeyHandle): TakeResult | undefined {
+  *#take(waiter: Waiter, handle: KeyHandle): Sliced<TakeResult | undefined> {
     const isNew = this.#firstCheckWaiters.has(waiter);
     try {
-      return runUnsliced(
+      return yield* toSliced(
         waiter.request.take(handle, waiter.queues.get(this) ?? 0, isNew ? 'first' : 'retry'),
       );
     } catch (error) {
@@ -324,33 +331,14 @@ class WaiterQueue {
 
   /** In one atomic update, pops elements for the clients of the batch, in order, until the key is empty or the time slice ends. */
   async #serve(batch: readonly Waiter[]): Promise<void> {
-    const server = this.#server;
     for (const waiter of batch) waiter.isPopping = true;
     /**
      * The clients for which any attempt of the update has popped an element. If the update's outcome is unknown, they get an `UNKNOWN`
      * error.
      */
     const attemptedWaiters = new Set<Waiter>();
-    const popForBatch: OperationBody<PopResult> = (handle) => {
-      const { expiresAtMs } = handle;
-      const deadlineMs = server.wallNow() + batchCpuMsMax;
-      const results = new Map<Waiter, TakeResult>();
-      let bytes = 0;
-      for (const waiter of batch) {
-        const popped = waiter.isWaiting ? this.#take(waiter, handle) : undefined;
-        if (popped !== undefined) results.set(waiter, popped);
-        // Only the first client of the batch has reserved memory for a large reply.
-        bytes += popped === undefined ? 0 : measureReply(popped.reply);
-        if (
-          !handle.exists ||
-          server.wallNow() > deadlineMs ||
-          bytes > clientLimits.replySmallBytesPerConnection
-        )
-          break;
-      }
-      for (const waiter of results.keys()) attemptedWaiters.add(waiter);
-      return { taken: results, expiresAtMs };
-    };
+    const popForBatch: OperationBody<PopResult> = (handle) =>
+      this.#popForBatch(handle, batch, attemptedWaiters);
     const sessions = batch.map(({ session }) => session);
     const span = batch.find((waiter) => waiter.span !== undefined)?.span;
     let isKeyUnavailable = false;
@@ -377,6 +365,32 @@ class WaiterQueue {
       if (results.size > 0 || batch.every(({ hasReplied }) => hasReplied)) void this.recheckAll();
     } else if (isOutcomeUnknown || isKeyUnavailable) this.#retryOrFail(failure, true);
     else await this.#isolateFailure(batch, failure);
+  }
+
+  *#popForBatch(
+    handle: KeyHandle,
+    batch: readonly Waiter[],
+    attemptedWaiters: Set<Waiter>,
+  ): Sliced<PopResult> {
+    const server = this.#server;
+    const { expiresAtMs } = handle;
+    const deadlineMs = server.wallNow() + batchCpuMsMax;
+    const results = new Map<Waiter, TakeResult>();
+    let bytes = 0;
+    for (const waiter of batch) {
+      const popped = waiter.isWaiting ? yield* this.#take(waiter, handle) : undefined;
+      if (popped !== undefined) results.set(waiter, popped);
+      // Only the first client of the batch has reserved memory for a large reply.
+      bytes += popped === undefined ? 0 : measureReply(popped.reply);
+      if (
+        !handle.exists ||
+        server.wallNow() > deadlineMs ||
+        bytes > clientLimits.replySmallBytesPerConnection
+      )
+        break;
+    }
+    for (const waiter of results.keys()) attemptedWaiters.add(waiter);
+    return { taken: results, expiresAtMs };
   }
 
   /** Handles a refused update that a single client may have caused, such as a `BLMOVE` whose destination is too large or has no quorum. */
@@ -412,13 +426,9 @@ class WaiterQueue {
    * restored too.
    */
   async #restore(undelivered: readonly TakeResult[], expiresAtMs: number): Promise<void> {
-    const work = (handle: KeyHandle): Reply => {
-      const { exists } = handle;
-      for (const { restore } of undelivered.toReversed()) restore?.(handle);
-      if (!exists) handle.expireAt(expiresAtMs);
-      return timeoutReply;
-    };
-    const outcome = await this.#update([], { work });
+    const outcome = await this.#update([], {
+      work: (handle) => restoreAll(handle, undelivered, expiresAtMs),
+    });
     if (outcome.kind !== 'error' || !isTemporary(outcome)) return;
     this.#server.after(clientLimits.redisWaitRetryMs, () => void this.#restore(undelivered, expiresAtMs));
   }
@@ -432,6 +442,31 @@ class WaiterQueue {
       this.#cancelRetry ??= this.#server.after(clientLimits.redisWaitRetryMs, () => void this.check());
     }
   }
+}
+
+/** Reads for a client, and gives up once it has been unblocked: its request can no longer be charged for memory. */
+function* runWhileWaiting(
+  waiter: Waiter,
+  read: (waiter: Waiter) => MaybeSliced<TakeResult | undefined>,
+): Sliced<TakeResult | undefined> {
+  const work = toSliced(read(waiter));
+  while (!waiter.hasReplied) {
+    const step = work.next();
+    if (step.done === true) return step.value;
+    yield;
+  }
+  return undefined;
+}
+
+function* restoreAll(
+  handle: KeyHandle,
+  undelivered: readonly TakeResult[],
+  expiresAtMs: number,
+): Sliced<Reply> {
+  const { exists } = handle;
+  for (const { restore } of undelivered.toReversed()) yield* toSliced(restore?.(handle));
+  if (!exists) handle.expireAt(expiresAtMs);
+  return timeoutReply;
 }
 
 export class BlockedClients {

@@ -1,6 +1,6 @@
 /** Pops or reads from a command's keys, using one operation per key. Blocks the client if no key has data. */
 
-import { mapSliced, runUnsliced } from '../../../core/async/time-slicing.ts';
+import { mapSliced, toSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { deferredReply, type OperationMeter } from '../memory/operation-meter.ts';
 import { chargeReply } from '../memory/reply-builder.ts';
@@ -9,7 +9,7 @@ import type { Session } from '../session.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
 import { crossGroupError, type OperationMode } from '../engine/operation-handles.ts';
 import { runOperation } from '../engine/operation.ts';
-import { timeoutReply, mergeTakeReplies, type TakeRequest } from './take-request.ts';
+import { timeoutReply, mergeTakeReplies, type TakeRequest, type TakeResult } from './take-request.ts';
 
 /** Resolves to the reply once one of the keys has data for the client, or the timeout expires. Throws `CommandError`. */
 export async function takeOrBlock(
@@ -44,24 +44,13 @@ function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest 
   /** The names of the keys that have data for the client, or have not been read yet. */
   const candidateKeys = new Set<string | undefined>(request.keys.map((key) => key.toString('latin1')));
   const take: TakeRequest['take'] = (handle, keyIndex, attempt) => {
-    const result = runUnsliced(request.take(handle, keyIndex, attempt));
-    if (handle.operation.isDryRun !== true) return result;
-    const name = request.keys[keyIndex]?.toString('latin1');
-    if (result === undefined) {
-      candidateKeys.delete(name);
+    if (handle.operation.isDryRun !== true)
+      return request.take(handle, keyIndex, attempt, { protocol: meter.protocol });
+    return chargeDryRun(request.take(handle, keyIndex, attempt, meter), meter, () => {
+      candidateKeys.delete(request.keys[keyIndex]?.toString('latin1'));
       // A client that goes on waiting holds no memory.
       if (attempt === 'retry' || candidateKeys.size === 0) meter.release();
-      return undefined;
-    }
-    try {
-      meter.resetRunCharges();
-      // The dry run of `XREADGROUP` does not build its reply, so deliveries can overdraw the budget. Then assume the largest reply.
-      if (result.reply === okReply && meter.isOverdrawn) meter.expectReply(clientLimits.streamReadBytesMax);
-      return { reply: chargeReply(result.reply, meter) };
-    } catch (error) {
-      if (!(error instanceof OperationAbortedError)) throw error;
-      return { reply: error.reply };
-    }
+    });
   };
   // Readers that want the same data share one encoded reply.
   const cacheKey: TakeRequest['cacheKey'] = (keyIndex) => {
@@ -71,14 +60,41 @@ function withMetering(request: TakeRequest, meter: OperationMeter): TakeRequest 
   return { ...request, take, cacheKey };
 }
 
+function* chargeDryRun(
+  work: MaybeSliced<TakeResult | undefined>,
+  meter: OperationMeter,
+  onEmpty: () => void,
+): Sliced<TakeResult | undefined> {
+  try {
+    const result = yield* toSliced(work);
+    if (result === undefined) {
+      onEmpty();
+      return undefined;
+    }
+    meter.resetRunCharges();
+    // The dry run of `XREADGROUP` does not build its reply, so deliveries can overdraw the budget. Then assume the largest reply.
+    if (result.reply === okReply && meter.isOverdrawn) meter.expectReply(clientLimits.streamReadBytesMax);
+    return { reply: chargeReply(result.reply, meter) };
+  } catch (error) {
+    if (!(error instanceof OperationAbortedError)) throw error;
+    return { reply: error.reply };
+  }
+}
+
+/** The replies of several keys stay objects until they are joined, and take about this many times their size in heap. */
+const heapFactor = 4;
+
+function estimateMemoryBytes(reply: Reply): number {
+  const isEncoded = reply.kind === 'nested-map' && reply.entries.every(([, { kind }]) => kind === 'chunks');
+  return (isEncoded ? 1 : heapFactor) * measureReply(reply);
+}
+
 export async function takeWithoutBlocking(
   session: Session,
   request: TakeRequest,
   meter: OperationMeter,
 ): Promise<Reply> {
   const isReadOnly = request.isReadOnly === true;
-  /** The replies of several keys stay objects until they are joined, and take about this many times their size in heap. */
-  const heapFactor = 4;
   let hasTaken = false;
   const take = (mode: OperationMode, [keyIndex, key]: readonly [number, Buffer]): Promise<Reply> =>
     runOperation(session.server, [session], {
@@ -89,14 +105,12 @@ export async function takeWithoutBlocking(
       options: mode === 'update' ? undefined : { memory: meter },
       work: (handle) => {
         if (meter.isDeferred) return deferredReply;
-        return mapSliced(request.take(handle, keyIndex, 'first'), (result) => {
+        const output = hasTaken ? { protocol: meter.protocol } : meter;
+        return mapSliced(request.take(handle, keyIndex, 'first', output), (result) => {
           const reply = result?.reply ?? timeoutReply;
           // Once data has been taken from one key, the command cannot start again.
           if (!hasTaken)
-            meter.chargeReply(
-              heapFactor * measureReply(reply),
-              request.keys.length === 1 ? 'last' : undefined,
-            );
+            meter.chargeReply(estimateMemoryBytes(reply), request.keys.length === 1 ? 'last' : undefined);
           return reply;
         });
       },

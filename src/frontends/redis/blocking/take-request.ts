@@ -5,13 +5,20 @@
 
 import { toSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
-import { CommandError, type Reply } from '../protocol/reply.ts';
+import { CommandError, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
 
 /** The data that was taken from a key for a client. */
 export interface TakeResult {
   readonly reply: Reply;
   /** Puts the taken elements back into the key's current value. */
-  readonly restore?: (handle: KeyHandle) => void;
+  readonly restore?: (handle: KeyHandle) => MaybeSliced<void>;
+}
+
+/** The client of a command that runs outside any transaction or script. A large reply can be encoded for it while it is built. */
+export interface TakeOutput {
+  readonly protocol: ProtocolVersion;
+  /** See `OperationMeter.expectReply`. Absent if the command can no longer start again. */
+  expectReply?(bytes: number): void;
 }
 
 export interface TakeRequest {
@@ -25,6 +32,7 @@ export interface TakeRequest {
     handle: KeyHandle,
     keyIndex: number,
     attempt: 'first' | 'retry',
+    output?: TakeOutput,
   ) => MaybeSliced<TakeResult | undefined>;
   /**
    * Throws the error that the first call of `take` would throw, without changing anything. A multi-key command checks all keys first,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { runUnsliced } from '../../../core/async/time-slicing.ts';
 import { CommandKeys, parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { decodeCollection } from '../../values/collection-codec.ts';
@@ -153,8 +154,8 @@ const dumps = {
 
 test('dumps of Redis and Valkey keep the expiries of their fields, and so does a dump of this store', () => {
   for (const [server, hex] of Object.entries(dumps)) {
-    const restored = decodeDump(Buffer.from(hex, 'hex'), Infinity);
-    for (const hash of [restored, decodeDump(encodeDump(restored), Infinity)]) {
+    const restored = runUnsliced(decodeDump(Buffer.from(hex, 'hex'), Infinity));
+    for (const hash of [restored, runUnsliced(decodeDump(runUnsliced(encodeDump(restored)), Infinity))]) {
       assert.ok(hash.kind === 'hash');
       assert.deepEqual(
         hash.elementsWithExpiry(0, 9).toSorted(([one], [other]) => one.localeCompare(other)),

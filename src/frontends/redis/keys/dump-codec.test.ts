@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { runUnsliced } from '../../../core/async/time-slicing.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import { List } from '../../values/collections/list.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
@@ -73,15 +74,18 @@ const numbers = ['4', '-128', '8388607', '-2147483648', '9223372036854775807'] a
 
 test('dumps of a Redis server are read', () => {
   for (const [value, dump] of dumps) {
-    assertSame(decodeDump(Buffer.from(dump, 'base64'), 1_000), value);
+    assertSame(runUnsliced(decodeDump(Buffer.from(dump, 'base64'), 1_000)), value);
   }
   const packed = ziplist('7');
   const field = (type: number, count = ''): Buffer =>
     withFooter(Buffer.concat([Buffer.of(type), Buffer.from(count, 'hex'), Buffer.of(packed.length), packed]));
   const [one, two, three, four, five] = numbers;
-  assertSame(decodeDump(field(14, '01'), 1_000), list(...numbers, '7'));
-  assertSame(decodeDump(field(12), 1_000), zset([one, Number(two)], [three, Number(four)], [five, 7]));
-  assertSame(decodeDump(field(13), 1_000), hash({ [one]: two, [three]: four, [five]: '7' }));
+  assertSame(runUnsliced(decodeDump(field(14, '01'), 1_000)), list(...numbers, '7'));
+  assertSame(
+    runUnsliced(decodeDump(field(12), 1_000)),
+    zset([one, Number(two)], [three, Number(four)], [five, 7]),
+  );
+  assertSame(runUnsliced(decodeDump(field(13), 1_000)), hash({ [one]: two, [three]: four, [five]: '7' }));
 });
 
 test('a value survives a round trip through its dump', () => {
@@ -95,9 +99,13 @@ test('a value survives a round trip through its dump', () => {
       .array(fc.tuple(args, fc.double({ noNaN: true })), { minLength: 1 })
       .map((all): RedisValue => new SortedSet(new Map(all))),
   );
-  fc.assert(fc.property(values, (value) => assertSame(decodeDump(encodeDump(value), 1_000_000), value)));
+  fc.assert(
+    fc.property(values, (value) =>
+      assertSame(runUnsliced(decodeDump(runUnsliced(encodeDump(value)), 1_000_000)), value),
+    ),
+  );
   const long = text('x'.repeat(20_000));
-  assertSame(decodeDump(encodeDump(long), 1), long);
+  assertSame(runUnsliced(decodeDump(runUnsliced(encodeDump(long)), 1)), long);
 });
 
 test('a stream that Redis dumped is read, and survives a round trip through its own dump [slow]', () => {
@@ -106,7 +114,7 @@ test('a stream that Redis dumped is read, and survives a round trip through its 
     'EwEQAAAAAAAAAAEAAAAAAAAAAcNATUBgEmAAAAAlAAQBAQECAYFhAoFiAgAgCQAAIAEHAQGBeAIFAQNgCqAMAAIgCAHf/yAFYBoCAgEE4AINAgABBYAND' +
     'IVvdGhlcgbBLAIGAf8EBgABAQECBQIBZwIAgf//////////AgAAAAAAAAABAAAAAAAAAAFayemXogEAAAEAAAAAAAAAAgAAAAAAAAAAWsnpl6IBAAAB' +
     'AgNhZGFayemXogEAAAIAAAAAAAAAAQAAAAAAAAABAAAAAAAAAAIAAAAAAAAAAANib2KHyemXogEAAAABaAUAgf//////////AAAKAISk6mYiz9uR';
-  assert.deepEqual(JSON.parse(jsonOfStream(decodeDump(Buffer.from(dump, 'base64'), 1_000))), {
+  assert.deepEqual(JSON.parse(jsonOfStream(runUnsliced(decodeDump(Buffer.from(dump, 'base64'), 1_000)))), {
     entries: [
       ['1-1', ['a', '1', 'b', 'x']],
       ['2-0', ['a', '1', 'b', 'x']],
@@ -136,7 +144,10 @@ test('a stream that Redis dumped is read, and survives a round trip through its 
   fc.assert(
     fc.property(streams, (stream) => {
       const value: RedisValue = stream;
-      assert.equal(jsonOfStream(decodeDump(encodeDump(value), 1_000_000)), jsonOfStream(value));
+      assert.equal(
+        jsonOfStream(runUnsliced(decodeDump(runUnsliced(encodeDump(value)), 1_000_000))),
+        jsonOfStream(value),
+      );
     }),
   );
 });
@@ -144,7 +155,7 @@ test('a stream that Redis dumped is read, and survives a round trip through its 
 test('a malformed dump is refused, whatever type it claims', () => {
   const isRefused = (dump: Buffer, message: RegExp): void =>
     assert.throws(
-      () => decodeDump(dump, 1_000),
+      () => runUnsliced(decodeDump(dump, 1_000)),
       (error) => error instanceof CommandError && message.test(error.message),
     );
   isRefused(Buffer.alloc(0), /version or checksum/);
@@ -168,7 +179,7 @@ test('a malformed dump is refused, whatever type it claims', () => {
   fc.assert(
     fc.property(bodies, ([type, rest]) => {
       try {
-        decodeDump(withFooter(Buffer.from([type, ...rest])), 1_000);
+        runUnsliced(decodeDump(withFooter(Buffer.from([type, ...rest])), 1_000));
       } catch (error) {
         assert.ok(error instanceof CommandError, String(error));
       }
@@ -180,21 +191,31 @@ test('a malformed dump is refused, whatever type it claims', () => {
 test('a value over the size limit is reported as too large, compressed or not, and errors name the key', () => {
   const packed = Buffer.from('AMMKQFACYWJh4EIBAWFiCgCUnV8Osd6kRQ==', 'base64');
   assert.throws(
-    () => decodeDump(packed, 79),
+    () => runUnsliced(decodeDump(packed, 79)),
     /^CommandError: VALUE_TOO_LARGE the value is 80 bytes, but the limit is 79 bytes$/,
   );
   const keys = new CommandKeys(dumpCommands);
   const restore = (dump: Buffer): unknown =>
     keys.run([...['RESTORE', 'a b', '0'].map((arg) => Buffer.from(arg)), dump]);
   keys.valueBytesMax = 5;
-  assert.match(String(restore(encodeDump(text('sixths')))), /^-VALUE_TOO_LARGE .* \(in RESTORE a b\)/);
+  assert.match(
+    String(restore(runUnsliced(encodeDump(text('sixths'))))),
+    /^-VALUE_TOO_LARGE .* \(in RESTORE a b\)/,
+  );
   assert.match(String(restore(Buffer.from('x'))), /^-ERR DUMP payload .* \(in RESTORE a b\)/);
 });
 
 test('an expiry beyond the maximum time is capped', () => {
   const keys = new CommandKeys(dumpCommands);
   for (const options of [[], ['ABSTTL']]) {
-    const args = ['RESTORE', 'a', '9000000000000000000', encodeDump(text('x')), 'REPLACE', ...options];
+    const args = [
+      'RESTORE',
+      'a',
+      '9000000000000000000',
+      runUnsliced(encodeDump(text('x'))),
+      'REPLACE',
+      ...options,
+    ];
     assert.equal(keys.run(args.map((arg) => Buffer.from(arg))), '+OK\r\n');
     assert.equal(keys.get('a')?.expiresAtMs, 2 ** 48 - 1);
   }

@@ -8,6 +8,10 @@
  * 9.1, except for module types and the array type.
  */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { mapInSlices } from '../../../core/async/sliced-arrays.ts';
+import { forEachInSlices, forEachBatch } from '../../../core/async/sliced-iteration.ts';
+import { List } from '../../values/collections/list.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { createCollection } from '../../values/collection-codec.ts';
 import type { Element } from '../../values/collections/collection.ts';
@@ -15,9 +19,16 @@ import { isEmptyValue, type RedisValue } from '../../values/redis-value.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { tryParseDouble } from '../command/numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
-import { computeCrc64 } from './crc64.ts';
+import { computeCrc64, Crc64 } from './crc64.ts';
 import { isStreamType, readStream, encodeStream } from './dump-stream-codec.ts';
-import { encodeLength, readLength, readString, readLength64, type DumpLimits } from './dump-primitives.ts';
+import {
+  encodeLength,
+  encodeText,
+  readLength,
+  readString,
+  readLength64,
+  type DumpLimits,
+} from './dump-primitives.ts';
 import {
   DumpReader,
   decodeIntset,
@@ -30,55 +41,70 @@ const footerBytes = 10;
 const rdbTypes = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;
 const expiringHashType = 24;
 
-export function encodeDump(value: RedisValue): Buffer {
+/** The output between two pauses. It is also joined then, since each buffer takes more heap than a typical element has bytes. */
+const sliceBytes = 32 * 1024;
+
+export function* encodeDump(value: RedisValue): Sliced<Buffer> {
+  const fieldExpiries = new Map<BinaryText, number>();
+  if (value.kind === 'hash')
+    yield* forEachInSlices(value.walkExpiries(), ([name, atMs]) => void fieldExpiries.set(name, atMs));
+  const checksum = new Crc64();
+  const chunks: Buffer[] = [];
+  let parts: Uint8Array[] = [];
+  let bytes = 0;
+  for (const part of encodeParts(value, fieldExpiries)) {
+    checksum.add(part);
+    parts.push(part);
+    bytes += part.length;
+    if (bytes < sliceBytes || value.kind === 'string') continue;
+    chunks.push(Buffer.concat(parts));
+    [parts, bytes] = [[], 0];
+    yield;
+  }
+  return Buffer.concat([...chunks, ...parts, checksum.digest()]);
+}
+
+function* encodeParts(
+  value: RedisValue,
+  fieldExpiries: ReadonlyMap<BinaryText, number>,
+): Generator<Uint8Array> {
   const hasExpiries = value.kind === 'hash' && value.hasExpiries;
-  const parts: Buffer[] = [Buffer.of(hasExpiries ? expiringHashType : rdbTypes[value.kind])];
-  let joinedCount = 1;
-  const addStrings = (...strings: readonly (Uint8Array | BinaryText)[]): void => {
-    // Each buffer takes more heap than a typical element has bytes, so they are joined regularly.
-    if (parts.length - joinedCount > 1_024)
-      joinedCount = parts.push(Buffer.concat(parts.splice(joinedCount)));
-    for (const text of strings) parts.push(encodeLength(text.length), Buffer.from(text as string, 'latin1'));
-  };
+  yield Buffer.of(hasExpiries ? expiringHashType : rdbTypes[value.kind]);
   switch (value.kind) {
     case 'string':
-      addStrings(value.bytes);
+      yield* encodeText(value.bytes);
       break;
     case 'list':
-      parts.push(encodeLength(value.size));
-      for (const item of value) addStrings(item);
-      break;
     case 'set':
-      parts.push(encodeLength(value.size));
-      for (const member of value.keys()) addStrings(member);
+      yield encodeLength(value.size);
+      for (const element of value.kind === 'list' ? value : value.keys()) yield* encodeText(element);
       break;
     case 'hash': {
-      const { fieldExpiries, nextExpiryMs: earliestMs } = value;
-      if (hasExpiries) parts.push(encodeTime(earliestMs));
-      parts.push(encodeLength(value.size));
+      const earliestMs = value.nextExpiryMs;
+      if (hasExpiries) yield encodeTime(earliestMs);
+      yield encodeLength(value.size);
       for (const [name, content] of value) {
         const atMs = fieldExpiries.get(name);
-        if (hasExpiries) parts.push(encodeLength(atMs === undefined ? 0 : atMs - earliestMs + 1));
-        addStrings(name, content);
+        if (hasExpiries) yield encodeLength(atMs === undefined ? 0 : atMs - earliestMs + 1);
+        yield* encodeText(name);
+        yield* encodeText(content);
       }
       break;
     }
     case 'zset':
-      parts.push(encodeLength(value.size));
+      yield encodeLength(value.size);
       for (const [member, score] of value) {
-        addStrings(member);
+        yield* encodeText(member);
         const bytes = Buffer.alloc(8);
         bytes.writeDoubleLE(score);
-        parts.push(bytes);
+        yield bytes;
       }
       break;
     case 'stream':
-      parts.push(...encodeStream(value));
+      yield* encodeStream(value);
   }
   // Redis 7.0 has format version 10, and Redis 7.4 has version 12.
-  const formatVersion = hasExpiries ? 12 : value.kind === 'stream' ? 10 : 9;
-  const content = Buffer.concat([...parts, Buffer.of(formatVersion, 0)]);
-  return Buffer.concat([content, computeCrc64(content)]);
+  yield Buffer.of(hasExpiries ? 12 : value.kind === 'stream' ? 10 : 9, 0);
 }
 
 function encodeTime(atMs: number): Buffer {
@@ -88,7 +114,7 @@ function encodeTime(atMs: number): Buffer {
 }
 
 /** Decodes a `DUMP` payload. Throws `CommandError` unless it is complete, valid and of a supported type. */
-export function decodeDump(dump: Buffer, bytesMax: number): RedisValue {
+export function* decodeDump(dump: Buffer, bytesMax: number): Sliced<RedisValue> {
   const content = dump.subarray(0, -8);
   if (dump.length <= footerBytes || !computeCrc64(content).equals(dump.subarray(-8))) {
     throw new CommandError('ERR DUMP payload version or checksum are wrong');
@@ -96,7 +122,7 @@ export function decodeDump(dump: Buffer, bytesMax: number): RedisValue {
   const reader = new DumpReader(content.subarray(0, -2));
   let reason = '';
   try {
-    const value = readDumpValue(reader, reader.byte(), { bytesMax });
+    const value = yield* readDumpValue(reader, reader.byte(), { bytesMax });
     if (value !== undefined && !isEmptyValue(value) && reader.isAtEnd) return value;
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
@@ -109,18 +135,33 @@ export function decodeDump(dump: Buffer, bytesMax: number): RedisValue {
  * Reads a value of the given type; undefined if it is inconsistent. Throws `RangeError` for malformed bytes, and `CommandError` for an
  * unsupported type or feature.
  */
-export function readDumpValue(reader: DumpReader, type: number, limits: DumpLimits): RedisValue | undefined {
+function* readDumpValue(
+  reader: DumpReader,
+  type: number,
+  limits: DumpLimits,
+): Sliced<RedisValue | undefined> {
   if (type === rdbTypes.string) {
     return { kind: 'string', bytes: Uint8Array.from(readString(reader, limits)), contentType: '' };
   }
-  if (isStreamType(type)) return readStream(reader, type, limits);
+  if (isStreamType(type)) return yield* readStream(reader, type, limits);
   const unsupportedReason = findUnsupportedReason(reader, type);
   if (unsupportedReason !== undefined) throw new CommandError(`ERR ${unsupportedReason}`);
   const encoding = readCollectionEncoding(reader, type);
-  const elements: Element[] = [];
+  const elements = readElements(reader, encoding, limits);
+  // A small list is copied by each append.
+  if (encoding.kind === 'list') return new List(yield* mapInSlices(elements, ([item]) => item));
+  const collection = createCollection(encoding.kind, []);
+  yield* forEachBatch(elements, (batch) => collection.append(batch));
+  return collection;
+}
+
+function* readElements(
+  reader: DumpReader,
+  encoding: CollectionEncoding,
+  limits: DumpLimits,
+): Generator<Element> {
   for (let remaining = encoding.hasChunkCount ? readLength(reader) : 1; remaining > 0; remaining--)
-    for (const element of encoding.readChunk(reader, limits)) elements.push(element);
-  return createCollection(encoding.kind, elements);
+    yield* encoding.readChunk(reader, limits);
 }
 
 /** Whether clients can block on a value of this type: a list, a sorted set or a stream. */

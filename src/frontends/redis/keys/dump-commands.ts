@@ -1,5 +1,6 @@
 /** `DUMP` and `RESTORE`, which serialise and deserialise values in a format that is compatible with Redis. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { estimateStoredBytes } from '../../values/redis-value.ts';
 import type { Command } from '../command/command.ts';
 import { parseExpiryMs, toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
@@ -25,25 +26,25 @@ export const dumpCommands: readonly Command[] = [
   ),
 ];
 
-function dump({ value, operation }: KeyHandle): Reply {
+function* dump({ value, operation }: KeyHandle): Sliced<Reply> {
   if (value === undefined) return nullReply;
   // The payload is copied twice while it is assembled.
   if (value.kind !== 'string' && value.isLarge)
     operation.meter?.reserveScratch(2 * estimateStoredBytes(value));
-  return { kind: 'bulk', value: encodeDump(value) };
+  return { kind: 'bulk', value: yield* encodeDump(value) };
 }
 
 /** Runs `RESTORE`, and adds the key name to any error. A user who moves many keys from Redis with `MIGRATE` sees only the error text. */
-function restore(handle: KeyHandle, args: Args): Reply {
+function* restore(handle: KeyHandle, args: Args): Sliced<Reply> {
   try {
-    return restoreValue(handle, args);
+    return yield* restoreValue(handle, args);
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     throw new CommandError(`${error.message} (in RESTORE ${formatForError(args[1], 128)})`, 'latin1');
   }
 }
 
-function restoreValue(handle: KeyHandle, args: Args): Reply {
+function* restoreValue(handle: KeyHandle, args: Args): Sliced<Reply> {
   let [allowsReplace, isAbsoluteTtl] = [false, false];
   for (let index = 4; index < args.length; index++) {
     const option = toKeyword(args[index]);
@@ -56,7 +57,7 @@ function restoreValue(handle: KeyHandle, args: Args): Reply {
   const ttl = parseInteger(args[2]);
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
   if (!allowsReplace && handle.exists) throw new CommandError('BUSYKEY Target key name already exists.');
-  const value = decodeDump(args[3] ?? Buffer.alloc(0), handle.valueBytesMax);
+  const value = yield* decodeDump(args[3] ?? Buffer.alloc(0), handle.valueBytesMax);
   if (value.kind === 'string' && value.bytes.length > handle.valueBytesMax)
     throw valueTooLargeError(value.bytes.length, handle.valueBytesMax);
   if (value.kind === 'hash' && value.hasExpiries) handle.requireFieldExpiry();

@@ -1,5 +1,6 @@
 /** Lengths and strings in the dump format of Redis. A length has 6, 14, 32 or 64 bits, depending on its first byte. */
 
+import type { BinaryText } from '../../values/text-codec.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { decompressLzf, type DumpReader } from './compact-encodings.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
@@ -61,4 +62,9 @@ export function encodeLength(length: number | bigint): Buffer {
   if (is64Bit) bytes.writeBigUInt64BE(BigInt(length), 1);
   else bytes.writeUInt32BE(Number(length), 1);
   return bytes;
+}
+
+/** Encodes a string as its length and its bytes. */
+export function encodeText(text: BinaryText | Uint8Array): Uint8Array[] {
+  return [encodeLength(text.length), typeof text === 'string' ? Buffer.from(text, 'latin1') : text];
 }

@@ -10,10 +10,12 @@
  * https://github.com/redis/redis/blob/7.0/src/t_stream.c has a diagram of the listpacks at `streamAppendItem`.
  */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import type { ConsumerGroup } from '../../values/streams/consumer-group.ts';
+import { itemsPerSlice, splitIntoWindows } from '../../../core/async/sliced-iteration.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import {
-  toStreamContent,
-  buildStream,
+  buildStreamInSlices,
   type GroupContent,
   type StreamContent,
 } from '../../values/streams/stream-content.ts';
@@ -25,7 +27,14 @@ import {
   type StreamId,
 } from '../../values/streams/stream-id.ts';
 import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
-import { encodeLength, readLength, readString, readLength64, type DumpLimits } from './dump-primitives.ts';
+import {
+  encodeLength,
+  encodeText,
+  readLength,
+  readString,
+  readLength64,
+  type DumpLimits,
+} from './dump-primitives.ts';
 import { decodeListpack, encodeListpack, type DumpReader } from './compact-encodings.ts';
 
 /** Entries per listpack node, as in Redis. */
@@ -39,23 +48,21 @@ const noConsumer = '';
 const sequenceBits = 64n;
 const uint64Max = (1n << sequenceBits) - 1n;
 
-export function encodeStream(stream: Stream): Buffer[] {
-  const { entries, groups, lastId, maxDeletedId, entriesAdded } = toStreamContent(stream);
-  const nodes: Buffer[] = [];
-  for (let start = 0; start < entries.length; start += entriesPerNode)
-    nodes.push(...encodeNode(entries.slice(start, start + entriesPerNode)));
-  return [
-    encodeLength(Math.ceil(entries.length / entriesPerNode)),
-    ...nodes,
-    encodeLength(entries.length),
-    ...[lastId, entries[0]?.id ?? minStreamId, maxDeletedId].flatMap(encodeId),
-    encodeLength(entriesAdded),
-    encodeLength(groups.length),
-    ...groups.flatMap(encodeGroup),
-  ];
+/** Encodes a stream part by part, while it is read. */
+export function* encodeStream(stream: Stream): Generator<Uint8Array> {
+  const { size, groups, metadata } = stream;
+  yield encodeLength(Math.ceil(size / entriesPerNode));
+  const entries: StreamEntry[] = [];
+  for (const entry of stream.walk({ start: 0, end: size }))
+    if (entries.push(entry) === entriesPerNode) yield* encodeNode(entries.splice(0));
+  if (entries.length > 0) yield* encodeNode(entries);
+  yield encodeLength(size);
+  yield* [metadata.lastId, stream.firstId, metadata.maxDeletedId].flatMap(encodeId);
+  yield* [metadata.entriesAdded, groups.length].map(encodeLength);
+  for (const group of groups) yield* encodeGroup(group);
 }
 
-function encodeNode(entries: readonly StreamEntry[]): Buffer[] {
+function encodeNode(entries: readonly StreamEntry[]): Uint8Array[] {
   const firstId = entries[0]?.id ?? minStreamId;
   const elements: (BinaryText | number | bigint)[] = [entries.length, 0, 0, 0];
   for (const { id, fields } of entries) {
@@ -71,10 +78,6 @@ function encodeNode(entries: readonly StreamEntry[]): Buffer[] {
   return [...encodeText(encodeStreamId(firstId)), ...encodeText(encodeListpack(elements))];
 }
 
-function encodeText(text: BinaryText | Buffer): Buffer[] {
-  return [encodeLength(text.length), typeof text === 'string' ? Buffer.from(text, 'latin1') : text];
-}
-
 function encodeId(id: StreamId): Buffer[] {
   return [encodeLength(id >> sequenceBits), encodeLength(id & uint64Max)];
 }
@@ -85,26 +88,19 @@ function encodeTime(ms: number): Buffer {
   return bytes;
 }
 
-function encodeGroup({ name, lastId, entriesRead, pending, consumers }: GroupContent): Buffer[] {
+function* encodeGroup(group: ConsumerGroup): Generator<Uint8Array> {
   const encodeRawId = (id: StreamId): Buffer => Buffer.from(encodeStreamId(id), 'latin1');
-  return [
-    ...encodeText(name),
-    ...encodeId(lastId),
-    encodeLength(entriesRead ?? uint64Max),
-    encodeLength(pending.length),
-    ...pending.flatMap(({ id, deliveredMs, deliveries }) => [
-      encodeRawId(id),
-      encodeTime(deliveredMs),
-      encodeLength(deliveries),
-    ]),
-    encodeLength(consumers.length),
-    ...consumers.flatMap(({ name: consumerName, seenMs }) => {
-      const ids = pending
-        .filter(({ consumer }) => consumer === consumerName)
-        .map(({ id }) => encodeRawId(id));
-      return [...encodeText(consumerName), encodeTime(seenMs), encodeLength(ids.length), ...ids];
-    }),
-  ];
+  const { lastId, entriesRead = uint64Max } = group.position;
+  yield* [...encodeText(group.name), ...encodeId(lastId), encodeLength(entriesRead)];
+  yield encodeLength(group.pendingCount());
+  for (const { id, deliveredMs, deliveries } of group.walkPending(group.findPendingRange(minStreamId)))
+    yield* [encodeRawId(id), encodeTime(deliveredMs), encodeLength(deliveries)];
+  yield encodeLength(group.consumerCount);
+  for (const { name, number, seenMs } of group.consumers) {
+    const range = group.findPendingRange(minStreamId, undefined, number);
+    yield* [...encodeText(name), encodeTime(seenMs), encodeLength(range.end - range.start)];
+    for (const window of splitIntoWindows(range)) yield* group.pendingIds(window).map(encodeRawId);
+  }
 }
 
 /** The RDB type codes for streams, introduced in Redis 5, 7.0, 7.2, 8.6 and 8.8 respectively. Each format extends the previous one. */
@@ -116,14 +112,16 @@ export function isStreamType(type: number): type is StreamType {
 }
 
 /** Reads a stream. Returns undefined if its contents are inconsistent. */
-export function readStream(reader: DumpReader, type: StreamType, limits: DumpLimits): Stream | undefined {
+export function* readStream(
+  reader: DumpReader,
+  type: StreamType,
+  limits: DumpLimits,
+): Sliced<Stream | undefined> {
   const entries: StreamEntry[] = [];
   for (let remaining = readLength(reader); remaining > 0; remaining--)
-    for (const entry of readStreamNode(reader, limits)) entries.push(entry);
-  return buildStream({
-    entries,
-    ...readStreamMetadata(reader, type, { ...limits, entryCount: entries.length }),
-  });
+    for (const entry of readStreamNode(reader, limits)) if (entries.push(entry) % itemsPerSlice === 0) yield;
+  const metadata = yield* readStreamMetadata(reader, type, { ...limits, entryCount: entries.length });
+  return yield* buildStreamInSlices({ entries, ...metadata });
 }
 
 /** Reads the entries of one listpack node. */
@@ -133,11 +131,11 @@ export function readStreamNode(reader: DumpReader, limits: DumpLimits): readonly
 }
 
 /** Reads the metadata and consumer groups that follow a stream's listpack nodes. `entryCount` is the number of entries in those nodes. */
-export function readStreamMetadata(
+export function* readStreamMetadata(
   reader: DumpReader,
   type: StreamType,
   { entryCount, ...limits }: DumpLimits & { readonly entryCount: number },
-): Omit<StreamContent, 'entries'> {
+): Sliced<Omit<StreamContent, 'entries'>> {
   const readId = (): StreamId => createStreamId(readLength64(reader), readLength64(reader));
   readLength(reader);
   const lastId = readId();
@@ -146,7 +144,7 @@ export function readStreamMetadata(
   const entriesAdded = type === 15 ? entryCount : readCount(reader);
   const groups: GroupContent[] = [];
   for (let remaining = readLength(reader); remaining > 0; remaining--)
-    groups.push(readGroup(reader, type, limits));
+    groups.push(yield* readGroup(reader, type, limits));
   if (type >= 26) skipProducers(reader, limits);
   return { lastId, maxDeletedId, entriesAdded, groups };
 }
@@ -200,7 +198,7 @@ function* decodeEntries(elements: readonly BinaryText[], firstId: StreamId): Gen
   }
 }
 
-function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): GroupContent {
+function* readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): Sliced<GroupContent> {
   const readText = (): BinaryText => readString(reader, limits).toString('latin1');
   const readRawId = (): StreamId => decodeStreamId(reader.text(idBytes));
   const name = readText();
@@ -208,8 +206,10 @@ function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): Gr
   const rawEntriesRead = type === 15 ? uint64Max : readLength64(reader);
   // Keyed by text, because V8 hashes only the low 64 bits of a bigint, which are 0 in most ids.
   const deliveries = new Map<string, { readonly deliveredMs: number; readonly deliveries: number }>();
-  for (let remaining = readLength(reader); remaining > 0; remaining--)
+  for (let remaining = readLength(reader); remaining > 0; remaining--) {
+    if (remaining % itemsPerSlice === 0) yield;
     deliveries.set(String(readRawId()), { deliveredMs: readTime(reader), deliveries: readCount(reader) });
+  }
   const consumers: { readonly name: BinaryText; readonly seenMs: number }[] = [];
   const pending: GroupContent['pending'][number][] = [];
   for (let remaining = readLength(reader); remaining > 0; remaining--) {
@@ -218,6 +218,7 @@ function readGroup(reader: DumpReader, type: StreamType, limits: DumpLimits): Gr
     // Skip the consumer's last active time, which Redis 7.2 added.
     if (type >= 21) readTime(reader);
     for (let remainingIds = readLength(reader); remainingIds > 0; remainingIds--) {
+      if (remainingIds % itemsPerSlice === 0) yield;
       const id = readRawId();
       const delivery = deliveries.get(String(id));
       if (delivery === undefined)

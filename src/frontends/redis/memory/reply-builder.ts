@@ -28,6 +28,7 @@ const replyHeapBytes = 128;
 /** Used only within one synchronous call at a time. */
 const encoder = new ReplyEncoder();
 
+type ReplyMeter = Pick<OperationMeter, 'protocol' | 'chargeReply'>;
 type ChunkedReply = Extract<Reply, { readonly kind: 'chunks' }>;
 
 /** Charges the reply of a command to its operation, and returns it in the form in which it is kept until it is sent. */
@@ -58,7 +59,7 @@ export function moveOffHeap(reply: Reply, protocol: ProtocolVersion): Reply {
 /** Collects the items of one aggregate reply. The items of a map or of pairs alternate between names and values. */
 export class ReplyBuilder {
   readonly #shape: ReplyShape;
-  readonly #meter: OperationMeter | undefined;
+  readonly #meter: ReplyMeter | undefined;
   #items: Reply[] = [];
   #itemBytes = 0;
   /** The part of `#itemBytes` that nested builders have already charged. */
@@ -70,7 +71,7 @@ export class ReplyBuilder {
   encodedBytes = 0;
 
   /** Without a meter, the reply is not limited and stays an object. */
-  constructor(shape: ReplyShape, meter: OperationMeter | undefined) {
+  constructor(shape: ReplyShape, meter: ReplyMeter | undefined) {
     this.#shape = shape;
     this.#meter = meter;
   }
@@ -98,7 +99,7 @@ export class ReplyBuilder {
     return { ...toChunkedReply([...takeChunks(), ...this.#chunks]), largestItem: this.#largestItem };
   }
 
-  #encodePage(meter: OperationMeter, isLast?: 'last'): void {
+  #encodePage(meter: ReplyMeter, isLast?: 'last'): void {
     for (const item of this.#items)
       encoder.encodeItem(this.#shape, this.#encodedCount++, item, meter.protocol);
     const bytes = encoder.pendingBytes;

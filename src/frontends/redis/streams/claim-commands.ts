@@ -1,5 +1,8 @@
 /** Commands on pending entries, which a consumer has read but not acknowledged: `XACK`, `XPENDING`, `XCLAIM` and `XAUTOCLAIM`. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { mapInSlices } from '../../../core/async/sliced-arrays.ts';
+import { itemsPerSlice, forEachInSlices, forEachBatch } from '../../../core/async/sliced-iteration.ts';
 import type { ConsumerGroup, Delivery, PendingEntry } from '../../values/streams/consumer-group.ts';
 import {
   maxStreamId,
@@ -10,7 +13,7 @@ import {
 } from '../../values/streams/stream-id.ts';
 import type { Stream } from '../../values/streams/stream.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { toArrayReply, elementReply, argToText } from '../collections/elements.ts';
+import { lazyReply, elementReply, argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
@@ -25,6 +28,7 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import {
+  iterateEntries,
   loadEntries,
   resolveConsumerNames,
   touchConsumer,
@@ -32,12 +36,10 @@ import {
   type DeliveredEntry,
   type GroupContext,
 } from './deliveries.ts';
-import { entryReply, idReply } from './entry-replies.ts';
+import { buildEntriesReply, entryReply, idReply } from './entry-replies.ts';
 import { parseIdArg, parseIdRange, parseRangeStart } from './id-args.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
 
-/** The batch size for reading pending entries. */
-const pendingBatchSize = 1_024;
 /** As in Redis, `XAUTOCLAIM` examines at most `COUNT * attemptsPerClaim` pending entries. */
 const attemptsPerClaim = 10;
 const defaultClaimCount = 100;
@@ -98,7 +100,7 @@ export function noSuchGroupError(
   );
 }
 
-function xpendingReply(handle: KeyHandle, args: Args): Reply {
+function* xpendingReply(handle: KeyHandle, args: Args): Sliced<Reply> {
   if (args.length !== 3 && (args.length < 6 || args.length > 9)) throw syntaxError();
   const hasIdleOption = args.length > 3 && toKeyword(args[3]) === 'idle';
   const minIdleMs = hasIdleOption ? parseInteger(args[4]) : 0;
@@ -109,20 +111,19 @@ function xpendingReply(handle: KeyHandle, args: Args): Reply {
   const context = findGroup(handle, args[2]);
   if (context === undefined) throw noSuchGroupError(args[1], args[2]);
   const { group } = context;
-  if (args.length === 3) return pendingSummaryReply(group);
+  if (args.length === 3) return yield* pendingSummaryReply(group);
   const consumer = consumerArg && group.consumer(argToText(consumerArg));
   if (consumerArg !== undefined && consumer === undefined) return arrayReply([]);
 
   const entries: PendingEntry[] = [];
   const range = group.findPendingRange(start, end, consumer?.number);
-  for (let from = range.start; from < range.end && entries.length < count; from += pendingBatchSize) {
-    const batchSize = minIdleMs > 0 ? pendingBatchSize : Math.min(pendingBatchSize, count - entries.length);
-    const batch = group.pending({ start: from, end: Math.min(from + batchSize, range.end) });
-    const idleEntries = batch.filter(({ deliveredMs }) => handle.nowMs - deliveredMs >= minIdleMs);
-    entries.push(...(minIdleMs > 0 ? idleEntries : batch).slice(0, count - entries.length));
-  }
+  const scanEnd = minIdleMs > 0 && count > 0 ? range.end : Math.min(range.end, range.start + count);
+  yield* forEachInSlices(group.walkPending({ start: range.start, end: scanEnd }), (entry) => {
+    if (minIdleMs <= 0 || handle.nowMs - entry.deliveredMs >= minIdleMs) entries.push(entry);
+    return entries.length === count ? 'stop' : undefined;
+  });
   const names = resolveConsumerNames(group, entries);
-  return toArrayReply(entries, ({ id, consumerNumber, deliveredMs, deliveries }) =>
+  return lazyReply('array', entries, ({ id, consumerNumber, deliveredMs, deliveries }) =>
     arrayReply([
       idReply(id),
       elementReply(names.get(consumerNumber) ?? ''),
@@ -132,15 +133,18 @@ function xpendingReply(handle: KeyHandle, args: Args): Reply {
   );
 }
 
-function pendingSummaryReply(group: ConsumerGroup): Reply {
+function* pendingSummaryReply(group: ConsumerGroup): Sliced<Reply> {
   const range = group.findPendingRange(minStreamId);
   const count = range.end - range.start;
   if (count === 0) return arrayReply([integerReply(0), nullReply, nullReply, { kind: 'null-array' }]);
   const boundIds = [range.start, range.end - 1].flatMap((index) =>
     group.pendingIds({ start: index, end: index + 1 }),
   );
-  const consumers = group.consumers
-    .map(({ name, number }) => [name, group.pendingCount(number)] as const)
+  const counts = yield* mapInSlices(
+    group.consumers,
+    ({ name, number }) => [name, group.pendingCount(number)] as const,
+  );
+  const consumers = counts
     .filter(([, pendingCount]) => pendingCount > 0)
     .map(([name, pendingCount]) => arrayReply([elementReply(name), textReply(String(pendingCount))]));
   return arrayReply([integerReply(count), ...boundIds.map(idReply), arrayReply(consumers)]);
@@ -191,15 +195,15 @@ function claim(handle: KeyHandle, args: Args): Reply {
   return arrayReply(replies);
 }
 
-/** The entries to return from `XCLAIM` or `XAUTOCLAIM`, truncated to the maximum reply size. */
+/** The entries to return from `XCLAIM`, truncated to the maximum reply size. */
 function loadClaimedEntries(
   stream: Stream,
   ids: readonly StreamId[],
   { isJustId }: Pick<ClaimOptions, 'isJustId'>,
 ): DeliveredEntry[] {
   if (!isJustId) return loadEntries(stream, ids, clientLimits.streamReadBytesMax);
-  const existingIds = new Set(stream.filterExisting(ids));
-  return ids.map((id) => (existingIds.has(id) ? { id, fields: [] } : { id }));
+  const existingIds = new Set(stream.filterExisting(ids).map(String));
+  return ids.map((id) => (existingIds.has(String(id)) ? { id, fields: [] } : { id }));
 }
 
 function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
@@ -279,7 +283,7 @@ class Claimer {
   }
 }
 
-function autoClaim(handle: KeyHandle, args: Args): Reply {
+function* autoClaim(handle: KeyHandle, args: Args): Sliced<Reply> {
   const minIdleMs = parseIntegerArg(args[4], 'Invalid min-idle-time argument for XAUTOCLAIM');
   const start = parseRangeStart(args[5]);
   let [count, isJustId] = [defaultClaimCount, false];
@@ -301,24 +305,31 @@ function autoClaim(handle: KeyHandle, args: Args): Reply {
   const options = { deliveredMs: handle.nowMs, deliveries: undefined, isJustId };
   const claimer = new Claimer(context, argToText(args[3]), options);
   const [idleEntries, deletedIds]: [PendingEntry[], StreamId[]] = [[], []];
-  let [nextCursor, attemptsLeft] = [minStreamId, count * attemptsPerClaim];
+  let [nextCursor, scannedCount] = [minStreamId, 0];
   for (const { exists, ...pending } of iteratePending(context, start)) {
-    if (attemptsLeft-- === 0 || idleEntries.length + deletedIds.length === count) {
+    if (scannedCount === count * attemptsPerClaim || idleEntries.length + deletedIds.length === count) {
       nextCursor = pending.id;
       break;
     }
+    if (++scannedCount % itemsPerSlice === 0) yield;
     if (!exists) {
       claimer.dropDeleted(pending.id);
       deletedIds.push(pending.id);
     } else if (minIdleMs <= 0 || handle.nowMs - pending.deliveredMs >= minIdleMs) idleEntries.push(pending);
   }
   const ids = idleEntries.map(({ id }) => id);
-  const claimedEntries = loadClaimedEntries(stream, ids, options);
-  for (const { id, deliveries } of idleEntries.slice(0, claimedEntries.length)) claimer.claim(id, deliveries);
+  const bytesMax = clientLimits.streamReadBytesMax;
+  const claimed = isJustId
+    ? { ids, reply: arrayReply(yield* mapInSlices(ids, idReply)) }
+    : yield* buildEntriesReply(iterateEntries(stream, ids, bytesMax), { bytesMax });
+  yield* forEachBatch(idleEntries.slice(0, claimed.ids.length), (batch) => {
+    context.group.prefetchPending(batch.map(({ id }) => id));
+    for (const { id, deliveries } of batch) claimer.claim(id, deliveries);
+  });
   claimer.finish();
   return arrayReply([
-    idReply(ids[claimedEntries.length] ?? nextCursor),
-    arrayReply(claimedEntries.map((entry) => (isJustId ? idReply(entry.id) : entryReply(entry)))),
+    idReply(ids[claimed.ids.length] ?? nextCursor),
+    claimed.reply,
     arrayReply(deletedIds.map(idReply)),
   ]);
 }

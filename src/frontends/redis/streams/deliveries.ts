@@ -1,5 +1,11 @@
 /** Delivers the entries of a stream to the consumers of a consumer group. */
 
+import { clientLimits } from '../../client-limits.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { itemsPerSlice, forEachBatch, splitIntoWindows } from '../../../core/async/sliced-iteration.ts';
+import type { TreeRange } from '../../values/collections/tree-editor.ts';
+import type { Reply } from '../protocol/reply.ts';
+import { buildEntriesReply, type EntriesReply } from './entry-replies.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import type {
   Consumer,
@@ -21,8 +27,7 @@ export interface GroupContext {
 }
 
 /** The entries delivered to a consumer, and the group's position before the delivery. */
-export interface NewDeliveries {
-  readonly entries: readonly StreamEntry[];
+export interface NewDeliveries extends EntriesReply {
   readonly consumer: Consumer;
   readonly previousPosition: GroupPosition;
 }
@@ -35,6 +40,14 @@ export type DeliveredEntry = Pick<StreamEntry, 'id'> & Partial<StreamEntry>;
  * a Paxos round and an fsync.
  */
 const seenTimeResolutionMs = 1_000;
+
+/** What a delivery writes, with a margin. A consumer's pending entries may be scattered, so that each redelivery rewrites a page. */
+const [deliveryBytes, redeliveryBytes] = [128, 1_536];
+
+/** The number of deliveries that fit into one update, which may write four times `valueBytesMax`. A larger one would fail on every retry. */
+function countWritable({ valueBytesMax }: KeyHandle, bytesEach: number): number {
+  return Math.max(clientLimits.streamEntriesMin, Math.floor((4 * valueBytesMax) / bytesEach));
+}
 
 /** Whether a request that gets no entries has to create the consumer, or to reset its idle time. */
 export function needsTouch({ handle, group }: GroupContext, name: BinaryText): boolean {
@@ -63,65 +76,112 @@ export function hasUndelivered(stream: Stream, { position }: ConsumerGroup): boo
   return stream.lastEntryId > position.lastId;
 }
 
+/** Reads the first entries of a range of positions. */
+export function readEntries(
+  stream: Stream,
+  { start, end }: TreeRange,
+  limits: ReadLimits,
+): Sliced<EntriesReply> {
+  const range = { start, end: Math.min(end, start + limits.count) };
+  // The batch that exceeds the limit is partly read in vain, so batches are much smaller than the limit.
+  return buildEntriesReply(stream.walk(range, 'forward', limits.bytesMax / 8), limits);
+}
+
 /** Delivers the next entries to a consumer. They stay pending until acknowledged, unless `needsAck` is false (`NOACK`). */
-export function deliverNew(
+export function* deliverNew(
   context: GroupContext,
   name: BinaryText,
-  { count, bytesMax, needsAck }: ReadLimits & { readonly needsAck: boolean },
-): NewDeliveries {
+  { needsAck, ...limits }: ReadLimits & { readonly needsAck: boolean },
+): Sliced<NewDeliveries> {
   const { handle, stream, group } = context;
   const consumer = touchConsumer(context, name, needsAck ? 'active' : 'idle');
   const previousPosition = group.position;
-  const { start, end } = stream.findRange(nextStreamId(previousPosition.lastId) ?? maxStreamId);
-  const entries = stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax });
+  const range = stream.findRange(nextStreamId(previousPosition.lastId) ?? maxStreamId);
+  const count = Math.min(limits.count, countWritable(handle, deliveryBytes));
+  const { reply, ids } = yield* readEntries(stream, range, { ...limits, count });
   const counter = new ReadCounter(stream);
-  group.moveTo(entries.reduce((position, { id }) => counter.advance(position, id), previousPosition));
-  if (needsAck) {
-    group.prefetchPending(entries.map(({ id }) => id));
-    const delivery = { consumerNumber: consumer.number, deliveredMs: handle.nowMs, deliveries: 1 };
-    for (const { id } of entries) group.deliver(id, delivery);
-  }
+  const delivery = { consumerNumber: consumer.number, deliveredMs: handle.nowMs, deliveries: 1 };
+  yield* forEachBatch(ids, (batch) => {
+    group.moveTo(batch.reduce((position, id) => counter.advance(position, id), group.position));
+    if (needsAck) {
+      group.prefetchPending(batch);
+      for (const id of batch) group.deliver(id, delivery);
+    }
+  });
   handle.put(stream);
-  return { entries, consumer, previousPosition };
+  return { reply, ids, consumer, previousPosition };
 }
 
 /**
  * Undoes a delivery to a consumer that disconnected before it received the entries. If the group has delivered later entries in the
  * meantime, nothing is undone and the entries stay pending.
  */
-export function undoDelivery(
+export function* undoDelivery(
   { handle, stream, group }: GroupContext,
-  { entries, consumer, previousPosition }: NewDeliveries,
-): void {
-  if (entries.length === 0 || group.position.lastId !== entries.at(-1)?.id) return;
+  { ids, consumer, previousPosition }: NewDeliveries,
+): Sliced<void> {
+  if (group.position.lastId !== ids.at(-1)) return;
   group.moveTo(previousPosition);
-  for (const { id } of entries) {
-    const delivery = group.findDelivery(id);
-    if (delivery?.consumerNumber === consumer.number && delivery.deliveries === 1) group.acknowledge(id);
-  }
+  yield* forEachBatch(ids, (batch) => {
+    group.prefetchPending(batch);
+    for (const id of batch) {
+      const delivery = group.findDelivery(id);
+      if (delivery?.consumerNumber === consumer.number && delivery.deliveries === 1) group.acknowledge(id);
+    }
+  });
   handle.put(stream);
 }
 
 /** Redelivers a consumer's pending entries with ids greater than `after`. */
-export function redeliver(
+export function* redeliver(
   context: GroupContext,
   name: BinaryText,
   after: StreamId,
-  { count, bytesMax }: ReadLimits,
-): DeliveredEntry[] {
+  limits: ReadLimits,
+): Sliced<Reply> {
   const { handle, stream, group } = context;
   const { number } = touchConsumer(context, name, 'idle');
   const { start, end } = group.findPendingRange(nextStreamId(after) ?? minStreamId, maxStreamId, number);
-  const ids = group.pendingIds({ start, end: Math.min(end, start + count) });
-  const entries = loadEntries(stream, ids, bytesMax);
-  group.prefetchPending(ids);
-  for (const { id, fields } of entries) {
-    const delivery = group.findDelivery(id);
-    if (fields === undefined || delivery === undefined) continue;
-    group.deliver(id, { ...delivery, deliveredMs: handle.nowMs, deliveries: delivery.deliveries + 1 });
-  }
+  const range = {
+    start,
+    end: Math.min(end, start + limits.count, start + countWritable(handle, redeliveryBytes)),
+  };
+  const { reply, ids } = yield* buildEntriesReply(
+    iteratePendingEntries(context, range, limits.bytesMax),
+    limits,
+  );
+  yield* forEachBatch(ids, (batch) => {
+    group.prefetchPending(batch);
+    for (const id of stream.filterExisting(batch)) {
+      const delivery = group.findDelivery(id);
+      if (delivery === undefined) continue;
+      group.deliver(id, { ...delivery, deliveredMs: handle.nowMs, deliveries: delivery.deliveries + 1 });
+    }
+  });
   handle.put(stream);
-  return entries;
+  return reply;
+}
+
+function* iteratePendingEntries(
+  { stream, group }: GroupContext,
+  range: TreeRange,
+  batchBytesMax: number,
+): Generator<DeliveredEntry> {
+  for (const window of splitIntoWindows(range))
+    yield* iterateEntries(stream, group.pendingIds(window), batchBytesMax);
+}
+
+/** The entries with these ids, read in batches. */
+export function* iterateEntries(
+  stream: Stream,
+  ids: readonly StreamId[],
+  batchBytesMax: number,
+): Generator<DeliveredEntry> {
+  for (let start = 0; start < ids.length;) {
+    const batch = loadEntries(stream, ids.slice(start, start + itemsPerSlice), batchBytesMax);
+    yield* batch;
+    start += batch.length;
+  }
 }
 
 /** The entries with these ids, as many as fit into `bytesMax`, but at least one. */

@@ -1,5 +1,9 @@
 /** Converts stream entries and ids to replies. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { forEachInSlices } from '../../../core/async/sliced-iteration.ts';
+import { ReplyBuilder } from '../memory/reply-builder.ts';
+import type { TakeOutput } from '../blocking/take-request.ts';
 import { formatStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { StreamEntry } from '../../values/streams/stream.ts';
 import { elementReply } from '../collections/elements.ts';
@@ -21,4 +25,37 @@ export function entryReply({
     idReply(id),
     fields === undefined ? { kind: 'null-array' } : arrayReply(fields.map(elementReply)),
   ]);
+}
+
+/** About the bytes that a reply needs for an entry's id and headers, and for the header of each name and value. */
+const [entryOverheadBytes, fieldOverheadBytes] = [32, 8];
+
+/** The reply for several entries, and their ids. */
+export interface EntriesReply {
+  readonly reply: Reply;
+  readonly ids: readonly StreamId[];
+}
+
+/** Builds the reply for as many entries as fit into `bytesMax`, but at least one. With `output`, a large reply is encoded page by page. */
+export function* buildEntriesReply(
+  entries: Iterable<Parameters<typeof entryReply>[0]>,
+  { bytesMax, output }: { readonly bytesMax: number; readonly output?: TakeOutput | undefined },
+): Sliced<EntriesReply> {
+  const ids: StreamId[] = [];
+  let [bytes, reservedBytes] = [0, 0];
+  // The caller charges the finished reply. The reservation grows in large steps, since each step may restart the read.
+  const chargeReply = (_: number, isLast?: 'last'): void => {
+    if (isLast === undefined && bytes > reservedBytes)
+      output?.expectReply?.((reservedBytes = Math.min(4 * bytes, bytesMax)));
+  };
+  const builder = new ReplyBuilder('array', output && { protocol: output.protocol, chargeReply });
+  yield* forEachInSlices(entries, (entry) => {
+    bytes += entryOverheadBytes;
+    for (const field of entry.fields ?? []) bytes += field.length + fieldOverheadBytes;
+    if (bytes > bytesMax && ids.length > 0) return 'stop';
+    ids.push(entry.id);
+    builder.add(entryReply(entry));
+    return undefined;
+  });
+  return { reply: builder.finish(), ids };
 }

@@ -1,11 +1,12 @@
 /** `XGROUP`, which manages consumer groups, and `XINFO`, which describes streams and their consumer groups. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { ConsumerGroup, GroupPosition } from '../../values/streams/consumer-group.ts';
 import { ReadCounter } from '../../values/streams/read-counter.ts';
 import { minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
-import { toArrayReply, elementReply, argToText } from '../collections/elements.ts';
+import { toArrayReply, lazyReply, elementReply, argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, formatForError, type Args } from '../command/command-args.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
@@ -42,7 +43,7 @@ export const groupCommands: readonly Command[] = [
   ),
 ];
 
-function runXgroup(handle: KeyHandle, args: Args): Reply {
+function* runXgroup(handle: KeyHandle, args: Args): Sliced<Reply> {
   const subcommand = toKeyword(args[1]);
   const { createsStream, entriesRead } = parseGroupOptions(args, subcommand);
   const existing = handle.as('stream');
@@ -87,7 +88,7 @@ function runXgroup(handle: KeyHandle, args: Args): Reply {
   }
   if (consumer === undefined) return integerReply(0);
   const pendingCount = group.pendingCount(consumer.number);
-  group.removeConsumer(consumer);
+  yield* group.removeConsumer(consumer);
   return saveAndReply(integerReply(pendingCount));
 }
 
@@ -132,7 +133,7 @@ function runXinfo(handle: KeyHandle, args: Args): Reply {
   }
   const group = stream.group(argToText(args[3]));
   if (group === undefined) throw unknownGroupError(args);
-  return toArrayReply(group.consumers, ({ name, number, seenMs, activeMs }) =>
+  return lazyReply('array', group.consumers, ({ name, number, seenMs, activeMs }) =>
     mapReply({
       name: elementReply(name),
       pending: integerReply(group.pendingCount(number)),

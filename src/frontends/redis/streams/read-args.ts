@@ -1,5 +1,6 @@
 /** Parses the arguments of `XREAD` and `XREADGROUP`. */
 
+import type { TakeOutput } from '../blocking/take-request.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { KeySpec } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
@@ -7,15 +8,16 @@ import { parseInteger } from '../command/numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
 
-const { streamEntriesDefault, streamEntriesMax, streamReadBytesMax } = clientLimits;
-
 /** The limits on a read from one stream. The first entry is returned even if it exceeds `bytesMax`. */
 export interface ReadLimits {
   readonly count: number;
   readonly bytesMax: number;
+  readonly output: TakeOutput | undefined;
 }
 
-export interface ReadOptions extends ReadLimits {
+export interface ReadOptions {
+  /** The `COUNT` option; undefined if it is absent or not positive. */
+  readonly count: number | undefined;
   readonly keys: Args;
   /** The start id (exclusive) for each stream, not yet parsed. */
   readonly ids: Args;
@@ -92,15 +94,35 @@ function parseReadArgs(
       needsAck = false;
     } else if (option === 'streams' && value !== undefined) {
       const streams = splitKeysAndIds(args.slice(index + 1));
-      const bytesMax = Math.floor(streamReadBytesMax / streams.keys.length);
-      return { ...streams, count: clampCount(count), bytesMax, timeoutMs, needsAck, ...groupArgs };
+      return { ...streams, count: count > 0 ? count : undefined, timeoutMs, needsAck, ...groupArgs };
     } else throw syntaxError();
   }
   throw syntaxError();
 }
 
-function clampCount(count: number): number {
-  return count > 0 ? Math.min(count, streamEntriesMax) : streamEntriesDefault;
+/**
+ * The limits for each stream of a read. A read that reaches them is shortened, not refused, so that a loop of reads gets through a stream
+ * of any size. `output` is absent in a transaction or script.
+ */
+export function chooseReadLimits(
+  options: ReadOptions | GroupReadOptions,
+  output: TakeOutput | undefined,
+): ReadLimits {
+  const {
+    streamEntriesMin,
+    streamEntriesDefault,
+    streamDeliveriesMax,
+    streamReadBytesMax,
+    streamCountedReadBytesMax,
+  } = clientLimits;
+  const { count, keys } = options;
+  const isPlainRead = output !== undefined && !('group' in options);
+  const totalBytesMax = isPlainRead && count !== undefined ? streamCountedReadBytesMax : streamReadBytesMax;
+  const bytesMax = Math.floor(totalBytesMax / keys.length);
+  if (isPlainRead) return { count: count ?? Infinity, bytesMax, output };
+  const share = Math.max(streamEntriesMin, Math.floor(streamEntriesDefault / keys.length));
+  const countMax = output === undefined ? streamEntriesDefault : streamDeliveriesMax;
+  return { count: Math.min(count ?? share, countMax), bytesMax, output };
 }
 
 function splitKeysAndIds(args: Args): Pick<ReadOptions, 'keys' | 'ids'> {

@@ -1,15 +1,17 @@
 /** `XREAD` and `XREADGROUP`, which read from one or more streams, and may block until a stream has new entries. */
 
+import { mapSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { maxStreamId, nextStreamId, minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import { argToText } from '../collections/elements.ts';
 import type { Args } from '../command/command-args.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
-import { arrayReply, CommandError, okReply, type Reply } from '../protocol/reply.ts';
+import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import { unblockOnError, type TakeResult, type TakeRequest } from '../blocking/take-request.ts';
 import { findGroup, noSuchGroupError } from './claim-commands.ts';
 import {
+  readEntries,
   redeliver,
   deliverNew,
   hasUndelivered,
@@ -18,9 +20,15 @@ import {
   undoDelivery,
   type GroupContext,
 } from './deliveries.ts';
-import { entryReply } from './entry-replies.ts';
 import { parseIdArg } from './id-args.ts';
-import { parseXreadgroup, parseXread, streamKeySpec, type GroupReadOptions } from './read-args.ts';
+import {
+  chooseReadLimits,
+  parseXreadgroup,
+  parseXread,
+  streamKeySpec,
+  type GroupReadOptions,
+  type ReadLimits,
+} from './read-args.ts';
 
 export const streamReadCommands: readonly Command[] = [
   defineCommand(
@@ -39,9 +47,9 @@ export const streamReadCommands: readonly Command[] = [
 ];
 
 /** The part of a reply for one stream. */
-function streamReply({ name }: KeyHandle, entries: readonly Parameters<typeof entryReply>[0][]): Reply {
+function streamReply({ name }: KeyHandle, entries: Reply): Reply {
   const key = { kind: 'bulk', value: Buffer.from(name) } as const;
-  return { kind: 'nested-map', entries: [[key, arrayReply(entries.map(entryReply))]] };
+  return { kind: 'nested-map', entries: [[key, entries]] };
 }
 
 function merge(replies: readonly Reply[]): Reply {
@@ -52,10 +60,11 @@ function merge(replies: readonly Reply[]): Reply {
 }
 
 function createReadRequest(args: Args): TakeRequest {
-  const { keys, ids, count, bytesMax, timeoutMs } = parseXread(args);
+  const options = parseXread(args);
+  const { keys, ids, count, timeoutMs } = options;
   /** The start id for each stream. It is resolved on the first read, so that `$` and `+` keep their meaning while the client is blocked. */
   const startIds: (StreamId | undefined)[] = [];
-  const take: TakeRequest['take'] = (handle, keyIndex) => {
+  const take: TakeRequest['take'] = (handle, keyIndex, _attempt, output) => {
     const first = nextStreamId(
       (startIds[keyIndex] ??= unblockOnError(() => resolveStartId(handle, ids[keyIndex]))),
     );
@@ -63,9 +72,8 @@ function createReadRequest(args: Args): TakeRequest {
     if (stream === undefined || first === undefined) return undefined;
     const { start, end } = stream.findRange(first);
     if (start === end) return undefined;
-    return {
-      reply: streamReply(handle, stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax })),
-    };
+    const read = readEntries(stream, { start, end }, chooseReadLimits(options, output));
+    return mapSliced(read, ({ reply }) => ({ reply: streamReply(handle, reply) }));
   };
   const cacheKey: TakeRequest['cacheKey'] = (keyIndex) =>
     startIds[keyIndex] === undefined ? undefined : `xread ${startIds[keyIndex]} ${count}`;
@@ -95,14 +103,14 @@ function createGroupReadRequest(args: Args): TakeRequest {
   const options = parseXreadgroup(args);
   const { keys, ids, group } = options;
   const consumer = argToText(options.consumer);
-  const take: TakeRequest['take'] = (handle, keyIndex, attempt) => {
+  const take: TakeRequest['take'] = (handle, keyIndex, attempt, output) => {
     const context = unblockOnError(() => requireGroup(handle, group));
     const after = parseAfterId(ids[keyIndex]);
     const isEmpty = after === maxStreamId && !hasUndelivered(context.stream, context.group);
     if (isEmpty && (attempt === 'retry' || !needsTouch(context, consumer))) return undefined;
     // A dry run only needs to know whether an update is due, so it skips the expensive delivery.
     if (handle.operation.isDryRun === true) return { reply: okReply };
-    if (!isEmpty) return deliver(handle, { ...context, after }, options);
+    if (!isEmpty) return deliver(handle, { ...context, after }, options, chooseReadLimits(options, output));
     recordEmptyRead(context, consumer);
     return undefined;
   };
@@ -133,18 +141,19 @@ function parseAfterId(arg: Buffer | undefined): StreamId {
   return text === '>' ? maxStreamId : parseIdArg(arg);
 }
 
-function deliver(
+function* deliver(
   handle: KeyHandle,
   context: GroupContext & { readonly after: StreamId },
   options: GroupReadOptions,
-): TakeResult {
+  limits: ReadLimits,
+): Sliced<TakeResult> {
   const consumer = argToText(options.consumer);
   if (context.after !== maxStreamId)
-    return { reply: streamReply(handle, redeliver(context, consumer, context.after, options)) };
-  const deliveries = deliverNew(context, consumer, options);
-  const restore = (currentHandle: KeyHandle): void => {
+    return { reply: streamReply(handle, yield* redeliver(context, consumer, context.after, limits)) };
+  const deliveries = yield* deliverNew(context, consumer, { ...limits, needsAck: options.needsAck });
+  const restore = (currentHandle: KeyHandle): MaybeSliced<void> => {
     const currentContext = findGroup(currentHandle, options.group);
-    if (currentContext !== undefined) undoDelivery(currentContext, deliveries);
+    return currentContext && undoDelivery(currentContext, deliveries);
   };
-  return { reply: streamReply(handle, deliveries.entries), restore };
+  return { reply: streamReply(handle, deliveries.reply), restore };
 }

@@ -1,5 +1,6 @@
 /** Commands on the entries of streams. Commands on consumer groups are in group-commands.ts. */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import {
   nextStreamId,
   parseStreamId,
@@ -87,10 +88,10 @@ export const streamCommands: readonly Command[] = [
     'xtrim key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]',
     'stream write 5.0.0 nondeterministic_output',
     'Trims a stream to a maximum length or a minimum id. Returns the number of entries removed. With `~`, removes entries only in batches.',
-    (handle, args) => {
+    function* (handle, args) {
       const { trim } = parseTrim(args, 'xtrim');
       const stream = handle.as('stream');
-      const removedCount = stream === undefined || trim === undefined ? 0 : trimStream(stream, trim);
+      const removedCount = stream === undefined || trim === undefined ? 0 : yield* trimStream(stream, trim);
       if (stream !== undefined && removedCount > 0) handle.put(stream);
       return integerReply(removedCount);
     },
@@ -103,7 +104,7 @@ export const streamCommands: readonly Command[] = [
   ),
 ];
 
-function add(handle: KeyHandle, args: Args): Reply {
+function* add(handle: KeyHandle, args: Args): Sliced<Reply> {
   const { trim, requiresStream, nextIndex } = parseTrim(args, 'xadd');
   if (nextIndex === args.length) throw arityError('xadd');
   const generateId = parseNewId(args[nextIndex], handle.nowMs);
@@ -127,7 +128,7 @@ function add(handle: KeyHandle, args: Args): Reply {
   }
   stream.add({ id, fields });
   handle.raise('xadd');
-  if (trim !== undefined && trimStream(stream, trim) > 0) handle.raise('xtrim');
+  if (trim !== undefined && (yield* trimStream(stream, trim)) > 0) handle.raise('xtrim');
   handle.put(stream);
   return idReply(id);
 }

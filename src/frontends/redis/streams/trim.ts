@@ -5,6 +5,9 @@
  * removes only whole radix tree nodes (up to 100 entries or 4 KiB), so a lagging reader finds about the same entries here as in Redis.
  */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { itemsPerSlice, forEachBatch } from '../../../core/async/sliced-iteration.ts';
+import { appendAll } from '../../../core/append.ts';
 import type { TreeRange } from '../../values/collections/tree-editor.ts';
 import { minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream } from '../../values/streams/stream.ts';
@@ -90,17 +93,17 @@ export function parseTrim(args: readonly Buffer[], command: 'xadd' | 'xtrim'): P
 }
 
 /** Removes the oldest entries. Returns the number removed. */
-export function trimStream(
+export function* trimStream(
   stream: Stream,
   { retention, isExact, limit, referencePolicy }: TrimOptions,
-): number {
+): Sliced<number> {
   const { size } = stream;
   const excess =
     'from' in retention ? stream.findRange(retention.from).start : Math.max(0, size - retention.length);
   if (excess === 0) return 0;
   const removableCount = limit === 0 ? excess : Math.min(excess, limit);
   if (referencePolicy === 'acked')
-    return trimAcknowledged(stream, {
+    return yield* trimAcknowledged(stream, {
       count: removableCount,
       candidateCount: 'from' in retention ? excess : size,
     });
@@ -111,7 +114,8 @@ export function trimStream(
   const priorTrimCount = batchSize === trimBatch.entries ? stream.metadata.entriesAdded - size : 0;
   const count = Math.max(0, removableCount - ((priorTrimCount + removableCount) % batchSize));
   if (count === 0) return 0;
-  if (referencePolicy === 'delref') removeReferences(stream, listIds(stream, { start: 0, end: count }));
+  if (referencePolicy === 'delref')
+    yield* forEachBatch(iterateIds(stream, { start: 0, end: count }), (ids) => removeReferences(stream, ids));
   stream.trim(count);
   return count;
 }
@@ -120,29 +124,32 @@ export function trimStream(
  * Removes up to `count` of the first `candidateCount` entries, skipping any entry that a consumer group has not acknowledged. Returns the number
  * removed.
  */
-function trimAcknowledged(
+function* trimAcknowledged(
   stream: Stream,
   { count, candidateCount }: { readonly count: number; readonly candidateCount: number },
-): number {
+): Sliced<number> {
   const end = stream.groups.reduce(
     (lowest, { position }) => Math.min(lowest, stream.findRange(minStreamId, position.lastId).end),
     candidateCount,
   );
   const ids: StreamId[] = [];
   for (let start = 0; start < end && ids.length < count;) {
-    const range = { start, end: Math.min(end, start + Math.max(count - ids.length, trimBatch.entries)) };
-    for (const id of filterUnreferenced(stream, listIds(stream, range))) ids.push(id);
+    const length = Math.min(itemsPerSlice, Math.max(count - ids.length, trimBatch.entries));
+    const range = { start, end: Math.min(end, start + length) };
+    appendAll(ids, filterUnreferenced(stream, [...iterateIds(stream, range)]));
     start = range.end;
+    if (start % itemsPerSlice < length && start >= itemsPerSlice) yield;
   }
   // A trim must not change `max-deleted-entry-id`.
   const { maxDeletedId } = stream.metadata;
-  const removedCount = stream.remove(ids.slice(0, count));
+  const removedCount = Math.min(ids.length, count);
+  yield* forEachBatch(ids.slice(0, count), (batch) => stream.remove(batch));
   if (removedCount > 0) stream.updateMetadata({ maxDeletedId });
   return removedCount;
 }
 
-function listIds(stream: Stream, range: TreeRange): readonly StreamId[] {
-  return Array.from(stream.walk(range), ({ id }) => id);
+function* iterateIds(stream: Stream, range: TreeRange): Generator<StreamId> {
+  for (const { id } of stream.walk(range)) yield id;
 }
 
 function parseNonNegative(arg: Buffer | undefined, option: string): number {

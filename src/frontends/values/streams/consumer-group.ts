@@ -8,6 +8,8 @@
  * The numbers of pending entries, in total and per consumer, are not stored. They are computed from key positions in the tree.
  */
 
+import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { itemsPerSlice, splitIntoWindows } from '../../../core/async/sliced-iteration.ts';
 import type { TreeEditor, TreeRange } from '../collections/tree-editor.ts';
 import type { BinaryText } from '../text-codec.ts';
 import { encodeVarint, TextReader } from '../text-codec.ts';
@@ -159,10 +161,16 @@ export class ConsumerGroup {
   }
 
   /** Removes a consumer with its pending entries. */
-  removeConsumer({ name, number }: Consumer): void {
-    for (const id of this.pendingIds(this.findPendingRange(minStreamId, maxStreamId, number)))
-      this.#pendingTree.delete(this.#pendingKey(allConsumers, id));
-    this.#pendingTree.removeRange(this.findPendingRange(minStreamId, maxStreamId, number));
+  *removeConsumer({ name, number }: Consumer): Sliced<void> {
+    for (;;) {
+      const { start, end } = this.findPendingRange(minStreamId, maxStreamId, number);
+      const range = { start, end: Math.min(end, start + itemsPerSlice) };
+      const ids = this.pendingIds(range);
+      this.#pendingTree.removeRange(range);
+      for (const id of ids) this.#pendingTree.delete(this.#pendingKey(allConsumers, id));
+      if (range.end === end) break;
+      yield;
+    }
     this.#metadataTree.delete(`n${encodeUint32(this.#state.number)}${encodeUint32(number)}`);
     this.#metadataTree.delete(this.#consumerKey(name));
   }
@@ -193,12 +201,21 @@ export class ConsumerGroup {
 
   /** The pending entries in a position range returned by `findPendingRange`, each with its consumer, delivery time and delivery count. */
   pending(range: TreeRange): PendingEntry[] {
-    const ids = this.pendingIds(range);
+    const pairs = this.#pendingTree.slice(range);
+    // Only the per-consumer index has no values.
+    if (pairs[0]?.[1] !== '')
+      return pairs.map(([key, value]) => ({ id: decodeStreamId(key), ...decodeDelivery(value) }));
+    const ids = pairs.map(([key]) => decodeStreamId(key));
     this.prefetchPending(ids);
     return ids.flatMap((id) => {
       const delivery = this.findDelivery(id);
       return delivery === undefined ? [] : [{ id, ...delivery }];
     });
+  }
+
+  /** Like `pending`, but reads in batches. */
+  *walkPending(range: TreeRange): Generator<PendingEntry> {
+    for (const window of splitIntoWindows(range)) yield* this.pending(window);
   }
 
   /** Prefetches the B+tree pages of several pending entries in one batch. */

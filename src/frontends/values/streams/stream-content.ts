@@ -1,8 +1,10 @@
 /** The content of a stream as plain data, for JSON and for Redis dumps. */
 
+import { runUnsliced, type Sliced } from '../../../core/async/time-slicing.ts';
+import { forEachInSlices, forEachBatch } from '../../../core/async/sliced-iteration.ts';
 import { badRequest } from '../../../core/errors.ts';
 import type { BinaryText } from '../text-codec.ts';
-import type { GroupPosition } from './consumer-group.ts';
+import type { GroupPosition, PendingEntry } from './consumer-group.ts';
 import { minStreamId, type StreamId } from './stream-id.ts';
 import { Stream, type StreamEntry, type StreamMetadata } from './stream.ts';
 
@@ -52,7 +54,16 @@ function copyPosition({ lastId, entriesRead }: GroupPosition): GroupPosition {
 }
 
 /** Builds a stream from plain data. Returns undefined if the data is invalid. */
-export function buildStream({ entries, groups, ...metadata }: StreamContent): Stream | undefined {
+export function buildStream(content: StreamContent): Stream | undefined {
+  return runUnsliced(buildStreamInSlices(content));
+}
+
+/** Like `buildStream`, in time slices. */
+export function* buildStreamInSlices({
+  entries,
+  groups,
+  ...metadata
+}: StreamContent): Sliced<Stream | undefined> {
   const stream = new Stream();
   let lastEntryId: StreamId = minStreamId;
   for (const entry of entries) {
@@ -61,9 +72,9 @@ export function buildStream({ entries, groups, ...metadata }: StreamContent): St
     lastEntryId = entry.id;
   }
   if (metadata.lastId < lastEntryId) return undefined;
-  for (const entry of entries) stream.add(entry);
+  yield* forEachBatch(entries, (batch) => stream.addAll(batch));
   stream.updateMetadata(metadata);
-  return addGroups(stream, groups) ? stream : undefined;
+  return (yield* addGroups(stream, groups)) ? stream : undefined;
 }
 
 /**
@@ -112,11 +123,11 @@ export function* splitGroups(stream: Stream, countMax: number): Generator<Stream
 
 /** Adds the consumers and pending entries of `part` to the groups of `stream`. This is idempotent. */
 function mergeGroups(stream: Stream, part: Stream): void {
-  addGroups(stream, toStreamContent(part).groups);
+  runUnsliced(addGroups(stream, toStreamContent(part).groups));
 }
 
 /** Adds consumer groups to a stream, or extends those that it has. Returns false if any group is invalid. */
-function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
+function* addGroups(stream: Stream, groups: readonly GroupContent[]): Sliced<boolean> {
   if (new Set(groups.map(({ name }) => name)).size < groups.length) return false;
   for (const { name, consumers, pending, ...position } of groups) {
     const group = stream.group(name) ?? stream.addGroup(name, position);
@@ -127,16 +138,19 @@ function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
       ]),
     );
     // V8 hashes only the low 64 bits of a bigint, which are 0 in most ids, so a set of them would take quadratic time.
-    const isValid =
-      consumerNumbers.size === consumers.length &&
-      new Set(pending.map(({ id }) => String(id))).size === pending.length;
-    if (!isValid) return false;
-    group.prefetchPending(pending.map(({ id }) => id));
-    for (const { id, consumer, ...delivery } of pending) {
+    const ids = new Set<string>();
+    const entries: PendingEntry[] = [];
+    yield* forEachInSlices(pending, ({ id, consumer, deliveredMs, deliveries }) => {
       const consumerNumber = consumerNumbers.get(consumer);
-      if (consumerNumber === undefined) return false;
-      group.deliver(id, { consumerNumber, ...delivery });
-    }
+      if (consumerNumber === undefined) return;
+      ids.add(String(id));
+      entries.push({ id, consumerNumber, deliveredMs, deliveries });
+    });
+    if (consumerNumbers.size < consumers.length || ids.size < pending.length) return false;
+    yield* forEachBatch(entries, (batch) => {
+      group.prefetchPending(batch.map(({ id }) => id));
+      for (const entry of batch) group.deliver(entry.id, entry);
+    });
   }
   return true;
 }

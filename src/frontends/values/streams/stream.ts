@@ -161,6 +161,13 @@ export class Stream implements AnyCollection {
     this.updateMetadata({ lastId: id, entriesAdded: this.metadata.entriesAdded + 1 });
   }
 
+  /** Appends entries, and applies the edits at once. The caller updates the metadata. */
+  addAll(entries: readonly StreamEntry[]): void {
+    for (const { id, fields } of entries)
+      this.#entryTree.append(encodeStreamId(id), fields.map(encodeWithLength).join(''));
+    void this.#entryTree.tree;
+  }
+
   /**
    * Returns the entries with these ids, in the same order. Stops before their total size exceeds `bytesMax`, but always returns at least
    * one.
@@ -181,7 +188,8 @@ export class Stream implements AnyCollection {
 
   /** Deletes entries by id. Returns the number deleted. */
   remove(ids: readonly StreamId[]): number {
-    const removedIds = this.filterExisting([...new Set(ids)]);
+    // V8 hashes only the low 64 bits of a bigint, which are 0 in most ids.
+    const removedIds = this.filterExisting([...new Map(ids.map((id) => [String(id), id])).values()]);
     let { maxDeletedId } = this.metadata;
     for (const id of removedIds) {
       this.#entryTree.delete(encodeStreamId(id));
@@ -229,12 +237,16 @@ export class Stream implements AnyCollection {
       this.#entryTree.set(key, value);
   }
 
-  /** The entries of a range, read in batches. */
-  *walk({ start, end }: TreeRange, direction: 'forward' | 'backward' = 'forward'): Generator<StreamEntry> {
+  /** The entries of a range, read in batches of up to `bytesMax`. */
+  *walk(
+    { start, end }: TreeRange,
+    direction: 'forward' | 'backward' = 'forward',
+    bytesMax = batchBytesMax,
+  ): Generator<StreamEntry> {
     if (direction === 'forward') {
       for (let from = start; from < end;) {
         const range = { start: from, end: Math.min(from + batchEntriesMax, end) };
-        const batch = this.slice(range, { bytesMax: batchBytesMax, readAhead: 'ahead' });
+        const batch = this.slice(range, range.end < end ? { bytesMax, readAhead: 'ahead' } : { bytesMax });
         yield* batch;
         from += batch.length;
       }
@@ -242,7 +254,7 @@ export class Stream implements AnyCollection {
     }
     for (let to = end, batchSize = 1; to > start; to -= batchSize) {
       batchSize = Math.min(2 * batchSize, batchEntriesMax, to - start);
-      const batch = this.slice({ start: to - batchSize, end: to }, { bytesMax: batchBytesMax });
+      const batch = this.slice({ start: to - batchSize, end: to }, { bytesMax });
       if (batch.length === batchSize) yield* batch.reverse();
       else {
         // The byte limit cut off the end of the range, but a backward iteration needs the end first. Read only the last entry.

@@ -1,0 +1,84 @@
+/** Reads of thousands of entries, which pause and are encoded page by page. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CommandKeys, parseReply, splitArgs } from '../../../../test/support/redis/command-keys.ts';
+import { commandsOnStreams } from '../../../../test/support/redis/stream-calls.ts';
+import { dumpCommands } from '../keys/dump-commands.ts';
+import { CountedKeys } from '../../../../test/support/redis/counted-keys.ts';
+import { SimulatedRedis, type SimulatedRedisClient } from '../../../../test/support/redis/simulated-redis.ts';
+import { withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
+import { dumpNumberedStream } from '../../../../test/support/values/numbered-stream.ts';
+
+function withClient(body: (client: SimulatedRedisClient) => Promise<void>): Promise<void> {
+  return withSimCluster({ valueBytesMax: 1 << 20 }, (harness) =>
+    body(new SimulatedRedis(harness.world).connect(harness.machine(1)) ?? assert.fail('n1 does not serve')),
+  );
+}
+
+function listIds(reply: unknown): readonly string[] {
+  assert.ok(Array.isArray(reply), typeof reply === 'string' ? reply : 'no entries');
+  return (reply as [string, [string, unknown][]][]).flatMap(([, entries]) => entries.map(([id]) => id));
+}
+
+function idRange(first: number, last: number): readonly string[] {
+  return Array.from({ length: last - first + 1 }, (_, index) => `${first + index}-0`);
+}
+
+test('a read returns all entries up to COUNT, whether or not it may block [slow]', () =>
+  withClient(async (client) => {
+    await client.call(
+      `RESTORE k 0 "${dumpNumberedStream(10_100).toString('hex').replaceAll(/../g, '\\x$&')}"`,
+    );
+    for (const group of ['g', 'h']) await client.call(`XGROUP CREATE k ${group} 0`);
+    for (const [request, first, last] of [
+      ['XREAD STREAMS k 0', 1, 10_100],
+      ['XREAD COUNT 10050 BLOCK 0 STREAMS k 0', 1, 10_050],
+      ['XREADGROUP GROUP g ada COUNT 10050 BLOCK 0 STREAMS k >', 1, 10_050],
+      ['XREADGROUP GROUP g ada STREAMS k 8000', 8_001, 10_050],
+      ['XREADGROUP GROUP g ada STREAMS k >', 10_051, 10_100],
+      ['XREADGROUP GROUP h ada NOACK STREAMS k >', 1, 10_000],
+      ['XREADGROUP GROUP h ada NOACK STREAMS k >', 10_001, 10_100],
+      [`EVAL "return redis.call('XREAD', 'STREAMS', KEYS[1], 8000)" 1 k`, 8_001, 10_100],
+    ] as const)
+      assert.deepEqual(listIds(await client.call(request)), idRange(first, last), request);
+  }));
+
+test('a loop of reads gets through a stream that exceeds the largest reply [slow]', () =>
+  withClient(async (client) => {
+    for (const id of idRange(1, 34))
+      await client.call(
+        `EVAL "redis.call('XADD', KEYS[1], ARGV[1], 'f', ('x'):rep(1000):rep(1000))" 1 k ${id}`,
+      );
+    for (const [option, firstCount] of [
+      ['', 8],
+      ['COUNT 99', 25],
+    ] as const) {
+      const ids = [...listIds(await client.call(`XREAD ${option} STREAMS k 0`))];
+      assert.equal(ids.length, firstCount);
+      while (ids.length < 34)
+        ids.push(...listIds(await client.call(`XREAD ${option} BLOCK 0 STREAMS k ${ids.at(-1)}`)));
+      assert.deepEqual(ids, idRange(1, 34));
+    }
+  }));
+
+test('a read delivers no more than one update may write [slow]', () => {
+  const keys = new CommandKeys([...commandsOnStreams, ...dumpCommands], 0);
+  keys.valueBytesMax = 35_200;
+  keys.run([...splitArgs('RESTORE k 0'), dumpNumberedStream(1_200)]);
+  keys.run(splitArgs('XGROUP CREATE k g 0'));
+  const read = (id: string): number =>
+    listIds(parseReply(keys.run(splitArgs(`XREADGROUP GROUP g ada STREAMS k ${id}`)))).length;
+  assert.deepEqual(['>', '>', '0', '1000'].map(read), [1_100, 100, 1_000, 200]);
+});
+
+test('a stream with 40,000 pending entries is dumped and restored, and loses those of a deleted consumer [slow]', () => {
+  const keys = new CountedKeys();
+  const call = (request: string): unknown => keys.run(request.split(' ')).reply;
+  keys.run(['RESTORE', 'k', 0, dumpNumberedStream(40_000).toString('latin1')]);
+  call('XGROUP CREATE k g 0');
+  for (const consumer of ['ada', 'bob', 'ada', 'ada']) call(`XREADGROUP GROUP g ${consumer} STREAMS k >`);
+  keys.run(['RESTORE', 'copy', 0, String(call('DUMP k'))]);
+  assert.equal(call('XGROUP DELCONSUMER copy g bob'), 10_000);
+  assert.deepEqual(call('XPENDING copy g'), [30_000, '1-0', '40000-0', [['ada', '30000']]]);
+});
