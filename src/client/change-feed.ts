@@ -2,11 +2,14 @@
  * Change notifications for watches. All watches of a client share one event stream, because a browser allows only six connections per
  * server, and some must stay free for writes.
  *
+ * A new watch needs a new stream. The old stream stays open until its node confirms that the new one has taken over, so only the new watch
+ * has to reread its keys. Without that confirmation, and after any other gap, all watches reread.
+ *
  * If no stream is available (during an outage, or with nodes of earlier releases), all watches poll once a second.
  */
 
-import { readEvents } from './event-stream.ts';
-import type { ClientSession } from './failover.ts';
+import { followStream, openStream } from './event-stream.ts';
+import { onAbort, type ClientResponse, type ClientSession } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { StoreError } from './store-error.ts';
 import { decodeBase64 } from './value-encoding.ts';
@@ -24,11 +27,15 @@ interface Subscriber {
 interface ChangeEvent {
   readonly key?: string;
   readonly key_base64?: string;
+  /** Reports no change, but that the stream with this id reports all further changes. */
+  readonly replaced_by?: string;
 }
 
 /** Delay before the stream is opened, so that watches registered at about the same time need only one request. */
 const debounceMs = 20;
 const pollIntervalMs = 1_000;
+/** How long to wait for the confirmation of a handover, which takes two round trips between nodes. */
+const handoverTimeoutMs = 1_000;
 /** After one of these errors, the request for the stream is retried with broader key prefixes. */
 const rejectionPattern =
   /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|OVERLOADED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
@@ -36,8 +43,9 @@ const rejectionPattern =
 export class ChangeFeed {
   readonly #session: ClientSession;
   readonly #subscribers = new Set<Subscriber>();
+  /** Set while there are watches. */
   #controller: AbortController | undefined;
-  #isReopenScheduled = false;
+  #stream: ChangeStream | undefined;
 
   constructor(session: ClientSession) {
     this.#session = session;
@@ -45,55 +53,142 @@ export class ChangeFeed {
 
   /** Registers a watch, and returns a function that cancels it. */
   subscribe(target: WatchTarget, onChange: Subscriber['onChange']): () => void {
+    if ('keys' in target && target.keys.length === 0) return () => undefined;
     const subscriber = { target, onChange };
     this.#subscribers.add(subscriber);
-    if (!this.#isReopenScheduled) this.#session.setTimer(debounceMs, () => this.#reopen());
-    this.#isReopenScheduled = true;
+    this.#stream?.wake();
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController();
+      // The loop rejects only when it is aborted.
+      this.#run(this.#controller.signal).catch(() => undefined);
+    }
     return () => {
       this.#subscribers.delete(subscriber);
-      if (this.#subscribers.size === 0) this.#controller?.abort();
+      this.#stream?.subscribers.delete(subscriber);
+      if (this.#subscribers.size > 0) return;
+      this.#controller?.abort();
+      this.#controller = this.#stream = undefined;
     };
   }
 
-  /** Replaces the stream with a new stream that covers all current watches. */
-  #reopen(): void {
-    this.#isReopenScheduled = false;
-    const previous = this.#controller;
-    if (this.#subscribers.size === 0) return previous?.abort();
-    this.#controller = new AbortController();
-    void this.#runStream(this.#controller.signal, () => previous?.abort());
-  }
-
-  async #runStream(signal: AbortSignal, closePrevious: () => void): Promise<void> {
-    const bodies = buildWatchRequests(Array.from(this.#subscribers, ({ target }) => target));
-    if (bodies.length === 0) return closePrevious();
+  /** Keeps a stream open that covers all watches. */
+  async #run(signal: AbortSignal): Promise<never> {
     let rejectionCount = 0;
-    const request = { method: 'POST', path: '/keys/watch', isStream: true, isRead: true } as const;
-    const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
-    while (!signal.aborted) {
+    for (;;) {
+      await this.#session.sleep(debounceMs, signal);
       try {
-        const body = bodies[rejectionCount % bodies.length];
-        const response = await this.#session.send({ ...request, headers, body, signal });
-        closePrevious();
-        await readEvents(
-          this.#session,
-          response,
-          (data) => this.#notify(JSON.parse(data) as ChangeEvent),
-          signal,
-        );
+        const stream = await this.#replaceStream(rejectionCount, signal);
+        rejectionCount = 0;
+        await stream.waitFor(() => this.#listUncovered().length > 0);
+        if (stream.isOpen) continue;
       } catch (error) {
         // The error is not reported here. If it persists, each watch encounters it on its next read.
-        closePrevious();
         if (error instanceof StoreError && rejectionPattern.test(error.code)) rejectionCount++;
       }
-      if (signal.aborted) return;
-      this.#notify({});
-      await this.#session.sleep(pollIntervalMs, signal).catch(() => undefined);
+      signal.throwIfAborted();
+      for (const { onChange } of this.#listUncovered()) onChange(undefined);
+      await this.#session.sleep(pollIntervalMs, signal);
     }
   }
 
-  #notify({ key, key_base64: encoded }: ChangeEvent): void {
+  async #replaceStream(rejectionCount: number, signal: AbortSignal): Promise<ChangeStream> {
+    const previous = this.#stream?.isOpen === true ? this.#stream : undefined;
+    const subscribers = new Set(this.#subscribers);
+    const bodies = buildWatchRequests(Array.from(subscribers, ({ target }) => target));
+    const response = await openStream(this.#session, {
+      method: 'POST',
+      path: '/keys/watch',
+      headers: {
+        'Content-Type': 'application/json',
+        ...(previous?.id !== undefined && { 'X-Replaces': previous.id }),
+      },
+      body: bodies[rejectionCount % bodies.length],
+      signal,
+    });
+    const stream = new ChangeStream(this.#session, response, subscribers, signal);
+    await stream.waitFor(() => stream.isLive);
+    const continued = (await previous?.handOverTo(stream)) === true ? previous?.subscribers : undefined;
+    signal.throwIfAborted();
+    this.#stream = stream;
+    for (const subscriber of subscribers) {
+      if (!this.#subscribers.has(subscriber)) subscribers.delete(subscriber);
+      else if (continued?.has(subscriber) !== true) subscriber.onChange(undefined);
+    }
+    return stream;
+  }
+
+  #listUncovered(): readonly Subscriber[] {
+    const stream = this.#stream;
+    return [...this.#subscribers].filter((each) => stream?.isOpen !== true || !stream.subscribers.has(each));
+  }
+}
+
+/** One response of `POST /keys/watch`, which notifies the watches for which it was requested. */
+class ChangeStream {
+  /** compat(0.5.0): the streams of these nodes have no id, and no handover. */
+  readonly id: string | undefined;
+  readonly subscribers: Set<Subscriber>;
+  /** Whether the first `{}` has arrived, after which the stream reports every change. */
+  isLive = false;
+  /** Makes `waitFor` check its condition. */
+  wake = (): void => undefined;
+  readonly #session: ClientSession;
+  readonly #controller = new AbortController();
+  #successorId: string | undefined;
+
+  constructor(
+    session: ClientSession,
+    response: ClientResponse,
+    subscribers: Set<Subscriber>,
+    signal: AbortSignal,
+  ) {
+    this.id = response.headers.get('x-stream-id') ?? undefined;
+    this.subscribers = subscribers;
+    this.#session = session;
+    const close = (): void => this.#close();
+    if (signal.aborted) close();
+    const onData = (data: string): void => this.#onEvent(JSON.parse(data) as ChangeEvent);
+    const removeAbortListener = onAbort(signal, close);
+    followStream(session, response, onData, this.#controller.signal)
+      .finally(removeAbortListener)
+      .then(close, close);
+  }
+
+  get isOpen(): boolean {
+    return !this.#controller.signal.aborted;
+  }
+
+  /** Resolves once the condition holds or the stream has closed. */
+  async waitFor(isMet: () => boolean): Promise<void> {
+    while (this.isOpen && !isMet()) await new Promise<void>((resolve) => (this.wake = resolve));
+  }
+
+  /** Closes this stream, and resolves to whether it has reported all changes from before its successor was live. */
+  async handOverTo(successor: ChangeStream): Promise<boolean> {
+    const canConfirm = this.id !== undefined && successor.id !== undefined;
+    const isConfirmed = (): boolean => canConfirm && this.#successorId === successor.id;
+    const cancelTimer = this.#session.setTimer(handoverTimeoutMs, () => this.#close());
+    if (canConfirm) await this.waitFor(isConfirmed);
+    cancelTimer();
+    this.#close();
+    return isConfirmed();
+  }
+
+  #close(): void {
+    this.#controller.abort();
+    this.wake();
+  }
+
+  #onEvent({ key, key_base64: encoded, replaced_by: successorId }: ChangeEvent): void {
     const changedKey = encoded === undefined ? key : decodeBase64(encoded);
-    for (const { onChange } of [...this.#subscribers]) onChange(changedKey);
+    if (successorId !== undefined) {
+      this.#successorId = successorId;
+      this.wake();
+    } else if (this.isLive) {
+      for (const { onChange } of this.subscribers) onChange(changedKey);
+    } else if (changedKey === undefined) {
+      this.isLive = true;
+      this.wake();
+    }
   }
 }

@@ -11,6 +11,7 @@
  * - After every node has failed, the client backs off and starts again, until the call times out.
  */
 
+import { parseNode } from './node-address.ts';
 import { NodeLiveness } from './node-liveness.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
 import { isolatesRequests, reportsConnectionRefused, resendsPost } from './runtime.ts';
@@ -136,6 +137,7 @@ export class ClientSession {
   #currentIndex: number;
   /** The total number of responses received from any node. */
   #responseCount = 0;
+  #readyNodeSearch: Promise<Node | undefined> | undefined;
   /**
    * The offset from the monotonic clock (`now`) to the nodes' wall clock. The first estimate comes from the local wall clock, and later
    * ones from the timestamps of acknowledged writes. It is reset to undefined if a node rejects a write as too late before the client has
@@ -269,6 +271,35 @@ export class ClientSession {
     const attempt = { remainingMs: firstNodeTimeoutMs, round: 0 };
     const response = await this.#sendOnce(first, { ...request, isStream: true }, attempt);
     return 'error' in response ? undefined : response;
+  }
+
+  /** Avoids the node of a stream that has fallen silent. */
+  onSilentStream({ node = placeholderNode }: ClientResponse): void {
+    this.#liveness.recordFailure(node.baseUrl);
+    this.#switchFrom(node);
+  }
+
+  /** Switches from the node of a stream to the first configured node that reports itself ready. Resolves to false if none does. */
+  async switchToReadyNode({ node = placeholderNode }: ClientResponse): Promise<boolean> {
+    const search = this.#readyNodeSearch ?? this.#findReadyNode();
+    // All streams of a node fail together, so they share one search.
+    if (!isolatesRequests) this.#readyNodeSearch = search;
+    const readyNode = await search;
+    this.#readyNodeSearch = undefined;
+    if (readyNode === undefined) return false;
+    this.#routing?.markUnreachable(node);
+    this.#currentIndex = this.#nodes.indexOf(readyNode);
+    return true;
+  }
+
+  #findReadyNode(): Promise<Node | undefined> {
+    const request = { method: 'GET', path: '/ready?keys=most' };
+    const probes = this.#nodes.map(async (node) => {
+      const response = await this.#sendOnce(node, request, { remainingMs: routingTimeoutMs, round: 0 });
+      if ('error' in response) throw response.error;
+      return node;
+    });
+    return Promise.any(probes).catch(() => undefined);
   }
 
   /** Switches to the next node, unless another call has already done so. */
@@ -632,56 +663,4 @@ function formatError(error: unknown): string {
   const text = String(message);
   const description = typeof code === 'string' && !text.includes(code) ? `${code} ${text}` : text;
   return cause === undefined ? description : `${description}: ${formatError(cause)}`;
-}
-
-/**
- * Normalises an address, so that `localhost:9001` and `http://localhost:9001/` are the same node. Moves credentials from the URL to a
- * header, because `fetch` rejects URLs with credentials, and error messages must not show them.
- */
-function parseNode(
-  address: string,
-  {
-    user,
-    password = '',
-    headers = {},
-  }: {
-    readonly user?: string;
-    readonly password?: string;
-    readonly headers?: Readonly<Record<string, string>>;
-  },
-): Node {
-  const url = parseNodeUrl(address);
-  const credentials =
-    url.username === ''
-      ? { user, password }
-      : { user: percentDecode(url.username), password: percentDecode(url.password) };
-  url.username = '';
-  url.password = '';
-  const baseUrl = url.href.replace(/\/+$/, '');
-  const hasAuthorization = Object.keys(headers).some((name) => name.toLowerCase() === 'authorization');
-  if (credentials.user === undefined || hasAuthorization) return { baseUrl, headers: {} };
-  const bytes = new TextEncoder().encode(`${credentials.user}:${credentials.password}`);
-  return { baseUrl, headers: { Authorization: `Basic ${btoa(String.fromCharCode(...bytes))}` } };
-}
-
-/** Parses a node's address. Throws a `TypeError` if it is invalid. The message omits the address, which may contain a password. */
-function parseNodeUrl(node: unknown): URL {
-  // An untyped JavaScript caller may pass `undefined`, such as an unset environment variable.
-  const address = typeof node === 'string' ? node.trim() : '';
-  const url = /^[a-z][a-z\d+.-]*:\/\//i.test(address) ? address : `http://${address}`;
-  const parsed = URL.canParse(url) ? new URL(url) : undefined;
-  const isHttpUrl = parsed !== undefined && /^https?:$/.test(parsed.protocol) && !/[?#]/.test(parsed.href);
-  if (isHttpUrl && !/\/kv\/*$/.test(parsed.pathname)) return parsed;
-  throw new TypeError(
-    'invalid node address: expected a URL such as http://127.0.0.1:9001, without /kv or a query. In a password, percent-encode ?, # and /',
-  );
-}
-
-/** Percent-decodes part of a URL. Text with an invalid escape is assumed not to be encoded. */
-function percentDecode(part: string): string {
-  try {
-    return decodeURIComponent(part);
-  } catch {
-    return part;
-  }
 }

@@ -4,7 +4,7 @@
  * Messages that are published while the client is disconnected are lost; `onReconnect` reports such a gap.
  */
 
-import { readEvents } from './event-stream.ts';
+import { followStream, openStream } from './event-stream.ts';
 import type { ClientSession, ClientResponse } from './failover.ts';
 import { StoreError } from './store-error.ts';
 import { decodeBase64 } from './value-encoding.ts';
@@ -61,9 +61,8 @@ export async function openSubscription(
   const forwardAbort = (): void => controller.abort(signal?.reason);
   const removeAbortListener = (): void => signal?.removeEventListener('abort', forwardAbort);
   signal?.addEventListener('abort', forwardAbort);
-  const headers = { Accept: 'text/event-stream' };
   const open = (): Promise<ClientResponse> =>
-    session.send({ method: 'GET', path, headers, signal: controller.signal, isStream: true });
+    openStream(session, { method: 'GET', path, signal: controller.signal });
   // An exception in the listener must not close the subscription.
   const onData = (data: string): void => session.callSafely(() => listener(parseMessage(data)));
   const consume = async (firstStream: ClientResponse): Promise<StoreError | undefined> => {
@@ -77,7 +76,7 @@ export async function openSubscription(
           stream = await open();
           if (onReconnect !== undefined) session.callSafely(onReconnect);
         }
-        await readEvents(session, stream, onData, controller.signal);
+        await followStream(session, stream, onData, controller.signal);
       } catch (error) {
         if (controller.signal.aborted) return undefined;
         if (isPermanentError(error)) return error;

@@ -1,7 +1,7 @@
 /** The watch loop: yields the state of each watched key, and then its changes. A watch survives failures of nodes and of single keys. */
 
 import type { ChangeFeed } from './change-feed.ts';
-import type { ClientSession, ClientResponse } from './failover.ts';
+import { onAbort, type ClientSession, type ClientResponse } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
 import { mapSettled, type KeyOutcome } from './bulk.ts';
@@ -51,6 +51,8 @@ export async function* watchKeys(
   const { session, changeFeed } = dependencies;
   const watch = new Watch(dependencies, target, signal);
   const unsubscribe = changeFeed.subscribe(target, (key) => watch.onChange(key));
+  // A generator that nobody resumes never reaches `finally`.
+  const removeAbortListener = onAbort(signal, unsubscribe);
   try {
     for (;;) {
       const nextReadAt = session.deadlineAfter(everyMs);
@@ -60,6 +62,7 @@ export async function* watchKeys(
       await watch.waitForChange();
     }
   } finally {
+    removeAbortListener();
     unsubscribe();
   }
 }

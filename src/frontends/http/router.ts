@@ -105,7 +105,12 @@ export class Router {
     const { traffic } = options.history;
     const logAdvice = createAdviceLogger(node, traffic.prefixes, observer);
     const recentLoad = (this.#recentLoad = new RecentLoad(traffic, options.store, logAdvice));
-    const streams = (this.#streams = new EventStreams(observer, options.heap.streams, options.replyBudget));
+    const streams = (this.#streams = new EventStreams(
+      observer,
+      options.heap.streams,
+      options.replyBudget,
+      node.master,
+    ));
     const pubsubOptions = { ...options, streams, messages: node.messages };
     const pubsubStreams = new PubSubStreams(pubsubOptions);
     const routes = [

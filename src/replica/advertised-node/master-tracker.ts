@@ -62,6 +62,8 @@ export interface MasterApi {
   isWithdrawn(member: string): boolean;
   /** Why this member should get no clients; undefined if it is healthy. */
   unhealthyReason(): string | undefined;
+  /** Whether this member lacks a quorum, or a link to a home region that its peers have. It may then miss messages and changes. */
+  readonly isCutOff: boolean;
   /** Names another healthy node, and makes the former one disconnect its clients. */
   failOver(): FailoverOutcome;
   /** Tells the peers the number of this member's Sentinel port. */
@@ -177,6 +179,10 @@ export class MasterTracker implements MasterApi {
     this.#wasChecked = true;
     this.recompute();
     return this.#dependencies().refusal ?? this.#unhealthyReason;
+  }
+
+  get isCutOff(): boolean {
+    return this.#unhealthyReason === noQuorumReason || this.#unhealthyReason === homeUnreachableReason;
   }
 
   failOver(): FailoverOutcome {

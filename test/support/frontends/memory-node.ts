@@ -116,6 +116,7 @@ export class MemoryNode implements NodeApi {
     term: 1,
     healthyNodes: [],
     unhealthyReason: () => undefined,
+    isCutOff: false,
     failOver: () => 'no-successor',
     advertiseSentinelPort: () => {},
     isWithdrawn: () => false,

@@ -3,10 +3,14 @@
  *
  * An idle stream periodically sends an SSE comment line as a keep-alive, so that each side notices when the other side is gone. A client
  * that does not read is disconnected. A new stream is refused if it would exceed the heap budget for streams.
+ *
+ * A node that is cut off from its peers ends its streams, so that their clients fail over. It may be the only node left, so it accepts new
+ * streams, and marks them with `X-Cut-Off`.
  */
 
-import { badRequest } from '../../../core/errors.ts';
+import { badRequest, StoreError } from '../../../core/errors.ts';
 import type { Observer } from '../../../ports/observer.ts';
+import type { MasterApi } from '../../../replica/advertised-node/master-tracker.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { ReplyAccount } from '../../memory/reservation.ts';
@@ -15,8 +19,14 @@ import { findProgramName } from '../client-name.ts';
 import type { ClientReply } from './client-reply.ts';
 import { heapCosts, type HeapBudget } from './heap-budget.ts';
 
-/** The maximum time between writes. Proxies and clients may close a stream that has been idle for 30 seconds. */
-const keepAliveMsMax = 15_000;
+/** The maximum time between writes. The client library leaves a node that is silent for twice as long. */
+const keepAliveMsMax = 3_000;
+
+/**
+ * compat(0.5.0): that client library reconnects to the same node within a second, and fails over only if it is refused. It retries for
+ * longer than this, so it returns to a node that is the only one left.
+ */
+const refusalMs = 2_500;
 
 /** While the reply budget is overdrawn, any stream with more than this many unsent bytes is disconnected. */
 const overdrawnBacklogBytesMax = 64 * 1024;
@@ -34,6 +44,8 @@ interface OpenStream {
   sentAtMs: number;
   /** Bytes that were still unsent at `sentAtMs`. */
   unsentBytes: number;
+  /** Whether the node was cut off when the stream was opened or last checked. */
+  wasCutOff: boolean;
 }
 
 /** The open streams, which share one keep-alive timer. */
@@ -43,9 +55,17 @@ export class EventStreams {
   readonly #streams = new Map<ClientReply, OpenStream>();
   /** Charged for the unsent events of all streams. */
   readonly #account: ReplyAccount;
+  readonly #health: Pick<MasterApi, 'isCutOff'>;
+  #refuseUntilMs = -Infinity;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(observer: Observer, heapBudget: HeapBudget, replyBudget: ReplyBudget) {
+  constructor(
+    observer: Observer,
+    heapBudget: HeapBudget,
+    replyBudget: ReplyBudget,
+    health: Pick<MasterApi, 'isCutOff'>,
+  ) {
+    this.#health = health;
     this.#account = new ReplyAccount(replyBudget);
     this.#observer = observer;
     this.#heapBudget = heapBudget;
@@ -53,7 +73,7 @@ export class EventStreams {
 
   /**
    * Reserves memory for a stream, calls `subscribe`, and sends `preamble` as the first bytes. `subscribe` returns an unsubscribe function,
-   * which is called when the stream closes. Throws `OVERLOADED`, or any error thrown by `subscribe`.
+   * which is called when the stream closes. Throws `OVERLOADED`, `NOT_READY`, or any error thrown by `subscribe`.
    */
   open(
     reply: ClientReply,
@@ -63,6 +83,9 @@ export class EventStreams {
   ): void {
     const { socket } = reply.req;
     if (reply.destroyed || socket.destroyed) throw badRequest('the client disconnected');
+    const { isCutOff } = this.#health;
+    if (isCutOff && performance.now() < this.#refuseUntilMs && mayBeOlderLibrary(reply))
+      throw new StoreError('NOT_READY', 'this node is cut off from its peers; use another node');
     const release = this.#heapBudget.charge(estimateHeapBytes(subscriptions));
     let unsubscribe: () => void;
     try {
@@ -80,18 +103,23 @@ export class EventStreams {
       unsubscribe();
       release();
     };
-    this.#streams.set(reply, { sentAtMs: 0, unsentBytes: 0 });
+    this.#streams.set(reply, { sentAtMs: 0, unsentBytes: 0, wasCutOff: isCutOff });
     // Listen on the socket too. A pipelined reply emits no `close` event if it is still waiting for its turn on the socket.
     socket.once('end', destroyReply).once('close', close);
     reply.once('close', close).on('drain', () => this.#chargeUnsent(reply));
     // Mark the request as answered, so that the open stream does not block other requests.
     reply.clientConnection?.onReplying(reply, 0);
     const type = 'text/event-stream; charset=utf-8';
+    reply.setHeader('X-Keep-Alive-Ms', keepAliveMsMax);
+    if (isCutOff) reply.setHeader('X-Cut-Off', 'true');
     // `X-Accel-Buffering` turns off proxy buffering, which would delay events.
     reply.sendHead(200, ['Content-Type', type, 'Cache-Control', 'no-store', 'X-Accel-Buffering', 'no']);
     if (reply.method === 'HEAD') return void reply.end();
     this.send(reply, preamble);
-    this.#timer ??= setInterval(() => this.#sendKeepAlives(), keepAliveMsMax / 3);
+    this.#timer ??= setInterval(() => {
+      this.#endIfCutOff();
+      this.#sendKeepAlives();
+    }, keepAliveMsMax / 3);
   }
 
   send(reply: ClientReply, events: string | Uint8Array): void {
@@ -113,7 +141,7 @@ export class EventStreams {
     // A `Buffer` keeps queued bytes outside the heap.
     reply.write(typeof events === 'string' ? Buffer.from(events) : events);
     this.#chargeUnsent(reply);
-    stream.sentAtMs = Date.now();
+    stream.sentAtMs = performance.now();
   }
 
   #chargeUnsent(reply: ClientReply): void {
@@ -139,13 +167,29 @@ export class EventStreams {
     return true;
   }
 
+  #endIfCutOff(): void {
+    const { isCutOff } = this.#health;
+    for (const [reply, stream] of this.#streams) {
+      if (isCutOff && !stream.wasCutOff) {
+        this.#refuseUntilMs = performance.now() + refusalMs;
+        reply.end();
+      }
+      stream.wasCutOff = isCutOff;
+    }
+  }
+
   /** Sends a keep-alive comment on idle streams. */
   #sendKeepAlives(): void {
-    const idleSinceMs = Date.now() - (2 * keepAliveMsMax) / 3;
+    const idleSinceMs = performance.now() - (2 * keepAliveMsMax) / 3;
     for (const [reply, { sentAtMs }] of this.#streams) {
       if (sentAtMs <= idleSinceMs) this.send(reply, ':\n\n');
     }
   }
+}
+
+/** A browser's `EventSource` must not match, because it never reconnects after a refusal. It differs by sending `Cache-Control`. */
+function mayBeOlderLibrary({ req: { headers } }: ClientReply): boolean {
+  return headers.accept === 'text/event-stream' && headers['cache-control'] === undefined;
 }
 
 function estimateHeapBytes({ names, patterns = [] }: StreamSubscriptions): number {

@@ -6,7 +6,7 @@
  *
  * A `watch` event identifies its key by `key` or `key_base64`. The event `{}` means that any key may have changed, so the client should
  * read its keys again. That event is sent when the stream starts, and whenever a change may have been missed. The empty prefix matches all
- * keys that the user may read.
+ * keys that the user may read. A request with `X-Replaces` takes over from the stream with that `X-Stream-Id` (watch-handover.ts).
  *
  * The locks are only an optimisation. Without them, clients that update a key concurrently would conflict and have to retry. A lock is
  * released when its stream closes, or after a timeout (client/update-queues.ts).
@@ -27,6 +27,7 @@ import type { ClientReply } from '../connection/client-reply.ts';
 import type { EventStreams } from '../connection/event-streams.ts';
 import type { HeapBudgets } from '../connection/heap-budget.ts';
 import { routeWithBody, type Route } from '../route.ts';
+import { WatchHandover, type ReplaceableStream } from './watch-handover.ts';
 
 const keysMax = 1_000;
 /** The body size limit. It is enough for `keysMax` keys of typical length. */
@@ -53,6 +54,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
   });
+  const handover = new WatchHandover(node);
   return [
     routeWithBody(
       'POST /keys/watch',
@@ -78,13 +80,16 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
           if (mayReadAll()) streams.send(exchange, events);
           else exchange.destroy();
         });
+        exchange.setHeader('X-Stream-Id', watch.id);
         streams.open(
           exchange,
           { names: keyList, patterns: prefixes },
           ': watching\n\n',
           () => () => watch.stop(),
         );
-        await watch.start(node, keyList, prefixes);
+        await watch.start(node, handover, { keyList, prefixes });
+        const replacedId = exchange.req.headers['x-replaces'];
+        if (typeof replacedId === 'string') handover.announce(watch, replacedId);
         return undefined;
       },
       bodyBytesMax,
@@ -127,12 +132,14 @@ function acquireLock(
 }
 
 /** One client's subscription to key changes. */
-class WatchStream implements KeyChangeListener {
+class WatchStream implements KeyChangeListener, ReplaceableStream {
+  readonly id: string = crypto.randomUUID();
   readonly #isReadable: (key: Uint8Array) => boolean;
   readonly #send: (events: string) => void;
   readonly #unsubscribers: (() => void)[] = [];
   #prefixes: readonly Uint8Array[] = [];
   readonly #pendingEvents = new Set<string>();
+  #isLive = false;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(isReadable: (key: Uint8Array) => boolean, send: (events: string) => void) {
@@ -140,7 +147,13 @@ class WatchStream implements KeyChangeListener {
     this.#send = send;
   }
 
-  async start(node: NodeApi, keyList: readonly Uint8Array[], prefixes: readonly Uint8Array[]): Promise<void> {
+  /** Resolves once the stream is live. Its first event, `{}`, stands for all earlier changes. */
+  async start(
+    node: NodeApi,
+    handover: WatchHandover,
+    { keyList, prefixes }: Readonly<Record<'keyList' | 'prefixes', readonly Uint8Array[]>>,
+  ): Promise<void> {
+    this.#unsubscribers.push(handover.register(this));
     for (const key of keyList)
       this.#unsubscribers.push(node.watch(key, undefined, () => this.#enqueue(toKeyFields(key))));
     if (prefixes.length > 0) {
@@ -149,6 +162,9 @@ class WatchStream implements KeyChangeListener {
       this.#unsubscribers.push(() => keyNotifications.end(this));
       await keyNotifications.listen(this);
     }
+    // The replicas first report each key that exists. That is no change, and must not make the client reread the key.
+    if (keyList.length > 0) await handover.drainPeers();
+    this.#isLive = true;
     this.onGap();
   }
 
@@ -167,7 +183,12 @@ class WatchStream implements KeyChangeListener {
     this.#enqueue({});
   }
 
+  onReplaced(successorId: string): void {
+    this.#enqueue({ replaced_by: successorId });
+  }
+
   #enqueue(fields: object): void {
+    if (!this.#isLive) return;
     this.#pendingEvents.add(JSON.stringify(fields));
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
