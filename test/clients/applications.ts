@@ -30,11 +30,19 @@ export interface Application {
   readonly subscribes: boolean;
   /** Set if it connects to HAProxy, and not to sentinels. */
   readonly isProxied?: true;
-  /** Set if it runs in cluster mode. Its channel, and the prefix of its key, is then `VICTIM_TAG`: a hash tag of the node that will fail. */
+  /** Set if it routes by key, as in cluster mode. Its channel, and the prefix of its key, is then `VICTIM_TAG`: a hash tag of the node that will fail. */
   readonly isClusterMode?: true;
 }
 
 export const applications: readonly Application[] = [
+  {
+    name: 'mini-dynamo',
+    language: 'node',
+    files: ['library.mjs'],
+    packages: ['mini-dynamo'],
+    subscribes: true,
+    isClusterMode: true,
+  },
   { name: 'ioredis', language: 'node', files: ['ioredis.mjs'], packages: ['ioredis'], subscribes: true },
   { name: 'node-redis', language: 'node', files: ['node-redis.mjs'], packages: ['redis'], subscribes: true },
   { name: 'BullMQ', language: 'node', files: ['bullmq.mjs'], packages: ['bullmq'], subscribes: true },

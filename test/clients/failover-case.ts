@@ -259,6 +259,7 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
   Object.assign(process.env, {
     REDIS_PASSWORD: password,
     MINI_DYNAMO_CA: ca,
+    NODE_EXTRA_CA_CERTS: ca,
     PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin`,
   });
   const site = new Site(given, folder, password, await readFile(ca, 'utf8'));

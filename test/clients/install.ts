@@ -8,6 +8,7 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 
+import manifest from '../../package.json' with { type: 'json' };
 import { languages, readSource, type Application, type Language } from './applications.ts';
 
 /** Whether to use the versions in this folder's manifests, or the newest that the registries have. */
@@ -31,6 +32,8 @@ interface Toolchain {
 }
 
 const cache = join(import.meta.dirname, '..', '..', 'node_modules', '.cache', 'clients');
+/** Resolves `mini-dynamo` to the client library of this checkout. */
+const fromSources = import.meta.resolve('../support/package/from-sources.mjs');
 const read = (...path: string[]): Promise<string> => readFile(join(...path), 'utf8');
 
 /** How the packages of each language are installed, and its programs built. */
@@ -141,6 +144,10 @@ export async function install(
       const { language, files, packages } = application;
       const [toolchain, folder] = [toolchains[language], join(cache, versions, language)];
       for (const file of files) await writeFile(join(folder, file), readSource(application, file));
+      if (packages.includes(manifest.name)) {
+        const command = [process.execPath, '--import', fromSources, join(folder, files[0])] as const;
+        return { ...application, command, versions: [manifest.version] };
+      }
       const found = await Promise.all(packages.map((name) => toolchain.versionOf(folder, name)));
       return {
         ...application,
