@@ -92,8 +92,9 @@ compareWithRedis(
     const coordinate = (max: number): string =>
       pick(max - offset(), offset() - max, offset(), -offset(), (2 * random() - 1) * max);
     const point = (): string => `${coordinate(180)} ${coordinate(latitudeMax)}`;
-    const length = (): number => 10 ** (4 * random() - 1);
-    yield `GEOADD geo ${repeat(size, (index) => `${point()} m${index}`)}`;
+    // Redis misses members if an area contains a pole, 550 km beyond the grid. geo-hash.test.ts covers such areas.
+    const length = (): number => 500 / 10 ** (4 * random());
+    yield `GEOADD geo ${repeat(2 * size, (index) => `${point()} m${index}`)}`;
     for (let round = 0; round < 300; round++) {
       const area = pick(`BYRADIUS ${length()}`, `BYBOX ${length()} ${length()}`);
       yield `GEOSEARCH geo ${pick(`FROMLONLAT ${point()}`, `FROMMEMBER m${below(size)}`)} ${area} km ${pick('', 'ASC COUNT 5', 'DESC')} WITHDIST`;

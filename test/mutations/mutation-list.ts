@@ -5,6 +5,7 @@ import { consensusMutations } from './consensus-mutations.ts';
 import { cacheMutations } from './cache-mutations.ts';
 import { clusterIdMutations } from './cluster-id-mutations.ts';
 import { clockMutations } from './clock-mutations.ts';
+import { costMutations } from './cost-mutations.ts';
 import { edgeMutations } from './edge-mutations.ts';
 import { floorMutations } from './floor-mutations.ts';
 import { clientMutations } from './client-mutations.ts';
@@ -72,6 +73,7 @@ export const mutations: readonly Mutation[] = [
   ...pipelineMutations,
   ...scriptMutations,
   ...streamMutations,
+  ...costMutations,
   ...batchMutations,
   ...workerMutations,
   ...overloadMutations,

@@ -18,6 +18,14 @@ export function* forEachInSlices<Item>(
   }
 }
 
+/** Like `flatMap`, but lazy. One loop over the result pauses even if each source is short. */
+export function* flatMapLazily<Source, Item>(
+  sources: Iterable<Source>,
+  toItems: (source: Source) => Iterable<Item>,
+): Generator<Item> {
+  for (const source of sources) yield* toItems(source);
+}
+
 /** Visits the items in batches, none of them empty. */
 export function* forEachBatch<Item>(
   items: Iterable<Item>,

@@ -37,6 +37,7 @@ export const listCommands: readonly Command[] = [
     'Like LPUSH, but only if the list exists.',
     {
       event: 'lpush',
+      elements: { argsPerElement: 1 },
       onKey: (handle, args) =>
         handle.as('list') === undefined ? integerReply(0) : push(handle, args, 'head'),
     },
@@ -47,6 +48,7 @@ export const listCommands: readonly Command[] = [
     'Like RPUSH, but only if the list exists.',
     {
       event: 'rpush',
+      elements: { argsPerElement: 1 },
       onKey: (handle, args) =>
         handle.as('list') === undefined ? integerReply(0) : push(handle, args, 'tail'),
     },

@@ -60,7 +60,7 @@ const callsByGrowth = {
     LRANGE list 0 -1; LPOS list absent; LINSERT list AFTER eLAST x; LREM alternating 0 1; SORT list ALPHA LIMIT 0 5
     XRANGE stream - +; XREAD STREAMS stream 0; XREADGROUP GROUP fresh ada STREAMS stream >; XREADGROUP GROUP busy ada STREAMS stream 0
     XPENDING stream busy IDLE 9 - + 5; XAUTOCLAIM stream busy bob 0 0 COUNT HALF; XGROUP DELCONSUMER stream busy ada
-    XTRIM stream MAXLEN HALF DELREF
+    XTRIM stream MAXLEN HALF DELREF; XINFO STREAM stream FULL COUNT 0
     DUMP expiring; DUMP stream; RESTORE zset 0 PAYLOAD REPLACE; RESTORE stream 0 PAYLOAD REPLACE
   `),
 };

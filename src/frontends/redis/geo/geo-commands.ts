@@ -1,8 +1,9 @@
 /** Geospatial commands on sorted sets, such as `GEOADD` and `GEOSEARCH`. */
 
+import { runInElementChunks } from '../engine/element-chunks.ts';
 import { sortInSlices } from '../../../core/async/sliced-arrays.ts';
-import { forEachInSlices, splitIntoWindows } from '../../../core/async/sliced-iteration.ts';
-import type { MaybeSliced, Sliced } from '../../../core/async/time-slicing.ts';
+import { forEachInSlices, splitIntoWindows, itemsPerSlice } from '../../../core/async/sliced-iteration.ts';
+import { type Sliced, toSliced } from '../../../core/async/time-slicing.ts';
 import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import { argToText, elementReply, lazyReply } from '../collections/elements.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
@@ -32,7 +33,9 @@ import {
   type GeoPoint,
 } from './geo-hash.ts';
 
-const zaddHandler = sortedSetCommands.find(({ name }) => name === 'zadd')?.onKey;
+const zadd = sortedSetCommands.find(({ name }) => name === 'zadd');
+/** `ZADD` without its keyspace event. */
+const silentZadd = zadd && { ...zadd, event: '' };
 const metersPerUnit: ReadonlyMap<string, number> = new Map([
   ['m', 1],
   ['km', 1_000],
@@ -107,11 +110,10 @@ export const geoCommands: readonly Command[] = [
     'Returns the positions of members as geohashes.',
     (handle, args) => {
       const zset = getSortedSet(handle);
-      const replies = args.slice(2).map((arg) => {
+      return lazyReply('array', args.slice(2), (arg) => {
         const score = zset.get(argToText(arg));
         return score === undefined ? nullReply : textReply(toGeohash(score));
       });
-      return arrayReply(replies);
     },
   ),
   defineCommand(
@@ -119,12 +121,10 @@ export const geoCommands: readonly Command[] = [
     'sorted-set readonly 3.2.0 @geo',
     'Returns the longitudes and latitudes of members.',
     (handle, args) =>
-      arrayReply(
-        args.slice(2).map((arg) => {
-          const point = findMemberPoint(handle, arg);
-          return point === undefined ? { kind: 'null-array' } : pointReply(point);
-        }),
-      ),
+      lazyReply('array', args.slice(2), (arg) => {
+        const point = findMemberPoint(handle, arg);
+        return point === undefined ? { kind: 'null-array' } : pointReply(point);
+      }),
   ),
   defineCommand(
     `geosearch key ${areaSyntax} ${searchOptions}`,
@@ -164,7 +164,7 @@ export const geoCommands: readonly Command[] = [
   }),
 ];
 
-function add(handle: KeyHandle, args: Args): MaybeSliced<Reply> {
+function* add(handle: KeyHandle, args: Args): Sliced<Reply> {
   let firstPointIndex = 2;
   while (/^(?:nx|xx|ch)$/.test(toKeyword(args[firstPointIndex]))) firstPointIndex++;
   const options = args.slice(2, firstPointIndex);
@@ -180,8 +180,11 @@ function add(handle: KeyHandle, args: Args): MaybeSliced<Reply> {
   for (let index = 0; index < pointArgs.length; index += 3) {
     const score = encodeScore(parsePoint(pointArgs[index], pointArgs[index + 1]));
     scoreArgs.push(Buffer.from(String(score)), pointArgs[index + 2] ?? Buffer.alloc(0));
+    if (scoreArgs.length % (2 * itemsPerSlice) === 0) yield;
   }
-  return zaddHandler?.(handle, [...args.slice(0, 2), ...options, ...scoreArgs]) ?? nullReply;
+  if (silentZadd?.onKey === undefined) return nullReply;
+  const call = { command: silentZadd, args: [...args.slice(0, 2), ...options, ...scoreArgs] };
+  return yield* toSliced(runInElementChunks(handle, call, silentZadd.onKey));
 }
 
 function* search(handle: KeyHandle, query: SearchQuery): Sliced<Reply> {

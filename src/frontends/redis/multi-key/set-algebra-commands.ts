@@ -1,7 +1,7 @@
 /** Intersections, unions and differences of sets: `SINTER`, `SUNION`, `SDIFF` and their `…STORE` variants. */
 
 import { mapSliced, type Sliced } from '../../../core/async/time-slicing.ts';
-import { forEachInSlices } from '../../../core/async/sliced-iteration.ts';
+import { forEachInSlices, flatMapLazily } from '../../../core/async/sliced-iteration.ts';
 import { countCommon, forEachCommon, sortBySize, subtract } from './member-algebra.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
@@ -76,7 +76,10 @@ function* intersect(handle: KeyHandle, sets: readonly MemberSet[]): Sliced<Membe
 function* unite(handle: KeyHandle, sets: readonly MemberSet[]): Sliced<Members> {
   reserveElementHeap(handle, sets);
   const members: Members = new Map();
-  for (const set of sets) yield* forEachInSlices(set.keys(), (member) => void members.set(member, undefined));
+  yield* forEachInSlices(
+    flatMapLazily(sets, (set) => set.keys()),
+    (member) => void members.set(member, undefined),
+  );
   return members;
 }
 

@@ -5,6 +5,7 @@
  * Until the cluster's compatibility level supports transactions across key groups, all the keys must be in one key group.
  */
 
+import { forEachInSlices } from '../../../core/async/sliced-iteration.ts';
 import type { MemberSet } from '../../values/collections/member-set.ts';
 import type { ScoredMember, SortedSet } from '../../values/collections/sorted-set.ts';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
@@ -82,12 +83,11 @@ function* sort(handle: KeyHandle, args: Args): Sliced<Reply> {
     value.kind === 'set' || shouldSort(byPattern)
       ? (yield* sortElements(handle, value, options)).slice(start, end)
       : yield* readUnsorted(handle, value, { start, end }, options);
-  const results =
-    getPatterns.length === 0
-      ? page
-      : (yield* mapInSlices(page, (element) =>
-          getPatterns.map((pattern) => resolvePattern(handle, pattern, element)),
-        )).flat();
+  const results: (BinaryText | undefined)[] = [];
+  yield* forEachInSlices(page, (element) => {
+    if (getPatterns.length === 0) results.push(element);
+    for (const pattern of getPatterns) results.push(resolvePattern(handle, pattern, element));
+  });
   if (destination === undefined) return lazyReply('array', results, elementReply);
   return storeResult(handle.forKey(destination), new List(results.map((item) => item ?? '')), 'sortstore');
 }
@@ -119,9 +119,14 @@ function* sortElements(
 ): Sliced<BinaryText[]> {
   const { byPattern, isAlphabetic, isDescending } = options;
   reserveElementHeap(handle, [value]);
-  const weightedElements = yield* mapInSlices(value.kind === 'list' ? value : value.keys(), (element) => {
+  const weightedElements: {
+    readonly element: BinaryText;
+    readonly text: BinaryText;
+    readonly number: number;
+  }[] = [];
+  yield* forEachInSlices(value.kind === 'list' ? value : value.keys(), (element) => {
     const text = (byPattern === undefined ? element : resolvePattern(handle, byPattern, element)) ?? '';
-    return { element, text, number: isAlphabetic ? 0 : parseWeight(text) };
+    weightedElements.push({ element, text, number: isAlphabetic ? 0 : parseWeight(text) });
   });
   const sign = isDescending ? -1 : 1;
   const sorted = yield* sortInSlices(weightedElements, (left, right) => {

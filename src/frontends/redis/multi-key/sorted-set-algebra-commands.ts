@@ -2,11 +2,11 @@
 
 import { mapSliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { sortInSlices } from '../../../core/async/sliced-arrays.ts';
-import { forEachInSlices } from '../../../core/async/sliced-iteration.ts';
+import { forEachInSlices, flatMapLazily } from '../../../core/async/sliced-iteration.ts';
 import { countCommon, forEachCommon, sortBySize, subtract, type AlgebraInput } from './member-algebra.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
 import { reserveElementHeap, reservePopMemory } from '../collections/elements.ts';
-import { compareScoredMembers, SortedSet } from '../../values/collections/sorted-set.ts';
+import { compareScoredMembers, SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import { membersReply, getSortedSet } from '../collections/sorted-set.ts';
 import { selectRange } from '../collections/sorted-set-range-commands.ts';
 import type { Command, KeySpec } from '../command/command.ts';
@@ -173,16 +173,15 @@ function* computeUnion(
 ): Sliced<ScoreMap> {
   reserveResultHeap(handle, inputs);
   const union: ScoreMap = new Map();
-  for (const { input, weight } of sortBySize(inputs)) {
-    yield* forEachInSlices<readonly [BinaryText, number | undefined]>(
-      input,
-      ([member, score = setMemberScore]) => {
-        const [current, weighted] = [union.get(member), nanToZero(weight * score)];
-        union.set(member, current === undefined ? weighted : aggregate(current, weighted));
-      },
-    );
-  }
+  yield* forEachInSlices(flatMapLazily(sortBySize(inputs), weighMembers), ([member, score]) => {
+    const current = union.get(member);
+    union.set(member, current === undefined ? score : aggregate(current, score));
+  });
   return union;
+}
+
+function* weighMembers({ input, weight }: WeightedInput): Generator<ScoredMember> {
+  for (const [member, score = setMemberScore] of input) yield [member, nanToZero(weight * score)];
 }
 
 function* computeIntersection(

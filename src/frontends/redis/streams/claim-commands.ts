@@ -51,6 +51,7 @@ export const claimCommands: readonly Command[] = [
     'Acknowledges pending entries. Returns the number acknowledged.',
     {
       event: '',
+      elements: { argsPerElement: 1, findStartIndex: () => 3, check: parseIdArg },
       onKey: (handle, args) => {
         const context = findGroup(handle, args[2]);
         if (context === undefined) return integerReply(0);
@@ -159,7 +160,7 @@ interface ClaimOptions {
   readonly lastId: StreamId;
 }
 
-function claim(handle: KeyHandle, args: Args): Reply {
+function* claim(handle: KeyHandle, args: Args): Sliced<Reply> {
   const context = findGroup(handle, args[2]);
   if (context === undefined) throw noSuchGroupError(args[1], args[2]);
   const minIdleMs = parseIntegerArg(args[4], 'Invalid min-idle-time argument for XCLAIM');
@@ -177,33 +178,45 @@ function claim(handle: KeyHandle, args: Args): Reply {
 
   const isIdle = ({ deliveredMs }: Delivery): boolean =>
     minIdleMs <= 0 || handle.nowMs - deliveredMs >= minIdleMs;
-  group.prefetchPending(ids);
   const claimer = new Claimer(context, argToText(args[3]), options);
   const replies: Reply[] = [];
-  for (const entry of loadClaimedEntries(stream, ids, options)) {
-    const { id, fields } = entry;
-    const delivery = group.findDelivery(id);
-    if (fields === undefined) {
-      if (delivery !== undefined) claimer.dropDeleted(id);
-    } else if (delivery === undefined ? options.isForced : isIdle(delivery)) {
-      claimer.claim(id, delivery?.deliveries ?? 1);
-      replies.push(options.isJustId ? idReply(id) : entryReply(entry));
+  yield* forEachBatch(iterateClaimed(stream, ids, options), (batch) => {
+    group.prefetchPending(batch.map(({ id }) => id));
+    for (const entry of batch) {
+      const { id, fields } = entry;
+      const delivery = group.findDelivery(id);
+      if (fields === undefined) {
+        if (delivery !== undefined) claimer.dropDeleted(id);
+      } else if (delivery === undefined ? options.isForced : isIdle(delivery)) {
+        claimer.claim(id, delivery?.deliveries ?? 1);
+        replies.push(options.isJustId ? idReply(id) : entryReply(entry));
+      }
     }
-  }
+  });
   if (advancesLastId) handle.put(stream);
   claimer.finish();
   return arrayReply(replies);
 }
 
 /** The entries to return from `XCLAIM`, truncated to the maximum reply size. */
-function loadClaimedEntries(
+function* iterateClaimed(
   stream: Stream,
   ids: readonly StreamId[],
   { isJustId }: Pick<ClaimOptions, 'isJustId'>,
-): DeliveredEntry[] {
-  if (!isJustId) return loadEntries(stream, ids, clientLimits.streamReadBytesMax);
-  const existingIds = new Set(stream.filterExisting(ids).map(String));
-  return ids.map((id) => (existingIds.has(String(id)) ? { id, fields: [] } : { id }));
+): Generator<DeliveredEntry> {
+  let bytesLeft: number = clientLimits.streamReadBytesMax;
+  for (let start = 0; start < ids.length && bytesLeft > 0; start += itemsPerSlice) {
+    const batch = ids.slice(start, start + itemsPerSlice);
+    if (isJustId) {
+      const existingIds = new Set(stream.filterExisting(batch).map(String));
+      yield* batch.map((id) => (existingIds.has(String(id)) ? { id, fields: [] } : { id }));
+      continue;
+    }
+    const entries = loadEntries(stream, batch, bytesLeft);
+    yield* entries;
+    if (entries.length < batch.length) return;
+    for (const { fields = [] } of entries) for (const field of fields) bytesLeft -= field.length;
+  }
 }
 
 function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {

@@ -1,7 +1,7 @@
 /** Converts stream entries and ids to replies. */
 
 import type { Sliced } from '../../../core/async/time-slicing.ts';
-import { forEachInSlices } from '../../../core/async/sliced-iteration.ts';
+import { itemsPerSlice } from '../../../core/async/sliced-iteration.ts';
 import { ReplyBuilder } from '../memory/reply-builder.ts';
 import type { TakeOutput } from '../blocking/take-request.ts';
 import { formatStreamId, type StreamId } from '../../values/streams/stream-id.ts';
@@ -29,6 +29,8 @@ export function entryReply({
 
 /** About the bytes that a reply needs for an entry's id and headers, and for the header of each name and value. */
 const [entryOverheadBytes, fieldOverheadBytes] = [32, 8];
+/** Large entries end a time slice early. */
+const bytesPerSlice = 1 << 20;
 
 /** The reply for several entries, and their ids. */
 export interface EntriesReply {
@@ -42,20 +44,22 @@ export function* buildEntriesReply(
   { bytesMax, output }: { readonly bytesMax: number; readonly output?: TakeOutput | undefined },
 ): Sliced<EntriesReply> {
   const ids: StreamId[] = [];
-  let [bytes, reservedBytes] = [0, 0];
+  let [bytes, reservedBytes, pausedAtBytes] = [0, 0, 0];
   // The caller charges the finished reply. The reservation grows in large steps, since each step may restart the read.
   const chargeReply = (_: number, isLast?: 'last'): void => {
     if (isLast === undefined && bytes > reservedBytes)
       output?.expectReply?.((reservedBytes = Math.min(4 * bytes, bytesMax)));
   };
   const builder = new ReplyBuilder('array', output && { protocol: output.protocol, chargeReply });
-  yield* forEachInSlices(entries, (entry) => {
+  for (const entry of entries) {
     bytes += entryOverheadBytes;
     for (const field of entry.fields ?? []) bytes += field.length + fieldOverheadBytes;
-    if (bytes > bytesMax && ids.length > 0) return 'stop';
+    if (bytes > bytesMax && ids.length > 0) break;
     ids.push(entry.id);
     builder.add(entryReply(entry));
-    return undefined;
-  });
+    if (ids.length % itemsPerSlice !== 0 && bytes < pausedAtBytes + bytesPerSlice) continue;
+    pausedAtBytes = bytes;
+    yield;
+  }
   return { reply: builder.finish(), ids };
 }

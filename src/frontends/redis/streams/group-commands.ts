@@ -1,13 +1,13 @@
 /** `XGROUP`, which manages consumer groups, and `XINFO`, which describes streams and their consumer groups. */
 
-import type { Sliced } from '../../../core/async/time-slicing.ts';
-import type { BinaryText } from '../../values/text-codec.ts';
+import { meterReply } from '../memory/reply-builder.ts';
+import { type Sliced, toSliced, type MaybeSliced } from '../../../core/async/time-slicing.ts';
 import type { ConsumerGroup, GroupPosition } from '../../values/streams/consumer-group.ts';
 import { ReadCounter } from '../../values/streams/read-counter.ts';
 import { minStreamId, type StreamId } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
 import { toArrayReply, lazyReply, elementReply, argToText } from '../collections/elements.ts';
-import type { Command } from '../command/command.ts';
+import type { Command, KeyHandler } from '../command/command.ts';
 import { toKeyword, formatForError, type Args } from '../command/command-args.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
@@ -21,7 +21,6 @@ import {
   type Reply,
 } from '../protocol/reply.ts';
 import { defineKeySubcommands, subcommandArityError } from '../command/subcommands.ts';
-import { resolveConsumerNames } from './deliveries.ts';
 import { entryReply, idReply } from './entry-replies.ts';
 import { parseIdArg, parseIdOrMinMax } from './id-args.ts';
 
@@ -35,13 +34,29 @@ export const groupCommands: readonly Command[] = [
       'create setid destroy createconsumer delconsumer'.split(' ').map((name) => [name, runXgroup]),
     ),
   ),
-  defineKeySubcommands(
+  { ...defineXinfo('encoded'), scriptVariant: defineXinfo('objects') },
+];
+
+/** Builds an array that may be long, as part of a larger reply. */
+type ArrayBuilder = <Item>(items: Iterable<Item>, toReply: (item: Item) => Reply) => Sliced<Reply>;
+
+/** Long arrays are encoded page by page for a client, but a script needs objects. */
+function defineXinfo(form: 'encoded' | 'objects'): Command {
+  const run: KeyHandler = (handle, args) =>
+    runXinfo(handle, args, (items, toReply) =>
+      toSliced(
+        form === 'objects'
+          ? toArrayReply(items, toReply)
+          : meterReply(lazyReply('array', items, toReply), handle.operation.meter),
+      ),
+    );
+  return defineKeySubcommands(
     'xinfo STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group',
     'stream readonly 5.0.0',
     'Describes a stream, its consumer groups, or the consumers of a group.',
-    { stream: runXinfo, groups: runXinfo, consumers: runXinfo },
-  ),
-];
+    { stream: run, groups: run, consumers: run },
+  );
+}
 
 function* runXgroup(handle: KeyHandle, args: Args): Sliced<Reply> {
   const subcommand = toKeyword(args[1]);
@@ -114,11 +129,11 @@ function unknownGroupError(args: Args): CommandError {
   return new CommandError(`NOGROUP No such consumer group '${group}' for key name '${key}'`, 'latin1');
 }
 
-function runXinfo(handle: KeyHandle, args: Args): Reply {
+function runXinfo(handle: KeyHandle, args: Args, buildArray: ArrayBuilder): MaybeSliced<Reply> {
   const subcommand = toKeyword(args[1]);
   const stream = handle.as('stream');
   if (stream === undefined) throw new CommandError('ERR no such key');
-  if (subcommand === 'stream') return streamInfoReply(stream, args);
+  if (subcommand === 'stream') return streamInfoReply(stream, args, buildArray);
   if (subcommand === 'groups') {
     const counter = new ReadCounter(stream);
     return toArrayReply(stream.groups, (group) =>
@@ -154,7 +169,7 @@ function lagFields(
   };
 }
 
-function streamInfoReply(stream: Stream, args: Args): Reply {
+function streamInfoReply(stream: Stream, args: Args, buildArray: ArrayBuilder): MaybeSliced<Reply> {
   const isFull = args.length > 3;
   const isValidSyntax =
     toKeyword(args[3]) === 'full' && (args.length === 4 || toKeyword(args[4]) === 'count');
@@ -173,7 +188,12 @@ function streamInfoReply(stream: Stream, args: Args): Reply {
     'recorded-first-entry-id': idReply(stream.firstId),
   };
   if (isFull)
-    return fullInfoReply(stream, summary, count < 0 ? defaultFullCount : count === 0 ? Infinity : count);
+    return fullInfoReply(
+      stream,
+      summary,
+      count < 0 ? defaultFullCount : count === 0 ? Infinity : count,
+      buildArray,
+    );
   const [first] = stream.slice({ start: 0, end: 1 });
   const [last] = stream.slice({ start: stream.size - 1, end: stream.size });
   return mapReply({
@@ -186,45 +206,60 @@ function streamInfoReply(stream: Stream, args: Args): Reply {
 
 /** The default number of items per list in `XINFO STREAM FULL`. */
 const defaultFullCount = 10;
+/** Each consumer may list hundreds of pending entries without a pause of its own. */
+const consumersPerSlice = 16;
 
-function fullInfoReply(stream: Stream, summary: Readonly<Record<string, Reply>>, count: number): Reply {
+function* fullInfoReply(
+  stream: Stream,
+  summary: Readonly<Record<string, Reply>>,
+  count: number,
+  buildArray: ArrayBuilder,
+): Sliced<Reply> {
   const counter = new ReadCounter(stream);
   const { start, end } = stream.findRange(minStreamId);
-  const groups = toArrayReply(stream.groups, (group) => {
-    const pending = (consumer?: number): Reply => pendingReply(group, count, consumer);
-    return mapReply({
-      name: elementReply(group.name),
-      'last-delivered-id': idReply(group.position.lastId),
-      ...lagFields(group, counter),
-      'pel-count': integerReply(group.pendingCount()),
-      pending: pending(),
-      consumers: toArrayReply(group.consumers, ({ name, number, seenMs, activeMs = -1 }) =>
-        mapReply({
-          name: elementReply(name),
-          'seen-time': integerReply(seenMs),
-          'active-time': integerReply(activeMs),
-          'pel-count': integerReply(group.pendingCount(number)),
-          pending: pending(number),
-        }),
-      ),
-    });
-  });
-  const entries = toArrayReply(stream.walk({ start, end: Math.min(end, start + count) }), entryReply);
-  return mapReply({ ...summary, entries, groups });
+  const groups: Reply[] = [];
+  for (const group of stream.groups) {
+    const consumers: Reply[] = [];
+    for (const { name, number, seenMs, activeMs = -1 } of group.consumers) {
+      const consumer = mapReply({
+        name: elementReply(name),
+        'seen-time': integerReply(seenMs),
+        'active-time': integerReply(activeMs),
+        'pel-count': integerReply(group.pendingCount(number)),
+        pending: yield* pendingReply(group, count, buildArray, number),
+      });
+      if (consumers.push(consumer) % consumersPerSlice === 0) yield;
+    }
+    groups.push(
+      mapReply({
+        name: elementReply(group.name),
+        'last-delivered-id': idReply(group.position.lastId),
+        ...lagFields(group, counter),
+        'pel-count': integerReply(group.pendingCount()),
+        pending: yield* pendingReply(group, count, buildArray),
+        consumers: arrayReply(consumers),
+      }),
+    );
+  }
+  const entries = yield* buildArray(stream.walk({ start, end: Math.min(end, start + count) }), entryReply);
+  return mapReply({ ...summary, entries, groups: toArrayReply(groups, (group) => group) });
 }
 
 /**
  * The first `count` pending entries of a consumer group. If `consumer` is given, lists only that consumer's entries, and omits its name.
  */
-function pendingReply(group: ConsumerGroup, count: number, consumer?: number): Reply {
+function pendingReply(
+  group: ConsumerGroup,
+  count: number,
+  buildArray: ArrayBuilder,
+  consumer?: number,
+): Sliced<Reply> {
   const { start, end } = group.findPendingRange(minStreamId, undefined, consumer);
-  const pending = group.pending({ start, end: Math.min(end, start + count) });
-  const names: ReadonlyMap<number, BinaryText> =
-    consumer === undefined ? resolveConsumerNames(group, pending) : new Map();
-  return toArrayReply(pending, ({ id, consumerNumber, deliveredMs, deliveries }) =>
+  const pending = group.walkPending({ start, end: Math.min(end, start + count) });
+  return buildArray(pending, ({ id, consumerNumber, deliveredMs, deliveries }) =>
     arrayReply([
       idReply(id),
-      ...(consumer === undefined ? [elementReply(names.get(consumerNumber) ?? '')] : []),
+      ...(consumer === undefined ? [elementReply(group.getConsumerName(consumerNumber))] : []),
       integerReply(deliveredMs),
       integerReply(deliveries),
     ]),

@@ -42,6 +42,12 @@ test('a read returns all entries up to COUNT, whether or not it may block [slow]
       [`EVAL "return redis.call('XREAD', 'STREAMS', KEYS[1], 8000)" 1 k`, 8_001, 10_100],
     ] as const)
       assert.deepEqual(listIds(await client.call(request)), idRange(first, last), request);
+    const info = await client.call('XINFO STREAM k FULL COUNT 2000');
+    assert.match(JSON.stringify(info), /"2000-0","ada"/);
+    assert.deepEqual(
+      await client.call(`EVAL "return redis.call('XINFO', 'STREAM', KEYS[1], 'FULL', 'COUNT', 2000)" 1 k`),
+      info,
+    );
   }));
 
 test('a loop of reads gets through a stream that exceeds the largest reply [slow]', () =>
@@ -70,6 +76,29 @@ test('a read delivers no more than one update may write [slow]', () => {
   const read = (id: string): number =>
     listIds(parseReply(keys.run(splitArgs(`XREADGROUP GROUP g ada STREAMS k ${id}`)))).length;
   assert.deepEqual(['>', '>', '0', '1000'].map(read), [1_100, 100, 1_000, 200]);
+});
+
+test('commands on thousands of ids pause, and count each id once [slow]', () => {
+  const keys = new CountedKeys();
+  const ids = idRange(1, 4_100).join(' ');
+  keys.run(['RESTORE', 'k', 0, dumpNumberedStream(6_000).toString('latin1')]);
+  for (const request of ['XGROUP CREATE k g 0', 'XREADGROUP GROUP g ada STREAMS k >'])
+    keys.run(request.split(' '));
+  for (const [request, changes] of [
+    [`XCLAIM k g bob 0 ${ids}`, 'keep'],
+    [`XACKDEL k g IDS 4100 ${ids}`, 'discard'],
+    [`XDELEX k IDS 4100 ${ids}`, 'discard'],
+    [`XDEL k ${ids} 1-0`, 'discard'],
+    [`XACK k g ${ids} 1-0`, 'keep'],
+    ['XTRIM k MAXLEN 0 ACKED', 'keep'],
+  ] as const) {
+    const { reply, pauses } = keys.run(request.split(' '), changes);
+    assert.deepEqual(
+      [Array.isArray(reply) ? reply.length : reply, pauses > 0],
+      [4_100, true],
+      request.slice(0, 20),
+    );
+  }
 });
 
 test('a stream with 40,000 pending entries is dumped and restored, and loses those of a deleted consumer [slow]', () => {

@@ -1,6 +1,8 @@
 /** Commands on the entries of streams. Commands on consumer groups are in group-commands.ts. */
 
-import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { mapInSlices } from '../../../core/async/sliced-arrays.ts';
+import { forEachBatch } from '../../../core/async/sliced-iteration.ts';
+import { type Sliced, mapSliced } from '../../../core/async/time-slicing.ts';
 import {
   nextStreamId,
   parseStreamId,
@@ -12,7 +14,7 @@ import {
 } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
-import { toArrayReply, estimateReplyBytes, lazyReply, argToText } from '../collections/elements.ts';
+import { estimateReplyBytes, lazyReply, argToText } from '../collections/elements.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, arityError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
@@ -55,12 +57,15 @@ export const streamCommands: readonly Command[] = [
     'xdel key id [id ...]',
     'stream write fast 5.0.0',
     'Deletes entries. Returns the number of entries deleted.',
-    (handle, args) => {
-      const stream = handle.as('stream');
-      if (stream === undefined) return integerReply(0);
-      const removedCount = stream.remove(args.slice(2).map(parseIdArg));
-      if (removedCount > 0) handle.put(stream);
-      return integerReply(removedCount);
+    {
+      elements: { argsPerElement: 1, check: parseIdArg },
+      onKey: (handle, args) => {
+        const stream = handle.as('stream');
+        if (stream === undefined) return integerReply(0);
+        const removedCount = stream.remove(args.slice(2).map(parseIdArg));
+        if (removedCount > 0) handle.put(stream);
+        return integerReply(removedCount);
+      },
     },
   ),
   defineCommand(
@@ -72,9 +77,10 @@ export const streamCommands: readonly Command[] = [
       onKey: (handle, args) => {
         const stream = handle.as('stream');
         const { ids, referencePolicy } = parseDeleteArgs(args, 2);
-        return toArrayReply(ids, (id) =>
+        const replies = mapInSlices(ids, (id) =>
           integerReply(stream === undefined ? -1 : deleteEntry(handle, stream, id, referencePolicy)),
         );
+        return mapSliced(replies, arrayReply);
       },
     },
   ),
@@ -190,16 +196,22 @@ function deleteEntry(
   return isDeleted ? 1 : -1;
 }
 
-function acknowledgeAndDelete(handle: KeyHandle, args: Args): Reply {
+function* acknowledgeAndDelete(handle: KeyHandle, args: Args): Sliced<Reply> {
   const stream = handle.as('stream');
   const { ids, referencePolicy } = parseDeleteArgs(args, 3);
   const group = stream?.group(argToText(args[2]));
-  group?.prefetchPending(ids);
-  return toArrayReply(ids, (id) => {
-    if (stream === undefined || group?.acknowledge(id) !== true) return integerReply(-1);
-    handle.put(stream);
-    return integerReply(Math.abs(deleteEntry(handle, stream, id, referencePolicy)));
+  const replies: Reply[] = [];
+  yield* forEachBatch(ids, (batch) => {
+    group?.prefetchPending(batch);
+    for (const id of batch) {
+      const wasPending = stream !== undefined && group?.acknowledge(id) === true;
+      if (wasPending) handle.put(stream);
+      replies.push(
+        integerReply(wasPending ? Math.abs(deleteEntry(handle, stream, id, referencePolicy)) : -1),
+      );
+    }
   });
+  return arrayReply(replies);
 }
 
 function readRange(handle: KeyHandle, args: Args, direction: 'forward' | 'backward'): Reply {
