@@ -1,5 +1,7 @@
 /** `DUMP` and `RESTORE`, which serialise and deserialise values in a format that is compatible with Redis. */
 
+import { iterateBatches } from '../../values/collections/tree-editor.ts';
+import { itemsPerSlice } from '../../../core/async/sliced-iteration.ts';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { estimateStoredBytes } from '../../values/redis-value.ts';
 import type { Command } from '../command/command.ts';
@@ -31,6 +33,10 @@ function* dump({ value, operation }: KeyHandle): Sliced<Reply> {
   // The payload is copied twice while it is assembled.
   if (value.kind !== 'string' && value.isLarge)
     operation.meter?.reserveScratch(2 * estimateStoredBytes(value));
+  // A missing page restarts the command. Encoding a stream costs far more than reading it, so load its pages first.
+  if (value.kind === 'stream')
+    for (const tree of value.trees)
+      for (const _ of iterateBatches(tree)) if (tree.length > itemsPerSlice) yield;
   return { kind: 'bulk', value: yield* encodeDump(value) };
 }
 

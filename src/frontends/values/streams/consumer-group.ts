@@ -194,14 +194,22 @@ export class ConsumerGroup {
     return end - start;
   }
 
+  /** A full batch is probably followed by more, and each missing page restarts the command. So it reads ahead. */
+  #slicePending(range: TreeRange): ReturnType<TreeEditor['slice']> {
+    return this.#pendingTree.slice(
+      range,
+      range.end - range.start >= itemsPerSlice ? { readAhead: 'ahead' } : {},
+    );
+  }
+
   /** The ids in a position range returned by `findPendingRange`. */
   pendingIds(range: TreeRange): StreamId[] {
-    return this.#pendingTree.slice(range).map(([key]) => decodeStreamId(key));
+    return this.#slicePending(range).map(([key]) => decodeStreamId(key));
   }
 
   /** The pending entries in a position range returned by `findPendingRange`, each with its consumer, delivery time and delivery count. */
   pending(range: TreeRange): PendingEntry[] {
-    const pairs = this.#pendingTree.slice(range);
+    const pairs = this.#slicePending(range);
     // Only the per-consumer index has no values.
     if (pairs[0]?.[1] !== '')
       return pairs.map(([key, value]) => ({ id: decodeStreamId(key), ...decodeDelivery(value) }));
