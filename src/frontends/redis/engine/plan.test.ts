@@ -75,8 +75,8 @@ function inTransaction(situation: Situation, call: Call): string {
 
 function inScript({ keyless, scriptVariant, onKey }: Command): string {
   if (keyless !== undefined) return 'without key';
-  if (scriptVariant !== undefined) return 'on its group';
-  return onKey === undefined ? 'refused' : 'on keys';
+  if (onKey !== undefined) return 'on keys';
+  return scriptVariant === undefined ? 'refused' : 'on its group';
 }
 
 function needsOf(command: Command): string {
