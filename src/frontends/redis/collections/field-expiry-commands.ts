@@ -123,7 +123,7 @@ function* expire(handle: KeyHandle, args: Args, option: ExpiryOption): Sliced<Re
     return expiry === 'expired' ? resultCodes.deleted : resultCodes.set;
   });
   if (results.some((result) => result > 0)) putExpiries(handle, hash, expiry);
-  return arrayReply(results.map(integerReply));
+  return lazyReply('array', results, integerReply);
 }
 
 function* persist(handle: KeyHandle, args: Args): Sliced<Reply> {
@@ -136,7 +136,7 @@ function* persist(handle: KeyHandle, args: Args): Sliced<Reply> {
     return resultCodes.set;
   });
   if (results.includes(resultCodes.set)) handle.putExpiries(hash);
-  return arrayReply(results.map(integerReply));
+  return lazyReply('array', results, integerReply);
 }
 
 function* getAndExpire(handle: KeyHandle, args: Args): Sliced<Reply> {

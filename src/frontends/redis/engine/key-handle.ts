@@ -358,7 +358,7 @@ export class KeyHandle {
     if (value === undefined || !isSmallCollection(value) || this.treeThresholdBytes === Infinity) return;
     const stored = toStored(value, this.treeThresholdBytes);
     if ('value' in stored) return;
-    const trees = value.kind === 'list' ? value.trees : yield* value.buildTrees();
+    const trees = yield* value.buildTrees();
     this.#value = openLargeValue({ trees, contentType: stored.contentType });
     this.#hideExpiredFields(this.#value);
   }

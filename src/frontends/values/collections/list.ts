@@ -1,10 +1,12 @@
 /** A Redis list: a sequence of items, accessed by index. */
 
+import { mapInSlices } from '../../../core/async/sliced-arrays.ts';
+import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { noPages, BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { toBytes, toBinaryText, encodeWithLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { AnyCollection, Element, InlineEncoding, Indexable } from './collection.ts';
-import { iterateBatches, type TreeRange } from './tree-editor.ts';
+import { iterateBatches, buildTreeInSlices, type TreeRange } from './tree-editor.ts';
 
 const noKey = new Uint8Array(0);
 /** Items that lie this close together are removed in one edit of the tree. */
@@ -34,6 +36,11 @@ export class List implements AnyCollection, Iterable<BinaryText> {
 
   get trees(): readonly BTree[] {
     return [this.#content instanceof BTree ? this.#content : BTree.of(this.#content.map(toEntry), noPages)];
+  }
+
+  /** Like `trees`, in parts. */
+  *buildTrees(): Sliced<readonly BTree[]> {
+    return [yield* buildTreeInSlices(yield* mapInSlices(this, toEntry))];
   }
 
   get inline(): InlineEncoding {

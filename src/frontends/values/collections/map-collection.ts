@@ -5,13 +5,13 @@
 
 import { mapInSlices, sortInSlices } from '../../../core/async/sliced-arrays.ts';
 import { runUnsliced, type Sliced } from '../../../core/async/time-slicing.ts';
-import { BTree, noPages } from '../../../core/btree/btree.ts';
+import type { BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { decodeKeyHash, minKeyForHash, encodeNameKey } from '../../../core/btree/tree-keys.ts';
 import { compareBytes } from '../../../core/bytes/bytes.ts';
 import { toBytes, type BinaryText } from '../text-codec.ts';
 import type { AnyCollection, Element, InlineEncoding, Indexable, ScanBatch } from './collection.ts';
-import { TreeEditor, iterateBatches, hashedMapping } from './tree-editor.ts';
+import { TreeEditor, iterateBatches, hashedMapping, buildTreeInSlices } from './tree-editor.ts';
 
 /** Converts an element's value to and from the bytes stored in the tree. */
 export interface ValueCodec<Value> {
@@ -87,10 +87,8 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   /** Builds a tree with one entry for each element of a small collection. */
   protected *buildTree(toEntry: (name: BinaryText, value: Value) => Entry): Sliced<BTree> {
     const entries = yield* mapInSlices(this.#map ?? [], ([name, value]) => toEntry(name, value));
-    return BTree.of(
-      yield* sortInSlices(entries, (left, right) => compareBytes(left.key, right.key)),
-      noPages,
-    );
+    const sorted = yield* sortInSlices(entries, (left, right) => compareBytes(left.key, right.key));
+    return yield* buildTreeInSlices(sorted);
   }
 
   get(name: BinaryText): Value | undefined {

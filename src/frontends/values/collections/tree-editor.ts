@@ -33,6 +33,8 @@ const bufferedEditsMax = 2_048;
 /** Sliced work pauses after this many entries. A long name counts as one more entry for each `nameBytesPerEntry`. */
 const entriesPerPart = 1_024;
 const nameBytesPerEntry = 128;
+/** Appending this many entries to a new tree takes about 10 ms. */
+const builtEntriesPerPart = 4_096;
 /** The number of entries that an iteration reads at a time. */
 const batchEntriesMax = 1_024;
 /** A batch of an iteration is cut short once its values exceed this size. */
@@ -198,6 +200,16 @@ export class TreeEditor {
 }
 
 const noValue = new Uint8Array(0);
+
+/** Like `BTree.of`, in parts. */
+export function* buildTreeInSlices(entries: readonly Entry[]): Sliced<BTree> {
+  let tree = BTree.of(entries.slice(0, builtEntriesPerPart), noPages);
+  for (let start = builtEntriesPerPart; start < entries.length; start += builtEntriesPerPart) {
+    yield;
+    tree = tree.insertAt(start, entries.slice(start, start + builtEntriesPerPart));
+  }
+  return tree;
+}
 
 /** The entries in a range of positions, in batches. */
 export function* iterateBatches(tree: BTree, start = 0, end = tree.length): Generator<readonly Entry[]> {
