@@ -242,4 +242,12 @@ export const groupMutations: readonly Mutation[] = [
     replace: '+ deadPagesMin',
     tests: ['src/replica/groups/expiry-sweep.test.ts'],
   },
+  {
+    name: 'wide-expired-ballots',
+    guarantee: 'a wide transaction that cannot commit in time stops loading the cluster',
+    file: 'src/replica/consensus/round.ts',
+    find: "if (result === 'failed') this.#reportExpiredBallot();",
+    replace: '',
+    tests: ['src/replica/transactions/wide-transactions.test.ts'],
+  },
 ];

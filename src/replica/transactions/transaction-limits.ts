@@ -3,8 +3,8 @@
  * names the prefix that an operator could make a key group.
  */
 
+import type { KeyBytes } from '../../core/record/key-bytes.ts';
 import { ledgerOverheadBytes, listedKeyBytes } from '../../core/transactions/ledger.ts';
-import type { NamedKey } from '../consensus/pending-update.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
 
@@ -13,7 +13,7 @@ const commonFraction = 0.9;
 const prefixBytesMax = 64;
 
 /** `keys` must be sorted by name. */
-export function validateKeyCount(keys: readonly NamedKey[]): Refusal | undefined {
+export function validateKeyCount(keys: readonly KeyBytes[]): Refusal | undefined {
   const { recordsPerTransaction } = replicaLimits;
   if (keys.length <= recordsPerTransaction) return undefined;
   return createRefusal(
@@ -23,7 +23,7 @@ export function validateKeyCount(keys: readonly NamedKey[]): Refusal | undefined
 }
 
 /** Checks that the transaction record, which lists all keys, fits in a ledger. `keys` must be sorted by name. */
-export function validateKeyBytes(keys: readonly NamedKey[], valueBytesMax: number): Refusal | undefined {
+export function validateKeyBytes(keys: readonly KeyBytes[], valueBytesMax: number): Refusal | undefined {
   if (ledgerOverheadBytes + listedKeyBytes(keys.map(({ source }) => source)) <= valueBytesMax)
     return undefined;
   return createRefusal(
@@ -32,7 +32,13 @@ export function validateKeyBytes(keys: readonly NamedKey[], valueBytesMax: numbe
   );
 }
 
-function createRefusal(limit: string, keys: readonly NamedKey[]): Refusal {
+/** The cause of a wide transaction's timeout, if all replicas answer. `keys` must be sorted by name. */
+export function describeSlowTransaction(keys: readonly KeyBytes[]): string {
+  const cause = `because the nodes are too busy to commit ${keys.length} keys outside key groups within timing.requestTimeoutMs`;
+  return createRefusal(cause, keys).message;
+}
+
+function createRefusal(limit: string, keys: readonly KeyBytes[]): Refusal {
   const prefix = findCommonPrefix(keys);
   const finding =
     prefix === ''
@@ -45,7 +51,7 @@ function createRefusal(limit: string, keys: readonly NamedKey[]): Refusal {
 }
 
 /** The longest prefix that nearly all of the sorted keys share, without a trailing part of a number. */
-function findCommonPrefix(keys: readonly NamedKey[]): string {
+function findCommonPrefix(keys: readonly KeyBytes[]): string {
   const distance = Math.ceil(keys.length * commonFraction) - 1;
   let prefix: Uint8Array = new Uint8Array(0);
   for (const [index, { source: first }] of keys.entries()) {
