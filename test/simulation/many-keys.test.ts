@@ -117,7 +117,9 @@ for (const nodes of sweep([3, 9])) {
       await world.sleep(35 * second);
       assert.deepEqual(heard.map((message) => String(message.at(-1))).toSorted(), missed.toSorted());
       const afterGap = take();
-      assert.ok(afterGap < 50, `${afterGap} records`);
+      // The expiry sweep reads both groups in each pass.
+      const sweptCount = (2 * 60_000) / timing.floorMs;
+      assert.ok(afterGap < 50 + sweptCount, `${afterGap} records`);
     });
   });
 }
