@@ -182,3 +182,25 @@ test("after a partial failover, the sweep does not supersede the former home reg
     assert.equal(await ask(us.nodes[0], 'GET {ada}kept'), 'new');
     assert.equal(await countEntries(us.nodes[0], '{ada}'), 1);
   }));
+
+for (const [moment, beforeTakeoverSeconds] of [
+  ['before', 30],
+  ['after', 0],
+] as const) {
+  test(`a cut-off home region that sweeps ${moment} a failover does not supersede the new home region's writes [slow]`, () =>
+    withTwoRegions({ timing }, async (regions) => {
+      const { eu, us, world } = regions;
+      await first(eu).members.set({ groups: ['{}'] });
+      await world.sleep(20 * second);
+      const ask = await linked(regions);
+      await ask(eu.nodes[0], 'SET {ada}kept old', 'SET {ada}page 1 EX 10');
+      await world.sleep(second);
+      regions.partition();
+      await world.sleep(beforeTakeoverSeconds * second);
+      await takeOver(regions, '{ada}');
+      assert.equal(await ask(us.nodes[0], 'SET {ada}kept new'), 'OK');
+      await world.sleep(30 * second);
+      await reconcile(regions);
+      for (const { nodes } of [us, eu]) assert.equal(await ask(nodes[0], 'GET {ada}kept'), 'new');
+    }));
+}
