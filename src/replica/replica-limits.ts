@@ -175,8 +175,6 @@ export const replicaLimits = {
    * within one request timeout of its ballot, and this many small records cost its coordinator nearly half of that time in CPU.
    */
   recordsPerTransaction: 12_500,
-  /** A wide transaction is refused once this many of its rounds have outlasted their ballots. The first rounds may be slowed by cold code. */
-  expiredBallotsMax: 3,
   /** Updates share a round only up to this number of records, since they all wait for the slowest record and fail together. */
   recordsPerBatch: 1_000,
   /** The time that each record adds to a round, on a busy machine. Advisory time limits grow by this much, so that wide rounds can finish. */

@@ -243,11 +243,11 @@ export const groupMutations: readonly Mutation[] = [
     tests: ['src/replica/groups/expiry-sweep.test.ts'],
   },
   {
-    name: 'wide-expired-ballots',
-    guarantee: 'a wide transaction that cannot commit in time stops loading the cluster',
-    file: 'src/replica/consensus/round.ts',
-    find: "if (result === 'failed') this.#reportExpiredBallot();",
-    replace: '',
+    name: 'wide-timeout-cause',
+    guarantee: 'a wide transaction that cannot commit in time is refused with its cause',
+    file: 'src/replica/consensus/pending-update.ts',
+    find: 'const isTooWide = this.#isWide &&',
+    replace: 'const isTooWide = false &&',
     tests: ['src/replica/transactions/wide-transactions.test.ts'],
   },
 ];

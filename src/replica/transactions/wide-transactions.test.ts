@@ -192,36 +192,47 @@ for (const [moment, before, after] of [
   });
 }
 
-for (const timeoutMs of [2_000, 30_000]) {
-  test(`a wide transaction whose rounds are too slow is refused early, with its cause, given ${timeoutMs} ms [slow]`, () => {
-    let delayMs = 0;
-    // Each phase is in time, but together they outlast the ballot.
-    const wrapStore = (store: Store, clock: Clock): Store =>
-      withOverrides(store, {
-        prepare: async (prepares) => {
-          if (prepares.length > 1) await sleep(clock, delayMs);
-          return await store.prepare(prepares);
-        },
-        mergeRun: async (run, path) => {
-          if (run.records.some(({ isIntent }) => isIntent)) await sleep(clock, delayMs);
-          return await store.mergeRun(run, path);
-        },
-      });
-    return withSimCluster({ nodes: 6, workers: 2, valueBytesMax, wrapStore }, async (harness) => {
-      const node = harness.node(1);
-      const keys = createKeys(recordsPerBatch + 1);
-      delayMs = 1_100;
-      const refusing = increment(
-        withOverrides(node, { updateKeys: (request) => node.updateKeys({ ...request, timeoutMs }) }),
-        keys,
-      );
-      assert.ok((await harness.timeMs(() => refusing)) < 15_000);
-      const outcome = await refusing;
-      assert.ok(outcome.kind === 'refused' && outcome.code === 'QUORUM_NOT_MET');
-      assert.match(outcome.message, /too busy to commit 1001 keys.*"token:".*Split the transaction/);
-      delayMs = 0;
-      await harness.world.sleep(2_000_000);
-      assert.deepEqual(await readDistinct(harness.node(3), keys.slice(0, 20)), ['']);
+/** Increments many keys in one transaction. For `slowMs`, each phase of its rounds is in time, but together they outlast the ballot. */
+function withSlowRounds(
+  { slowMs, timeoutMs }: { readonly slowMs: number; readonly timeoutMs: number },
+  check: (outcome: Awaited<ReturnType<typeof increment>>, values: unknown) => void,
+): Promise<void> {
+  let delayMs = 0;
+  const wrapStore = (store: Store, clock: Clock): Store =>
+    withOverrides(store, {
+      prepare: async (prepares) => {
+        if (prepares.length > 1) await sleep(clock, delayMs);
+        return await store.prepare(prepares);
+      },
+      mergeRun: async (run, path) => {
+        if (run.records.some(({ isIntent }) => isIntent)) await sleep(clock, delayMs);
+        return await store.mergeRun(run, path);
+      },
     });
+  return withSimCluster({ nodes: 6, workers: 2, valueBytesMax, wrapStore }, async (harness) => {
+    const node = harness.node(1);
+    const keys = createKeys(recordsPerBatch + 1);
+    delayMs = 1_100;
+    const incrementing = increment(
+      withOverrides(node, { updateKeys: (request) => node.updateKeys({ ...request, timeoutMs }) }),
+      keys,
+    );
+    await harness.world.sleep(1_000 * slowMs);
+    delayMs = 0;
+    const outcome = await incrementing;
+    await harness.world.sleep(2_000_000);
+    check(outcome, await readDistinct(harness.node(3), keys.slice(0, 20)));
   });
 }
+
+test('a wide transaction whose rounds are too slow is refused with its cause [slow]', () =>
+  withSlowRounds({ slowMs: 20_000, timeoutMs: 2_000 }, (outcome, values) => {
+    assert.ok(outcome.kind === 'refused' && outcome.code === 'QUORUM_NOT_MET');
+    assert.match(outcome.message, /too busy to commit 1001 keys.*"token:".*Split the transaction/);
+    assert.deepEqual(values, ['']);
+  }));
+
+test('a wide transaction commits if its nodes recover before its timeout, however many ballots have expired [slow]', () =>
+  withSlowRounds({ slowMs: 15_000, timeoutMs: 30_000 }, (outcome, values) =>
+    assert.deepEqual([outcome.kind, values], ['done', ['1']]),
+  ));
