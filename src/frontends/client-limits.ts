@@ -197,12 +197,12 @@ export const clientLimits = {
   /** Maximum entries that `XREADGROUP` marks as pending in one update. That takes seconds, and other updates of the stream wait. */
   streamDeliveriesMax: 100_000,
   /**
-   * Maximum bytes in one stream read: a quarter of `clientOutputBytesMax`. A reply larger than `clientOutputBytesMax` would disconnect the
+   * Maximum bytes of fields in one stream read: a quarter of `clientOutputBytesMax`. A reply larger than `clientOutputBytesMax` would disconnect the
    * client, and every retry would fetch the same oversized reply.
    */
   streamReadBytesMax: 8 * mebibyte,
-  /** The same for `XREAD` with `COUNT`, which reserves the memory for its reply. */
-  streamCountedReadBytesMax: 24 * mebibyte,
+  /** Maximum size of its reply, with ids and headers. The only limit of `XREAD` with `COUNT`, which reserves the memory for its reply. */
+  streamReplyBytesMax: 24 * mebibyte,
   /** The delay before a node retries a blocked client's command if the key's replicas are unreachable. */
   redisWaitRetryMs: 1_000,
   /**

@@ -331,10 +331,10 @@ function* autoClaim(handle: KeyHandle, args: Args): Sliced<Reply> {
     } else if (minIdleMs <= 0 || handle.nowMs - pending.deliveredMs >= minIdleMs) idleEntries.push(pending);
   }
   const ids = idleEntries.map(({ id }) => id);
-  const bytesMax = clientLimits.streamReadBytesMax;
+  const { streamReadBytesMax: bytesMax, streamReplyBytesMax: replyBytesMax } = clientLimits;
   const claimed = isJustId
     ? { ids, reply: arrayReply(yield* mapInSlices(ids, idReply)) }
-    : yield* buildEntriesReply(iterateEntries(stream, ids, bytesMax), { bytesMax });
+    : yield* buildEntriesReply(iterateEntries(stream, ids, bytesMax), { bytesMax, replyBytesMax });
   yield* forEachBatch(idleEntries.slice(0, claimed.ids.length), (batch) => {
     context.group.prefetchPending(batch.map(({ id }) => id));
     for (const { id, deliveries } of batch) claimer.claim(id, deliveries);

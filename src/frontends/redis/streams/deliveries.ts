@@ -1,6 +1,5 @@
 /** Delivers the entries of a stream to the consumers of a consumer group. */
 
-import { clientLimits } from '../../client-limits.ts';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { itemsPerSlice, forEachBatch, splitIntoWindows } from '../../../core/async/sliced-iteration.ts';
 import type { TreeRange } from '../../values/collections/tree-editor.ts';
@@ -45,8 +44,12 @@ const seenTimeResolutionMs = 1_000;
 const [deliveryBytes, redeliveryBytes] = [128, 1_536];
 
 /** The number of deliveries that fit into one update, which may write four times `valueBytesMax`. A larger one would fail on every retry. */
-function countWritable({ valueBytesMax }: KeyHandle, bytesEach: number): number {
-  return Math.max(clientLimits.streamEntriesMin, Math.floor((4 * valueBytesMax) / bytesEach));
+function countWritable(
+  { valueBytesMax }: KeyHandle,
+  { deliveriesMin }: ReadLimits,
+  bytesEach: number,
+): number {
+  return Math.max(deliveriesMin, Math.floor((4 * valueBytesMax) / bytesEach));
 }
 
 /** Whether a request that gets no entries has to create the consumer, or to reset its idle time. */
@@ -97,7 +100,7 @@ export function* deliverNew(
   const consumer = touchConsumer(context, name, needsAck ? 'active' : 'idle');
   const previousPosition = group.position;
   const range = stream.findRange(nextStreamId(previousPosition.lastId) ?? maxStreamId);
-  const count = Math.min(limits.count, countWritable(handle, deliveryBytes));
+  const count = Math.min(limits.count, countWritable(handle, limits, deliveryBytes));
   const { reply, ids } = yield* readEntries(stream, range, { ...limits, count });
   const counter = new ReadCounter(stream);
   const delivery = { consumerNumber: consumer.number, deliveredMs: handle.nowMs, deliveries: 1 };
@@ -144,7 +147,7 @@ export function* redeliver(
   const { start, end } = group.findPendingRange(nextStreamId(after) ?? minStreamId, maxStreamId, number);
   const range = {
     start,
-    end: Math.min(end, start + limits.count, start + countWritable(handle, redeliveryBytes)),
+    end: Math.min(end, start + limits.count, start + countWritable(handle, limits, redeliveryBytes)),
   };
   const { reply, ids } = yield* buildEntriesReply(
     iteratePendingEntries(context, range, limits.bytesMax),

@@ -38,23 +38,36 @@ export interface EntriesReply {
   readonly ids: readonly StreamId[];
 }
 
-/** Builds the reply for as many entries as fit into `bytesMax`, but at least one. With `output`, a large reply is encoded page by page. */
+export interface EntriesReplyLimits {
+  /** The maximum size of the entries' names and values. */
+  readonly bytesMax: number;
+  /** The maximum size of the reply, which for short fields is mostly ids and headers. */
+  readonly replyBytesMax: number;
+  readonly output?: TakeOutput | undefined;
+}
+
+/** Builds the reply for as many entries as fit the limits, but at least one. With `output`, a large reply is encoded page by page. */
 export function* buildEntriesReply(
   entries: Iterable<Parameters<typeof entryReply>[0]>,
-  { bytesMax, output }: { readonly bytesMax: number; readonly output?: TakeOutput | undefined },
+  { bytesMax, replyBytesMax, output }: EntriesReplyLimits,
 ): Sliced<EntriesReply> {
   const ids: StreamId[] = [];
-  let [bytes, reservedBytes, pausedAtBytes] = [0, 0, 0];
+  let [bytes, fieldBytes, reservedBytes, pausedAtBytes] = [0, 0, 0, 0];
   // The caller charges the finished reply. The reservation grows in large steps, since each step may restart the read.
   const chargeReply = (_: number, isLast?: 'last'): void => {
     if (isLast === undefined && bytes > reservedBytes)
-      output?.expectReply?.((reservedBytes = Math.min(4 * bytes, bytesMax)));
+      output?.expectReply?.(
+        (reservedBytes = Math.min(4 * bytes, bytes > bytesMax ? replyBytesMax : bytesMax)),
+      );
   };
   const builder = new ReplyBuilder('array', output && { protocol: output.protocol, chargeReply });
   for (const entry of entries) {
     bytes += entryOverheadBytes;
-    for (const field of entry.fields ?? []) bytes += field.length + fieldOverheadBytes;
-    if (bytes > bytesMax && ids.length > 0) break;
+    for (const field of entry.fields ?? []) {
+      fieldBytes += field.length;
+      bytes += field.length + fieldOverheadBytes;
+    }
+    if ((fieldBytes > bytesMax || bytes > replyBytesMax) && ids.length > 0) break;
     ids.push(entry.id);
     builder.add(entryReply(entry));
     if (ids.length % itemsPerSlice !== 0 && bytes < pausedAtBytes + bytesPerSlice) continue;

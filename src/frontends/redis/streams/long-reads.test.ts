@@ -76,6 +76,17 @@ test('a read delivers no more than one update may write [slow]', () => {
   const read = (id: string): number =>
     listIds(parseReply(keys.run(splitArgs(`XREADGROUP GROUP g ada STREAMS k ${id}`)))).length;
   assert.deepEqual(['>', '>', '0', '1000'].map(read), [1_100, 100, 1_000, 200]);
+  const counted = keys.run(splitArgs('XREADGROUP GROUP g ada COUNT 1150 STREAMS k 0'));
+  assert.equal(listIds(parseReply(counted)).length, 1_150, 'the estimate does not cut a moderate COUNT');
+});
+
+test("ids and headers count toward a stream's share of the reply, but not of the data [slow]", () => {
+  const keys = new CountedKeys();
+  const names = Array.from({ length: 1_000 }, (_, index) => `k${index}`);
+  keys.run(['RESTORE', 'k0', 0, dumpNumberedStream(1_000).toString('latin1')]);
+  const { length } = listIds(keys.run(['XREAD', 'STREAMS', ...names, ...names.map(() => 0)]).reply);
+  // An entry takes about 55 bytes of the reply, whose share is 25 kB. The share of the data is 8 kB.
+  assert.ok(length > 400 && length < 550, `${length} entries`);
 });
 
 test('commands on thousands of ids pause, and count each id once [slow]', () => {

@@ -7,12 +7,13 @@ import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
 import { parseInteger } from '../command/numbers.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
+import type { EntriesReplyLimits } from './entry-replies.ts';
 
-/** The limits on a read from one stream. The first entry is returned even if it exceeds `bytesMax`. */
-export interface ReadLimits {
+/** The limits on a read from one stream. */
+export interface ReadLimits extends EntriesReplyLimits {
   readonly count: number;
-  readonly bytesMax: number;
-  readonly output: TakeOutput | undefined;
+  /** The number of deliveries that are attempted even if, by a pessimistic estimate, one update cannot write them. */
+  readonly deliveriesMin: number;
 }
 
 export interface ReadOptions {
@@ -113,16 +114,19 @@ export function chooseReadLimits(
     streamEntriesDefault,
     streamDeliveriesMax,
     streamReadBytesMax,
-    streamCountedReadBytesMax,
+    streamReplyBytesMax,
   } = clientLimits;
   const { count, keys } = options;
   const isPlainRead = output !== undefined && !('group' in options);
-  const totalBytesMax = isPlainRead && count !== undefined ? streamCountedReadBytesMax : streamReadBytesMax;
-  const bytesMax = Math.floor(totalBytesMax / keys.length);
-  if (isPlainRead) return { count: count ?? Infinity, bytesMax, output };
+  const replyBytesMax = Math.floor(streamReplyBytesMax / keys.length);
+  const bytesMax =
+    isPlainRead && count !== undefined ? replyBytesMax : Math.floor(streamReadBytesMax / keys.length);
+  const deliveriesMin = Math.min(count ?? streamEntriesMin, streamEntriesDefault);
+  const limits = { bytesMax, replyBytesMax, deliveriesMin, output };
+  if (isPlainRead) return { ...limits, count: count ?? Infinity };
   const share = Math.max(streamEntriesMin, Math.floor(streamEntriesDefault / keys.length));
   const countMax = output === undefined ? streamEntriesDefault : streamDeliveriesMax;
-  return { count: Math.min(count ?? share, countMax), bytesMax, output };
+  return { ...limits, count: Math.min(count ?? share, countMax) };
 }
 
 function splitKeysAndIds(args: Args): Pick<ReadOptions, 'keys' | 'ids'> {
