@@ -48,8 +48,10 @@ export interface OperationContext {
   nextTimeMicros?(): number;
   /** The number of keyspace events that have been raised, for all keys. */
   eventCount?: number;
-  /** The keys whose collections the running command may have made too large for their small form (run-handler.ts). */
-  grownHandles?: KeyHandle[] | undefined;
+  /** The keys whose collections may have become too large for their small form (run-handler.ts). */
+  grownHandles?: Set<KeyHandle> | undefined;
+  /** Those of `grownHandles` whose collections keep being copied whole. */
+  copiedHandles?: Set<KeyHandle> | undefined;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
@@ -130,6 +132,7 @@ export interface OperationKeyGroup {
 export type OperationBody<Result = Reply> = (handle: KeyHandle) => MaybeSliced<Result>;
 
 type ValueOfKind<Kind extends ValueKind> = Extract<RedisValue, { readonly kind: Kind }>;
+type SmallCollection = ValueOfKind<'hash' | 'set' | 'zset' | 'list'>;
 
 interface StateBeforeCommand {
   readonly exists: boolean;
@@ -138,8 +141,10 @@ interface StateBeforeCommand {
   readonly expiresAtMs: number;
 }
 
-/** A small collection is measured whenever it has gained this many elements, since measuring encodes it. */
+/** A small collection is measured only after it has gained this many elements, since measuring encodes it. */
 const growthPerMeasurement = 512;
+/** Building the B+trees of a small collection costs about as much as sorting it this often. */
+const copiesPerConversion = 8;
 
 const noBytes = new Uint8Array(0);
 const emptyKey: DatabaseKey = { name: Buffer.alloc(0), database: 0 };
@@ -284,6 +289,11 @@ export class KeyHandle {
   get value(): RedisValue | undefined {
     this.#decode();
     this.#ownedBuffer = undefined;
+    if (
+      this.operation.grownHandles !== undefined &&
+      (this.#grownValue?.copyCount ?? 0) >= copiesPerConversion
+    )
+      (this.operation.copiedHandles ??= new Set()).add(this);
     return this.#value;
   }
 
@@ -346,16 +356,22 @@ export class KeyHandle {
     this.#value = value !== this.#value && value.kind === 'hash' ? value.compactForCopy() : value;
     this.#ownedBuffer = undefined;
     this.#changeCount++;
-    if (isSmallCollection(value) && value.size > this.#measuredSize + growthPerMeasurement) {
-      this.#measuredSize = value.size;
-      (this.operation.grownHandles ??= []).push(this);
-    }
+    if (this.#grownValue !== undefined) (this.operation.grownHandles ??= new Set()).add(this);
+  }
+
+  /** The value, if it is a small collection that is due to be measured. */
+  get #grownValue(): SmallCollection | undefined {
+    const value = this.#value;
+    if (value === undefined || !isSmallCollection(value)) return undefined;
+    return value.size > this.#measuredSize + growthPerMeasurement ? value : undefined;
   }
 
   /** Converts a small collection to B+trees if it would be stored as such. Call it between commands, since it replaces the value's object. */
   *convertIfLarge(): Sliced<void> {
-    const value = this.#value;
-    if (value === undefined || !isSmallCollection(value) || this.treeThresholdBytes === Infinity) return;
+    const value = this.#grownValue;
+    if (value === undefined) return;
+    this.#measuredSize = value.size;
+    if (this.treeThresholdBytes === Infinity) return;
     const stored = toStored(value, this.treeThresholdBytes);
     if ('value' in stored) return;
     const trees = yield* value.buildTrees();
@@ -481,7 +497,7 @@ export class KeyHandle {
 }
 
 /** Whether a value is held in a map or an array. A stream is held in B+trees at any size. */
-function isSmallCollection(value: RedisValue): value is ValueOfKind<'hash' | 'set' | 'zset' | 'list'> {
+function isSmallCollection(value: RedisValue): value is SmallCollection {
   return value.kind !== 'string' && value.kind !== 'stream' && !value.isLarge;
 }
 

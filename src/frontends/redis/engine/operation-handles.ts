@@ -115,7 +115,8 @@ export class OperationHandles implements OperationContext {
   returnedMessages: ChannelMessage[] | undefined = undefined;
   onForbiddenCall: OperationContext['onForbiddenCall'] = undefined;
   eventCount = 0;
-  grownHandles: KeyHandle[] | undefined = undefined;
+  grownHandles: Set<KeyHandle> | undefined = undefined;
+  copiedHandles: Set<KeyHandle> | undefined = undefined;
   readonly #operation: OperationState;
   /** Whether the access path can handle several keys atomically. */
   readonly #isAtomic: boolean;

@@ -2,8 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { noOutbox, splitArgs } from '../../../../test/support/redis/command-keys.ts';
-import { toSliced } from '../../../core/async/time-slicing.ts';
+import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { runUnsliced, toSliced } from '../../../core/async/time-slicing.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
+import { Hash } from '../../values/collections/hash.ts';
 import { popCommands } from '../blocking/pop-commands.ts';
 import { fieldExpiryCommands } from '../collections/field-expiry-commands.ts';
 import { hashCommands } from '../collections/hash-commands.ts';
@@ -13,6 +15,7 @@ import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
 import { hyperLogLogCommands } from '../strings/hyperloglog-commands.ts';
 import { KeyHandle } from './key-handle.ts';
 import { runOnHandle } from './run-call.ts';
+import { convertGrown } from './run-handler.ts';
 import { createSeededRandom } from './seeded-random.ts';
 
 const commands = [
@@ -42,19 +45,37 @@ function run(handle: KeyHandle, request: string): number {
   return [...toSliced(runOnHandle(handle, { command, args: splitArgs(request) }))].length;
 }
 
-test('a collection becomes a B+tree within its operation, but only if it would be stored as one', () => {
-  for (const [kind, request] of [
-    ['list', 'rpush k'],
-    ['set', 'sadd k'],
-    ['zset', 'zadd k 1'],
+const listNumbers = (count: number): string => Array.from({ length: count }, (_, index) => index).join(' ');
+
+test('a grown collection becomes a B+tree once commands keep copying it, but only if it would be stored as one [slow]', () => {
+  for (const [kind, fill, request] of [
+    ['list', 'rpush', 'lrem k 1 @'],
+    ['list', 'rpush', `lpush k ${listNumbers(700)}`],
+    ['set', 'sadd', 'srandmember k'],
+    ['hash', 'hset', 'hrandfield k'],
+    ['zset', 'zadd', 'zpopmin k'],
   ] as const) {
     for (const thresholdBytes of [1_000, 100_000, Infinity]) {
       const handle = createHandle(thresholdBytes);
-      for (let index = 0; index < 520; index++) run(handle, `${request} m${index}`);
+      run(handle, `${fill} k ${listNumbers(1_200)}`);
+      for (let index = 0; index < 20; index++) run(handle, `${fill} k 1 m${index}`);
+      assert.equal(handle.as(kind)?.isLarge, false, kind);
+      for (let index = 0; index < 20; index++) run(handle, request.replace('@', String(index)));
       assert.equal(handle.as(kind)?.isLarge, thresholdBytes === 1_000, `${kind} ${thresholdBytes}`);
-      assert.equal(handle.as(kind)?.size, 520);
     }
   }
+});
+
+test('a filled collection keeps its order, and is converted in parts only if it is still large at the end [slow]', async (context) => {
+  const harness = await startRedisHarness(context);
+  harness.node.treeThresholdBytes = 1_000;
+  const client = await harness.connect();
+  const { mock } = context.mock.method(Hash.prototype, 'buildTrees');
+  const fill = "for i = 1, 600 do redis.call('HSET', KEYS[1], i, i) end";
+  await call(client, `EVAL "${fill} for i = 6, 600 do redis.call('HDEL', KEYS[1], i) end" 1 shrunk`);
+  assert.deepEqual([await call(client, 'HKEYS shrunk'), mock.callCount()], [['1', '2', '3', '4', '5'], 0]);
+  assert.equal(await call(client, `EVAL "${fill} return redis.call('HKEYS', KEYS[1])[600]" 1 full`), '600');
+  assert.ok(mock.callCount() > 0);
 });
 
 test('a hash that becomes a B+tree keeps its expiries', () => {
@@ -62,6 +83,7 @@ test('a hash that becomes a B+tree keeps its expiries', () => {
   run(handle, 'hsetex k PXAT 5000 FIELDS 1 first v');
   handle.expireAt(9_000);
   for (let index = 0; index < 520; index++) run(handle, `hset k f${index} v`);
+  runUnsliced(convertGrown(handle.operation));
   const hash = handle.as('hash') ?? assert.fail();
   assert.deepEqual([hash.isLarge, hash.size, handle.expiresAtMs], [true, 521, 9_000]);
   assert.deepEqual([...hash.fieldExpiries], [['first', 5_000]]);
@@ -87,6 +109,7 @@ test('a command on thousands of elements pauses, and raises its events once [slo
   ] as const) {
     const [handle, label] = [createHandle(), request.slice(0, 30)];
     run(handle, fill);
+    runUnsliced(convertGrown(handle.operation));
     handle.events = [];
     assert.ok(run(handle, request) > 0, label);
     assert.equal(handle.events.map(({ name }) => name).join(' '), events, label);

@@ -4,11 +4,11 @@ import { isSliced, toSliced, type MaybeSliced, type Sliced } from '../../../core
 import type { Call, KeyHandler } from '../command/command.ts';
 import type { Reply } from '../protocol/reply.ts';
 import { runInElementChunks } from './element-chunks.ts';
-import type { KeyHandle } from './key-handle.ts';
+import type { KeyHandle, OperationContext } from './key-handle.ts';
 
 /**
- * Runs `onKey`, and then converts the collections that it has made too large for their small form. Later commands of the operation would
- * otherwise copy or sort them whole, and the store would build their B+trees without a pause.
+ * Runs `onKey`, and then converts the grown collections that commands keep copying or sorting whole. The others keep their small form
+ * until the operation ends, because a map is several times cheaper to fill than a B+tree.
  */
 export function runHandler(handle: KeyHandle, call: Call, onKey: KeyHandler): MaybeSliced<Reply> {
   const { command, args } = call;
@@ -16,13 +16,22 @@ export function runHandler(handle: KeyHandle, call: Call, onKey: KeyHandler): Ma
     command.elements === undefined
       ? handle.withEvent(command.event, onKey, args)
       : runInElementChunks(handle, call, onKey);
-  return isSliced(work) || handle.operation.grownHandles !== undefined ? convertAfter(work, handle) : work;
+  return isSliced(work) || handle.operation.copiedHandles !== undefined ? convertAfter(work, handle) : work;
+}
+
+/** Converts all grown collections after an operation's last command. The store would build their B+trees without a pause. */
+export function* convertGrown({ grownHandles }: OperationContext): Sliced<void> {
+  let convertedCount = 0;
+  for (const handle of grownHandles ?? []) {
+    if (convertedCount++ > 0) yield;
+    yield* handle.convertIfLarge();
+  }
 }
 
 function* convertAfter(work: MaybeSliced<Reply>, { operation }: KeyHandle): Sliced<Reply> {
   const reply = yield* toSliced(work);
-  const { grownHandles = [] } = operation;
-  operation.grownHandles = undefined;
-  for (const handle of grownHandles) yield* handle.convertIfLarge();
+  const { copiedHandles = [] } = operation;
+  operation.copiedHandles = undefined;
+  for (const handle of copiedHandles) yield* handle.convertIfLarge();
   return reply;
 }

@@ -26,6 +26,7 @@ import { distinct } from '../engine/key-batches.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { emitEvents, OperationHandles } from '../engine/operation-handles.ts';
 import { runOnHandle } from '../engine/run-call.ts';
+import { convertGrown } from '../engine/run-handler.ts';
 import { seedLimit } from '../engine/seeded-random.ts';
 import { TimeSlicedOperation } from '../engine/time-sliced-operation.ts';
 import { OperationMeter } from '../memory/operation-meter.ts';
@@ -95,6 +96,7 @@ export class CommitOperations implements PreparedOperations {
           : error;
       }
     }
+    yield* convertGrown(handles);
     const { mutations } = handles;
     const onCommitted = (): void => {
       if (server.keyspaceEvents.isEnabled) emitEvents(server, mutations);

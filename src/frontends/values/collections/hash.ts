@@ -292,7 +292,7 @@ export class Hash extends MapCollection<BinaryText> {
   /** The visible fields, accessible by index. */
   override get elements(): Indexable<Field> {
     if (this.#hiddenCount === 0) return super.elements;
-    return this.isLarge ? this.#unexpiredFields() : [...this];
+    return this.isLarge ? this.#unexpiredFields() : this.copyElements(this);
   }
 
   #unexpiredFields(): UnexpiredFields {

@@ -11,9 +11,13 @@ import { iterateBatches, buildTreeInSlices, type TreeRange } from './tree-editor
 const noKey = new Uint8Array(0);
 /** Items that lie this close together are removed in one edit of the tree. */
 const removalGapMax = 16;
+/** Copying an array of this many items costs about as much as one edit of a B+tree. */
+const cheapCopyItemsMax = 8_192;
 
 export class List implements AnyCollection, Iterable<BinaryText> {
   readonly kind = 'list';
+  /** How often the small form has been copied whole, where editing a B+tree would have been cheaper. */
+  copyCount = 0;
   #content: readonly BinaryText[] | BTree;
 
   constructor(content: readonly BinaryText[] | BTree = []) {
@@ -91,6 +95,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
   removeAt(positions: readonly number[]): void {
     const removed = new Set(positions);
     if (!(this.#content instanceof BTree)) {
+      this.copyCount++;
       this.#content = this.#content.filter((_, position) => !removed.has(position));
       return;
     }
@@ -114,7 +119,10 @@ export class List implements AnyCollection, Iterable<BinaryText> {
       const remainingTree = this.#content.removeRange(start, end);
       this.#content =
         newItems.length === 0 ? remainingTree : remainingTree.insertAt(start, newItems.map(toEntry));
-    } else this.#content = this.#content.slice(0, start).concat(newItems, this.#content.slice(end));
+    } else {
+      if (this.size > cheapCopyItemsMax) this.copyCount++;
+      this.#content = this.#content.slice(0, start).concat(newItems, this.#content.slice(end));
+    }
   }
 }
 

@@ -37,6 +37,8 @@ const rebuildDeletionsMin = 16;
 
 export abstract class MapCollection<Value> implements AnyCollection, Iterable<MapEntry<Value>> {
   abstract readonly kind: string;
+  /** How often the small form has been copied or sorted whole, where a B+tree would have read a few elements. */
+  copyCount = 0;
   readonly #codec: ValueCodec<Value>;
   /** The elements of a small collection; undefined for a large collection. */
   readonly #map: Map<BinaryText, Value> | undefined;
@@ -170,13 +172,18 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
 
   /** All elements: a new array for a small collection, and a lazy view for a large collection. */
   get elements(): Indexable<MapEntry<Value>> {
-    if (this.#map !== undefined) return [...this.#map];
+    if (this.#map !== undefined) return this.copyElements(this.#map);
     const { tree } = this.#editor;
     return {
       length: tree.length,
       at: (position) => this.#decodeEntries(tree.slice(position, position + 1))[0],
       slice: (start, end) => this.#decodeEntries(tree.slice(start, end)),
     };
+  }
+
+  protected copyElements(elements: Iterable<MapEntry<Value>>): MapEntry<Value>[] {
+    this.copyCount++;
+    return [...elements];
   }
 
   [Symbol.iterator](): IterableIterator<MapEntry<Value>> {
@@ -201,7 +208,10 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
    * if the collection is converted to a tree in the meantime.
    */
   scan(cursor: number, count: number): ScanBatch<MapEntry<Value>> {
-    if (this.#map !== undefined) return scanMap(this.#map, cursor, count);
+    if (this.#map !== undefined) {
+      this.copyCount++;
+      return scanMap(this.#map, cursor, count);
+    }
     const { tree } = this.#editor;
     const start = tree.rank(minKeyForHash(cursor));
     for (let limit = count; ; limit *= 2) {

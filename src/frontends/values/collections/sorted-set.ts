@@ -123,7 +123,7 @@ export class SortedSet extends MapCollection<number> {
   /** The members in score order. */
   override get elements(): Indexable<ScoredMember> {
     if (!this.isLarge)
-      return (this.#sortedMembers ??= [...super[Symbol.iterator]()].sort(compareScoredMembers));
+      return (this.#sortedMembers ??= this.copyElements(super[Symbol.iterator]()).sort(compareScoredMembers));
     const { tree } = this.#scoreIndex;
     return {
       length: tree.length,
