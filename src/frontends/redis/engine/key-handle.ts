@@ -288,12 +288,12 @@ export class KeyHandle {
   /** The current value; undefined if the key does not exist. */
   get value(): RedisValue | undefined {
     this.#decode();
-    this.#ownedBuffer = undefined;
     if (
       this.operation.grownHandles !== undefined &&
       (this.#grownValue?.copyCount ?? 0) >= copiesPerConversion
     )
       (this.operation.copiedHandles ??= new Set()).add(this);
+    this.#ownedBuffer = undefined;
     return this.#value;
   }
 
@@ -356,7 +356,8 @@ export class KeyHandle {
     this.#value = value !== this.#value && value.kind === 'hash' ? value.compactForCopy() : value;
     this.#ownedBuffer = undefined;
     this.#changeCount++;
-    if (this.#grownValue !== undefined) (this.operation.grownHandles ??= new Set()).add(this);
+    if (this.#grownValue !== undefined || (value.kind === 'hash' && value.hasSmallExpiries))
+      (this.operation.grownHandles ??= new Set()).add(this);
   }
 
   /** The value, if it is a small collection that is due to be measured. */
@@ -368,6 +369,7 @@ export class KeyHandle {
 
   /** Converts a small collection to B+trees if it would be stored as such. Call it between commands, since it replaces the value's object. */
   *convertIfLarge(): Sliced<void> {
+    if (this.#value?.kind === 'hash') yield* this.#value.convertExpiries();
     const value = this.#grownValue;
     if (value === undefined) return;
     this.#measuredSize = value.size;

@@ -89,6 +89,16 @@ test('a hash that becomes a B+tree keeps its expiries', () => {
   assert.deepEqual([...hash.fieldExpiries], [['first', 5_000]]);
 });
 
+test('the first expiries of a large hash are collected in a map, and converted after the last command', () => {
+  const handle = createHandle(1_000);
+  handle.put(new Hash(new Hash(new Map([['f', 'v']])).trees));
+  run(handle, 'hpexpireat k 5000 FIELDS 1 f');
+  const hash = handle.as('hash') ?? assert.fail();
+  assert.equal(hash.hasSmallExpiries, true);
+  runUnsliced(convertGrown(handle.operation));
+  assert.deepEqual([hash.hasSmallExpiries, [...hash.fieldExpiries]], [false, [['f', 5_000]]]);
+});
+
 test('a command on thousands of elements pauses, and raises its events once [slow]', () => {
   const names = Array.from({ length: 4_200 }, (_, index) => index);
   const pairs = names.map((name) => `${name} ${name}`).join(' ');

@@ -124,6 +124,17 @@ export class Hash extends MapCollection<BinaryText> {
     return [...(yield* super.buildTrees()), ...expiryTrees];
   }
 
+  /** Whether this is a large hash that has got its first expiries, which are still in a map. */
+  get hasSmallExpiries(): boolean {
+    return this.isLarge && this.#fieldExpiries?.isLarge === false;
+  }
+
+  /** Converts such expiries to B+trees, in parts. */
+  *convertExpiries(): Sliced<void> {
+    if (this.#fieldExpiries !== undefined && this.hasSmallExpiries)
+      this.#fieldExpiries = new SortedSet(yield* this.#fieldExpiries.buildTrees());
+  }
+
   override get size(): number {
     return super.size - this.#hiddenCount;
   }
@@ -230,7 +241,7 @@ export class Hash extends MapCollection<BinaryText> {
     if (this.#isHidden(name)) this.#hiddenCount--;
     if (expiresAtMs === 0) this.#fieldExpiries?.delete(name);
     else {
-      (this.#fieldExpiries ??= new SortedSet(this.isLarge ? [] : new Map())).set(name, expiresAtMs);
+      (this.#fieldExpiries ??= new SortedSet()).set(name, expiresAtMs);
       this.#newExpiryCount++;
       if (expiresAtMs <= this.#hiddenUpToMs) this.#hiddenCount++;
     }
