@@ -97,17 +97,34 @@ test(
 
 // n2 dials one founder, and is dialled by the other.
 for (const isUpgraded of [true, false]) {
-  const title = `founders with plain writes fetch the data that 0.5.0 wrote, from ${isUpgraded ? 'an upgraded node' : 'that release'}`;
+  const title = `founders with ${isUpgraded ? 'plain' : 'no'} writes fetch the data that 0.5.0 wrote, from ${isUpgraded ? 'an upgraded node' : 'that release'}`;
   test(title, { skip: withoutRelease(withoutLineages) }, async (t) => {
     const { main, folder } = await extractPreviousProgram(withoutLineages);
     const cluster = await growWithout(t, 'n2', main);
     t.after(() => rm(folder, { recursive: true, force: true }));
-    await request(cluster, 'n1', 'session', { method: 'PUT', body: 'new' });
+    if (isUpgraded) await request(cluster, 'n1', 'session', { method: 'PUT', body: 'new' });
     assert.notEqual(await request(cluster, 'n1', 'jobs:1'), 'old');
     await runCommand(['start', 'n2'], { cwd: cluster.folder, main: isUpgraded ? mainPath : main });
     await cluster.waitForPeers();
     await request(cluster, 'n1', 'jobs:2', { method: 'PUT', body: 'new' });
     assert.equal(await request(cluster, 'n3', 'jobs:1'), 'old');
-    assert.equal(await request(cluster, 'n2', 'session'), 'new');
+    if (isUpgraded) assert.equal(await request(cluster, 'n2', 'session'), 'new');
   });
 }
+
+test(
+  'founders with a plain write stay apart from a node that runs 0.5.0',
+  { skip: withoutRelease(withoutLineages) },
+  async (t) => {
+    const { main, folder } = await extractPreviousProgram(withoutLineages);
+    const cluster = await growWithout(t, 'n2', main);
+    t.after(() => rm(folder, { recursive: true, force: true }));
+    await request(cluster, 'n1', 'session', { method: 'PUT', body: 'new' });
+    await runCommand(['start', 'n2'], { cwd: cluster.folder, main });
+    await until(
+      async () => (await runCli(cluster, 'status')).includes('n1, n3 founded a new cluster'),
+      'status',
+    );
+    assert.equal(await request(cluster, 'n3', 'session'), 'new');
+  },
+);

@@ -23,6 +23,22 @@ export const lineageMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'lineage-without-report',
+    guarantee: 'founders lose no write to the tombstone floor or key groups of a node that runs 0.5.0',
+    file,
+    find: "=== 'founded' ? Infinity : 0",
+    replace: "=== 'founded' ? 0 : 0",
+    tests,
+  },
+  {
+    name: 'lineage-survives-corruption',
+    guarantee: 'a founder with a corrupt cluster.json overwrites no older data',
+    file: 'src/storage/node-files/cluster-file.ts',
+    find: 'await this.#copyLineage(state);',
+    replace: '',
+    tests,
+  },
+  {
     name: 'lineage-all-fenced',
     guarantee: 'founders yield only together',
     file,

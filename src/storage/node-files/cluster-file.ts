@@ -8,7 +8,8 @@
  * - The partitions for which the node is authoritative, provided that its store has lost no data. After a membership change, the node may own new
  *   partitions whose data is still on other nodes. It must not be authoritative for those partitions until it has fetched that data, even across a
  *   restart.
- * - The lineage of its data (`core/ring/lineage.ts`). Releases before 0.6.0 ignore and drop it.
+ * - The lineage of its data (`core/ring/lineage.ts`). Releases before 0.6.0 ignore and drop it. Until the lineage is established,
+ *   `lineage.json` has a copy, because a founder that forgot its lineage would overwrite a member's older data.
  * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
  *
  * These fields are updated atomically, since the cluster record determines the partitions for which the node is authoritative.
@@ -55,6 +56,7 @@ const clusterFile: ChecksummedFile = {
   field: 'state',
   bytesMax: storageLimits.clusterFileBytesMax,
 };
+const lineageCopy: ChecksummedFile = { ...clusterFile, path: 'lineage.json', format: 1 };
 
 export interface ClusterState {
   readonly vouched: ReadonlySet<number>;
@@ -76,6 +78,7 @@ export class ClusterFile {
   #state: ClusterState | undefined;
   /** The most recently saved content, used to skip saves that would change nothing. */
   #savedContent = '';
+  #savedLineage: string | undefined;
   #saveQueue: Promise<void> = Promise.resolve();
   /** Whether the file was corrupt when opened, in which case a Paxos vote may have been lost. */
   readonly isCorrupt: boolean;
@@ -93,7 +96,7 @@ export class ClusterFile {
     const formatMin = partitioner === 'murmur3' ? firstLevel : featureLevels.partitioners;
     try {
       const content = await readChecksummed(disk, clusterFile);
-      const state = content === undefined ? await readLegacyState(disk) : parseState(content);
+      const state = content === undefined ? await readFallbackState(disk) : parseState(content);
       return new ClusterFile(disk, formatMin, state, false);
     } catch (error) {
       if (!(error instanceof CorruptFileError)) throw error;
@@ -101,7 +104,7 @@ export class ClusterFile {
         const message = `${clusterFilePath} ${error.message}, and this version reads up to format ${clusterFileFormat}`;
         throw new StoreError('FORMAT_UNSUPPORTED', `${message}: start a newer version`);
       }
-      return new ClusterFile(disk, formatMin, { vouched: new Set() }, true);
+      return new ClusterFile(disk, formatMin, (await readLineageCopy(disk)) ?? { vouched: new Set() }, true);
     }
   }
 
@@ -122,6 +125,7 @@ export class ClusterFile {
       const state = transform(this.#state ?? { vouched: new Set() });
       const content = serializeState(state);
       if (content !== this.#savedContent) {
+        await this.#copyLineage(state);
         const format = Math.max(this.#formatMin, requiredFormat(state));
         await writeChecksummed(this.#disk, { ...clusterFile, format }, content);
       }
@@ -131,6 +135,14 @@ export class ClusterFile {
     const savePromise = this.#saveQueue.then(save, save);
     this.#saveQueue = savePromise.catch(() => undefined);
     return savePromise;
+  }
+
+  async #copyLineage(state: ClusterState): Promise<void> {
+    const content = serializeLineageCopy(state);
+    if (content === undefined) {
+      if (serializeLineageCopy(this.#state) !== undefined) await this.#disk.remove(lineageCopy.path);
+    } else if (content !== this.#savedLineage) await writeChecksummed(this.#disk, lineageCopy, content);
+    this.#savedLineage = content;
   }
 }
 
@@ -218,6 +230,31 @@ function parseState(content: string): ClusterState {
     ...(hasJoined === undefined ? {} : { hasJoined }),
     ...(gone === undefined ? {} : { gone }),
   };
+}
+
+/** Undefined if the node has founded nothing yet, or has met every member. */
+function serializeLineageCopy(state: ClusterState | undefined): string | undefined {
+  const { lineage, hasJoined } = state ?? {};
+  if (lineage === undefined || lineage.phase === 'empty' || lineage.phase === 'established') return undefined;
+  return serializeState({ vouched: new Set(), lineage, hasJoined });
+}
+
+/** What other files tell if `cluster.json` does not exist. */
+async function readFallbackState(disk: Disk): Promise<ClusterState | undefined> {
+  const names = new Set((await disk.list('')).map(({ name }) => name));
+  if (names.has(lineageCopy.path)) return await readLineageCopy(disk);
+  return names.has(legacyPath) ? await readLegacyState(disk) : undefined;
+}
+
+/** Undefined if the copy is missing or corrupt too. */
+async function readLineageCopy(disk: Disk): Promise<ClusterState | undefined> {
+  try {
+    const content = await readChecksummed(disk, lineageCopy);
+    return content === undefined ? undefined : parseState(content);
+  } catch (error) {
+    if (error instanceof CorruptFileError) return undefined;
+    throw error;
+  }
 }
 
 async function readLegacyState(disk: Disk): Promise<ClusterState | undefined> {

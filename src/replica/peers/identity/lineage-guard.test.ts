@@ -1,7 +1,7 @@
 /** Nodes with empty disks that start before a member with data erase none of it, and lose none of their own writes. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { apply, id, join, until } from '../../../../test/support/replica/membership-helpers.ts';
 import {
   asInProduction,
@@ -29,7 +29,10 @@ import {
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
 import { sweep } from '../../../../test/support/sweeps.ts';
+import type { MemberIntroduction } from '../../../ports/transport.ts';
+import { clusterFilePath } from '../../../storage/node-files/cluster-file.ts';
 import { beginGeneration } from '../../../storage/node-files/node-state.ts';
+import { LineageGuard } from './lineage-guard.ts';
 
 for (const past of sweep(pasts, 2)) {
   const founders = numbersTo(past.size).slice(1);
@@ -96,24 +99,78 @@ async function continueAlone(harness: SimHarness, work: () => Promise<unknown>):
   await start(harness, [1, 2, 3]);
 }
 
-test('founders stay apart if the older side has a tombstone floor above their plain writes', () =>
-  withOlderData(
-    { ...grownToThree, former: { ...single, timing: { floorMs: 300, floorLagMs: 3_040 } } },
-    async (harness) => {
-      await start(harness, [2, 3]);
-      await put(harness, 2, { session: 'new' });
-      await continueAlone(harness, () => harness.world.sleep(10 * second));
-      await until(harness, () => isApart(harness));
+/** Drops the report from n1's handshakes, since 0.5.0 sends none. */
+function omitReport(t: TestContext): void {
+  t.mock.method(
+    LineageGuard.prototype,
+    'introduce',
+    function (this: LineageGuard, member: MemberIntroduction) {
+      introduce.call(this, member.id === id(1) ? { ...member, report: undefined } : member);
     },
-  ));
+  );
+}
+const { introduce } = LineageGuard.prototype;
 
-test('founders stay apart if a key group of the older side could hide their plain writes', () =>
-  withOlderData({ ...grownToThree, former: single }, async (harness) => {
+for (const isReported of [true, false]) {
+  const kind = isReported ? 'a reported' : 'an unreported';
+
+  test(`founders stay apart if the older side has ${kind} tombstone floor above their plain writes [slow]`, (t) =>
+    withOlderData(
+      { ...grownToThree, former: { ...single, timing: { floorMs: 300, floorLagMs: 3_040 } } },
+      async (harness) => {
+        if (!isReported) omitReport(t);
+        await start(harness, [2, 3]);
+        await put(harness, 2, { session: 'new' });
+        await continueAlone(harness, () => harness.world.sleep(10 * second));
+        await harness.world.sleep(10 * second);
+        assert.equal(await read(harness, 2, 'session'), 'new');
+        assert.ok(isApart(harness));
+      },
+    ));
+
+  test(`founders stay apart if ${kind} key group of the older side could hide their plain writes`, (t) =>
+    withOlderData({ ...grownToThree, former: single }, async (harness) => {
+      if (!isReported) omitReport(t);
+      await start(harness, [2, 3]);
+      await put(harness, 2, { 'jobs:2': 'new' });
+      await continueAlone(harness, () => harness.node(1).members.set({ groups }));
+      await until(harness, () => isApart(harness) || isMerged(harness));
+      assert.equal(await read(harness, 2, 'jobs:2'), 'new');
+      assert.ok(isApart(harness));
+    }));
+}
+
+test('founders without writes fetch the data of a member that sends no report', (t) =>
+  withOlderData(grownToThree, async (harness) => {
+    omitReport(t);
     await start(harness, [2, 3]);
-    await put(harness, 2, { 'jobs:2': 'new' });
-    await continueAlone(harness, () => harness.node(1).members.set({ groups }));
-    await until(harness, () => isApart(harness));
+    await start(harness, [1]);
+    await assertMerged(harness);
+    assert.equal(harness.machine(2).disk.readNow('lineage.json'), undefined);
   }));
+
+for (const [damage, number] of [
+  ['corrupt', 1],
+  ['corrupt', 2],
+  ['deleted', 2],
+] as const) {
+  for (const haveMet of [true, false]) {
+    test(`a ${damage} cluster.json on n${number} ${haveMet ? 'after' : 'before'} the sides have met erases no older data [slow]`, () =>
+      withOlderData(grownToThree, async (harness) => {
+        await start(harness, [2, 3]);
+        assert.equal(await increment(harness, 2), 1);
+        if (haveMet) await start(harness, [1]);
+        harness.cluster.cutPower('lose');
+        const { disk } = harness.machine(number);
+        if (damage === 'deleted') disk.removeNow(clusterFilePath);
+        else disk.corrupt(clusterFilePath, 40, 1);
+        await start(harness, [1, 2, 3], 15);
+        const wasApart = isApart(harness);
+        await keepOlderSide(harness);
+        assert.ok(wasApart);
+      }));
+  }
+}
 
 test('the settings of founders do not replace those of the older side', () =>
   withOlderData(grownToThree, async (harness) => {

@@ -250,7 +250,10 @@ export class LineageGuard implements LineageAdmission {
   #reportOf(peerId: NodeId): PeerReport | undefined {
     const member = this.#introductions.get(peerId);
     if (member === undefined) return undefined;
-    const { report = { floorMs: 0, groupsChecksum: 0 }, clusterId, log } = member;
+    // compat(0.5.0): that release sends no report, so its floor or groups may drop any write of the founders. A node that has founded
+    // nothing, such as one with a replaced disk, must still be able to join it.
+    const floorMs = this.#lineage?.phase === 'founded' ? Infinity : 0;
+    const { report = { floorMs, groupsChecksum: 0 }, clusterId, log } = member;
     if (report.lineage !== undefined) return { ...report, lineage: report.lineage };
     const isEmpty = clusterId === undefined && log.entries === 0;
     // A founder that has lost its lineage may have adopted the id of the other side.
