@@ -39,6 +39,14 @@ export const lineageMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'lineage-drops-promises',
+    guarantee: 'no promise of a founder blocks the hand-over of older data',
+    file,
+    find: 'await removePromises(store);',
+    replace: '',
+    tests,
+  },
+  {
     name: 'lineage-all-fenced',
     guarantee: 'founders yield only together',
     file,

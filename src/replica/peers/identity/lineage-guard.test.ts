@@ -23,12 +23,16 @@ import {
   keepOlderSide,
 } from '../../../../test/support/replica/older-data.ts';
 import {
+  bytes,
   kill,
   second,
   withSimCluster,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
 import { sweep } from '../../../../test/support/sweeps.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
+import { encodeRecord } from '../../../core/record/record.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
 import type { MemberIntroduction } from '../../../ports/transport.ts';
 import { clusterFilePath } from '../../../storage/node-files/cluster-file.ts';
 import { beginGeneration } from '../../../storage/node-files/node-state.ts';
@@ -86,6 +90,20 @@ test('founders that have yielded wait for the older data, even across a power cu
     assert.notEqual(await read(harness, 2, 'invoice'), 'missing');
     await start(harness, [1]);
     await assertMerged(harness);
+  }));
+
+test('the promises of an interrupted update do not keep founders from fetching the older value', () =>
+  withOlderData(grownToFive, async (harness) => {
+    const founders = [2, 3, 4, 5];
+    await start(harness, founders);
+    const key = bytes('invoice');
+    const dot = { wallMs: harness.node(2).wallNow(), counter: 0, actor: 'n2.gone' };
+    const { owners } = harness.node(2).placementOf(key);
+    for (const number of founders.filter((each) => owners.includes(id(each))))
+      await harness.machine(number).store?.prepare([encodeRecord({ key, dot }, crc32, murmur3)]);
+    await start(harness, [1]);
+    await assertMerged(harness);
+    assert.equal(await increment(harness, 2), 7001);
   }));
 
 /** Lets n1 run on alone, with its former nodes file, while the founders are down. */

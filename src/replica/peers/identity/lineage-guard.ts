@@ -233,7 +233,10 @@ export class LineageGuard implements LineageAdmission {
 
   /** Gives up all authority in one write, along with the founders' cluster record, which must not replace the older side's settings. */
   async #join(peerId: NodeId, { lineage }: PeerReport): Promise<void> {
-    const { config, observer } = this.#options;
+    const { config, store, observer } = this.#options;
+    // A promise would refuse the older value of its key, and no founder may vote in a round that clears it. It protects nothing any more:
+    // every proposer has stopped, and no founder has accepted a version.
+    await removePromises(store);
     const head = config.upgrade === 'manual' ? undefined : { version: initialVersion, level: firstLevel };
     await this.#commit(lineage, ({ record }) => ({
       ...(record === undefined ? { head } : { record }),
@@ -301,6 +304,14 @@ export class LineageGuard implements LineageAdmission {
 
   #logFailure(error: unknown): void {
     this.#options.observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`);
+  }
+}
+
+async function removePromises(store: Store): Promise<void> {
+  for (;;) {
+    const promises = await store.storedPromises(versionsPerPage);
+    if (promises.length === 0) return;
+    await Promise.all(promises.map((promise) => store.removePromise(promise)));
   }
 }
 
