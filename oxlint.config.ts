@@ -135,8 +135,7 @@ export default defineConfig({
       : { typeAware: true, typeCheck: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
   categories: { correctness: 'error', suspicious: 'error', perf: 'error' },
   env: { builtin: true, node: true },
-  // The example imports the package by name, so test/docs/typed-examples.test.ts checks its types.
-  ignorePatterns: ['examples/*.mts', 'node_modules', 'dist', 'data', '.tmp'],
+  ignorePatterns: ['node_modules', 'dist', 'data', '.tmp'],
   rules: {
     eqeqeq: 'error',
     'import/no-cycle': ['error', { ignoreTypes: false }],

@@ -25,6 +25,7 @@ const messageKey = (room: string, number: number): string =>
   keyOf(room, `message/${String(number).padStart(12, '0')}`);
 
 /** Stores a value for about an hour. The jitter spreads the expiries. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- `put` takes a generic value
 async function save<T extends object>(key: string, value: T): Promise<void> {
   await db.put(key, value, { ttlMs: 3_600_000 * (1 + Math.random() / 10) });
 }
