@@ -195,3 +195,32 @@ test('every method takes a generic object and a fractional TTL', async (t) => {
   for (const { key, result } of await db.getMany(['put', 'together', 'once', 'set', 'update', 'add']))
     assert.ok(Number.isInteger(result?.expiresAtMs), String(key));
 });
+
+for (const staleIndex of [undefined, 7]) {
+  test(`queued transactions that throw are validated together, ${staleIndex === undefined ? 'and keep their errors' : 'and only a stale one reruns'} [slow]`, async (t) => {
+    const { db: other, url } = await startClientHarness(t);
+    const bodies: string[] = [];
+    const send: Parameters<typeof connectThrough>[1] = (target, init) => {
+      if (target.endsWith('/keys')) bodies.push(JSON.stringify(init.body));
+      return fetch(target, init);
+    };
+    const db = connectThrough(url, send, { timeoutMs: 30_000 });
+    let onAllRun = (): void => undefined;
+    const allRun = new Promise<void>((resolve) => (onAllRun = resolve));
+    let refusalCount = 0;
+    const order = (index: number): Promise<string> =>
+      db.transact([`order${index}`, 'stock'], async (tx) => {
+        if (tx.get(`order${index}`) !== undefined) return 'placed';
+        if (index === staleIndex) await other.put(`order${index}`, 1);
+        if (++refusalCount === 12) onAllRun();
+        if (index > 0) await allRun;
+        throw new Error(String(index));
+      });
+    assert.deepEqual(
+      await Promise.all(range(12).map((index) => order(index).catch(String))),
+      range(12).map((index) => (index === staleIndex ? 'placed' : `Error: ${index}`)),
+    );
+    assert.equal(refusalCount, 12);
+    assert.ok(bodies.some((body) => /order.*order/.test(body)));
+  });
+}

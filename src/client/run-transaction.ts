@@ -6,15 +6,21 @@
  */
 
 import type { ClientSession } from './failover.ts';
-import { uniqueKeys } from './key-path.ts';
+import { encodeKey, uniqueKeys } from './key-path.ts';
 import { asNotApplied, readForUpdate, retryOnConflict, type Attempt } from './optimistic-retry.ts';
 import type { RequestOptions, TransactOptions } from './options.ts';
 import type { Key } from './read-result.ts';
+import { isolatesRequests } from './runtime.ts';
 import { createRedirectError, StoreError } from './store-error.ts';
 import { BufferedTransaction, type KeyRead } from './transaction.ts';
+import { ValidationBatches } from './validation-batches.ts';
 
 /** The time for validation if the function has used up the call's timeout. Its error says more than a timeout would. */
 const validationTimeoutMsMin = 1_000;
+/** Validations are batched once this many callers queue on a key. For fewer, a failed batch costs more than a valid one saves. */
+const batchedQueueLengthMin = 8;
+
+const batchesBySession = new WeakMap<ClientSession, ValidationBatches>();
 
 type Outcome<Result> = { readonly result: Result } | { readonly error: unknown };
 
@@ -38,6 +44,7 @@ export async function runTransaction<Result>(
       result = await change(transaction);
     } catch (error) {
       const commit = async (): Promise<Outcome<Result>> => {
+        if (await isValidInBatch(session, reads, remainingOptions())) return { error };
         await validateReads(session, reads, { ...remainingOptions(), cause: error });
         return { error };
       };
@@ -55,6 +62,26 @@ export async function runTransaction<Result>(
   const outcome = await retryOnConflict(session, { keys, access: 'unknown' }, options, attempt);
   if ('error' in outcome) throw asNotApplied(outcome.error);
   return outcome.result;
+}
+
+/** Whether the reads were validated together with those of other transactions that queue on the same key. */
+async function isValidInBatch(
+  session: ClientSession,
+  reads: readonly KeyRead[],
+  { signal, timeoutMs = 0 }: RequestOptions,
+): Promise<boolean> {
+  const sharedKey = reads
+    .map(({ key }) => encodeKey(key))
+    .find((key) => session.updateQueues.lengthOf(key) >= batchedQueueLengthMin);
+  if (sharedKey === undefined || reads.length === 1 || isolatesRequests) return false;
+  const batches =
+    batchesBySession.get(session) ??
+    new ValidationBatches((all) => sendCommit(session, new BufferedTransaction(all, undefined), {}));
+  batchesBySession.set(session, batches);
+  let isValid = false;
+  const validated = batches.validate(sharedKey, reads).then((result) => void (isValid = result));
+  await session.sleep(timeoutMs, signal, validated);
+  return isValid;
 }
 
 /** Rejects with a conflict if a version has changed. If no node can tell, rejects with that failure, and the function's error as `cause`. */

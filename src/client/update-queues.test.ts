@@ -86,3 +86,15 @@ test('without expiry, any mix of readers and writers ends, and a key has one wri
   });
   await fc.assert(property, { seed: 1 });
 });
+
+test('a long queue of readers starts 64 at a time', async () => {
+  const queues = new UpdateQueues(() => () => undefined);
+  const locks = Array.from({ length: 100 }, () => queues.acquire(['k'], 'read'));
+  let grantCount = 0;
+  for (const { acquired } of locks) void acquired.then(() => grantCount++);
+  await new Promise(setImmediate);
+  assert.equal(grantCount, 64);
+  locks[5]?.release();
+  await new Promise(setImmediate);
+  assert.equal(grantCount, 65);
+});

@@ -14,6 +14,8 @@
 const updateLockMsMax = 1_000;
 /** A written key is shared again after this many readers in a row. With one, each refused order would make all queued orders run twice. */
 const readersAfterWrite = 3;
+/** The most callers that share a key. A long queue that started all at once would open thousands of connections, and its requests time out. */
+const sharersMax = 64;
 
 /** What a caller does with a key; `unknown` for a transaction whose function has not run yet. */
 export type KeyAccess = 'read' | 'write' | 'unknown';
@@ -139,17 +141,16 @@ class KeyQueue {
     this.#grantNext();
   }
 
-  /** Grants the lock to the first request, or to all readers at the head of the queue. */
+  /** Grants the lock to the first request, or to the readers at the head of the queue. */
   #grantNext(): void {
-    let isFirst = true;
+    let holderCount = 0;
     for (const request of this.#requests) {
       const { access, grant } = request;
       if (grant?.isExpired === true) continue;
       const isShared =
         grant?.isShared ?? (access === 'unknown' ? this.#readersUntilShared <= 0 : access === 'read');
-      if (grant === undefined && (isShared || isFirst)) this.#grant(request, { isShared });
-      if (!isShared) return;
-      isFirst = false;
+      if (grant === undefined && (isShared || holderCount === 0)) this.#grant(request, { isShared });
+      if (!isShared || ++holderCount === sharersMax) return;
     }
   }
 

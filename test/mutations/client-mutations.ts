@@ -52,6 +52,14 @@ export const clientMutations: readonly Mutation[] = [
     tests: ['src/client/run-transaction.test.ts'],
   },
   {
+    name: 'client-batch-has-one-version',
+    guarantee: 'a batch validates only the versions that each member has read',
+    file: 'src/client/validation-batches.ts',
+    find: '!contradictsBatch && ',
+    replace: '',
+    tests: ['src/client/validation-batches.test.ts'],
+  },
+  {
     name: 'client-writer-queues-again',
     guarantee: 'a transaction does not write a key that it shares',
     file: 'src/client/update-queues.ts',
