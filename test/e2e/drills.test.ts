@@ -69,7 +69,7 @@ describe('drills', () => {
     const [, cause = '', advice] =
       /\nWhy requests are slow:\n {2}- (.*)\nWhat to do:\n {2}- (.*)\n$/.exec(text) ?? [];
     assert.ok(cause.includes(drill.culprit) && advice === remedy, text);
-    assert.doesNotMatch(text, /bystander|disk|repair/);
+    assert.doesNotMatch(text, /visitor|disk|repair/);
   }
 
   test('a healthy, busy cluster has no culprit, and status --json reports it', () =>
@@ -109,7 +109,7 @@ describe('drills', () => {
     await readText(connect(Number(new URL(cluster.url('n1')).port), '127.0.0.1').end(commands.join('\r\n')));
     const metrics = await (await fetch(`${cluster.url('n1')}/metrics`)).text();
     assert.match(metrics, /^mini_dynamo_events_total\{event="redis\.merges/m);
-    assert.doesNotMatch(metrics, /bystander|stats\/|catalog/);
+    assert.doesNotMatch(metrics, /visitor|stats\/|catalog/);
   });
 
   test('status names a paused node, and not its disk', { skip: withoutPosix }, () =>

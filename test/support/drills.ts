@@ -1,6 +1,6 @@
 /**
  * Workloads that each make an application slow in one way, for the tests of `status` and of the console. Every drill also runs innocent
- * traffic on the keys `bystander/N` through all nodes. A drill runs until it is stopped, so a test can wait for its diagnosis.
+ * traffic on the keys `visitor/N` through all nodes. A drill runs until it is stopped, so a test can wait for its diagnosis.
  */
 
 import { createHash } from 'node:crypto';
@@ -63,7 +63,7 @@ export async function startDrill(
     loops.push(...Array.from({ length: clientCount }, (_, index) => run(index)));
   }
 
-  if (name === 'hot key') repeat(16, 10, (driver, index) => driver.update(hotKey, `bystander/cart-${index}`));
+  if (name === 'hot key') repeat(16, 10, (driver, index) => driver.update(hotKey, `visitor/cart-${index}`));
   if (name === 'slow script') repeat(1, 500, (driver) => driver.evaluate(slowScript, scriptKey));
   if (name === 'big value') {
     await cluster.client().put(bigKey, 'x'.repeat(2_000_000), { timeoutMs: 60_000 });
@@ -80,7 +80,7 @@ export async function startDrill(
   }
   let stepCount = 0;
   repeat(name === 'healthy' ? 9 : 3, name === 'healthy' ? 0 : 50, async (driver) => {
-    const key = `bystander/${stepCount++ % 1_000}`;
+    const key = `visitor/${stepCount++ % 1_000}`;
     await driver.put(key, '1');
     await driver.get(key);
     await driver.update(key, `${key}/other`);

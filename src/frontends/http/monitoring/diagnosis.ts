@@ -225,7 +225,7 @@ function findContendedKeys({ contended, busiest }: Rankings): readonly Finding[]
   return pickCulprits(contended.top.filter(isHot)).map((tally) => ({
     kind: 'hot-key',
     ...pickKey(tally),
-    summary: `Hot key: ${tally.sum} updates of ${formatKey(tally)} conflicted or had to queue in the last minute.`,
+    summary: `Hot key: ${tally.sum.toLocaleString('en-US')} updates of ${formatKey(tally)} conflicted or had to queue in the last minute.`,
     remedy: remedies.contended,
   }));
 }
