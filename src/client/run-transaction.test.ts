@@ -7,6 +7,7 @@ import {
   startClientHarness,
 } from '../../test/support/frontends/client-harness.ts';
 import { StoreError, type Client, type Transaction } from './client.ts';
+import { BufferedTransaction } from './transaction.ts';
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
@@ -224,3 +225,36 @@ for (const staleIndex of [undefined, 7]) {
     assert.ok(bodies.some((body) => /order.*order/.test(body)));
   });
 }
+
+test('queued transactions that return without a write are validated together [slow]', async (t) => {
+  const { url } = await startClientHarness(t);
+  let commitCount = 0;
+  const db = connectObserved(url, (request) => request === 'POST /keys' && commitCount++, {
+    timeoutMs: 30_000,
+  });
+  let onAllRun = (): void => undefined;
+  const allRun = new Promise<void>((resolve) => (onAllRun = resolve));
+  let runCount = 0;
+  const order = (index: number): Promise<number> =>
+    db.once(`order${index}`, ['stock'], async () => {
+      if (++runCount === 12) onAllRun();
+      if (index > 0) await allRun;
+      return index;
+    });
+  assert.deepEqual(await Promise.all(range(12).map(order)), range(12));
+  assert.ok(commitCount <= 3, `${commitCount} requests`);
+});
+
+test('transactions that share a key commit through a replica of that key', () => {
+  const reads = ['own', 'members'].map((key) => ({ key, current: undefined }));
+  const transaction = new BufferedTransaction(reads, undefined);
+  transaction.set('own', 1);
+  assert.equal(
+    transaction.chooseRoutingKey(() => 1),
+    'own',
+  );
+  assert.equal(
+    transaction.chooseRoutingKey((key) => (key === 'members' ? 2 : 1)),
+    'members',
+  );
+});

@@ -54,7 +54,8 @@ export async function runTransaction<Result>(
     }
     transaction.addReads(await Promise.all(transaction.unreadKeys.map(read)));
     const commit = async (): Promise<Outcome<Result>> => {
-      await sendCommit(session, transaction, remainingOptions());
+      const isValid = !transaction.isChanged && (await isValidInBatch(session, reads, remainingOptions()));
+      if (!isValid) await sendCommit(session, transaction, remainingOptions());
       return { result };
     };
     return { writtenKeys: transaction.writtenKeys, commit };
@@ -108,7 +109,8 @@ async function sendCommit(
   options: RequestOptions,
 ): Promise<void> {
   if (transaction.canSkipCommit) return;
-  const { commitBody: body, routingKey: key, isIdempotent } = transaction;
+  const { commitBody: body, isIdempotent } = transaction;
+  const key = transaction.chooseRoutingKey((encodedKey) => session.updateQueues.lengthOf(encodedKey));
   const headers = { 'Content-Type': 'application/json' };
   const request = { method: 'POST', path: '/keys', key, headers, body, isIdempotent };
   const { status } = await session.send({ ...request, ...options });

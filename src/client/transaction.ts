@@ -180,9 +180,15 @@ export class BufferedTransaction implements Transaction {
     return this.#writes.size > 0 || this.#operations.length > 0;
   }
 
-  /** The key whose replica should commit. Many transactions share a counter or a queue, and one node can commit them in batches. */
-  get routingKey(): Key | undefined {
-    return this.#operations[0]?.key ?? this.#reads.values().next().value?.key;
+  /**
+   * The key whose replica should commit. Many transactions share a counter, a queue or a key that they read. One node can commit them in
+   * batches, while several would compete for that key. `countUsers` gives the number of this process's transactions on a key.
+   */
+  chooseRoutingKey(countUsers: (encodedKey: string) => number): Key | undefined {
+    const [shared] = [...this.#reads]
+      .filter(([encodedKey]) => !this.#writes.has(encodedKey) && countUsers(encodedKey) > 1)
+      .sort(([first], [second]) => countUsers(second) - countUsers(first));
+    return shared?.[1].key ?? this.#operations[0]?.key ?? this.#reads.values().next().value?.key;
   }
 
   /** Whether the commit can be skipped: a read-only transaction on a single key needs no validation. */

@@ -1,5 +1,5 @@
 /**
- * Validates the reads of many transactions in one request. When a product sells out, every queued order throws, and the nodes would
+ * Validates the reads of many transactions in one request. When a product sells out, no queued order writes, and the nodes would
  * validate these orders one after another, because they share a key.
  *
  * If all reads of a batch were current at one moment, so were those of each member. A failed batch says nothing about any member.
