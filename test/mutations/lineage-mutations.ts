@@ -26,8 +26,16 @@ export const lineageMutations: readonly Mutation[] = [
     name: 'lineage-without-report',
     guarantee: 'founders lose no write to the tombstone floor or key groups of a node that runs 0.5.0',
     file,
-    find: "=== 'founded' ? Infinity : 0",
-    replace: "=== 'founded' ? 0 : 0",
+    find: 'isAlone ? 0 : Infinity',
+    replace: '0',
+    tests,
+  },
+  {
+    name: 'lineage-checks-again',
+    guarantee: 'fenced founders lose no write to a tombstone floor that has advanced since their vote',
+    file,
+    find: 'this.#joinIfStillMergeable(peerId, older)',
+    replace: 'this.#join(peerId, older)',
     tests,
   },
   {

@@ -13,7 +13,7 @@
  *                             └► joins the older lineage, once all founders are fenced
  *
  * Fencing is the first phase of a two-phase commit among the founders, whose votes travel in handshakes. A fenced node is authoritative for
- * nothing and connects to no peer, so its vote stays true.
+ * nothing and connects to no peer, so it gains no write. The older side can change, though, so each founder checks again before it joins.
  */
 
 import { isGenerationId } from './incarnation.ts';

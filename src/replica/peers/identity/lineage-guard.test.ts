@@ -117,34 +117,33 @@ async function continueAlone(harness: SimHarness, work: () => Promise<unknown>):
   await start(harness, [1, 2, 3]);
 }
 
-/** Drops the report from n1's handshakes, since 0.5.0 sends none. */
-function omitReport(t: TestContext): void {
+/** Drops the report from the handshakes of some nodes, since 0.5.0 sends none. */
+function omitReport(t: TestContext, numbers: readonly number[] = [1]): void {
   t.mock.method(
     LineageGuard.prototype,
     'introduce',
     function (this: LineageGuard, member: MemberIntroduction) {
-      introduce.call(this, member.id === id(1) ? { ...member, report: undefined } : member);
+      introduce.call(this, numbers.map(id).includes(member.id) ? { ...member, report: undefined } : member);
     },
   );
 }
 const { introduce } = LineageGuard.prototype;
 
+const fastFloor = { floorMs: 300, floorLagMs: 3_040 };
+
 for (const isReported of [true, false]) {
   const kind = isReported ? 'a reported' : 'an unreported';
 
   test(`founders stay apart if the older side has ${kind} tombstone floor above their plain writes [slow]`, (t) =>
-    withOlderData(
-      { ...grownToThree, former: { ...single, timing: { floorMs: 300, floorLagMs: 3_040 } } },
-      async (harness) => {
-        if (!isReported) omitReport(t);
-        await start(harness, [2, 3]);
-        await put(harness, 2, { session: 'new' });
-        await continueAlone(harness, () => harness.world.sleep(10 * second));
-        await harness.world.sleep(10 * second);
-        assert.equal(await read(harness, 2, 'session'), 'new');
-        assert.ok(isApart(harness));
-      },
-    ));
+    withOlderData({ ...grownToThree, former: { ...single, timing: fastFloor } }, async (harness) => {
+      if (!isReported) omitReport(t);
+      await start(harness, [2, 3]);
+      await put(harness, 2, { session: 'new' });
+      await continueAlone(harness, () => harness.world.sleep(10 * second));
+      await harness.world.sleep(10 * second);
+      assert.equal(await read(harness, 2, 'session'), 'new');
+      assert.ok(isApart(harness));
+    }));
 
   test(`founders stay apart if ${kind} key group of the older side could hide their plain writes`, (t) =>
     withOlderData({ ...grownToThree, former: single }, async (harness) => {
@@ -260,4 +259,41 @@ test('without anti-entropy, a late founder serves while another founder is down'
     kill(harness.machine(2));
     await start(harness, [3]);
     assert.equal(await increment(harness, 3), 1);
+  }));
+
+test('two new nodes of five lose no plain write to an unreported tombstone floor [slow]', (t) =>
+  withSimCluster({ ...asInProduction, timing: fastFloor }, async (harness) => {
+    omitReport(t, [1, 2, 3]);
+    const { cluster, world } = harness;
+    await put(harness, 1, { invoice: '7000' });
+    await world.sleep(second);
+    cluster.cutPower('lose');
+    editNodesFile(harness, 5);
+    await start(harness, [4, 5]);
+    await put(harness, 4, { session: 'new' });
+    cluster.cutPower('lose');
+    editNodesFile(harness, 3);
+    await start(harness, [1, 2, 3], 10);
+    cluster.cutPower('lose');
+    editNodesFile(harness, 5);
+    await start(harness, numbersTo(5), 20);
+    // Two of five can't serve reads, but their disks keep the write.
+    for (const { store } of cluster.nodes.slice(3))
+      assert.ok(store !== undefined && store.status().keys + store.hints().length > 0);
+    assert.equal(harness.node(4).peers()[0]?.divergence, 'older');
+  }));
+
+test('fenced founders lose no plain write to a tombstone floor that advances before they join [slow]', () =>
+  withOlderData({ ...grownToThree, former: { ...single, timing: fastFloor } }, async (harness) => {
+    await start(harness, [2, 3]);
+    await put(harness, 2, { session: 'new' });
+    for (const number of [2, 3]) {
+      harness.cluster.cutPower('lose');
+      await start(harness, [1, number]);
+    }
+    assert.equal(harness.world.coverage.read('log lineage.fenced'), 2);
+    await continueAlone(harness, () => harness.world.sleep(10 * second));
+    await harness.world.sleep(10 * second);
+    assert.equal(await read(harness, 2, 'session'), 'new');
+    assert.ok(isApart(harness));
   }));

@@ -189,7 +189,7 @@ export class LineageGuard implements LineageAdmission {
     }
     if (own.phase === 'empty' || own.phase === 'founded') this.#change(() => this.#vote(peerId, older));
     else if (own.phase === 'fenced' && this.#areAllFenced(own))
-      this.#change(() => restart(() => this.#join(peerId, older)));
+      this.#change(() => restart(() => this.#joinIfStillMergeable(peerId, older)));
     return false;
   }
 
@@ -231,6 +231,15 @@ export class LineageGuard implements LineageAdmission {
     });
   }
 
+  /** The older side may have run on since this node voted. It then keeps its writes, even if other founders have joined. */
+  async #joinIfStillMergeable(peerId: NodeId, older: PeerReport): Promise<void> {
+    for (const id of this.#peerIds.filter((each) => this.isForeign(each))) {
+      const report = this.#reportOf(id);
+      if (report !== undefined && (await this.#divergeIfUnmergeable(report))) return;
+    }
+    await this.#join(peerId, older);
+  }
+
   /** Gives up all authority in one write, along with the founders' cluster record, which must not replace the older side's settings. */
   async #join(peerId: NodeId, { lineage }: PeerReport): Promise<void> {
     const { config, store, observer } = this.#options;
@@ -253,9 +262,10 @@ export class LineageGuard implements LineageAdmission {
   #reportOf(peerId: NodeId): PeerReport | undefined {
     const member = this.#introductions.get(peerId);
     if (member === undefined) return undefined;
-    // compat(0.5.0): that release sends no report, so its floor or groups may drop any write of the founders. A node that has founded
-    // nothing, such as one with a replaced disk, must still be able to join it.
-    const floorMs = this.#lineage?.phase === 'founded' ? Infinity : 0;
+    // compat(0.5.0): that release sends no report, so its floor or groups may drop any write of the founders. A node that has met
+    // no peer, such as one with a replaced disk, must still be able to join it.
+    const isAlone = this.#lineage?.phase === 'empty' && this.#lineage.founders.length === 1;
+    const floorMs = isAlone ? 0 : Infinity;
     const { report = { floorMs, groupsChecksum: 0 }, clusterId, log } = member;
     if (report.lineage !== undefined) return { ...report, lineage: report.lineage };
     const isEmpty = clusterId === undefined && log.entries === 0;
