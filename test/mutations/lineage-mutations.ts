@@ -26,7 +26,7 @@ export const lineageMutations: readonly Mutation[] = [
     name: 'lineage-without-report',
     guarantee: 'founders lose no write to the tombstone floor or key groups of a node that runs 0.5.0',
     file,
-    find: 'isAlone ? 0 : Infinity',
+    find: 'isAlone ? clock.wallNow() - config.timing.floorLagMs : Infinity',
     replace: '0',
     tests,
   },

@@ -107,14 +107,18 @@ test('the promises of an interrupted update do not keep founders from fetching t
   }));
 
 /** Lets n1 run on alone, with its former nodes file, while the founders are down. */
-async function continueAlone(harness: SimHarness, work: () => Promise<unknown>): Promise<void> {
+async function continueAlone(
+  harness: SimHarness,
+  work: () => Promise<unknown>,
+  returning = [1, 2, 3],
+): Promise<void> {
   harness.cluster.cutPower('lose');
   harness.cluster.changeMembers([{ id: id(1), weight: 1, zone: '' }], { quorum: single.quorum });
   await start(harness, [1]);
   await work();
   await harness.machine(1).stop();
   editNodesFile(harness, 3);
-  await start(harness, [1, 2, 3]);
+  await start(harness, returning);
 }
 
 /** Drops the report from the handshakes of some nodes, since 0.5.0 sends none. */
@@ -297,3 +301,23 @@ test('fenced founders lose no plain write to a tombstone floor that advances bef
     assert.equal(await read(harness, 2, 'session'), 'new');
     assert.ok(isApart(harness));
   }));
+
+for (const isBelowFloor of [true, false]) {
+  test(`a lone new node with a w=1 write ${isBelowFloor ? 'stays apart from' : 'joins'} a node whose unreported floor ${isBelowFloor ? 'may' : 'cannot'} have passed it [slow]`, (t) =>
+    withOlderData(
+      { ...grownToThree, former: isBelowFloor ? { ...single, timing: fastFloor } : single },
+      async (harness) => {
+        omitReport(t);
+        await start(harness, [2]);
+        const key = bytes('session');
+        assert.equal((await harness.node(2).put({ key, value: bytes('new'), w: 1 })).kind, 'stored');
+        await continueAlone(harness, () => harness.world.sleep(10 * second), [1, 2]);
+        await harness.world.sleep(10 * second);
+        assert.ok((harness.machine(2).store?.status().keys ?? 0) > 0);
+        assert.equal(harness.node(2).peers()[0]?.divergence, isBelowFloor ? 'older' : undefined);
+        if (isBelowFloor) return;
+        await start(harness, [3], 20);
+        assert.equal(await read(harness, 1, 'session'), 'new');
+      },
+    ));
+}

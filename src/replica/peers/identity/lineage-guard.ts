@@ -20,7 +20,7 @@ import type { Store } from '../../../storage/store.ts';
 import type { IncarnationStore } from './incarnation-check.ts';
 
 export interface LineageGuardOptions {
-  readonly config: Pick<NodeConfig, 'id' | 'groups' | 'quorum' | 'antiEntropy' | 'upgrade'>;
+  readonly config: Pick<NodeConfig, 'id' | 'groups' | 'quorum' | 'antiEntropy' | 'upgrade' | 'timing'>;
   readonly clusterFile: ClusterFile;
   readonly store: Store;
   readonly knownPeers: Pick<IncarnationStore, 'get'>;
@@ -263,9 +263,10 @@ export class LineageGuard implements LineageAdmission {
     const member = this.#introductions.get(peerId);
     if (member === undefined) return undefined;
     // compat(0.5.0): that release sends no report, so its floor or groups may drop any write of the founders. A node that has met
-    // no peer, such as one with a replaced disk, must still be able to join it.
+    // no peer, such as one with a replaced disk, must still be able to join it, unless it has a write that a floor can have reached.
+    const { clock, config } = this.#options;
     const isAlone = this.#lineage?.phase === 'empty' && this.#lineage.founders.length === 1;
-    const floorMs = isAlone ? 0 : Infinity;
+    const floorMs = isAlone ? clock.wallNow() - config.timing.floorLagMs : Infinity;
     const { report = { floorMs, groupsChecksum: 0 }, clusterId, log } = member;
     if (report.lineage !== undefined) return { ...report, lineage: report.lineage };
     const isEmpty = clusterId === undefined && log.entries === 0;
