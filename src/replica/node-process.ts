@@ -37,6 +37,7 @@ import type { PeerAdmission, PeerInfo, PeerEndpoint, Transport } from '../ports/
 import { ClusterFile, getClusterId, type ClusterState } from '../storage/node-files/cluster-file.ts';
 import { KnownPeers } from '../storage/node-files/known-peers.ts';
 import { beginGeneration } from '../storage/node-files/node-state.ts';
+import { UnmergedFounders } from '../storage/node-files/unmerged-founders.ts';
 import type { Store } from '../storage/store.ts';
 import { initialAuthority } from './partition-authority.ts';
 import type { NodeOptions } from './node-options.ts';
@@ -117,7 +118,12 @@ export class NodeProcess {
   private constructor(
     environment: NodeEnvironment,
     processClosers: CloserStack,
-    storage: { readonly store: Store; readonly knownPeers: KnownPeers; readonly clusterFile: ClusterFile },
+    storage: {
+      readonly store: Store;
+      readonly knownPeers: KnownPeers;
+      readonly clusterFile: ClusterFile;
+      readonly unmergedFounders: UnmergedFounders;
+    },
     identity: NodeIdentity,
   ) {
     this.#identity = identity;
@@ -194,6 +200,11 @@ export class NodeProcess {
       const memberIds = (record === undefined ? config.members : listAdmittedNodes(record)).map(
         (member) => member.id,
       );
+      const unmergedFounders = new UnmergedFounders({ disk, store, observer });
+      // A cluster that is founded at a given level has no lineages.
+      if (initialLevel === undefined) await unmergedFounders.load();
+      processClosers.add(() => unmergedFounders.close());
+      if (record === undefined) unmergedFounders.checkMembers(memberIds);
       const onPeersDropped = (peers: readonly NodeId[]): void =>
         assertNoReplicaLoss(config, clusterFile.state, peers);
       const knownPeers = await KnownPeers.open({
@@ -206,7 +217,7 @@ export class NodeProcess {
       const nodeProcess = new NodeProcess(
         environment,
         processClosers,
-        { store, knownPeers, clusterFile },
+        { store, knownPeers, clusterFile, unmergedFounders },
         identity,
       );
       processClosers.add(() => nodeProcess.#stopIncarnation());

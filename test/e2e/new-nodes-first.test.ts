@@ -108,7 +108,13 @@ for (const isUpgraded of [true, false]) {
     await cluster.waitForPeers();
     await request(cluster, 'n1', 'jobs:2', { method: 'PUT', body: 'new' });
     assert.equal(await request(cluster, 'n3', 'jobs:1'), 'old');
-    if (isUpgraded) assert.equal(await request(cluster, 'n2', 'session'), 'new');
+    if (!isUpgraded) return;
+    assert.equal(await request(cluster, 'n2', 'session'), 'new');
+
+    await runCommand(['down'], { cwd: cluster.folder });
+    const { code, stderr } = await runCommand(['up', '--config', 'one.json'], { cwd: cluster.folder });
+    assert.notEqual(code, 0);
+    assert.match(stderr, /no longer lists n[13], n[13], whose acknowledged writes/);
   });
 }
 

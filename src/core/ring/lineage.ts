@@ -14,6 +14,7 @@
  *
  * Fencing is the first phase of a two-phase commit among the founders, whose votes travel in handshakes. A fenced node is authoritative for
  * nothing and connects to no peer, so it gains no write. The older side can change, though, so each founder checks again before it joins.
+ * A founder with writes also waits until the other members have recorded its merge request, after which they refuse to run without it.
  */
 
 import { isGenerationId } from './incarnation.ts';
@@ -36,6 +37,10 @@ export interface LineageReport {
   readonly floorMs: number;
   /** A checksum of the prefixes of the key groups; 0 if there are none. A merge would hide plain writes under these prefixes. */
   readonly groupsChecksum: number;
+  /** True if the sender is a founder with writes, and is ready to join the older lineage. */
+  readonly requestsMerge?: boolean;
+  /** True if the sender has durably recorded the receiver's merge request. */
+  readonly hasRecordedMerge?: boolean;
 }
 
 /** What a member does about a peer. */

@@ -21,6 +21,7 @@ import {
   isApart,
   assertMerged,
   keepOlderSide,
+  type Past,
 } from '../../../../test/support/replica/older-data.ts';
 import {
   bytes,
@@ -34,8 +35,10 @@ import { crc32 } from '../../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import type { MemberIntroduction } from '../../../ports/transport.ts';
+import type { SimDisk } from '../../../sim/disk/sim-disk.ts';
 import { clusterFilePath } from '../../../storage/node-files/cluster-file.ts';
 import { beginGeneration } from '../../../storage/node-files/node-state.ts';
+import { UnmergedFounders, unmergedFoundersFile } from '../../../storage/node-files/unmerged-founders.ts';
 import { LineageGuard } from './lineage-guard.ts';
 
 for (const past of sweep(pasts, 2)) {
@@ -321,3 +324,103 @@ for (const isBelowFloor of [true, false]) {
       },
     ));
 }
+
+/** Cuts the power as soon as a founder has joined the older lineage, before it can hand over a write. */
+async function interruptMerge(harness: SimHarness, older: readonly number[]): Promise<void> {
+  await start(harness, older, 0);
+  const hasJoined = (): boolean => harness.world.coverage.read('log lineage.joined') > 0;
+  assert.ok(await harness.cluster.waitUntil(hasJoined, 20 * second, second / 1_000), 'a founder joins');
+  harness.cluster.cutPower('lose');
+}
+
+/** Starts n1 with its former nodes file, and resolves to the reason if it refuses. */
+async function startAlone(harness: SimHarness): Promise<string | undefined> {
+  harness.cluster.cutPower('lose');
+  harness.cluster.changeMembers([{ id: id(1), weight: 1, zone: '' }], { quorum: single.quorum });
+  await start(harness, [1], 10);
+  return harness.cluster.failedStarts.pop();
+}
+
+const withFastFloor = (past: Past): Past => ({ ...past, former: { ...single, timing: fastFloor } });
+
+for (const past of [grownToThree, grownToFive]) {
+  const all = numbersTo(past.size);
+
+  for (const seed of sweep(numbersTo(4), 1)) {
+    test(`${past.name}: the older node refuses its former nodes file until the founders' writes are merged, seed ${seed} [slow]`, () =>
+      withOlderData(
+        withFastFloor(past),
+        async (harness) => {
+          await start(harness, all.slice(1));
+          const values = Object.fromEntries(numbersTo(8).map((number) => [`session/${number}`, 'new']));
+          await put(harness, 2, values);
+          await interruptMerge(harness, [1]);
+          const refusal = await startAlone(harness);
+          harness.cluster.cutPower('lose');
+          editNodesFile(harness, past.size);
+          await start(harness, all, 30);
+          await assertMerged(harness, values);
+          assert.match(refusal ?? '', /no longer lists n\d.*delete unmerged-founders\.json/);
+        },
+        seed,
+      ));
+  }
+}
+
+test('the older node takes its former nodes file once its floor has passed the merge, with the writes of the founders', () =>
+  withOlderData(withFastFloor(grownToThree), async (harness) => {
+    await start(harness, [2, 3]);
+    await put(harness, 2, { session: 'new' });
+    await start(harness, [1], 15);
+    assert.equal(await startAlone(harness), undefined);
+    assert.equal(await read(harness, 1, 'session'), 'new');
+    assert.equal(harness.machine(1).disk.readNow(unmergedFoundersFile.path), undefined);
+  }));
+
+for (const [what, prepare] of [
+  ['the founders have no writes', undefined],
+  ['its operator accepts the loss', (disk: SimDisk) => disk.removeNow(unmergedFoundersFile.path)],
+  ['its list of founders is corrupt', (disk: SimDisk) => disk.corrupt(unmergedFoundersFile.path, 40, 1)],
+] as const) {
+  test(`the older node takes its former nodes file during a merge if ${what}`, () =>
+    withOlderData(grownToThree, async (harness) => {
+      await start(harness, [2, 3]);
+      if (prepare !== undefined) await put(harness, 2, { session: 'new' });
+      await interruptMerge(harness, [1]);
+      prepare?.(harness.machine(1).disk);
+      assert.equal(await startAlone(harness), undefined);
+      assert.equal(await read(harness, 1, 'invoice'), '7000');
+    }));
+}
+
+test('founders with writes join only once the older node has saved their request', (t) =>
+  withOlderData(grownToThree, async (harness) => {
+    const add = t.mock.method(UnmergedFounders.prototype, 'add', () =>
+      Promise.reject(new Error('disk full')),
+    );
+    await start(harness, [2, 3]);
+    await put(harness, 2, { session: 'new' });
+    await start(harness, [1], 10);
+    assert.equal(harness.world.coverage.read('log lineage.joined'), 0);
+    add.mock.restore();
+    await assertMerged(harness, { session: 'new' });
+  }));
+
+test('three older nodes refuse their former nodes file while two new ones merge their writes [slow]', () =>
+  withSimCluster({ ...asInProduction, timing: fastFloor }, async (harness) => {
+    await put(harness, 1, { invoice: '7000', 'jobs:1': 'old' });
+    await harness.world.sleep(second);
+    harness.cluster.cutPower('lose');
+    editNodesFile(harness, 5);
+    await start(harness, [4, 5]);
+    await put(harness, 4, { session: 'new' });
+    await interruptMerge(harness, [1, 2, 3]);
+    editNodesFile(harness, 3);
+    await start(harness, [1, 2, 3], 10);
+    const refusalCount = harness.cluster.failedStarts.splice(0).length;
+    harness.cluster.cutPower('lose');
+    editNodesFile(harness, 5);
+    await start(harness, numbersTo(5), 20);
+    await assertMerged(harness, { session: 'new' });
+    assert.equal(refusalCount, 3);
+  }));

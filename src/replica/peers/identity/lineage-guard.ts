@@ -16,6 +16,7 @@ import { sleep, type Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import type { LineageAdmission, MemberIntroduction } from '../../../ports/transport.ts';
 import type { ClusterFile, ClusterState } from '../../../storage/node-files/cluster-file.ts';
+import type { UnmergedFounders } from '../../../storage/node-files/unmerged-founders.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { IncarnationStore } from './incarnation-check.ts';
 
@@ -24,6 +25,7 @@ export interface LineageGuardOptions {
   readonly clusterFile: ClusterFile;
   readonly store: Store;
   readonly knownPeers: Pick<IncarnationStore, 'get'>;
+  readonly unmergedFounders: Pick<UnmergedFounders, 'has' | 'add'>;
   readonly clock: Clock;
   readonly observer: Observer;
   /** Stops the node, runs `change`, and starts the next incarnation. Never rejects: the process exits instead. */
@@ -52,6 +54,7 @@ export class LineageGuard implements LineageAdmission {
   readonly #loggedPeers = new Set<NodeId>();
   #pendingSave: Promise<void> | undefined;
   #isChanging = false;
+  #requestsMerge = false;
 
   constructor(options: LineageGuardOptions) {
     this.#options = options;
@@ -70,7 +73,13 @@ export class LineageGuard implements LineageAdmission {
     const isOmitted = own !== undefined && shared !== undefined && !own.founders.includes(shared);
     const lineage = isOmitted ? { ...own, founders: [...own.founders, shared] } : own;
     const { floorMaxMs: floorMs } = this.#options.store.status();
-    return { lineage, floorMs, groupsChecksum: this.#groupsChecksum };
+    return {
+      lineage,
+      floorMs,
+      groupsChecksum: this.#groupsChecksum,
+      requestsMerge: this.#requestsMerge,
+      hasRecordedMerge: peerId !== undefined && this.#options.unmergedFounders.has(peerId),
+    };
   }
 
   get isFenced(): boolean {
@@ -109,10 +118,18 @@ export class LineageGuard implements LineageAdmission {
   }
 
   introduce(member: MemberIntroduction): void {
+    const { unmergedFounders, clock, observer } = this.#options;
     this.#introductions.set(member.id, member);
+    // If the save fails, the founder's next handshake repeats the request.
+    if (member.report?.requestsMerge === true)
+      void unmergedFounders
+        .add(member.id, clock.wallNow())
+        .catch((error: unknown) =>
+          observer.log('warn', 'unmerged-founders.not-saved', errorMessageOf(error)),
+        );
     if (this.divergenceOf(member.id) === undefined || this.#loggedPeers.has(member.id)) return;
     this.#loggedPeers.add(member.id);
-    this.#options.observer.log('error', 'lineage.diverged', this.#explain(member.id), { peer: member.id });
+    observer.log('error', 'lineage.diverged', this.#explain(member.id), { peer: member.id });
   }
 
   check(peerId: NodeId, direction: 'inbound' | 'outbound'): string | undefined {
@@ -177,18 +194,17 @@ export class LineageGuard implements LineageAdmission {
 
   /** Takes the next step towards the lineage of `older`. Returns true if this node has joined it. */
   #yield(own: Lineage, peerId: NodeId, older: PeerReport): boolean {
-    const { config, store, restart } = this.#options;
+    const { config, restart } = this.#options;
     // A node that has met no peer has no authority to give up. Without anti-entropy, though, it is authoritative from its start, which is
     // right only for a late founder.
     const hasAuthority = config.antiEntropy === false && older.lineage.phase === 'established';
-    const hasWrites = store.status().operations > 0 || store.status().keys > 0 || store.hints().length > 0;
-    if (own.phase === 'empty' && own.founders.length === 1 && !hasAuthority && !hasWrites) {
+    if (isAlone(own) && !hasAuthority && !this.#hasWrites) {
       this.#hasJoined = true;
       this.#update(older.lineage);
       return true;
     }
     if (own.phase === 'empty' || own.phase === 'founded') this.#change(() => this.#vote(peerId, older));
-    else if (own.phase === 'fenced' && this.#areAllFenced(own))
+    else if (own.phase === 'fenced' && this.#areAllFenced(own) && this.#requestMerge(own))
       this.#change(() => restart(() => this.#joinIfStillMergeable(peerId, older)));
     return false;
   }
@@ -197,11 +213,13 @@ export class LineageGuard implements LineageAdmission {
     const { restart, observer } = this.#options;
     // The first check spares the clients a restart. Only the second is sure to see every write.
     if (await this.#divergeIfUnmergeable(older)) return;
+    if (this.#lineage?.phase === 'empty' && !this.#requestMerge(this.#lineage)) return;
     await restart(async () => {
       if (await this.#divergeIfUnmergeable(older)) return;
-      if (this.#lineage?.phase === 'empty') await this.#join(peerId, older);
-      else if (this.#lineage?.phase === 'founded') {
-        await this.#commit({ ...this.#lineage, phase: 'fenced' });
+      const own = this.#lineage;
+      if (own?.phase === 'empty' && this.#requestMerge(own)) await this.#join(peerId, older);
+      else if (own?.phase === 'founded') {
+        await this.#commit({ ...own, phase: 'fenced' });
         observer.log('warn', 'lineage.fenced', this.#explain(peerId), { peer: peerId });
       }
     });
@@ -229,6 +247,29 @@ export class LineageGuard implements LineageAdmission {
       if (peer === undefined) return this.#introductions.has(id);
       return peer.phase === 'fenced' || !isSameLineage(own, peer);
     });
+  }
+
+  /**
+   * Asks the other side to record that this node has writes to merge. Returns true once every member has, since any of them may be the
+   * one with the older data. A node that has met no peer does not ask: only with W = 1 can it have acknowledged a write.
+   */
+  #requestMerge(own: Lineage): boolean {
+    if (isAlone(own) || !this.#hasWrites) return true;
+    this.#requestsMerge = true;
+    return this.#peerIds.every((id) => {
+      const report = this.#introductions.get(id)?.report;
+      // compat(0.5.0): that release records nothing.
+      if (report === undefined) return this.#introductions.has(id);
+      return (
+        report.hasRecordedMerge === true ||
+        (report.lineage !== undefined && isSameLineage(own, report.lineage))
+      );
+    });
+  }
+
+  get #hasWrites(): boolean {
+    const { store } = this.#options;
+    return store.status().operations > 0 || store.status().keys > 0 || store.hints().length > 0;
   }
 
   /** The older side may have run on since this node voted. It then keeps its writes, even if other founders have joined. */
@@ -265,8 +306,7 @@ export class LineageGuard implements LineageAdmission {
     // compat(0.5.0): that release sends no report, so its floor or groups may drop any write of the founders. A node that has met
     // no peer, such as one with a replaced disk, must still be able to join it, unless it has a write that a floor can have reached.
     const { clock, config } = this.#options;
-    const isAlone = this.#lineage?.phase === 'empty' && this.#lineage.founders.length === 1;
-    const floorMs = isAlone ? clock.wallNow() - config.timing.floorLagMs : Infinity;
+    const floorMs = isAlone(this.#lineage) ? clock.wallNow() - config.timing.floorLagMs : Infinity;
     const { report = { floorMs, groupsChecksum: 0 }, clusterId, log } = member;
     if (report.lineage !== undefined) return { ...report, lineage: report.lineage };
     const isEmpty = clusterId === undefined && log.entries === 0;
@@ -297,6 +337,7 @@ export class LineageGuard implements LineageAdmission {
   async #commit(lineage: Lineage, transform = (state: ClusterState): ClusterState => state): Promise<void> {
     await this.#options.clusterFile.update((state) => ({ ...transform(state), lineage }));
     this.#lineage = lineage;
+    this.#requestsMerge = false;
   }
 
   /** Changes the lineage now, and saves it in the background. As with known peers, a full disk must not isolate the node. */
@@ -316,6 +357,11 @@ export class LineageGuard implements LineageAdmission {
   #logFailure(error: unknown): void {
     this.#options.observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`);
   }
+}
+
+/** True for a node that started on an empty disk, and has met no peer. */
+function isAlone(lineage: Lineage | undefined): boolean {
+  return lineage?.phase === 'empty' && lineage.founders.length === 1;
 }
 
 async function removePromises(store: Store): Promise<void> {
