@@ -2,11 +2,13 @@
  * Prints the table of applications in docs/guides/compatible-packages.md.
  *
  *   node test/applications/application-table.ts [--only RQ,Dramatiq] [--checkout <built checkout>] [--groups rq:]
- *     [--baseline <built checkout>] [--no-kill] [--no-advice] [--long-timeouts] [--verbose]
+ *     [--baseline <built checkout>] [--rounds 3] [--no-kill] [--no-advice] [--long-timeouts] [--verbose]
  *
  * Each scenario runs against Redis 7.4 with `appendfsync always`, against three nodes with default settings, and once more while a node is
  * killed. The program exits with 1 if a result differs from that on Redis. It needs Linux with network namespaces, and the programs of
  * `scripts/test/install-test-tools.mjs --applications`. It installs the libraries itself.
+ *
+ * A time is the median of `--rounds` runs, after one that warms the server up. The server is emptied between runs.
  *
  * Some applications get a second row, with the key group that `status` proposes. `--baseline` adds the speed-up over another checkout, which
  * runs with the default key groups.
@@ -27,6 +29,7 @@ const { values } = parseArgs({
     only: { type: 'string', default: names.join() },
     checkout: { type: 'string' },
     baseline: { type: 'string' },
+    rounds: { type: 'string', default: '3' },
     advice: { type: 'boolean', default: true },
     groups: { type: 'string' },
     kill: { type: 'boolean', default: true },
@@ -35,9 +38,7 @@ const { values } = parseArgs({
   },
 });
 const chosenNames = values.only.split(',');
-const problem = chosenNames.every((name) => names.includes(name))
-  ? checkNamespaceSupport()
-  : `--only takes: ${names.join(', ')}`;
+const problem = checkOptions() ?? checkNamespaceSupport();
 if (problem !== undefined) {
   console.error(problem);
   process.exit(2);
@@ -46,6 +47,7 @@ const programPath = 'bin/mini-dynamo.mjs';
 const options = {
   program: values.checkout && resolve(values.checkout, programPath),
   groups: values.groups?.split(',') ?? [],
+  repetitions: Number(values.rounds),
   isVerbose: values.verbose,
   hasLongTimeouts: values['long-timeouts'],
 };
@@ -65,6 +67,11 @@ printRow(titles);
 printRow(titles.map(() => '---'));
 for (const application of applications.filter(({ name }) => chosenNames.includes(name)))
   await measure(application);
+
+function checkOptions(): string | undefined {
+  if (!chosenNames.every((name) => names.includes(name))) return `--only takes: ${names.join(', ')}`;
+  return /^\d+$/.test(values.rounds) ? undefined : '--rounds must be a whole number';
+}
 
 async function measure(application: Application): Promise<void> {
   const { name, scenario } = application;
@@ -94,7 +101,7 @@ async function measure(application: Application): Promise<void> {
       : [formatRatio(baselineMs, 1_000, ' s'), formatRatio(baselineMs, timeMs)]),
   ];
   const durationMs = await compare('cluster');
-  const killVerdict = values.kill ? formatVerdict(await compare('node killed')) : '–';
+  const killVerdict = values.kill ? formatVerdict(await compare('node killed', { repetitions: 0 })) : '–';
   printRow([
     `${name} ${version}`,
     scenario,

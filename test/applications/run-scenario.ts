@@ -11,9 +11,12 @@ import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
+import { isDeepStrictEqual, promisify } from 'node:util';
+
+import { Redis } from 'ioredis';
 
 import { startRedis } from '../../benchmark/redis-process.ts';
+import { computeSpread } from '../../benchmark/suite/spread.ts';
 import defaultSettings from '../../nodes.json' with { type: 'json' };
 import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
@@ -35,6 +38,8 @@ export interface Run {
   readonly program?: string | undefined;
   /** Key groups to add to those of the default `nodes.json`. */
   readonly groups?: readonly string[];
+  /** How often to repeat the scenario on the emptied server. The first run then only warms the server up, and is not timed. */
+  readonly repetitions?: number;
   /** Whether to lengthen the timeouts of nodes and clients, so that the results do not depend on the machine's load. */
   readonly hasLongTimeouts?: boolean;
   /** Whether to print each result as it arrives, with the duration of its step. */
@@ -45,7 +50,7 @@ export interface Outcome {
   readonly results: readonly string[];
   /** Whether the scenario exited without an error. */
   readonly isComplete: boolean;
-  /** The time from the first result to the last. */
+  /** The time from the first result to the last; with repetitions, their median. */
   readonly durationMs: number;
   /** The end of the scenario's other output. */
   readonly log: string;
@@ -94,6 +99,7 @@ async function startServer(run: Run): Promise<Server> {
     nodes: 3,
     settings: {
       groups: [...defaultSettings.groups, ...groups],
+      redisFlush: true,
       ...(hasLongTimeouts === true && { timing: longTiming }),
     },
   });
@@ -159,7 +165,24 @@ function printStep(durationMs: number, text: string): void {
   console.error(`${durationMs.toFixed(0).padStart(7)} ms  ${text}`);
 }
 
-async function observe(run: Run, server: Server): Promise<Outcome> {
+/** Resolves to the first outcome that is incomplete or differs from the first run's, if there is one. */
+async function observeRepeatedly(run: Run, server: Server): Promise<Outcome> {
+  const { repetitions = 0 } = run;
+  const first = await observe(run, server, () => warmUp(run, server));
+  if (!first.isComplete || repetitions === 0) return first;
+  const durationsMs: number[] = [];
+  while (durationsMs.length < repetitions) {
+    const client = new Redis(server.ports[0] ?? assert.fail());
+    await client.flushall().finally(() => client.disconnect());
+    const outcome = await observe(run, server, () => Promise.resolve());
+    if (!outcome.isComplete || !isDeepStrictEqual(outcome.results, first.results)) return outcome;
+    durationsMs.push(outcome.durationMs);
+  }
+  return { ...first, durationMs: computeSpread(durationsMs)?.median ?? assert.fail() };
+}
+
+/** Runs the scenario once. One that announces a warm-up (node/fleet.ts) keeps up its load until `whileWarmingUp` resolves. */
+async function observe(run: Run, server: Server, whileWarmingUp: () => Promise<void>): Promise<Outcome> {
   const {
     command: [program, ...args],
     hasLongTimeouts,
@@ -177,7 +200,7 @@ async function observe(run: Run, server: Server): Promise<Outcome> {
   let log = '';
   for (const input of [child.stdout, child.stderr]) {
     createInterface({ input }).on('line', (line) => {
-      if (line === 'warming up') return void warmUp(run, server).then(() => child.stdin.end());
+      if (line === 'warming up') return void whileWarmingUp().then(() => child.stdin.end());
       const [, result] = /^result (.*)/.exec(line) ?? [];
       if (result === undefined) {
         log = `${log}${line.slice(0, logCharactersMax / 10)}\n`.slice(-logCharactersMax);
@@ -206,6 +229,6 @@ if (import.meta.main) {
   process.chdir(folder);
   process.env['TMPDIR'] = folder;
   execFileSync('ip', ['link', 'set', 'lo', 'up']);
-  writeFileSync('outcome.json', JSON.stringify(await observe(run, await startServer(run))));
+  writeFileSync('outcome.json', JSON.stringify(await observeRepeatedly(run, await startServer(run))));
   process.exit(0);
 }
