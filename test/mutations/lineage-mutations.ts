@@ -58,8 +58,16 @@ export const lineageMutations: readonly Mutation[] = [
     name: 'lineage-new-nodes-request-merge',
     guarantee: 'new nodes that are too few to found a cluster lose no write to a former nodes file either',
     file,
-    find: 'if (isAlone(own) || !this.#hasWrites) return true;',
+    find: 'if (!this.#hasWrites) return true;',
     replace: "if (own.phase === 'empty' || !this.#hasWrites) return true;",
+    tests,
+  },
+  {
+    name: 'lineage-request-above-floor',
+    guarantee: 'a founder with a slow clock does not stay fenced',
+    file: 'src/storage/node-files/unmerged-founders.ts',
+    find: 'Math.max(requestedAtMs, floorMaxMs + 1)',
+    replace: 'requestedAtMs',
     tests,
   },
   {

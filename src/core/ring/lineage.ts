@@ -14,7 +14,7 @@
  *
  * Fencing is the first phase of a two-phase commit among the founders, whose votes travel in handshakes. A fenced node is authoritative for
  * nothing and connects to no peer, so it gains no write. The older side can change, though, so each founder checks again before it joins.
- * A founder with writes also waits until the other members have recorded its merge request, after which they refuse to run without it.
+ * A founder with writes also waits until the older side has recorded its merge request, after which that side refuses to run without it.
  */
 
 import { isGenerationId } from './incarnation.ts';
@@ -37,8 +37,8 @@ export interface LineageReport {
   readonly floorMs: number;
   /** A checksum of the prefixes of the key groups; 0 if there are none. A merge would hide plain writes under these prefixes. */
   readonly groupsChecksum: number;
-  /** True if the sender is a founder with writes, and is ready to join the older lineage. */
-  readonly requestsMerge?: boolean;
+  /** The sender's wall-clock time in ms, if it is a founder with writes and is ready to join the older lineage. */
+  readonly mergeRequestMs?: number | undefined;
   /** True if the sender has durably recorded the receiver's merge request. */
   readonly hasRecordedMerge?: boolean;
 }
@@ -88,8 +88,13 @@ export function isSameLineage(left: Lineage, right: Lineage): boolean {
 
 /** Validates parsed JSON. */
 export function isLineageReport(value: unknown): value is LineageReport {
-  const { lineage, floorMs, groupsChecksum }: UnknownFields<LineageReport> = asObject(value);
-  if (typeof floorMs !== 'number' || typeof groupsChecksum !== 'number') return false;
+  const {
+    lineage,
+    floorMs,
+    groupsChecksum,
+    mergeRequestMs = 0,
+  }: UnknownFields<LineageReport> = asObject(value);
+  if ([floorMs, groupsChecksum, mergeRequestMs].some((field) => typeof field !== 'number')) return false;
   return lineage === undefined || isLineage(lineage);
 }
 

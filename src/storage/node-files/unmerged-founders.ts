@@ -7,7 +7,7 @@
  *
  *   {"format":1,"crc":"<8 hex digits>","peers":[["n2",1767000000000],…]}
  *
- * Each entry has the founder's id, and the wall-clock time of its request in ms. Releases before 0.6.0 ignore the file.
+ * Each entry has the founder's id, and the time of its request in ms, by the founder's clock. Releases before 0.6.0 ignore the file.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -62,10 +62,12 @@ export class UnmergedFounders {
   }
 
   /** Lists a founder, unless it is listed already. Resolves once the entry is durable, and rejects with a disk error. */
-  add(id: NodeId, nowMs: number): Promise<void> {
+  add(id: NodeId, requestedAtMs: number): Promise<void> {
     const save = this.#saveQueue.then(async () => {
       if (this.has(id)) return;
-      const entries: readonly Entry[] = [...this.#current, [id, nowMs]];
+      // If the founder's clock is behind, the entry must not lapse at once.
+      const { floorMaxMs } = this.#options.store.status();
+      const entries: readonly Entry[] = [...this.#current, [id, Math.max(requestedAtMs, floorMaxMs + 1)]];
       await writeChecksummed(this.#options.disk, unmergedFoundersFile, JSON.stringify(entries));
       this.#entries = entries;
     });
@@ -80,7 +82,7 @@ export class UnmergedFounders {
     throw new StoreError(
       'CONFIG_INVALID',
       `the nodes file no longer lists ${names}, whose acknowledged writes may not have been merged yet. List ${names} again, start all ` +
-        'nodes, and wait until FLOOR in "mini-dynamo status" has passed the time at which they connected. To accept the loss of those ' +
+        'nodes, and wait five minutes after "mini-dynamo status" shows them IN-SYNC. To accept the loss of those ' +
         `writes instead, delete ${unmergedFoundersFile.path} in this node's data directory`,
     );
   }

@@ -54,7 +54,7 @@ export class LineageGuard implements LineageAdmission {
   readonly #loggedPeers = new Set<NodeId>();
   #pendingSave: Promise<void> | undefined;
   #isChanging = false;
-  #requestsMerge = false;
+  #isRequestingMerge = false;
 
   constructor(options: LineageGuardOptions) {
     this.#options = options;
@@ -77,7 +77,7 @@ export class LineageGuard implements LineageAdmission {
       lineage,
       floorMs,
       groupsChecksum: this.#groupsChecksum,
-      requestsMerge: this.#requestsMerge,
+      mergeRequestMs: this.#isRequestingMerge ? this.#options.clock.wallNow() : undefined,
       hasRecordedMerge: peerId !== undefined && this.#options.unmergedFounders.has(peerId),
     };
   }
@@ -118,12 +118,13 @@ export class LineageGuard implements LineageAdmission {
   }
 
   introduce(member: MemberIntroduction): void {
-    const { unmergedFounders, clock, observer } = this.#options;
+    const { unmergedFounders, observer } = this.#options;
     this.#introductions.set(member.id, member);
+    const requestMs = member.report?.mergeRequestMs;
     // If the save fails, the founder's next handshake repeats the request.
-    if (member.report?.requestsMerge === true)
+    if (requestMs !== undefined)
       void unmergedFounders
-        .add(member.id, clock.wallNow())
+        .add(member.id, requestMs)
         .catch((error: unknown) =>
           observer.log('warn', 'unmerged-founders.not-saved', errorMessageOf(error)),
         );
@@ -204,7 +205,8 @@ export class LineageGuard implements LineageAdmission {
       return true;
     }
     if (own.phase === 'empty' || own.phase === 'founded') this.#change(() => this.#vote(peerId, older));
-    else if (own.phase === 'fenced' && this.#areAllFenced(own) && this.#requestMerge(own))
+    // The peer may be a founder that has joined already, so a fenced node waits for all members.
+    else if (own.phase === 'fenced' && this.#areAllFenced(own) && this.#requestMerge(own, this.#peerIds))
       this.#change(() => restart(() => this.#joinIfStillMergeable(peerId, older)));
     return false;
   }
@@ -213,11 +215,11 @@ export class LineageGuard implements LineageAdmission {
     const { restart, observer } = this.#options;
     // The first check spares the clients a restart. Only the second is sure to see every write.
     if (await this.#divergeIfUnmergeable(older)) return;
-    if (this.#lineage?.phase === 'empty' && !this.#requestMerge(this.#lineage)) return;
+    if (this.#lineage?.phase === 'empty' && !this.#requestMerge(this.#lineage, [peerId])) return;
     await restart(async () => {
       if (await this.#divergeIfUnmergeable(older)) return;
       const own = this.#lineage;
-      if (own?.phase === 'empty' && this.#requestMerge(own)) await this.#join(peerId, older);
+      if (own?.phase === 'empty' && this.#requestMerge(own, [peerId])) await this.#join(peerId, older);
       else if (own?.phase === 'founded') {
         await this.#commit({ ...own, phase: 'fenced' });
         observer.log('warn', 'lineage.fenced', this.#explain(peerId), { peer: peerId });
@@ -249,21 +251,15 @@ export class LineageGuard implements LineageAdmission {
     });
   }
 
-  /**
-   * Asks the other side to record that this node has writes to merge. Returns true once every member has, since any of them may be the
-   * one with the older data. A node that has met no peer does not ask: only with W = 1 can it have acknowledged a write.
-   */
-  #requestMerge(own: Lineage): boolean {
-    if (isAlone(own) || !this.#hasWrites) return true;
-    this.#requestsMerge = true;
-    return this.#peerIds.every((id) => {
+  /** Asks the other members to record that this node has writes to merge. Returns true if it has none, or once `awaitedIds` have. */
+  #requestMerge(own: Lineage, awaitedIds: readonly NodeId[]): boolean {
+    if (!this.#hasWrites) return true;
+    this.#isRequestingMerge = true;
+    return awaitedIds.every((id) => {
       const report = this.#introductions.get(id)?.report;
       // compat(0.5.0): that release records nothing.
-      if (report === undefined) return this.#introductions.has(id);
-      return (
-        report.hasRecordedMerge === true ||
-        (report.lineage !== undefined && isSameLineage(own, report.lineage))
-      );
+      if (report === undefined || report.hasRecordedMerge === true) return true;
+      return report.lineage !== undefined && isSameLineage(own, report.lineage);
     });
   }
 
@@ -337,7 +333,7 @@ export class LineageGuard implements LineageAdmission {
   async #commit(lineage: Lineage, transform = (state: ClusterState): ClusterState => state): Promise<void> {
     await this.#options.clusterFile.update((state) => ({ ...transform(state), lineage }));
     this.#lineage = lineage;
-    this.#requestsMerge = false;
+    this.#isRequestingMerge = false;
   }
 
   /** Changes the lineage now, and saves it in the background. As with known peers, a full disk must not isolate the node. */
