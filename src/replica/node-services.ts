@@ -45,6 +45,7 @@ export function createNodeServices(
   const { clock, nodeClock, observer, liveness, master, epochState, membership, pipeline, status } =
     dependencies;
   const { health, suspicion, heartbeat } = liveness;
+  const { earlierReleaseIds } = options.lineage;
   const inFlightWrites = new InFlightWrites();
   const serving = createServingGate(dependencies);
   const { messages, keyWatch } = createMessaging(options, {
@@ -92,6 +93,7 @@ export function createNodeServices(
     consensus: RequestPipeline.lazyConsensus(pipeline),
     isUp: liveness.isUp,
     silentMs: (peer) => heartbeat.unresponsiveMs(peer),
+    hasPeerOfEarlierRelease: () => earlierReleaseIds.size > 0 && [...earlierReleaseIds].some(liveness.isUp),
     onSuspectGossip: (...args) =>
       [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...args)),
     status: () => ({ ...status(), ...nodeClock.reportConfirmedTimestamp(), ...master.report() }),

@@ -51,6 +51,7 @@ export class LineageGuard implements LineageAdmission {
   readonly #introductions = new Map<NodeId, MemberIntroduction>();
   /** The admitted members of this lineage, each with a founder that it has named. */
   readonly #admittedPeers = new Map<NodeId, string>();
+  readonly #earlierReleaseIds = new Set<NodeId>();
   readonly #loggedPeers = new Set<NodeId>();
   #pendingSave: Promise<void> | undefined;
   #isChanging = false;
@@ -91,6 +92,11 @@ export class LineageGuard implements LineageAdmission {
     return this.#hasJoined;
   }
 
+  /** A live view of the members whose latest handshake had no report, which means that they run a release before 0.6.0. */
+  get earlierReleaseIds(): ReadonlySet<NodeId> {
+    return this.#earlierReleaseIds;
+  }
+
   get pendingSave(): Promise<void> | undefined {
     return this.#pendingSave;
   }
@@ -120,6 +126,8 @@ export class LineageGuard implements LineageAdmission {
   introduce(member: MemberIntroduction): void {
     const { unmergedFounders, observer } = this.#options;
     this.#introductions.set(member.id, member);
+    if (member.report === undefined) this.#earlierReleaseIds.add(member.id);
+    else this.#earlierReleaseIds.delete(member.id);
     const requestMs = member.report?.mergeRequestMs;
     // If the save fails, the founder's next handshake repeats the request.
     if (requestMs !== undefined)

@@ -133,6 +133,7 @@ async function startCoordinator(
     observer,
     isUp: () => true,
     silentMs: () => 0,
+    hasPeerOfEarlierRelease: () => false,
     suspicion,
     hedgePolicy: new HedgePolicy({ delayMsMax: 50, tailLatencyMs: () => suspicion.tailLatencyMs }),
     hintAdmission: new HintRateLimiter(),
