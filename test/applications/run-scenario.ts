@@ -192,6 +192,7 @@ async function observe(run: Run, server: Server, whileWarmingUp: () => Promise<v
   const workerPorts = Array.from({ length: workerCount }, (_, index) => ports[index % ports.length]);
   const timeoutSeconds = hasLongTimeouts === true ? waitTimeoutMs / 1_000 : clientTimeoutSeconds;
   const child = spawn(program, [...args, ...[ports[0], timeoutSeconds, ...workerPorts].map(String)], {
+    cwd: mkdtempSync('run-'),
     timeout: 3 * waitTimeoutMs,
     killSignal: 'SIGKILL',
   });

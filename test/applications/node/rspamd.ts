@@ -4,8 +4,9 @@
  */
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { hash } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -20,7 +21,7 @@ const [port = 0, timeoutSeconds] = process.argv.slice(2).map(Number);
 const controller = new URL('http://127.0.0.1:11334');
 const kinds = ['spam', 'ham'] as const;
 
-await startRspamd();
+const daemon = await startRspamd();
 const redis = new Redis(port, '127.0.0.1');
 console.log('result started');
 for (const kind of kinds) {
@@ -36,6 +37,9 @@ const tokens = new Set((await redis.scanStream({ match: 'RS_*', count: 1_000 }).
 console.log(
   `result stored ${tokens.size > 19_500 ? 'all' : tokens.size} tokens, and mails: ${(await redis.hmget('RS', 'learns_spam', 'learns_ham')).join()}`,
 );
+// The next run needs the controller's port.
+daemon.removeAllListeners('close').kill();
+await once(daemon, 'close');
 process.exit(0);
 
 /** A mail with 1,000 consecutive words of an endless text. Each kind has a text of its own. */
@@ -61,7 +65,7 @@ async function post(path: string, body: string): Promise<string> {
 }
 
 /** Starts only the controller, with its files in the current folder, and without the modules that need the internet. */
-async function startRspamd(): Promise<void> {
+async function startRspamd(): Promise<ChildProcess> {
   // Compiling the stock list of top-level domains would take longer than the scenario.
   writeFileSync('domains', 'org\n');
   mkdirSync('local.d');
@@ -106,4 +110,5 @@ async function startRspamd(): Promise<void> {
       timeoutMs: waitTimeoutMs,
     }),
   );
+  return rspamd;
 }
