@@ -18,7 +18,9 @@ test('a rerun waits for no further lease or queue', async ({ mock }) => {
   const rounds = mock.method(Round.prototype, 'start', () => Promise.resolve()).mock;
   const acquire = mock.fn(() => Promise.resolve());
   const options = {
-    phases: () => ({ nodeContext: { clock, nodeClock: { hasPeerReading: true } } }),
+    phases: () => ({
+      nodeContext: { clock, nodeClock: { hasPeerReading: true }, hasPeerOfEarlierRelease: () => false },
+    }),
     leases: { isContended: () => true, markContended: () => undefined, acquire },
   } as unknown as RoundOptions;
   const queues = new KeyQueues<PendingUpdate>(clock, (batch) => new BatchRounds(batch, options).start());
