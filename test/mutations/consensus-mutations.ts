@@ -82,7 +82,7 @@ export const consensusMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/round.ts',
     find: ' || hasSettledUpdate(proposal)',
     replace: '',
-    tests: [round],
+    tests: [runs],
   },
   {
     name: 'agreement-hints-count-for-nothing',

@@ -223,3 +223,32 @@ test('a condition is confirmed even if its read must clear the promise of anothe
     });
     assert.ok(tookMs < 500, `${tookMs} ms`);
   }));
+
+test('an update that is refused while its promise is being written to disk is never applied', () => {
+  let delayMs = 0;
+  return withSimCluster(
+    {
+      wrapStore: (store, clock) =>
+        withOverrides(store, {
+          prepare: async (...args) => {
+            if (delayMs > 0) await sleep(clock, delayMs);
+            return await store.prepare(...args);
+          },
+        }),
+    },
+    async (harness) => {
+      const { node, world } = harness;
+      await begin(harness);
+      delayMs = 40;
+      const newKey = keyOf(2);
+      const outcome = await node(1).update({
+        key: newKey,
+        timeoutMs: 20,
+        decide: () => ({ mutation: { kind: 'put', value: bytes('late') }, result: undefined }),
+      });
+      assert.equal(outcome.kind, 'refused');
+      await world.sleep(second);
+      assert.equal(readText(await node(2).get({ key: newKey })), 'missing');
+    },
+  );
+});
