@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { JoinedRecords } from '../../src/replica/consensus/joined-records.ts';
 import { withWorkers } from '../support/redis/simulated-workers.ts';
 
 /** Returns its place among the scripts of its key, its time, the change of its time, and the frozen millisecond, as a stream id shows it. */
@@ -48,13 +49,15 @@ for (const [path, key, connectionCount] of [
       }
     }));
 
-test('a script can name an undeclared key by its time', (context) =>
-  withWorkers(1, {}, async ({ connect, nodes }) => {
-    const client = connect(nodes[0]);
-    const { mock } = context.mock.method(client.session.server.microsecondClock, 'next');
-    mock.mockImplementationOnce(() => assert.fail('every rerun names another key'), 10);
-    const source =
-      "local name = table.concat(redis.call('TIME'), '.') redis.call('SET', name, 'x') return name";
-    const name = String(await client.call(`EVAL "${source}" 1 jobs`));
-    assert.equal(await client.call(`GET "${name}"`), 'x', name);
-  }));
+for (const canJoin of [true, false])
+  test(`a script can name an undeclared key by its time, if the key ${canJoin ? 'joins its round' : 'causes a rerun'}`, (context) =>
+    withWorkers(1, {}, async ({ connect, nodes }) => {
+      if (!canJoin) context.mock.method(JoinedRecords.prototype, 'join', () => undefined);
+      const client = connect(nodes[0]);
+      const { mock } = context.mock.method(client.session.server.microsecondClock, 'next');
+      mock.mockImplementationOnce(() => assert.fail('every rerun names another key'), 10);
+      const source =
+        "local name = table.concat(redis.call('TIME'), '.') redis.call('SET', name, 'x') return name";
+      const name = String(await client.call(`EVAL "${source}" 1 jobs`));
+      assert.equal(await client.call(`GET "${name}"`), 'x', name);
+    }));
