@@ -1,10 +1,13 @@
 /** A few seeds of the scenarios in which tombstone floors rise; `mini-dynamo simulate` runs them among others. */
 
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { inMacrotask } from '../kernel/drain.ts';
 import { benchmarkPlan } from '../plans/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
+import { runSeed } from '../plans/run-seed.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';
 import { membershipChange } from './membership-change.ts';
 
@@ -14,6 +17,11 @@ test('tombstones are purged, and the keys stay deleted when old disks come back 
   const plan = withFastTombstoneGc({ ...benchmarkPlan, quorumMode: 'strict', faults });
   const paths = ['floor.forgotten', 'away.old-disk', 'floor.strays-dropped'];
   await coverRarePaths(plan, { paths, firstSeed: 4 });
+});
+
+test('tombstones with timestamps from the future are purged once the floors have passed them [slow]', async () => {
+  const { violations } = await inMacrotask(() => runSeed(311_827_259));
+  assert.deepEqual(violations, []);
 });
 
 test('hints for former owners reach the new owners after the nodes file changes [slow]', async () => {

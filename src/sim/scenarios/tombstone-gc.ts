@@ -107,6 +107,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
   });
   const faultPhaseHistory = [...history.operations];
   const errors = await awaitQuiescence({ world, cluster, plan });
+  await awaitFutureTimestamps(cluster);
   const hashes = collectPartitionHashes(cluster, plan.partitions);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   const finalReads = await readAll(cluster, client, { plan, random });
@@ -134,6 +135,21 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
     acknowledged: faultPhaseHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
     faults: faultCount,
   };
+}
+
+/**
+ * A node that crashes soon after its disk has hung restarts from a clock bound that is up to 30 s ahead (node-clock.ts). Tombstones with such
+ * timestamps stay until the floors have passed them.
+ */
+async function awaitFutureTimestamps(cluster: SimCluster): Promise<void> {
+  // Some earlier releases do not tell their timestamp.
+  const currentNodes = cluster.nodes.filter(({ runsEarlierRelease }) => !runsEarlierRelease);
+  const newestMs = Math.max(...currentNodes.map(({ api }) => api?.timestampNow() ?? 0));
+  if (newestMs <= latestWallMs(cluster)) return;
+  await cluster.waitUntil(
+    () => cluster.nodes.every((node) => hasFloorPassed(node, newestMs)),
+    purgeTimeoutMicros,
+  );
 }
 
 /** Isolates one node while the rest of the cluster keeps serving, and then reconnects it. */
