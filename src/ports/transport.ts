@@ -74,6 +74,8 @@ export interface LineageAdmission {
   introduce(member: MemberIntroduction): void;
   /** Returns the reason to refuse a member that was just introduced, or undefined to admit it. Called if the cluster ids are equal. */
   check(peer: NodeId, direction: 'inbound' | 'outbound'): string | undefined;
+  /** Called when a connection opens. */
+  onConnected(peer: NodeId): void;
   /** True if this node has founded a cluster without the peer. What the peer remembers of this node is then about an earlier disk. */
   isForeign(peer: NodeId): boolean;
 }

@@ -43,6 +43,7 @@ import { initialAuthority } from './partition-authority.ts';
 import type { NodeOptions } from './node-options.ts';
 import { DynamoNode } from './node.ts';
 import { ClusterIdentity } from './peers/identity/cluster-identity.ts';
+import { recordEdit } from './peers/identity/dropped-node-guard.ts';
 import { IncarnationCheck } from './peers/identity/incarnation-check.ts';
 import { LineageGuard } from './peers/identity/lineage-guard.ts';
 import { loadVerifiedState, NodeIdentity } from './peers/identity/node-identity.ts';
@@ -135,6 +136,7 @@ export class NodeProcess {
     this.#lineage = new LineageGuard({
       ...environment,
       ...storage,
+      ownIncarnation: () => this.#identity.incarnation,
       restart: (change) =>
         this.#restart(async () => {
           await change();
@@ -179,6 +181,7 @@ export class NodeProcess {
         await clusterFile.update(() => ({
           record: { ...joinRecord, followsFile: false },
           vouched: new Set(),
+          w: config.quorum.w,
         }));
       }
       const { logEntries } = store.status();
@@ -192,7 +195,7 @@ export class NodeProcess {
         // Save an initial `head` (version and compatibility level). Until the members agree on a cluster record, this `head` is the proof
         // that no earlier release has used this disk.
         const head = { version: initialVersion, level: initialLevel ?? firstLevel };
-        await clusterFile.update((state) => ({ ...state, head }));
+        await clusterFile.update((state) => ({ ...state, head, w: config.quorum.w }));
       }
       const identity = await NodeIdentity.open({ disk, config, random, previous: previousState, logEntries });
       await beginLineage(config, { store, clusterFile }, identity);
@@ -205,13 +208,18 @@ export class NodeProcess {
       if (initialLevel === undefined) await unmergedFounders.load();
       processClosers.add(() => unmergedFounders.close());
       if (record === undefined) unmergedFounders.checkMembers(memberIds);
-      const onPeersDropped = (peers: readonly NodeId[]): void =>
-        assertNoReplicaLoss(config, clusterFile.state, peers);
       const knownPeers = await KnownPeers.open({
         disk,
         members: memberIds,
         observer,
-        onRemoved: onPeersDropped,
+        onRemoved: async (peers) => {
+          assertNoReplicaLoss(
+            config,
+            clusterFile.state,
+            peers.map(({ id }) => id),
+          );
+          await recordEdit({ ...environment, clusterFile, store }, peers);
+        },
       });
       processClosers.add(() => knownPeers.close());
       const nodeProcess = new NodeProcess(
@@ -336,7 +344,7 @@ export class NodeProcess {
     onRemoved(reason);
   }
 
-  /** Saves the set of partitions for which this node is authoritative. The node may own different partitions now if the nodes file was edited. */
+  /** Saves the set of partitions for which this node is authoritative, and its write quorum. An edit of the nodes file may have changed both. */
   async #saveAuthoritativePartitions(record: ClusterRecord): Promise<void> {
     const { config, observer } = this.#environment;
     const clusterFile = this.#clusterFile;
@@ -346,7 +354,11 @@ export class NodeProcess {
       config.id,
     );
     try {
-      await clusterFile.update((state) => ({ ...state, vouched: authoritativePartitions }));
+      await clusterFile.update((state) => ({
+        ...state,
+        vouched: authoritativePartitions,
+        w: config.quorum.w,
+      }));
     } catch (error) {
       // A disk that refuses writes may still serve reads.
       observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`);
@@ -414,7 +426,7 @@ async function beginLineage(
   const isSettled = getClusterId(state) !== undefined || config.foundingLevel !== undefined;
   if (!isEmpty || isSettled || state?.lineage !== undefined) return;
   const lineage = { phase: 'empty', founders: [self.log.generation], foundedAtMs: 0 } as const;
-  await clusterFile.update((current) => ({ ...current, lineage }));
+  await clusterFile.update((current) => ({ ...current, lineage, w: config.quorum.w }));
 }
 
 /**

@@ -1,43 +1,17 @@
 /** One real node becomes three, and the two empty nodes start first. */
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { promisify } from 'node:util';
 
 import { formatAddress } from '../../src/program/address.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { withoutProgram } from '../support/skips.ts';
-import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
+import { keepN1, request, until, withoutLineages } from './node-list-edits.ts';
+import { mainPath, runCommand } from './run-command.ts';
 import { runCli } from './small-region.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
-
-const withoutLineages = { commit: '9ba9293b', level: 6 };
-
-async function until(condition: () => Promise<boolean>, what: string): Promise<void> {
-  assert.ok(await waitUntil(condition, { timeoutMs: waitTimeoutMs }), what);
-}
-
-/** Repeats a request until the node gives a definite answer, and returns its body. */
-async function request(
-  cluster: TemporaryCluster,
-  id: string,
-  key: string,
-  init?: RequestInit,
-): Promise<string> {
-  let body = '';
-  await until(async () => {
-    const url = `http://${formatAddress(cluster.node(id).address)}/kv/${key}`;
-    const response = await fetch(url, init).catch(() => undefined);
-    body = (await response?.text()) ?? '';
-    return response !== undefined && response.status < 500;
-  }, key);
-  return body;
-}
 
 /** Gives `older` the key `jobs:1` as a cluster of its own, run by `main`, and then starts only the other two nodes. */
 async function growWithout(t: TestContext, older: string, main = mainPath): Promise<TemporaryCluster> {
@@ -83,13 +57,7 @@ test(
       /n2, n3 founded a new cluster .* older data on n1\..*#new-nodes-started-first/,
     );
 
-    const manual = await readFile(join(repositoryRoot, 'docs/operations/membership.md'), 'utf8');
-    const [, section = ''] = /^### New nodes started first$(.*?)^#/ms.exec(manual) ?? [];
-    const script = Array.from(section.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block)
-      .join('')
-      .replaceAll('mini-dynamo', `'${process.execPath}' '${mainPath}'`)
-      .replaceAll('127.0.0.1:9002', formatAddress(cluster.node('n2').address));
-    await promisify(execFile)('sh', ['-ec', script], { cwd: cluster.folder });
+    await keepN1(cluster);
     assert.equal(await request(cluster, 'n3', 'jobs:1'), 'old');
     assert.equal(await request(cluster, 'n1', 'jobs:2'), 'new');
   },

@@ -17,7 +17,7 @@ export const lineageMutations: readonly Mutation[] = [
   {
     name: 'lineage-atomic-updates',
     guarantee: 'an atomic update that started from nothing replaces no older value',
-    file,
+    file: 'src/replica/peers/identity/unmergeable-writes.ts',
     find: ' || store.consensusDot(token) !== undefined',
     replace: '',
     tests,

@@ -18,6 +18,7 @@ import { joinedKeyMutations } from './joined-key-mutations.ts';
 import { lateWriteMutations } from './late-write-mutations.ts';
 import { membersMutations } from './members-mutations.ts';
 import type { Mutation } from './mutation.ts';
+import { droppedNodeMutations } from './dropped-node-mutations.ts';
 import { lineageMutations } from './lineage-mutations.ts';
 import { logTailMutations } from './log-tail-mutations.ts';
 import { namingMutations } from './naming-mutations.ts';
@@ -54,6 +55,7 @@ export const mutations: readonly Mutation[] = [
   ...membersMutations,
   ...clusterIdMutations,
   ...lineageMutations,
+  ...droppedNodeMutations,
   ...regionMutations,
   ...homeMutations,
   ...interactionMutations,

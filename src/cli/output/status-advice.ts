@@ -73,19 +73,31 @@ export function statusAdvice(
 }
 
 function divergenceAdvice(members: readonly MemberState[]): string | undefined {
-  const sides = { older: new Set<string>(), newer: new Set<string>() };
+  const opposites = { older: 'newer', newer: 'older', shrunk: 'dropped' } as const;
+  const sides = {
+    older: new Set<string>(),
+    newer: new Set<string>(),
+    shrunk: new Set<string>(),
+    dropped: new Set<string>(),
+  };
   for (const { id, peers } of members) {
     for (const { id: peerId, diverged } of peers?.peers ?? []) {
       if (diverged === undefined) continue;
       sides[diverged].add(peerId);
-      sides[diverged === 'older' ? 'newer' : 'older'].add(id);
+      sides[opposites[diverged]].add(id);
     }
   }
-  if (sides.older.size === 0) return undefined;
   const list = (ids: ReadonlySet<string>): string => [...ids].toSorted().join(', ');
+  if (sides.older.size > 0) {
+    return (
+      `${list(sides.newer)} founded a new cluster on empty disks, without the older data on ${list(sides.older)}. A merge would lose writes, ` +
+      'so the two sides stay apart and keep their data. Choose one: docs/operations/membership.md#new-nodes-started-first'
+    );
+  }
+  if (sides.shrunk.size === 0) return undefined;
   return (
-    `${list(sides.newer)} founded a new cluster on empty disks, without the older data on ${list(sides.older)}. A merge would lose writes, ` +
-    'so the two sides stay apart and keep their data. Choose one: docs/operations/membership.md#new-nodes-started-first'
+    `${list(sides.shrunk)} ran with a nodes file without ${list(sides.dropped)}. A merge could lose writes, so the two sides stay apart and ` +
+    'keep their data. Start all members. If this persists, choose one side: docs/operations/membership.md#when-dropped-nodes-return'
   );
 }
 

@@ -17,6 +17,7 @@
  * A founder with writes also waits until the older side has recorded its merge request, after which that side refuses to run without it.
  */
 
+import { isDroppedNode, type DroppedNode } from './dropped-nodes.ts';
 import { isGenerationId } from './incarnation.ts';
 
 const phases = ['empty', 'founded', 'fenced', 'diverged', 'established'] as const;
@@ -41,6 +42,12 @@ export interface LineageReport {
   readonly mergeRequestMs?: number | undefined;
   /** True if the sender has durably recorded the receiver's merge request. */
   readonly hasRecordedMerge?: boolean;
+  /** The nodes that edits of the nodes file have dropped, without hashes. */
+  readonly dropped?: readonly DroppedNode[] | undefined;
+  /** The sender's partition hashes at the edit, while a dropped node is listed again but is not back yet. */
+  readonly hashesAtDrop?: string | undefined;
+  /** The partitions for which the sender is authoritative, as a bitmap; sent in the same case. */
+  readonly authoritative?: string | undefined;
 }
 
 /** What a member does about a peer. */
@@ -93,8 +100,13 @@ export function isLineageReport(value: unknown): value is LineageReport {
     floorMs,
     groupsChecksum,
     mergeRequestMs = 0,
+    dropped = [],
+    hashesAtDrop = '',
+    authoritative = '',
   }: UnknownFields<LineageReport> = asObject(value);
   if ([floorMs, groupsChecksum, mergeRequestMs].some((field) => typeof field !== 'number')) return false;
+  if ([hashesAtDrop, authoritative].some((field) => typeof field !== 'string')) return false;
+  if (!Array.isArray(dropped) || !dropped.every(isDroppedNode)) return false;
   return lineage === undefined || isLineage(lineage);
 }
 

@@ -4,7 +4,7 @@
  *   preface  0  u32  00 'M' 'D' 'N' (no HTTP request or Redis command starts with a zero byte)
  *            4  u8   the highest protocol version that the sender supports
  *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known incarnation, 5 record version, 6 cluster offer, 7 lineage
- *            1  u16  length of the body, at most 600
+ *            1  u16  length of the body, at most 600 except in a lineage message
  *            3       body
  *   hello    0  u32  incarnation counter
  *            4  u32  incarnation nonce, see `core/ring/incarnation.ts`
@@ -281,7 +281,7 @@ export class HandshakeReader {
     const bytes = this.#pending;
     if (bytes.length < messageHeaderBytes) return undefined;
     const bodyLength = readUint16(bytes, 1);
-    if (bodyLength > bodyBytesMax)
+    if (bodyLength > bodyBytesMax && bytes[0] !== kindLineage)
       throw invalidFrameError(`handshake message too large: its header claims ${bodyLength} bytes`);
     const end = messageHeaderBytes + bodyLength;
     if (bytes.length < end) return undefined;

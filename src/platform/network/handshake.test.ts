@@ -543,8 +543,25 @@ test('a lineage survives its encoding, and a changed byte gives a valid lineage 
     reader.next();
     return reader.next();
   };
-  const property = fc.property(lineages, fc.nat(), fc.nat(255), (lineage, position, byte) => {
-    const report = { lineage: { ...lineage }, floorMs: position, groupsChecksum: byte };
+  const droppedNodes = fc.record({
+    id: fc.stringMatching(/^[a-z0-9]{1,64}$/).map((text) => text as NodeId),
+    status: fc.constantFrom('dropped', 'back'),
+    hasOnlyCopies: fc.boolean(),
+    incarnation: fc.nat(),
+    backAs: fc.nat(),
+    droppedAtMs: fc.maxSafeNat(),
+    floorAtDropMs: fc.maxSafeNat(),
+    floorMs: fc.maxSafeNat(),
+  });
+  const lists = fc.array(droppedNodes, { maxLength: 64, size: 'max' });
+  const property = fc.property(lineages, lists, fc.nat(), fc.nat(255), (lineage, list, position, byte) => {
+    const report = {
+      lineage: { ...lineage },
+      floorMs: position,
+      groupsChecksum: byte,
+      dropped: list.map((entry) => ({ ...entry })),
+      hashesAtDrop: '0123abcd'.repeat(position % 4_097),
+    };
     const bytes = encodeLineage(report);
     assert.deepEqual(decode(bytes), { kind: 'lineage', report });
     try {

@@ -394,9 +394,13 @@ export class Membership {
         vouched: authoritativePartitions,
         lineage,
         hasJoined,
+        dropped,
+        w,
       }: ClusterState): ClusterState => ({
         ...toStoredFields(record),
         ...(lineage && { lineage, hasJoined }),
+        ...(dropped && { dropped }),
+        ...(w !== undefined && { w }),
         vouched: needsFullSync ? new Set() : retainAuthority(authoritativePartitions, placement, config.id),
       });
       const save = async (): Promise<void> => {

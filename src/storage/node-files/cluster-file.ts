@@ -10,6 +10,8 @@
  *   restart.
  * - The lineage of its data (`core/ring/lineage.ts`). Releases before 0.6.0 ignore and drop it. Until the lineage is established,
  *   `lineage.json` has a copy, because a founder that forgot its lineage would overwrite a member's older data.
+ * - The nodes that edits of the nodes file have dropped (`core/ring/dropped-nodes.ts`), and the write quorum with which the node last ran.
+ *   Releases before 0.6.0 ignore and drop both.
  * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
  *
  * These fields are updated atomically, since the cluster record determines the partitions for which the node is authoritative.
@@ -32,6 +34,7 @@ import {
   type ClusterRecordHeader,
 } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import type { DroppedNode } from '../../core/ring/dropped-nodes.ts';
 import type { Lineage } from '../../core/ring/lineage.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { Disk } from '../../ports/disk.ts';
@@ -68,6 +71,9 @@ export interface ClusterState {
   readonly lineage?: Lineage | undefined;
   /** True if the node has taken its lineage from a peer, instead of founding it. */
   readonly hasJoined?: boolean | undefined;
+  readonly dropped?: readonly DroppedNode[] | undefined;
+  /** The write quorum with which the node last ran. */
+  readonly w?: number | undefined;
   /** The reason why this node is no longer a member; undefined while it is a member. */
   readonly gone?: string | undefined;
 }
@@ -182,6 +188,8 @@ function serializeState({
   vote,
   lineage,
   hasJoined,
+  dropped,
+  w,
   gone: departureReason,
 }: ClusterState): string {
   const accepted = vote?.accepted;
@@ -198,6 +206,8 @@ function serializeState({
         ]),
     ...(lineage === undefined ? [] : [`"lineage":${JSON.stringify(lineage)}`]),
     ...(hasJoined === true ? ['"hasJoined":true'] : []),
+    ...(dropped === undefined ? [] : [`"dropped":${JSON.stringify(dropped)}`]),
+    ...(w === undefined ? [] : [`"w":${w}`]),
     ...(departureReason === undefined ? [] : [`"gone":${JSON.stringify(departureReason)}`]),
   ];
   return `{${fields.join(',')}}`;
@@ -205,19 +215,20 @@ function serializeState({
 
 function parseState(content: string): ClusterState {
   // The checksum matches, so `serializeState` produced this content and the cast is safe.
-  const { vouched, record, head, promised, ballot, accepted, lineage, hasJoined, gone } = JSON.parse(
-    content,
-  ) as {
-    readonly vouched: string;
-    readonly record?: unknown;
-    readonly head?: ClusterRecordHeader;
-    readonly promised?: Ballot;
-    readonly ballot?: Ballot;
-    readonly accepted?: unknown;
-    readonly lineage?: Lineage;
-    readonly hasJoined?: boolean;
-    readonly gone?: string;
-  };
+  const { vouched, record, head, promised, ballot, accepted, lineage, hasJoined, dropped, w, gone } =
+    JSON.parse(content) as {
+      readonly vouched: string;
+      readonly record?: unknown;
+      readonly head?: ClusterRecordHeader;
+      readonly promised?: Ballot;
+      readonly ballot?: Ballot;
+      readonly accepted?: unknown;
+      readonly lineage?: Lineage;
+      readonly hasJoined?: boolean;
+      readonly dropped?: readonly DroppedNode[];
+      readonly w?: number;
+      readonly gone?: string;
+    };
   const toRecord = (value: unknown): ClusterRecord => parseClusterRecord(JSON.stringify(value));
   return {
     vouched: parseRanges(vouched),
@@ -228,6 +239,8 @@ function parseState(content: string): ClusterState {
       : { vote: { promised, ...(ballot && { accepted: { ballot, record: toRecord(accepted) } }) } }),
     ...(lineage === undefined ? {} : { lineage }),
     ...(hasJoined === undefined ? {} : { hasJoined }),
+    ...(dropped === undefined ? {} : { dropped }),
+    ...(w === undefined ? {} : { w }),
     ...(gone === undefined ? {} : { gone }),
   };
 }

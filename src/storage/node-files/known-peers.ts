@@ -87,8 +87,10 @@ export class KnownPeers {
     readonly disk: Disk;
     readonly members: readonly NodeId[];
     readonly observer: Observer;
-    /** Called with the former members before they are marked as removed. It may throw to abort startup. */
-    readonly onRemoved?: (peers: readonly NodeId[]) => void;
+    /** Called with the former members before they are marked as removed. It may reject to abort startup. */
+    readonly onRemoved?: (
+      peers: readonly { readonly id: NodeId; readonly incarnation: number }[],
+    ) => Promise<void>;
   }): Promise<KnownPeers> {
     const { disk, members, observer, onRemoved } = options;
     const incarnations = new Map<NodeId, IncarnationWithLog>();
@@ -97,7 +99,7 @@ export class KnownPeers {
         incarnations.set(id, { incarnation, life: nonce, log: { generation, since, entries } });
     }
     const peers = new KnownPeers(disk, observer, incarnations);
-    onRemoved?.(peers.#findNewlyRemoved(members).map(([id]) => id));
+    await onRemoved?.(peers.#findNewlyRemoved(members).map(([id, { incarnation }]) => ({ id, incarnation })));
     if (peers.setMembers(members)) await peers.#scheduleSave();
     return peers;
   }

@@ -182,7 +182,7 @@ export const peersSchema = z.object({
       id: z.string(),
       up: z.boolean(),
       encrypted: z.boolean(),
-      diverged: z.enum(['older', 'newer']).optional(),
+      diverged: z.enum(['older', 'newer', 'shrunk']).optional(),
     }),
   ),
 });

@@ -102,6 +102,7 @@ export class IncarnationCheck implements PeerAdmission {
   onAcceptedBy(peer: NodeId): void {
     this.#acceptingPeers.add(peer);
     this.#inUseSinceMs.delete(peer);
+    this.lineage?.onConnected(peer);
   }
 
   onRefusedBy(peer: NodeId, { code, known: knownIncarnation }: IncarnationRefusal): void {

@@ -11,41 +11,52 @@ import { errorMessageOf } from '../../../core/errors.ts';
 import { firstLevel } from '../../../core/ring/cluster-level.ts';
 import { initialVersion, type ClusterRecord } from '../../../core/ring/cluster-record.ts';
 import { isSameLineage, judgeLineage, type Lineage, type LineageReport } from '../../../core/ring/lineage.ts';
-import { allTokens, type Token } from '../../../core/ring/token.ts';
-import { sleep, type Clock } from '../../../ports/clock.ts';
+import type { Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import type { LineageAdmission, MemberIntroduction } from '../../../ports/transport.ts';
 import type { ClusterFile, ClusterState } from '../../../storage/node-files/cluster-file.ts';
 import type { UnmergedFounders } from '../../../storage/node-files/unmerged-founders.ts';
 import type { Store } from '../../../storage/store.ts';
+import { DroppedNodeGuard } from './dropped-node-guard.ts';
 import type { IncarnationStore } from './incarnation-check.ts';
+import { hasUnmergeableWrite } from './unmergeable-writes.ts';
 
 export interface LineageGuardOptions {
-  readonly config: Pick<NodeConfig, 'id' | 'groups' | 'quorum' | 'antiEntropy' | 'upgrade' | 'timing'>;
+  readonly config: Pick<
+    NodeConfig,
+    'id' | 'members' | 'partitions' | 'groups' | 'quorum' | 'antiEntropy' | 'upgrade' | 'timing'
+  >;
   readonly clusterFile: ClusterFile;
   readonly store: Store;
   readonly knownPeers: Pick<IncarnationStore, 'get'>;
   readonly unmergedFounders: Pick<UnmergedFounders, 'has' | 'add'>;
+  readonly ownIncarnation: () => number;
   readonly clock: Clock;
   readonly observer: Observer;
   /** Stops the node, runs `change`, and starts the next incarnation. Never rejects: the process exits instead. */
   readonly restart: (change: () => Promise<void>) => Promise<void>;
 }
 
-/** Why a member's data is kept apart from this node's: the member's is `older`, or stems from a `newer` founding. */
-export type Divergence = 'older' | 'newer';
+/**
+ * Why a member's data is kept apart from this node's: the member's is `older`, stems from a `newer` founding, or from a cluster that has
+ * `shrunk` by dropping this side from its nodes file.
+ */
+export type Divergence = 'older' | 'newer' | 'shrunk';
 
 /** A member's report, with a lineage even if its disk has none. */
 type PeerReport = LineageReport & { readonly lineage: Lineage };
 
 const runbook = 'docs/operations/membership.md#new-nodes-started-first';
-const versionsPerPage = 1_000;
+const promisesPerPage = 1_000;
 
 export class LineageGuard implements LineageAdmission {
+  /** Decides on the members that the lineage admits. */
+  readonly droppedNodes: DroppedNodeGuard;
   readonly #options: LineageGuardOptions;
   #lineage: Lineage | undefined;
   #hasJoined: boolean;
   #peerIds: readonly NodeId[] = [];
+  #owners: ClusterRecord['owners'] = [];
   #groupsChecksum = 0;
   /** The latest introduction of each member, whether or not it was admitted. */
   readonly #introductions = new Map<NodeId, MemberIntroduction>();
@@ -61,6 +72,13 @@ export class LineageGuard implements LineageAdmission {
     this.#options = options;
     this.#lineage = options.clusterFile.state?.lineage;
     this.#hasJoined = options.clusterFile.state?.hasJoined === true;
+    this.droppedNodes = new DroppedNodeGuard({
+      ...options,
+      introductions: this.#introductions,
+      peerIds: () => this.#peerIds,
+      owners: () => this.#owners,
+      groupsChecksum: () => this.#groupsChecksum,
+    });
   }
 
   /** The lineage, as long as a member with older data may still arrive. */
@@ -80,6 +98,7 @@ export class LineageGuard implements LineageAdmission {
       groupsChecksum: this.#groupsChecksum,
       mergeRequestMs: this.#isRequestingMerge ? this.#options.clock.wallNow() : undefined,
       hasRecordedMerge: peerId !== undefined && this.#options.unmergedFounders.has(peerId),
+      ...this.droppedNodes.reportTo(peerId),
     };
   }
 
@@ -98,11 +117,13 @@ export class LineageGuard implements LineageAdmission {
   }
 
   get pendingSave(): Promise<void> | undefined {
-    return this.#pendingSave;
+    const listSave = this.droppedNodes.pendingSave;
+    return listSave?.then(() => this.#pendingSave) ?? this.#pendingSave;
   }
 
-  applyRecord({ id, version, members, settings }: ClusterRecord): void {
+  applyRecord({ id, version, members, owners, settings }: ClusterRecord): void {
     const { config } = this.#options;
+    this.#owners = owners;
     this.#peerIds = members.map((member) => member.id).filter((peer) => peer !== config.id);
     // Until a new cluster has enabled the groups of its nodes file, it accepts no write to them.
     const groups =
@@ -136,13 +157,17 @@ export class LineageGuard implements LineageAdmission {
         .catch((error: unknown) =>
           observer.log('warn', 'unmerged-founders.not-saved', errorMessageOf(error)),
         );
-    if (this.divergenceOf(member.id) === undefined || this.#loggedPeers.has(member.id)) return;
+    if (this.#compareFoundings(member.id) === undefined || this.#loggedPeers.has(member.id)) return;
     this.#loggedPeers.add(member.id);
     observer.log('error', 'lineage.diverged', this.#explain(member.id), { peer: member.id });
   }
 
   check(peerId: NodeId, direction: 'inbound' | 'outbound'): string | undefined {
-    return this.#admit(peerId, direction) ? undefined : this.#explain(peerId);
+    return this.#admit(peerId, direction) ? this.droppedNodes.check(peerId) : this.#explain(peerId);
+  }
+
+  onConnected(peerId: NodeId): void {
+    this.droppedNodes.onConnected(peerId);
   }
 
   /** Whether this node may adopt a member's cluster id. The same rules apply as to a connection. */
@@ -156,8 +181,13 @@ export class LineageGuard implements LineageAdmission {
     return !hasMet && this.provisional !== undefined && this.provisional.phase !== 'empty';
   }
 
-  /** Undefined unless the founders on one side have decided against a merge with the other. */
+  /** Undefined unless one side has decided against a merge with the other. */
   divergenceOf(peerId: NodeId): Divergence | undefined {
+    return this.#compareFoundings(peerId) ?? (this.droppedNodes.isApartFrom(peerId) ? 'shrunk' : undefined);
+  }
+
+  /** Undefined unless the founders on one side have decided against a merge with the other. */
+  #compareFoundings(peerId: NodeId): Divergence | undefined {
     const [own, peer] = [this.#lineage, this.#reportOf(peerId)?.lineage];
     if (peer === undefined || own?.phase === 'empty' || (own !== undefined && isSameLineage(own, peer)))
       return undefined;
@@ -292,7 +322,8 @@ export class LineageGuard implements LineageAdmission {
     // every proposer has stopped, and no founder has accepted a version.
     await removePromises(store);
     const head = config.upgrade === 'manual' ? undefined : { version: initialVersion, level: firstLevel };
-    await this.#commit(lineage, ({ record }) => ({
+    await this.#commit(lineage, ({ record, w }) => ({
+      w,
       ...(record === undefined ? { head } : { record }),
       vouched: new Set(),
       hasJoined: true,
@@ -322,7 +353,7 @@ export class LineageGuard implements LineageAdmission {
 
   #explain(peerId: NodeId): string {
     const { id } = this.#options.config;
-    const divergence = this.divergenceOf(peerId);
+    const divergence = this.#compareFoundings(peerId);
     if (divergence === undefined)
       return `${id} and ${peerId} can't connect yet: nodes with empty disks started before a member with older data, and are deciding whether to merge. This needs all members to be up. See ${runbook}`;
     const [founder, older] = divergence === 'older' ? [id, peerId] : [peerId, id];
@@ -370,24 +401,8 @@ function isAlone(lineage: Lineage | undefined): boolean {
 
 async function removePromises(store: Store): Promise<void> {
   for (;;) {
-    const promises = await store.storedPromises(versionsPerPage);
+    const promises = await store.storedPromises(promisesPerPage);
     if (promises.length === 0) return;
     await Promise.all(promises.map((promise) => store.removePromise(promise)));
   }
-}
-
-/** Whether the store has a version that consensus wrote, or any write with a timestamp up to `lostUpToMs`. Reads only the index. */
-async function hasUnmergeableWrite(
-  { store, clock }: LineageGuardOptions,
-  lostUpToMs: number,
-): Promise<boolean> {
-  if (store.oldestHints().some(({ wallMs }) => wallMs <= lostUpToMs)) return true;
-  for (let first: Token | undefined = allTokens.first; first !== undefined;) {
-    const { versions, next } = await store.listVersions({ ...allTokens, first }, versionsPerPage);
-    if (versions.some(({ token, wallMs }) => wallMs <= lostUpToMs || store.consensusDot(token) !== undefined))
-      return true;
-    first = next;
-    await sleep(clock, 0);
-  }
-  return false;
 }

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import type { NodeId } from '../config.ts';
+import { limits } from '../limits.ts';
+import {
+  applyEdit,
+  formatHashes,
+  formatPartitionSet,
+  includesHash,
+  includesPartition,
+  mergeDroppedNodes,
+  type DroppedNode,
+  type NodeListEdit,
+} from './dropped-nodes.ts';
+
+const n2 = 'n2' as NodeId;
+const edit: NodeListEdit = {
+  memberIds: [],
+  dropped: [{ id: n2, incarnation: 3 }],
+  formerW: 1,
+  nowMs: 9_000,
+  floorMinMs: 1_000,
+  floorMaxMs: 2_000,
+  hashes: '0000002a',
+};
+const hashOf = (low: number) => ({ high: 0, low, count: 1 });
+
+test('an edit is undone only if the node is listed again, and neither the data nor the floor has changed', () => {
+  const statusAfter = (changes: Partial<NodeListEdit>, first = edit): string | undefined =>
+    applyEdit(applyEdit([], first), { ...first, dropped: [], memberIds: [n2], ...changes })[0]?.status;
+  assert.equal(statusAfter({}), 'undone');
+  for (const changes of [{ memberIds: [] }, { hashes: '0000002b' }, { floorMaxMs: 2_001 }])
+    assert.equal(statusAfter(changes), 'dropped');
+  assert.equal(statusAfter({}, { ...edit, hashes: '' }), 'dropped');
+});
+
+test('the return of a node ends its drop, but not a later one', () => {
+  const [dropped] = applyEdit([], edit) as [DroppedNode];
+  const back: DroppedNode = { ...dropped, status: 'back', backAs: 5, hashes: undefined };
+  const droppedAgain = { ...dropped, incarnation: 5 };
+  const merge = (known: DroppedNode, reported: DroppedNode): string | undefined =>
+    mergeDroppedNodes({ known: [known], reported: [reported] })[0]?.status;
+  assert.deepEqual([merge(dropped, back), merge(back, dropped)], ['back', 'back']);
+  assert.deepEqual([merge(droppedAgain, back), merge(back, droppedAgain)], ['dropped', 'dropped']);
+});
+
+test('the longest list fits a handshake message, with its hashes and its partition set', () => {
+  const dropped = Array.from({ length: limits.membersMax }, (_, index) => ({
+    id: String(index).padStart(64, 'n') as NodeId,
+    incarnation: 2 ** 32,
+  }));
+  const times = { nowMs: 2 ** 48, floorMaxMs: 2 ** 48 };
+  const list = applyEdit([], { ...edit, ...times, dropped, hashes: '' });
+  for (let partitions = 1; partitions <= limits.partitionsMax; partitions *= 2) {
+    const report = [list, formatHashes(partitions, hashOf), formatPartitionSet(partitions, new Set())];
+    assert.ok(JSON.stringify(report).length < 60_000, `${partitions} partitions`);
+  }
+});
+
+test('hashes and partition sets read back as they were written', () => {
+  const property = fc.property(fc.array(fc.nat(2 ** 32 - 2), { minLength: 1 }), (lows) => {
+    const hashes = formatHashes(lows.length, (partition) => hashOf(lows[partition] ?? 0));
+    const set = new Set([...lows.keys()].filter((partition) => (lows[partition] ?? 0) % 2 === 0));
+    const bitmap = formatPartitionSet(lows.length, set);
+    for (const [partition, low] of lows.entries()) {
+      assert.ok(includesHash(hashes, partition, hashOf(low)));
+      assert.ok(
+        !includesHash(hashes, partition, hashOf(low + 1)) && !includesHash('', partition, hashOf(low)),
+      );
+      assert.equal(includesPartition(bitmap, partition), set.has(partition));
+      assert.ok(!includesPartition('', partition));
+    }
+  });
+  fc.assert(property, { seed: 1 });
+});

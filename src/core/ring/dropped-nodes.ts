@@ -1,0 +1,169 @@
+/**
+ * Nodes that an edit of the nodes file has dropped, as the remaining members remember them.
+ *
+ * The remaining members can't tell what the dropped nodes hold, or whether they are still running. If those nodes are listed again with
+ * their old disks, a merge could lose writes in three ways. The tombstone floor may have passed a write that only they have. The atomic
+ * updates of one side may replace those of the other. And their stale values may resurrect keys whose tombstones were purged.
+ *
+ * Invariant: a disk from the dropped side connects to a member that has run without it only after a check has shown that the merge loses
+ * nothing. Members pass their lists on in the handshake, so that the invariant also holds for nodes that get their data later.
+ *
+ * All functions here are pure.
+ */
+
+import { isNodeId, type NodeId } from '../config.ts';
+import type { RangeHash } from '../merkle/range-hash.ts';
+
+export interface DroppedNode {
+  readonly id: NodeId;
+  /** Its latest known incarnation when it was dropped. Of two entries for one node, the later one counts. */
+  readonly incarnation: number;
+  /** `undone` if it was listed again before the edit had any effect on this node, and `back` once it has connected. */
+  readonly status: 'dropped' | 'undone' | 'back';
+  /** The incarnation in which it came back; 0 until then. */
+  readonly backAs: number;
+  /** True if it was one of at least W dropped nodes, which may have the only copies of writes from before the edit. */
+  readonly hasOnlyCopies: boolean;
+  /** When it was dropped, in wall-clock ms. */
+  readonly droppedAtMs: number;
+  /** The highest tombstone floor at that time. */
+  readonly floorAtDropMs: number;
+  /** The highest floor that the members are known to have reached since. */
+  readonly floorMs: number;
+  /** This node's partition hashes when it dropped the node; absent if it learned of the edit from a peer, and once the node is back. */
+  readonly hashes?: string | undefined;
+}
+
+/** With these two limits, the list, one set of hashes and a partition set fit a handshake message. The oldest entries are discarded. */
+const entriesMax = 64;
+const hashedPartitionsMax = 4_096;
+const hashDigits = 8;
+
+/** What a node knows at start-up, while the nodes file defines the membership. */
+export interface NodeListEdit {
+  readonly memberIds: readonly NodeId[];
+  /** The peers that were members when this node last ran, and are not listed any more. */
+  readonly dropped: readonly Pick<DroppedNode, 'id' | 'incarnation'>[];
+  /** The write quorum with which this node last ran. */
+  readonly formerW: number;
+  readonly nowMs: number;
+  readonly floorMinMs: number;
+  readonly floorMaxMs: number;
+  /** The result of `formatHashes` for this node's store. */
+  readonly hashes: string;
+}
+
+/** Records the nodes that an edit has dropped, and the earlier edits that it undoes. */
+export function applyEdit(entries: readonly DroppedNode[], edit: NodeListEdit): readonly DroppedNode[] {
+  const { memberIds, formerW, nowMs, floorMinMs, floorMaxMs, hashes } = edit;
+  const absent = entries.filter(({ id }) => !memberIds.includes(id) && !includesId(edit.dropped, id));
+  // The nodes of an undone edit may have been dropped again before this node has seen them.
+  const undone = absent.filter(({ status }) => status === 'undone');
+  const dropped = [...edit.dropped, ...undone];
+  // Earlier edits count too, until the floor proves that the writes from before them are on all replicas.
+  const earlier = absent.filter(
+    ({ status, droppedAtMs }) => status === 'dropped' && droppedAtMs >= floorMinMs,
+  );
+  const hasQuorum = dropped.length + earlier.length >= formerW;
+  const added = dropped.map(({ id, incarnation }): DroppedNode => ({
+    id,
+    incarnation,
+    status: 'dropped',
+    backAs: 0,
+    hasOnlyCopies: hasQuorum || undone.some((entry) => entry.id === id && entry.hasOnlyCopies),
+    droppedAtMs: nowMs,
+    floorAtDropMs: floorMaxMs,
+    floorMs: floorMaxMs,
+    hashes,
+  }));
+  const isUndone = (entry: DroppedNode): boolean =>
+    memberIds.includes(entry.id) &&
+    hashes !== '' &&
+    entry.hashes === hashes &&
+    floorMaxMs <= entry.floorAtDropMs;
+  const kept = entries
+    .filter(({ id }) => !includesId(added, id))
+    .map((entry): DroppedNode => (isUndone(entry) ? { ...entry, status: 'undone' } : entry));
+  return [...kept, ...added].slice(-entriesMax);
+}
+
+/** The entries of `reported` about edits that the holder of `known` has yet to learn of. */
+export function findUnknownDrops(lists: {
+  readonly known: readonly DroppedNode[];
+  readonly reported: readonly DroppedNode[];
+}): readonly DroppedNode[] {
+  return lists.reported.filter((entry) => {
+    const known = lists.known.find(({ id }) => id === entry.id);
+    if (known === undefined || entry.incarnation > known.incarnation) return true;
+    return known.status === 'undone' && entry.status === 'dropped';
+  });
+}
+
+/** Adds a peer's entries to this node's. */
+export function mergeDroppedNodes(lists: {
+  readonly known: readonly DroppedNode[];
+  readonly reported: readonly DroppedNode[];
+}): readonly DroppedNode[] {
+  const merged = new Map(lists.known.map((entry) => [entry.id, entry]));
+  const unknown = findUnknownDrops(lists);
+  for (const entry of lists.reported) {
+    const known = merged.get(entry.id);
+    const hasComeBack =
+      entry.status === 'back' && known?.status === 'dropped' && entry.incarnation === known.incarnation;
+    if (hasComeBack || unknown.includes(entry))
+      merged.set(entry.id, entry.status === 'back' ? entry : { ...entry, hashes: known?.hashes });
+  }
+  return [...merged.values()].slice(-entriesMax);
+}
+
+/** Whether a node was dropped, and has not connected to a remaining member since. */
+export function isAway(id: NodeId, entries: readonly DroppedNode[]): boolean {
+  return entries.some((entry) => entry.id === id && entry.status === 'dropped');
+}
+
+/** Joins the hashes of all partitions of a store. Returns an empty string for too many partitions. */
+export function formatHashes(partitions: number, hashOf: (partition: number) => RangeHash): string {
+  if (partitions > hashedPartitionsMax) return '';
+  return Array.from({ length: partitions }, (_, partition) => formatPartitionHash(hashOf(partition))).join(
+    '',
+  );
+}
+
+/** Whether a partition with this hash has the content that it had in the store that `hashes` describes. */
+export function includesHash(hashes: string, partition: number, hash: RangeHash): boolean {
+  return hashes.startsWith(formatPartitionHash(hash), partition * hashDigits);
+}
+
+/** Formats a set of partitions as a bitmap, with four partitions in each hexadecimal digit. */
+export function formatPartitionSet(partitions: number, set: ReadonlySet<number>): string {
+  return Array.from({ length: Math.ceil(partitions / 4) }, (_, digit) =>
+    [0, 1, 2, 3].reduce((bits, bit) => bits | (Number(set.has(4 * digit + bit)) << bit), 0).toString(16),
+  ).join('');
+}
+
+export function includesPartition(bitmap: string, partition: number): boolean {
+  return ((Number.parseInt(bitmap.charAt(partition >> 2), 16) >> (partition & 3)) & 1) === 1;
+}
+
+/** Validates parsed JSON from a peer, which sends neither hashes nor undone edits. */
+export function isDroppedNode(value: unknown): value is DroppedNode {
+  const entry: { readonly [name in keyof DroppedNode]?: unknown } = Object(value);
+  return (
+    typeof entry.id === 'string' &&
+    isNodeId(entry.id) &&
+    (entry.status === 'dropped' || entry.status === 'back') &&
+    typeof entry.hasOnlyCopies === 'boolean' &&
+    [entry.incarnation, entry.backAs, entry.droppedAtMs, entry.floorAtDropMs, entry.floorMs].every(
+      (field) => typeof field === 'number',
+    ) &&
+    entry.hashes === undefined
+  );
+}
+
+function formatPartitionHash({ low }: RangeHash): string {
+  return low.toString(16).padStart(hashDigits, '0');
+}
+
+function includesId(entries: readonly Pick<DroppedNode, 'id'>[], id: NodeId): boolean {
+  return entries.some((entry) => entry.id === id);
+}

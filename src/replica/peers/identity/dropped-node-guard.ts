@@ -1,0 +1,292 @@
+/**
+ * Keeps this node's list of dropped nodes (`core/ring/dropped-nodes.ts`) in `cluster.json`, and checks this node's disk before it joins
+ * members that have run without it, or without one of its peers.
+ *
+ * A node whose disk fails the check (`unmergeable-writes.ts`) stays apart, with its data untouched. A node that passes gives up its
+ * authority, because it has missed writes. Like a change of lineage, this happens between two incarnations, so that the store can't gain a
+ * write after the check, and no connection to the dropped side outlives it.
+ */
+
+import type { NodeConfig, NodeId } from '../../../core/config.ts';
+import { errorMessageOf } from '../../../core/errors.ts';
+import {
+  applyEdit,
+  findUnknownDrops,
+  formatHashes,
+  formatPartitionSet,
+  isAway,
+  mergeDroppedNodes,
+  type DroppedNode,
+} from '../../../core/ring/dropped-nodes.ts';
+import type { ClusterRecord } from '../../../core/ring/cluster-record.ts';
+import { logEntriesMax } from '../../../core/ring/incarnation.ts';
+import type { LineageReport } from '../../../core/ring/lineage.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Observer } from '../../../ports/observer.ts';
+import type { MemberIntroduction } from '../../../ports/transport.ts';
+import type { ClusterFile } from '../../../storage/node-files/cluster-file.ts';
+import type { Store } from '../../../storage/store.ts';
+import type { IncarnationStore } from './incarnation-check.ts';
+import { discardStaleVersions, planRejoin, type RemainingSide } from './unmergeable-writes.ts';
+
+export interface DroppedNodeGuardOptions {
+  readonly config: Pick<NodeConfig, 'id' | 'members' | 'partitions' | 'quorum' | 'timing'>;
+  readonly clusterFile: ClusterFile;
+  readonly store: Store;
+  readonly knownPeers: Pick<IncarnationStore, 'get'>;
+  readonly clock: Clock;
+  readonly observer: Observer;
+  /** Stops the node, runs `change`, and starts the next incarnation. Never rejects: the process exits instead. */
+  readonly restart: (change: () => Promise<void>) => Promise<void>;
+  /** The latest introduction of each member, whether or not it was admitted. */
+  readonly introductions: ReadonlyMap<NodeId, MemberIntroduction>;
+  readonly ownIncarnation: () => number;
+  readonly peerIds: () => readonly NodeId[];
+  /** The replicas of each partition. */
+  readonly owners: () => ClusterRecord['owners'];
+  readonly groupsChecksum: () => number;
+}
+
+/** What the members that have run without this side have reported, and their lists. */
+interface Evidence {
+  readonly side: RemainingSide;
+  readonly entries: readonly DroppedNode[];
+}
+
+const runbook = 'docs/operations/membership.md#when-dropped-nodes-return';
+
+/** Saves what an edit of the nodes file means for the list. Must run before the node serves, and rejects with a disk error. */
+export async function recordEdit(
+  options: Pick<DroppedNodeGuardOptions, 'config' | 'clusterFile' | 'store' | 'clock'>,
+  dropped: readonly Pick<DroppedNode, 'id' | 'incarnation'>[],
+): Promise<void> {
+  const { config, clusterFile, store, clock } = options;
+  const { state } = clusterFile;
+  if (state === undefined || state.record !== undefined) return;
+  if (dropped.length === 0 && state.dropped === undefined) return;
+  const { floorMinMs, floorMaxMs } = store.status();
+  const hashes = formatHashes(config.partitions, (partition) => store.partitionHash(partition));
+  const entries = applyEdit(state.dropped ?? [], {
+    memberIds: config.members.map(({ id }) => id),
+    dropped,
+    // compat(0.5.0): that release does not save its write quorum.
+    formerW: state.w ?? config.quorum.w,
+    nowMs: clock.wallNow(),
+    floorMinMs,
+    floorMaxMs,
+    hashes,
+  });
+  await clusterFile.update((current) => ({ ...current, dropped: entries }));
+}
+
+export class DroppedNodeGuard {
+  readonly #options: DroppedNodeGuardOptions;
+  readonly #floorsHeldUntilMs: number;
+  #entries: readonly DroppedNode[];
+  /** The `RemainingSide` against which the last check failed, as JSON. The check is repeated only once that changes. */
+  #failedAgainst: string | undefined;
+  #isChecking = false;
+  #hasLoggedFailure = false;
+  #pendingSave: Promise<void> | undefined;
+
+  constructor(options: DroppedNodeGuardOptions) {
+    const { config, clusterFile, store, clock } = options;
+    this.#options = options;
+    this.#entries = clusterFile.state?.dropped ?? [];
+    const { floorMaxMs } = store.status();
+    const isEditRecent = this.#entries.some(
+      ({ id, hasOnlyCopies, floorAtDropMs }) =>
+        hasOnlyCopies && floorMaxMs <= floorAtDropMs && !config.members.some((member) => member.id === id),
+    );
+    this.#floorsHeldUntilMs = isEditRecent ? clock.monotonicNow() + config.timing.floorLagMs : 0;
+  }
+
+  /** How much longer this node must not raise a floor. An edit that is undone by then loses no plain write, so the sides can merge. */
+  get floorHoldMs(): number {
+    return Math.max(0, this.#floorsHeldUntilMs - this.#options.clock.monotonicNow());
+  }
+
+  /** Resolves once the list is durable; undefined if it already is. Never rejects. */
+  get pendingSave(): Promise<void> | undefined {
+    return this.#pendingSave;
+  }
+
+  reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'hashesAtDrop' | 'authoritative'> {
+    if (this.#entries.length === 0) return {};
+    const { config, clusterFile, store, peerIds } = this.#options;
+    const { floorMaxMs, lossReason } = store.status();
+    const dropped = this.#entries
+      .filter(({ status }) => status !== 'undone')
+      .map((entry) => ({
+        ...entry,
+        floorMs: Math.max(entry.floorMs, floorMaxMs),
+        hashes: undefined,
+      }));
+    const listed = this.#entries.filter(
+      (entry) => entry.status === 'dropped' && peerIds().includes(entry.id),
+    );
+    const entry = listed.find(({ id }) => id === peerId) ?? listed.at(-1);
+    if (entry === undefined) return { dropped };
+    const vouched = lossReason === false ? clusterFile.state?.vouched : undefined;
+    return {
+      dropped,
+      hashesAtDrop: entry.hashes,
+      authoritative: vouched && formatPartitionSet(config.partitions, vouched),
+    };
+  }
+
+  /** Returns the reason to refuse a member that was just introduced, or undefined to admit it. */
+  check(peerId: NodeId): string | undefined {
+    const { config, introductions } = this.#options;
+    const report = introductions.get(peerId)?.report;
+    // compat(0.5.0): that release can't check its disk.
+    if (report === undefined) return undefined;
+    const reported = report.dropped ?? [];
+    if (this.#isChecking || this.#mustCheckFor(peerId)) {
+      if (!this.#isChecking) this.#startCheck();
+      return this.#explain({ dropped: config.id, remaining: peerId });
+    }
+    // The peer would refuse this node anyway, but must not start to rebuild its disk before it has seen this node's report.
+    if (isAway(peerId, findUnknownDrops({ known: reported, reported: this.#entries })))
+      return this.#explain({ dropped: peerId, remaining: config.id });
+    this.#update(mergeDroppedNodes({ known: this.#entries, reported }));
+    return undefined;
+  }
+
+  /** Records that a dropped node is back, which may be this one. A connection between two nodes of the dropped side does not bring either back. */
+  onConnected(peerId: NodeId): void {
+    const { config, introductions, knownPeers, ownIncarnation } = this.#options;
+    const reported = introductions.get(peerId)?.report?.dropped ?? [];
+    const hasRunWithoutPeer = this.#entries.some(({ id, hashes }) => id === peerId && hashes !== undefined);
+    if (isAway(config.id, this.#entries) && isAway(peerId, reported) && !hasRunWithoutPeer) return;
+    this.#update(
+      this.#entries.map((entry): DroppedNode => {
+        if (entry.status !== 'dropped' || (entry.id !== peerId && entry.id !== config.id)) return entry;
+        const backAs = entry.id === peerId ? (knownPeers.get(peerId)?.incarnation ?? 0) : ownIncarnation();
+        // Its disk has passed the check, so the nodes that got data from it have no only copies either.
+        return { ...entry, status: 'back', backAs, hasOnlyCopies: false, hashes: undefined };
+      }),
+    );
+  }
+
+  /** True if the peer has run without this side, and this node's disk has failed the check. */
+  isApartFrom(peerId: NodeId): boolean {
+    return this.#failedAgainst !== undefined && this.#mustCheckFor(peerId);
+  }
+
+  #mustCheckFor(peerId: NodeId): boolean {
+    return this.#findOwnDrops(peerId).length > 0;
+  }
+
+  /** The drops that the peer reports and that are new to this node: of this node itself, or of a node that it may have got data from. */
+  #findOwnDrops(peerId: NodeId): readonly DroppedNode[] {
+    const { config, introductions, knownPeers } = this.#options;
+    // compat(0.5.0): that release passes on the data of the remaining members without their list, so a check would blame this disk for it.
+    if ([...introductions.values()].some(({ report }) => report === undefined)) return [];
+    const reported = introductions.get(peerId)?.report?.dropped ?? [];
+    return findUnknownDrops({ known: this.#entries, reported }).filter(({ id, status, backAs }) => {
+      if (id === config.id) return status === 'dropped';
+      const known = knownPeers.get(id);
+      const isMarkedRemoved = known?.log.entries === logEntriesMax;
+      return known !== undefined && !isMarkedRemoved && (status === 'dropped' || known.incarnation < backAs);
+    });
+  }
+
+  /** True if every member is up, and none has lost the disk on which it may have had the other copies. */
+  #areMembersIntact(entries: readonly DroppedNode[]): boolean {
+    const { introductions, knownPeers, peerIds } = this.#options;
+    return peerIds().every((id) => {
+      if (entries.some((entry) => entry.id === id)) return true;
+      const [member, known] = [introductions.get(id), knownPeers.get(id)];
+      if (member === undefined) return false;
+      const isSameDisk = known === undefined || known.log.generation === member.log.generation;
+      return isSameDisk || member.report?.authoritative !== undefined;
+    });
+  }
+
+  #collectEvidence(): Evidence {
+    const { introductions, knownPeers, peerIds, groupsChecksum } = this.#options;
+    const members = [...introductions.values()].filter(({ id }) => this.#mustCheckFor(id));
+    const reports = members.flatMap(({ report }) => report ?? []);
+    const drops = members.flatMap(({ id }) => this.#findOwnDrops(id));
+    const entries = reports.flatMap(({ dropped = [] }) => dropped);
+    const side = {
+      isIntact: this.#areMembersIntact(entries),
+      completeUpToMs: Math.min(...drops.map((drop) => (drop.hasOnlyCopies ? 0 : drop.droppedAtMs))),
+      floorMs: Math.max(...drops.map(({ floorMs }) => floorMs)),
+      floorAtDropMs: Math.min(...drops.map(({ floorAtDropMs }) => floorAtDropMs)),
+      hasOtherGroups: reports.some((report) => ![0, groupsChecksum()].includes(report.groupsChecksum)),
+      hashesAtDrop: reports.flatMap(({ hashesAtDrop }) => hashesAtDrop ?? []),
+      authoritative: members.map(({ id, report }) => [id, report?.authoritative ?? ''] as const),
+      silentIds: peerIds().filter(
+        (id) => !introductions.has(id) && knownPeers.get(id) !== undefined && !isAway(id, entries),
+      ),
+    };
+    return { side, entries };
+  }
+
+  #startCheck(): void {
+    const evidence = this.#collectEvidence();
+    if (JSON.stringify(evidence.side) === this.#failedAgainst) return this.#logFailure(evidence);
+    this.#isChecking = true;
+    void this.#rejoin(evidence)
+      .catch((error: unknown) =>
+        this.#options.observer.log('warn', 'dropped-node.check-failed', errorMessageOf(error)),
+      )
+      .finally(() => (this.#isChecking = false));
+  }
+
+  async #rejoin({ side, entries }: Evidence): Promise<void> {
+    const { clusterFile, restart } = this.#options;
+    // The first check spares the clients a restart. Only the second is sure to see every write.
+    if ((await this.#checkDisk(side)) === undefined) return;
+    await restart(async () => {
+      const stalePartitions = await this.#checkDisk(side);
+      if (stalePartitions === undefined) return;
+      await clusterFile.update((state) => ({ ...state, vouched: new Set() }));
+      await discardStaleVersions(this.#options, stalePartitions, side);
+      this.#update(mergeDroppedNodes({ known: this.#entries, reported: entries }));
+    });
+  }
+
+  async #checkDisk(side: RemainingSide): Promise<readonly number[] | undefined> {
+    const stalePartitions = await planRejoin(this.#options, side, this.#options.owners());
+    this.#failedAgainst = stalePartitions === undefined ? JSON.stringify(side) : undefined;
+    return stalePartitions;
+  }
+
+  /** Waits for all members, since the report of any of them may let the check pass. */
+  #logFailure({ entries }: Evidence): void {
+    const { config, introductions, peerIds, observer } = this.#options;
+    if (this.#hasLoggedFailure) return;
+    if (!peerIds().every((id) => introductions.has(id) || isAway(id, entries))) return;
+    this.#hasLoggedFailure = true;
+    const remaining = peerIds().filter((id) => this.#mustCheckFor(id));
+    const message = `the nodes file of ${remaining.join(', ')} has dropped nodes, and ${config.id} has data from that side. A merge could lose writes, so the two sides stay apart and keep their data. See ${runbook}`;
+    observer.log('error', 'dropped-node.diverged', message);
+  }
+
+  #explain({ dropped, remaining }: { readonly dropped: NodeId; readonly remaining: NodeId }): string {
+    return `${remaining} has run with a nodes file that dropped ${dropped} or its peers. The two connect once ${dropped} has found that a merge loses no write, which may need all members to be up. See ${runbook}`;
+  }
+
+  /** Changes the list now, and saves it in the background. As with known peers, a full disk must not isolate the node. */
+  #update(entries: readonly DroppedNode[]): void {
+    const { config, clusterFile, observer } = this.#options;
+    const isUnchanged =
+      entries.length === this.#entries.length &&
+      entries.every((entry, index) => entry === this.#entries[index]);
+    this.#entries = entries;
+    // Until a remaining member has seen this node again, it may run on without it. So a restart must repeat the check.
+    if (isUnchanged || isAway(config.id, entries)) return;
+    const save: Promise<void> = clusterFile
+      .update((state) => ({ ...state, dropped: entries }))
+      .catch((error: unknown) =>
+        observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`),
+      )
+      .finally(() => {
+        if (this.#pendingSave === save) this.#pendingSave = undefined;
+      });
+    this.#pendingSave = save;
+  }
+}

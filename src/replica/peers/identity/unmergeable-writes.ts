@@ -1,0 +1,127 @@
+/**
+ * Decides whether this node's disk can be merged with the data of members that have run without it. The checks read only the index.
+ *
+ * Their tombstone floor would drop a write that they lack. A version that consensus wrote would replace their updates of its key, or be
+ * replaced by them. A stale value would resurrect a key whose tombstone they have purged.
+ */
+
+import type { NodeConfig, NodeId } from '../../../core/config.ts';
+import { merkleRange, merkleRoot } from '../../../core/merkle/merkle-tree.ts';
+import type { HashedVersion } from '../../../core/merkle/range-hash.ts';
+import { includesHash, includesPartition } from '../../../core/ring/dropped-nodes.ts';
+import { allTokens, type Token, type TokenRange } from '../../../core/ring/token.ts';
+import { sleep, type Clock } from '../../../ports/clock.ts';
+import type { Store } from '../../../storage/store.ts';
+import { replicaLimits } from '../../replica-limits.ts';
+
+interface Dependencies {
+  readonly config: Pick<NodeConfig, 'id' | 'partitions'>;
+  readonly store: Store;
+  readonly clock: Clock;
+}
+
+/** The members that ran on after their nodes file had dropped this side (`core/ring/dropped-nodes.ts`). */
+export interface RemainingSide {
+  /** True if all of them are up, and have kept their disks. */
+  readonly isIntact: boolean;
+  /** They have a copy of every write that W nodes had acknowledged by this time. */
+  readonly completeUpToMs: number;
+  /** Their highest tombstone floor. */
+  readonly floorMs: number;
+  /** The same at the edit. */
+  readonly floorAtDropMs: number;
+  /** True if their key groups differ from this node's, and could hide its plain writes. */
+  readonly hasOtherGroups: boolean;
+  /** For each of them, the hashes of its partitions at the edit. */
+  readonly hashesAtDrop: readonly string[];
+  /** The bitmap of the partitions for which each of them is authoritative. */
+  readonly authoritative: readonly (readonly [NodeId, string])[];
+  /** Those that this node has yet to hear from. */
+  readonly silentIds: readonly NodeId[];
+}
+
+const versionsPerPage = 1_000;
+
+/** Whether the store has a version that consensus wrote, or any write with a timestamp up to `lostUpToMs`. */
+export async function hasUnmergeableWrite(dependencies: Dependencies, lostUpToMs: number): Promise<boolean> {
+  const { store } = dependencies;
+  if (store.oldestHints().some(({ wallMs }) => wallMs <= lostUpToMs)) return true;
+  return await hasVersion(dependencies, allTokens, (version) => isUnmergeable(store, version, lostUpToMs));
+}
+
+/**
+ * Resolves to undefined if a merge with the remaining side could lose a write. Otherwise resolves to the partitions whose old versions this
+ * node must discard first. Anti-entropy drops its strays (`floor-adoption.ts`) only where it is a replica, and they could spread before
+ * that, unless all other replicas are authoritative. `owners` lists the replicas of each partition.
+ */
+export async function planRejoin(
+  dependencies: Dependencies,
+  side: RemainingSide,
+  owners: readonly (readonly NodeId[])[],
+): Promise<readonly number[] | undefined> {
+  const { config, store } = dependencies;
+  const { completeUpToMs, floorMs } = side;
+  const lostUpToMs = side.hasOtherGroups ? Infinity : floorMs;
+  if (store.oldestHints().some(({ wallMs }) => wallMs > completeUpToMs && wallMs <= lostUpToMs))
+    return undefined;
+  const mayHavePurged = floorMs > Math.max(side.floorAtDropMs, store.status().floorMaxMs);
+  const bitmaps = new Map(side.authoritative);
+  const stalePartitions: number[] = [];
+  for (let partition = 0; partition < config.partitions; partition++) {
+    const hash = store.partitionHash(partition);
+    if (hash.count === 0) continue;
+    const range = merkleRange(merkleRoot(partition), config.partitions);
+    // All replicas had the versions up to this node's own floor.
+    const sharedUpToMs = Math.max(completeUpToMs, store.partitionFloor(partition));
+    const isAtRisk = (version: HashedVersion): boolean =>
+      version.wallMs > sharedUpToMs && isUnmergeable(store, version, lostUpToMs);
+    const isShared = side.hashesAtDrop.some((hashes) => includesHash(hashes, partition, hash));
+    if (!isShared && (await hasVersion(dependencies, range, isAtRisk))) return undefined;
+    const replicaIds = owners[partition] ?? [];
+    const sourceIds = replicaIds.filter((id) => includesPartition(bitmaps.get(id) ?? '', partition));
+    const rebuildingIds = replicaIds.filter((id) => !sourceIds.includes(id) && !side.silentIds.includes(id));
+    const dropsStrays = sourceIds.length > 0 && rebuildingIds.join() === config.id;
+    if (!mayHavePurged || dropsStrays) continue;
+    if (!(await hasVersion(dependencies, range, ({ wallMs }) => wallMs <= floorMs))) continue;
+    // Without an authoritative replica, only the former owners have the versions that still count.
+    if (sourceIds.length === 0 && !side.isIntact) return undefined;
+    stalePartitions.push(partition);
+  }
+  return stalePartitions;
+}
+
+/** Removes the versions up to the remaining side's floor. Rejects with a disk error. */
+export async function discardStaleVersions(
+  { config, store }: Dependencies,
+  partitions: readonly number[],
+  { floorMs }: RemainingSide,
+): Promise<void> {
+  for (const partition of partitions) {
+    const range = merkleRange(merkleRoot(partition), config.partitions);
+    for (let first: Token | undefined = range.first; first !== undefined;) {
+      const { records, next } = await store.readRange({ ...range, first }, replicaLimits.recordBytesPerReply);
+      await Promise.all(
+        records.filter(({ wallMs }) => wallMs <= floorMs).map((record) => store.removeRecord(record)),
+      );
+      first = next;
+    }
+  }
+}
+
+function isUnmergeable(store: Store, { token, wallMs }: HashedVersion, lostUpToMs: number): boolean {
+  return wallMs <= lostUpToMs || store.consensusDot(token) !== undefined;
+}
+
+async function hasVersion(
+  { store, clock }: Dependencies,
+  range: TokenRange,
+  matches: (version: HashedVersion) => boolean,
+): Promise<boolean> {
+  for (let first: Token | undefined = range.first; first !== undefined;) {
+    const { versions, next } = await store.listVersions({ ...range, first }, versionsPerPage);
+    if (versions.some(matches)) return true;
+    first = next;
+    await sleep(clock, 0);
+  }
+  return false;
+}

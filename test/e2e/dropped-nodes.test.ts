@@ -1,0 +1,81 @@
+/** Three real nodes become one by an edit of the nodes file, and then three again with their old disks. */
+
+import assert from 'node:assert/strict';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+
+import { formatAddress } from '../../src/program/address.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
+import { withoutProgram } from '../support/skips.ts';
+import { keepN1, request, until, withoutLineages } from './node-list-edits.ts';
+import { mainPath, runCommand } from './run-command.ts';
+import { runCli } from './small-region.ts';
+
+const settings = { groups: ['jobs:'], partitions: 4_096 };
+
+async function up(cluster: TemporaryCluster, args: readonly string[], main = mainPath): Promise<void> {
+  const { code, stderr } = await runCommand(['up', ...args], { cwd: cluster.folder, main });
+  assert.equal(code, 0, stderr);
+}
+
+async function write(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
+  await request(cluster, id, key, { method: 'PUT', body: `by ${id}` });
+}
+
+async function createCluster(t: TestContext, main = mainPath): Promise<TemporaryCluster> {
+  const cluster = await TemporaryCluster.create({ nodes: 3, settings });
+  t.after(() => cluster.remove());
+  await up(cluster, [], main);
+  await write(cluster, 'n1', 'jobs:1?w=3');
+  return cluster;
+}
+
+/** Runs `id` alone, writes to a key group, and starts all nodes again. */
+async function shrinkAndGrow(cluster: TemporaryCluster, id: string): Promise<void> {
+  const nodes = [{ id, addr: formatAddress(cluster.node(id).address) }];
+  await writeFile(join(cluster.folder, 'one.json'), JSON.stringify({ ...settings, nodes, n: 1, r: 1, w: 1 }));
+  await runCommand(['down'], { cwd: cluster.folder });
+  await up(cluster, ['--config', 'one.json']);
+  await write(cluster, id, 'jobs:alone');
+  await cluster.stop(id);
+  await cluster.launch(...cluster.ids);
+}
+
+// n2 dials one dropped node, and is dialled by the other.
+test(
+  'nodes that 0.5.0 left in sync rejoin with their old disks',
+  { skip: withoutRelease(withoutLineages) },
+  async (t) => {
+    const { main, folder } = await extractPreviousProgram(withoutLineages);
+    const cluster = await createCluster(t, main);
+    t.after(() => rm(folder, { recursive: true, force: true }));
+    await shrinkAndGrow(cluster, 'n2');
+    await cluster.waitForPeers();
+    assert.equal(await request(cluster, 'n1', 'jobs:alone'), 'by n2');
+    assert.equal(await request(cluster, 'n3', 'jobs:1'), 'by n1');
+  },
+);
+
+test(
+  'nodes with an update that the remaining node lacks stay apart and say so, and the runbook keeps the writes of both sides',
+  { skip: withoutProgram('sh') },
+  async (t) => {
+    const cluster = await createCluster(t);
+    await cluster.kill('n1');
+    await write(cluster, 'n2', 'jobs:2');
+    await shrinkAndGrow(cluster, 'n1');
+    for (const id of ['n2', 'n3']) {
+      const path = join(cluster.dataDirectory(id), 'node.log');
+      await until(async () => /dropped-node\.diverged.*of n1/.test(await readFile(path, 'utf8')), id);
+    }
+    assert.match(
+      await runCli(cluster, 'status'),
+      /n1 ran with a nodes file without n2, n3\..*#when-dropped-nodes-return/,
+    );
+    await keepN1(cluster);
+    assert.equal(await request(cluster, 'n3', 'jobs:alone'), 'by n1');
+    assert.equal(await request(cluster, 'n1', 'jobs:2'), 'by n2');
+  },
+);

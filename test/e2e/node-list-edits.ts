@@ -1,0 +1,47 @@
+/** What the tests of an edited node list share: requests that outlast restarts, and the manual's runbook. */
+
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+
+import { formatAddress } from '../../src/program/address.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { mainPath, repositoryRoot } from './run-command.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+
+export const withoutLineages = { commit: '9ba9293b', level: 6 };
+
+export async function until(condition: () => Promise<boolean>, what: string): Promise<void> {
+  assert.ok(await waitUntil(condition, { timeoutMs: waitTimeoutMs }), what);
+}
+
+/** Repeats a request until the node gives a definite answer, and returns its body. */
+export async function request(
+  cluster: TemporaryCluster,
+  id: string,
+  key: string,
+  init?: RequestInit,
+): Promise<string> {
+  let body = '';
+  await until(async () => {
+    const url = `http://${formatAddress(cluster.node(id).address)}/kv/${key}`;
+    const response = await fetch(url, init).catch(() => undefined);
+    body = (await response?.text()) ?? '';
+    return response !== undefined && response.status < 500;
+  }, key);
+  return body;
+}
+
+/** Runs the manual's commands that keep the data of n1, and import the keys of n2 and n3. */
+export async function keepN1(cluster: TemporaryCluster): Promise<void> {
+  const manual = await readFile(join(repositoryRoot, 'docs/operations/membership.md'), 'utf8');
+  const [, section = ''] = /^### Keeping one side$(.*?)^#/ms.exec(manual) ?? [];
+  const script = Array.from(section.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block)
+    .join('')
+    .replaceAll('mini-dynamo', `'${process.execPath}' '${mainPath}'`)
+    .replaceAll('127.0.0.1:9002', formatAddress(cluster.node('n2').address));
+  await promisify(execFile)('sh', ['-ec', script], { cwd: cluster.folder });
+}
