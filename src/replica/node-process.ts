@@ -43,7 +43,7 @@ import { initialAuthority } from './partition-authority.ts';
 import type { NodeOptions } from './node-options.ts';
 import { DynamoNode } from './node.ts';
 import { ClusterIdentity } from './peers/identity/cluster-identity.ts';
-import { recordEdit } from './peers/identity/dropped-node-guard.ts';
+import { listWorkerMachines, recordEdit } from './peers/identity/dropped-node-guard.ts';
 import { IncarnationCheck } from './peers/identity/incarnation-check.ts';
 import { LineageGuard } from './peers/identity/lineage-guard.ts';
 import { loadVerifiedState, NodeIdentity } from './peers/identity/node-identity.ts';
@@ -232,6 +232,7 @@ export class NodeProcess {
       const startup = createDeferred<void>();
       // A peer may call for the next incarnation during start-up. The switch then waits until the start-up is complete.
       nodeProcess.#pendingRestart = startup.promise;
+      await nodeProcess.#lineage.droppedNodes.start();
       await nodeProcess.#startIncarnation(identity);
       startup.resolve();
       return nodeProcess;
@@ -358,6 +359,7 @@ export class NodeProcess {
         ...state,
         vouched: authoritativePartitions,
         w: config.quorum.w,
+        machines: listWorkerMachines(record, config.quorum.n),
       }));
     } catch (error) {
       // A disk that refuses writes may still serve reads.

@@ -15,6 +15,7 @@ import {
 } from './dropped-nodes.ts';
 
 const n2 = 'n2' as NodeId;
+const withHashes = (hashes: string) => ({ hashes, authoritative: '' });
 const edit: NodeListEdit = {
   memberIds: [],
   dropped: [{ id: n2, incarnation: 3 }],
@@ -22,7 +23,8 @@ const edit: NodeListEdit = {
   nowMs: 9_000,
   floorMinMs: 1_000,
   floorMaxMs: 2_000,
-  hashes: '0000002a',
+  formerMachines: new Map(),
+  data: withHashes('0000002a'),
 };
 const hashOf = (low: number) => ({ high: 0, low, count: 1 });
 
@@ -30,14 +32,14 @@ test('an edit is undone only if the node is listed again, and neither the data n
   const statusAfter = (changes: Partial<NodeListEdit>, first = edit): string | undefined =>
     applyEdit(applyEdit([], first), { ...first, dropped: [], memberIds: [n2], ...changes })[0]?.status;
   assert.equal(statusAfter({}), 'undone');
-  for (const changes of [{ memberIds: [] }, { hashes: '0000002b' }, { floorMaxMs: 2_001 }])
+  for (const changes of [{ memberIds: [] }, { data: withHashes('0000002b') }, { floorMaxMs: 2_001 }])
     assert.equal(statusAfter(changes), 'dropped');
-  assert.equal(statusAfter({}, { ...edit, hashes: '' }), 'dropped');
+  assert.equal(statusAfter({}, { ...edit, data: withHashes('') }), 'dropped');
 });
 
 test('the return of a node ends its drop, but not a later one', () => {
   const [dropped] = applyEdit([], edit) as [DroppedNode];
-  const back: DroppedNode = { ...dropped, status: 'back', backAs: 5, hashes: undefined };
+  const back: DroppedNode = { ...dropped, status: 'back', backAs: 5, atDrop: undefined };
   const droppedAgain = { ...dropped, incarnation: 5 };
   const merge = (known: DroppedNode, reported: DroppedNode): string | undefined =>
     mergeDroppedNodes({ known: [known], reported: [reported] })[0]?.status;
@@ -45,16 +47,17 @@ test('the return of a node ends its drop, but not a later one', () => {
   assert.deepEqual([merge(droppedAgain, back), merge(back, droppedAgain)], ['dropped', 'dropped']);
 });
 
-test('the longest list fits a handshake message, with its hashes and its partition set', () => {
+test('the longest list fits a handshake message, with its hashes and its partition sets', () => {
   const dropped = Array.from({ length: limits.membersMax }, (_, index) => ({
     id: String(index).padStart(64, 'n') as NodeId,
     incarnation: 2 ** 32,
   }));
   const times = { nowMs: 2 ** 48, floorMaxMs: 2 ** 48 };
-  const list = applyEdit([], { ...edit, ...times, dropped, hashes: '' });
+  const list = applyEdit([], { ...edit, ...times, dropped });
   for (let partitions = 1; partitions <= limits.partitionsMax; partitions *= 2) {
-    const report = [list, formatHashes(partitions, hashOf), formatPartitionSet(partitions, new Set())];
-    assert.ok(JSON.stringify(report).length < 60_000, `${partitions} partitions`);
+    const set = formatPartitionSet(partitions, new Set());
+    const report = [list, formatHashes(partitions, hashOf), set, set, set];
+    assert.ok(JSON.stringify(report).length < 62_000, `${partitions} partitions`);
   }
 });
 

@@ -30,12 +30,28 @@ export interface DroppedNode {
   readonly floorAtDropMs: number;
   /** The highest floor that the members are known to have reached since. */
   readonly floorMs: number;
-  /** This node's partition hashes when it dropped the node; absent if it learned of the edit from a peer, and once the node is back. */
-  readonly hashes?: string | undefined;
+  /** This node's data when it dropped the node; absent if it learned of the edit from a peer, and once the node is back. */
+  readonly atDrop?: DataSummary | undefined;
 }
 
-/** With these two limits, the list, one set of hashes and a partition set fit a handshake message. The oldest entries are discarded. */
-const entriesMax = 64;
+export interface DataSummary {
+  /** The result of `formatHashes`. */
+  readonly hashes: string;
+  /** The partitions for which the node was authoritative, by `formatPartitionSet`. */
+  readonly authoritative: string;
+}
+
+/** What a remaining member tells of its partitions while a dropped node is listed again, but is not back yet. */
+export interface PartitionReport {
+  readonly atDrop?: DataSummary | undefined;
+  /** The partitions for which it is authoritative now; absent while it rebuilds its disk. */
+  readonly authoritative?: string | undefined;
+  /** The partitions that it may have updated atomically without the dropped nodes; absent if that is unknown. */
+  readonly updated?: string | undefined;
+}
+
+/** With these two limits, the list and a `PartitionReport` fit a handshake message. The oldest entries are discarded. */
+const entriesMax = 32;
 const hashedPartitionsMax = 4_096;
 const hashDigits = 8;
 
@@ -46,16 +62,17 @@ export interface NodeListEdit {
   readonly dropped: readonly Pick<DroppedNode, 'id' | 'incarnation'>[];
   /** The write quorum with which this node last ran. */
   readonly formerW: number;
+  /** The machine of each former member that is a worker, if a machine's workers held only one copy of a key. */
+  readonly formerMachines: ReadonlyMap<NodeId, NodeId>;
   readonly nowMs: number;
   readonly floorMinMs: number;
   readonly floorMaxMs: number;
-  /** The result of `formatHashes` for this node's store. */
-  readonly hashes: string;
+  readonly data: DataSummary;
 }
 
 /** Records the nodes that an edit has dropped, and the earlier edits that it undoes. */
 export function applyEdit(entries: readonly DroppedNode[], edit: NodeListEdit): readonly DroppedNode[] {
-  const { memberIds, formerW, nowMs, floorMinMs, floorMaxMs, hashes } = edit;
+  const { memberIds, formerW, formerMachines, nowMs, floorMinMs, floorMaxMs, data } = edit;
   const absent = entries.filter(({ id }) => !memberIds.includes(id) && !includesId(edit.dropped, id));
   // The nodes of an undone edit may have been dropped again before this node has seen them.
   const undone = absent.filter(({ status }) => status === 'undone');
@@ -64,7 +81,8 @@ export function applyEdit(entries: readonly DroppedNode[], edit: NodeListEdit): 
   const earlier = absent.filter(
     ({ status, droppedAtMs }) => status === 'dropped' && droppedAtMs >= floorMinMs,
   );
-  const hasQuorum = dropped.length + earlier.length >= formerW;
+  const machines = new Set([...dropped, ...earlier].map(({ id }) => formerMachines.get(id) ?? id));
+  const hasQuorum = machines.size >= formerW;
   const added = dropped.map(({ id, incarnation }): DroppedNode => ({
     id,
     incarnation,
@@ -74,12 +92,12 @@ export function applyEdit(entries: readonly DroppedNode[], edit: NodeListEdit): 
     droppedAtMs: nowMs,
     floorAtDropMs: floorMaxMs,
     floorMs: floorMaxMs,
-    hashes,
+    atDrop: data,
   }));
   const isUndone = (entry: DroppedNode): boolean =>
     memberIds.includes(entry.id) &&
-    hashes !== '' &&
-    entry.hashes === hashes &&
+    data.hashes !== '' &&
+    entry.atDrop?.hashes === data.hashes &&
     floorMaxMs <= entry.floorAtDropMs;
   const kept = entries
     .filter(({ id }) => !includesId(added, id))
@@ -111,7 +129,7 @@ export function mergeDroppedNodes(lists: {
     const hasComeBack =
       entry.status === 'back' && known?.status === 'dropped' && entry.incarnation === known.incarnation;
     if (hasComeBack || unknown.includes(entry))
-      merged.set(entry.id, entry.status === 'back' ? entry : { ...entry, hashes: known?.hashes });
+      merged.set(entry.id, entry.status === 'back' ? entry : { ...entry, atDrop: known?.atDrop });
   }
   return [...merged.values()].slice(-entriesMax);
 }
@@ -145,7 +163,7 @@ export function includesPartition(bitmap: string, partition: number): boolean {
   return ((Number.parseInt(bitmap.charAt(partition >> 2), 16) >> (partition & 3)) & 1) === 1;
 }
 
-/** Validates parsed JSON from a peer, which sends neither hashes nor undone edits. */
+/** Validates parsed JSON from a peer, which sends neither `atDrop` nor undone edits. */
 export function isDroppedNode(value: unknown): value is DroppedNode {
   const entry: { readonly [name in keyof DroppedNode]?: unknown } = Object(value);
   return (
@@ -156,8 +174,17 @@ export function isDroppedNode(value: unknown): value is DroppedNode {
     [entry.incarnation, entry.backAs, entry.droppedAtMs, entry.floorAtDropMs, entry.floorMs].every(
       (field) => typeof field === 'number',
     ) &&
-    entry.hashes === undefined
+    entry.atDrop === undefined
   );
+}
+
+/** Validates parsed JSON. */
+export function isPartitionReport(value: unknown): value is PartitionReport {
+  const report: { readonly [name in keyof PartitionReport]?: unknown } = Object(value);
+  const { atDrop = { hashes: '', authoritative: '' }, authoritative = '', updated = '' } = report;
+  const summary: { readonly [name in keyof DataSummary]?: unknown } = Object(atDrop);
+  const fields = [summary.hashes, summary.authoritative, authoritative, updated];
+  return value === report && fields.every((field) => typeof field === 'string');
 }
 
 function formatPartitionHash({ low }: RangeHash): string {

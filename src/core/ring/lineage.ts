@@ -17,7 +17,7 @@
  * A founder with writes also waits until the older side has recorded its merge request, after which that side refuses to run without it.
  */
 
-import { isDroppedNode, type DroppedNode } from './dropped-nodes.ts';
+import { isDroppedNode, isPartitionReport, type DroppedNode, type PartitionReport } from './dropped-nodes.ts';
 import { isGenerationId } from './incarnation.ts';
 
 const phases = ['empty', 'founded', 'fenced', 'diverged', 'established'] as const;
@@ -42,12 +42,9 @@ export interface LineageReport {
   readonly mergeRequestMs?: number | undefined;
   /** True if the sender has durably recorded the receiver's merge request. */
   readonly hasRecordedMerge?: boolean;
-  /** The nodes that edits of the nodes file have dropped, without hashes. */
+  /** The nodes that edits of the nodes file have dropped. */
   readonly dropped?: readonly DroppedNode[] | undefined;
-  /** The sender's partition hashes at the edit, while a dropped node is listed again but is not back yet. */
-  readonly hashesAtDrop?: string | undefined;
-  /** The partitions for which the sender is authoritative, as a bitmap; sent in the same case. */
-  readonly authoritative?: string | undefined;
+  readonly partitions?: PartitionReport | undefined;
 }
 
 /** What a member does about a peer. */
@@ -101,12 +98,11 @@ export function isLineageReport(value: unknown): value is LineageReport {
     groupsChecksum,
     mergeRequestMs = 0,
     dropped = [],
-    hashesAtDrop = '',
-    authoritative = '',
+    partitions = {},
   }: UnknownFields<LineageReport> = asObject(value);
   if ([floorMs, groupsChecksum, mergeRequestMs].some((field) => typeof field !== 'number')) return false;
-  if ([hashesAtDrop, authoritative].some((field) => typeof field !== 'string')) return false;
-  if (!Array.isArray(dropped) || !dropped.every(isDroppedNode)) return false;
+  if (!Array.isArray(dropped) || !dropped.every(isDroppedNode) || !isPartitionReport(partitions))
+    return false;
   return lineage === undefined || isLineage(lineage);
 }
 

@@ -560,7 +560,10 @@ test('a lineage survives its encoding, and a changed byte gives a valid lineage 
       floorMs: position,
       groupsChecksum: byte,
       dropped: list.map((entry) => ({ ...entry })),
-      hashesAtDrop: '0123abcd'.repeat(position % 4_097),
+      partitions: {
+        atDrop: { hashes: '0123abcd'.repeat(position % 4_097), authoritative: 'f' },
+        updated: '',
+      },
     };
     const bytes = encodeLineage(report);
     assert.deepEqual(decode(bytes), { kind: 'lineage', report });

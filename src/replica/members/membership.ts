@@ -396,11 +396,13 @@ export class Membership {
         hasJoined,
         dropped,
         w,
+        machines,
       }: ClusterState): ClusterState => ({
         ...toStoredFields(record),
         ...(lineage && { lineage, hasJoined }),
         ...(dropped && { dropped }),
         ...(w !== undefined && { w }),
+        ...(machines && { machines }),
         vouched: needsFullSync ? new Set() : retainAuthority(authoritativePartitions, placement, config.id),
       });
       const save = async (): Promise<void> => {

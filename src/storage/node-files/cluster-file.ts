@@ -10,8 +10,8 @@
  *   restart.
  * - The lineage of its data (`core/ring/lineage.ts`). Releases before 0.6.0 ignore and drop it. Until the lineage is established,
  *   `lineage.json` has a copy, because a founder that forgot its lineage would overwrite a member's older data.
- * - The nodes that edits of the nodes file have dropped (`core/ring/dropped-nodes.ts`), and the write quorum with which the node last ran.
- *   Releases before 0.6.0 ignore and drop both.
+ * - The nodes that edits of the nodes file have dropped (`core/ring/dropped-nodes.ts`), and the write quorum and workers with which the
+ *   node last ran. Releases before 0.6.0 ignore and drop these.
  * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
  *
  * These fields are updated atomically, since the cluster record determines the partitions for which the node is authoritative.
@@ -26,6 +26,7 @@
  */
 
 import type { Ballot, Vote } from '../../core/ring/ballot.ts';
+import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { featureLevels, firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
 import {
@@ -74,6 +75,8 @@ export interface ClusterState {
   readonly dropped?: readonly DroppedNode[] | undefined;
   /** The write quorum with which the node last ran. */
   readonly w?: number | undefined;
+  /** The machine of each worker in that run, if the replicas of every key were on different machines. */
+  readonly machines?: readonly (readonly [NodeId, NodeId])[] | undefined;
   /** The reason why this node is no longer a member; undefined while it is a member. */
   readonly gone?: string | undefined;
 }
@@ -190,6 +193,7 @@ function serializeState({
   hasJoined,
   dropped,
   w,
+  machines,
   gone: departureReason,
 }: ClusterState): string {
   const accepted = vote?.accepted;
@@ -208,6 +212,7 @@ function serializeState({
     ...(hasJoined === true ? ['"hasJoined":true'] : []),
     ...(dropped === undefined ? [] : [`"dropped":${JSON.stringify(dropped)}`]),
     ...(w === undefined ? [] : [`"w":${w}`]),
+    ...(machines === undefined ? [] : [`"machines":${JSON.stringify(machines)}`]),
     ...(departureReason === undefined ? [] : [`"gone":${JSON.stringify(departureReason)}`]),
   ];
   return `{${fields.join(',')}}`;
@@ -215,20 +220,33 @@ function serializeState({
 
 function parseState(content: string): ClusterState {
   // The checksum matches, so `serializeState` produced this content and the cast is safe.
-  const { vouched, record, head, promised, ballot, accepted, lineage, hasJoined, dropped, w, gone } =
-    JSON.parse(content) as {
-      readonly vouched: string;
-      readonly record?: unknown;
-      readonly head?: ClusterRecordHeader;
-      readonly promised?: Ballot;
-      readonly ballot?: Ballot;
-      readonly accepted?: unknown;
-      readonly lineage?: Lineage;
-      readonly hasJoined?: boolean;
-      readonly dropped?: readonly DroppedNode[];
-      readonly w?: number;
-      readonly gone?: string;
-    };
+  const {
+    vouched,
+    record,
+    head,
+    promised,
+    ballot,
+    accepted,
+    lineage,
+    hasJoined,
+    dropped,
+    w,
+    machines,
+    gone,
+  } = JSON.parse(content) as {
+    readonly vouched: string;
+    readonly record?: unknown;
+    readonly head?: ClusterRecordHeader;
+    readonly promised?: Ballot;
+    readonly ballot?: Ballot;
+    readonly accepted?: unknown;
+    readonly lineage?: Lineage;
+    readonly hasJoined?: boolean;
+    readonly dropped?: readonly DroppedNode[];
+    readonly w?: number;
+    readonly machines?: ClusterState['machines'];
+    readonly gone?: string;
+  };
   const toRecord = (value: unknown): ClusterRecord => parseClusterRecord(JSON.stringify(value));
   return {
     vouched: parseRanges(vouched),
@@ -241,6 +259,7 @@ function parseState(content: string): ClusterState {
     ...(hasJoined === undefined ? {} : { hasJoined }),
     ...(dropped === undefined ? {} : { dropped }),
     ...(w === undefined ? {} : { w }),
+    ...(machines === undefined ? {} : { machines }),
     ...(gone === undefined ? {} : { gone }),
   };
 }

@@ -20,6 +20,7 @@ import {
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
 import { seedSweep, sweep } from '../../../../test/support/sweeps.ts';
+import type { QuorumSettings } from '../../../core/config.ts';
 import { allTokens } from '../../../core/ring/token.ts';
 import type { MemberIntroduction } from '../../../ports/transport.ts';
 import { IncarnationCheck } from './incarnation-check.ts';
@@ -243,22 +244,20 @@ test('nodes that stay apart can be removed, and hand back nothing [slow]', () =>
     assert.deepEqual(listApart(harness), [4, 5]);
   }));
 
-test('two halves that have dropped each other without a write rejoin for good', () =>
-  withFastFloors({ nodes: 4, quorum: { n: 2, r: 2, w: 1 } }, async (harness) => {
-    const quorum = { n: 3, r: 2, w: 2 };
+test('two halves that have dropped each other without a write rejoin for good, with their data', () =>
+  withFastFloors({ nodes: 4, quorum: { n: 4, r: 3, w: 2 } }, async (harness) => {
+    const quorum = { n: 4, r: 2, w: 2 };
+    await put(harness, 1, { session: 'old' });
+    await harness.world.sleep(longSeconds * second);
     for (const half of [
       [1, 2],
       [3, 4],
-    ]) {
-      harness.cluster.cutPower('lose');
-      const members = half.map((number) => ({ id: id(number), weight: 1, zone: '' }));
-      harness.cluster.changeMembers(members, { quorum });
-      await start(harness, [1, 2], longSeconds);
-    }
-    await runWith(harness, 4);
+      [1, 2, 3, 4],
+    ])
+      await runOnly(harness, half, quorum);
     await appendItem(harness, 1, 'a');
-    await runWith(harness, 4);
-    await assertRejoined(harness, { [list]: 'a' });
+    await runOnly(harness, numbersTo(4), quorum);
+    await assertRejoined(harness, { session: 'old', [list]: 'a' });
   }));
 
 /** Writes, updates and deletes keys, and returns what they then read as. */
@@ -369,6 +368,107 @@ test('an old disk discards nothing while a remaining member has lost its own [sl
     await start(harness, [1, 2, 3, 5, 6, 7]);
     await start(harness, [4], longSeconds);
     assert.deepEqual(listApart(harness), [4]);
+  }));
+
+const manyKeys = numbersTo(150).map((number) => `key${number}`);
+
+/** Asserts that each key, which has its own name as its value, is on some disk. */
+async function assertStored(harness: SimHarness, keys: readonly string[]): Promise<void> {
+  const texts = await Promise.all(harness.cluster.nodes.map((_, index) => storedText(harness, index + 1)));
+  const values = new Set(texts.join().split(','));
+  assert.deepEqual(
+    keys.filter((key) => !values.has(key)),
+    [],
+  );
+}
+
+for (const { name, options, shrink } of [
+  {
+    name: 'two edits drop them all',
+    options: { nodes: 6 },
+    shrink: async (harness: SimHarness) => {
+      relist(harness, 4);
+      await start(harness, [1, 2, 3], longSeconds);
+    },
+  },
+  {
+    name: 'the last one has lost its disk',
+    options: { nodes: 5 },
+    shrink: (harness: SimHarness) => harness.machine(3).replaceDisk(),
+  },
+  {
+    name: 'the edit also raises N',
+    options: { nodes: 5, quorum: { n: 2, r: 1, w: 2 } },
+    shrink: () => undefined,
+  },
+]) {
+  test(`old disks keep their old data if no former replica remains, because ${name} [slow]`, () =>
+    withFastFloors(options, async (harness) => {
+      await put(harness, 1, Object.fromEntries(manyKeys.map((key) => [key, key])));
+      await harness.world.sleep(longSeconds * second);
+      await shrink(harness);
+      await runWith(harness, 3, 30);
+      await runWith(harness, options.nodes, 40);
+      await assertStored(harness, manyKeys);
+    }));
+}
+
+/** Restarts the cluster with a nodes file that lists only these nodes. */
+async function runOnly(
+  harness: SimHarness,
+  numbers: readonly number[],
+  quorum: QuorumSettings,
+): Promise<void> {
+  harness.cluster.cutPower('lose');
+  harness.cluster.changeMembers(
+    numbers.map((number) => ({ id: id(number), weight: 1, zone: '' })),
+    { quorum },
+  );
+  await start(harness, numbersTo(numbers.length), longSeconds);
+}
+
+for (const seed of seedSweep(4)) {
+  test(`two sides that have dropped each other keep their writes, seed ${seed}`, () =>
+    withFastFloors({ seed }, async (harness) => {
+      await runWith(harness, 1, 1);
+      await put(harness, 1, { alone: 'alone' });
+      await appendItem(harness, 1, 'a');
+      await harness.world.sleep(longSeconds * second);
+      await runOnly(harness, [2, 3], { n: 2, r: 2, w: 2 });
+      await appendItem(harness, 1, 'b');
+      await runWith(harness, 3, 30);
+      await assertStored(harness, ['alone', 'a', 'b']);
+    }));
+}
+
+test('a remaining member that was down throughout rejoins with the dropped nodes, although the others have written [slow]', () =>
+  withFastFloors({ nodes: 5 }, async (harness) => {
+    const keys = manyKeys.slice(0, 60);
+    for (const key of keys) assert.ok(await append(harness, 1, { key, item: 'a' }));
+    await until(harness, () => areInSync(harness));
+    await Promise.all(harness.cluster.nodes.map((machine) => machine.stop()));
+    relist(harness, 3);
+    await start(harness, [1, 2], longSeconds);
+    const plain = Object.fromEntries(manyKeys.slice(60).map((key) => [key, 'new']));
+    await put(harness, 1, plain);
+    await runWith(harness, 5, 30);
+    await assertRejoined(harness, { ...Object.fromEntries(keys.map((key) => [key, 'a'])), ...plain });
+  }));
+
+test('the workers of one machine count as one dropped node [slow]', () =>
+  withFastFloors({ nodes: 8, workers: 2 }, async (harness) => {
+    const { cluster } = harness;
+    const members = harness.node(1).members.record.members;
+    await churn(harness, 'a');
+    for (const number of [7, 8]) kill(harness.machine(number));
+    await harness.world.sleep(3 * second);
+    const values = await churn(harness, 'b');
+    for (const size of [6, 8]) {
+      cluster.cutPower('lose');
+      cluster.changeMembers(members.slice(0, size));
+      await start(harness, numbersTo(size), 30);
+    }
+    await assertRejoined(harness, values);
   }));
 
 test('nodes that were dropped one by one, and return first, replace no atomic update [slow]', () =>

@@ -18,19 +18,25 @@ import {
   mergeDroppedNodes,
   type DroppedNode,
 } from '../../../core/ring/dropped-nodes.ts';
-import type { ClusterRecord } from '../../../core/ring/cluster-record.ts';
+import { latestLevel } from '../../../core/ring/cluster-level.ts';
+import { countCopies, type ClusterRecord } from '../../../core/ring/cluster-record.ts';
 import { logEntriesMax } from '../../../core/ring/incarnation.ts';
 import type { LineageReport } from '../../../core/ring/lineage.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import type { MemberIntroduction } from '../../../ports/transport.ts';
-import type { ClusterFile } from '../../../storage/node-files/cluster-file.ts';
+import type { ClusterFile, ClusterState } from '../../../storage/node-files/cluster-file.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { IncarnationStore } from './incarnation-check.ts';
-import { discardStaleVersions, planRejoin, type RemainingSide } from './unmergeable-writes.ts';
+import {
+  discardStaleVersions,
+  findUpdatedPartitions,
+  planRejoin,
+  type RemainingSide,
+} from './unmergeable-writes.ts';
 
 export interface DroppedNodeGuardOptions {
-  readonly config: Pick<NodeConfig, 'id' | 'members' | 'partitions' | 'quorum' | 'timing'>;
+  readonly config: Pick<NodeConfig, 'id' | 'members' | 'partitions' | 'quorum' | 'antiEntropy' | 'timing'>;
   readonly clusterFile: ClusterFile;
   readonly store: Store;
   readonly knownPeers: Pick<IncarnationStore, 'get'>;
@@ -71,12 +77,27 @@ export async function recordEdit(
     dropped,
     // compat(0.5.0): that release does not save its write quorum.
     formerW: state.w ?? config.quorum.w,
+    formerMachines: new Map(state.machines),
     nowMs: clock.wallNow(),
     floorMinMs,
     floorMaxMs,
-    hashes,
+    data: { hashes, authoritative: formatAuthority(options) ?? '' },
   });
   await clusterFile.update((current) => ({ ...current, dropped: entries }));
+}
+
+/** The value of `ClusterState.machines`, which a later edit of the nodes file needs. */
+export function listWorkerMachines(
+  record: ClusterRecord,
+  replicationFactor: number,
+): ClusterState['machines'] {
+  const ids = record.members.map(({ id }) => id);
+  if (
+    !record.followsFile ||
+    countCopies({ ...record, level: latestLevel }, ids, replicationFactor) === ids.length
+  )
+    return undefined;
+  return record.members.map(({ id, node = id }) => [id, node]);
 }
 
 export class DroppedNodeGuard {
@@ -85,6 +106,8 @@ export class DroppedNodeGuard {
   #entries: readonly DroppedNode[];
   /** The `RemainingSide` against which the last check failed, as JSON. The check is repeated only once that changes. */
   #failedAgainst: string | undefined;
+  /** See `PartitionReport.updated`. */
+  #updated: string | undefined;
   #isChecking = false;
   #hasLoggedFailure = false;
   #pendingSave: Promise<void> | undefined;
@@ -101,6 +124,14 @@ export class DroppedNodeGuard {
     this.#floorsHeldUntilMs = isEditRecent ? clock.monotonicNow() + config.timing.floorLagMs : 0;
   }
 
+  /** Must be called, and its result awaited, before the node first connects. Rejects with a disk error. */
+  async start(): Promise<void> {
+    const { config } = this.#options;
+    if (config.members.some(({ id }) => isAway(id, this.#entries)))
+      this.#updated = formatPartitionSet(config.partitions, await findUpdatedPartitions(this.#options));
+    else if (this.#entries.every(({ status }) => status !== 'dropped')) this.#updated = '';
+  }
+
   /** How much longer this node must not raise a floor. An edit that is undone by then loses no plain write, so the sides can merge. */
   get floorHoldMs(): number {
     return Math.max(0, this.#floorsHeldUntilMs - this.#options.clock.monotonicNow());
@@ -111,28 +142,28 @@ export class DroppedNodeGuard {
     return this.#pendingSave;
   }
 
-  reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'hashesAtDrop' | 'authoritative'> {
+  reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'partitions'> {
     if (this.#entries.length === 0) return {};
-    const { config, clusterFile, store, peerIds } = this.#options;
-    const { floorMaxMs, lossReason } = store.status();
+    const { store, peerIds } = this.#options;
+    const { floorMaxMs } = store.status();
     const dropped = this.#entries
       .filter(({ status }) => status !== 'undone')
       .map((entry) => ({
         ...entry,
         floorMs: Math.max(entry.floorMs, floorMaxMs),
-        hashes: undefined,
+        atDrop: undefined,
       }));
     const listed = this.#entries.filter(
       (entry) => entry.status === 'dropped' && peerIds().includes(entry.id),
     );
     const entry = listed.find(({ id }) => id === peerId) ?? listed.at(-1);
     if (entry === undefined) return { dropped };
-    const vouched = lossReason === false ? clusterFile.state?.vouched : undefined;
-    return {
-      dropped,
-      hashesAtDrop: entry.hashes,
-      authoritative: vouched && formatPartitionSet(config.partitions, vouched),
+    const partitions = {
+      atDrop: entry.atDrop,
+      authoritative: formatAuthority(this.#options),
+      updated: this.#updated,
     };
+    return { dropped, partitions };
   }
 
   /** Returns the reason to refuse a member that was just introduced, or undefined to admit it. */
@@ -157,14 +188,14 @@ export class DroppedNodeGuard {
   onConnected(peerId: NodeId): void {
     const { config, introductions, knownPeers, ownIncarnation } = this.#options;
     const reported = introductions.get(peerId)?.report?.dropped ?? [];
-    const hasRunWithoutPeer = this.#entries.some(({ id, hashes }) => id === peerId && hashes !== undefined);
+    const hasRunWithoutPeer = this.#findOwnEdit(peerId) !== undefined;
     if (isAway(config.id, this.#entries) && isAway(peerId, reported) && !hasRunWithoutPeer) return;
     this.#update(
       this.#entries.map((entry): DroppedNode => {
         if (entry.status !== 'dropped' || (entry.id !== peerId && entry.id !== config.id)) return entry;
         const backAs = entry.id === peerId ? (knownPeers.get(peerId)?.incarnation ?? 0) : ownIncarnation();
         // Its disk has passed the check, so the nodes that got data from it have no only copies either.
-        return { ...entry, status: 'back', backAs, hasOnlyCopies: false, hashes: undefined };
+        return { ...entry, status: 'back', backAs, hasOnlyCopies: false, atDrop: undefined };
       }),
     );
   }
@@ -172,6 +203,13 @@ export class DroppedNodeGuard {
   /** True if the peer has run without this side, and this node's disk has failed the check. */
   isApartFrom(peerId: NodeId): boolean {
     return this.#failedAgainst !== undefined && this.#mustCheckFor(peerId);
+  }
+
+  /** The entry of a peer that this node's own nodes file has dropped, and that is not back. */
+  #findOwnEdit(peerId: NodeId): DroppedNode | undefined {
+    return this.#entries.find(
+      ({ id, status, atDrop }) => id === peerId && status === 'dropped' && atDrop !== undefined,
+    );
   }
 
   #mustCheckFor(peerId: NodeId): boolean {
@@ -196,11 +234,12 @@ export class DroppedNodeGuard {
   #areMembersIntact(entries: readonly DroppedNode[]): boolean {
     const { introductions, knownPeers, peerIds } = this.#options;
     return peerIds().every((id) => {
-      if (entries.some((entry) => entry.id === id)) return true;
+      if (isAway(id, entries)) return true;
       const [member, known] = [introductions.get(id), knownPeers.get(id)];
       if (member === undefined) return false;
       const isSameDisk = known === undefined || known.log.generation === member.log.generation;
-      return isSameDisk || member.report?.authoritative !== undefined;
+      const isBack = entries.some((entry) => entry.id === id);
+      return isSameDisk || isBack || member.report?.partitions?.authoritative !== undefined;
     });
   }
 
@@ -210,14 +249,16 @@ export class DroppedNodeGuard {
     const reports = members.flatMap(({ report }) => report ?? []);
     const drops = members.flatMap(({ id }) => this.#findOwnDrops(id));
     const entries = reports.flatMap(({ dropped = [] }) => dropped);
+    const ownEdits = members.flatMap(({ id }) => this.#findOwnEdit(id) ?? []);
     const side = {
       isIntact: this.#areMembersIntact(entries),
       completeUpToMs: Math.min(...drops.map((drop) => (drop.hasOnlyCopies ? 0 : drop.droppedAtMs))),
       floorMs: Math.max(...drops.map(({ floorMs }) => floorMs)),
       floorAtDropMs: Math.min(...drops.map(({ floorAtDropMs }) => floorAtDropMs)),
       hasOtherGroups: reports.some((report) => ![0, groupsChecksum()].includes(report.groupsChecksum)),
-      hashesAtDrop: reports.flatMap(({ hashesAtDrop }) => hashesAtDrop ?? []),
-      authoritative: members.map(({ id, report }) => [id, report?.authoritative ?? ''] as const),
+      ownFloorAtDropMs:
+        ownEdits.length === 0 ? undefined : Math.min(...ownEdits.map((edit) => edit.floorAtDropMs)),
+      reports: members.map(({ id, report }) => ({ ...report?.partitions, id })),
       silentIds: peerIds().filter(
         (id) => !introductions.has(id) && knownPeers.get(id) !== undefined && !isAway(id, entries),
       ),
@@ -237,7 +278,7 @@ export class DroppedNodeGuard {
   }
 
   async #rejoin({ side, entries }: Evidence): Promise<void> {
-    const { clusterFile, restart } = this.#options;
+    const { clusterFile, restart, observer } = this.#options;
     // The first check spares the clients a restart. Only the second is sure to see every write.
     if ((await this.#checkDisk(side)) === undefined) return;
     await restart(async () => {
@@ -246,6 +287,8 @@ export class DroppedNodeGuard {
       await clusterFile.update((state) => ({ ...state, vouched: new Set() }));
       await discardStaleVersions(this.#options, stalePartitions, side);
       this.#update(mergeDroppedNodes({ known: this.#entries, reported: entries }));
+      const message = `the disk has passed the check for a dropped node. It has discarded its old data in ${stalePartitions.length} partitions, and will resync`;
+      observer.log('info', 'dropped-node.rejoining', message);
     });
   }
 
@@ -289,4 +332,14 @@ export class DroppedNodeGuard {
       });
     this.#pendingSave = save;
   }
+}
+
+/** The partitions for which this node is authoritative, as far as it has saved that; undefined while it rebuilds its disk. */
+function formatAuthority({
+  config,
+  clusterFile,
+  store,
+}: Pick<DroppedNodeGuardOptions, 'config' | 'clusterFile' | 'store'>): string | undefined {
+  const vouched = store.status().lossReason === false ? clusterFile.state?.vouched : undefined;
+  return vouched && formatPartitionSet(config.partitions, vouched);
 }

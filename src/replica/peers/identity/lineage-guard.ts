@@ -322,8 +322,7 @@ export class LineageGuard implements LineageAdmission {
     // every proposer has stopped, and no founder has accepted a version.
     await removePromises(store);
     const head = config.upgrade === 'manual' ? undefined : { version: initialVersion, level: firstLevel };
-    await this.#commit(lineage, ({ record, w }) => ({
-      w,
+    await this.#commit(lineage, ({ record }) => ({
       ...(record === undefined ? { head } : { record }),
       vouched: new Set(),
       hasJoined: true,

@@ -8,14 +8,14 @@
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import { merkleRange, merkleRoot } from '../../../core/merkle/merkle-tree.ts';
 import type { HashedVersion } from '../../../core/merkle/range-hash.ts';
-import { includesHash, includesPartition } from '../../../core/ring/dropped-nodes.ts';
+import { includesHash, includesPartition, type PartitionReport } from '../../../core/ring/dropped-nodes.ts';
 import { allTokens, type Token, type TokenRange } from '../../../core/ring/token.ts';
 import { sleep, type Clock } from '../../../ports/clock.ts';
 import type { Store } from '../../../storage/store.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 
 interface Dependencies {
-  readonly config: Pick<NodeConfig, 'id' | 'partitions'>;
+  readonly config: Pick<NodeConfig, 'id' | 'partitions' | 'antiEntropy'>;
   readonly store: Store;
   readonly clock: Clock;
 }
@@ -32,10 +32,9 @@ export interface RemainingSide {
   readonly floorAtDropMs: number;
   /** True if their key groups differ from this node's, and could hide its plain writes. */
   readonly hasOtherGroups: boolean;
-  /** For each of them, the hashes of its partitions at the edit. */
-  readonly hashesAtDrop: readonly string[];
-  /** The bitmap of the partitions for which each of them is authoritative. */
-  readonly authoritative: readonly (readonly [NodeId, string])[];
+  /** This node's floor when it dropped some of them in turn; undefined if it has not. */
+  readonly ownFloorAtDropMs: number | undefined;
+  readonly reports: readonly (PartitionReport & { readonly id: NodeId })[];
   /** Those that this node has yet to hear from. */
   readonly silentIds: readonly NodeId[];
 }
@@ -49,6 +48,16 @@ export async function hasUnmergeableWrite(dependencies: Dependencies, lostUpToMs
   return await hasVersion(dependencies, allTokens, (version) => isUnmergeable(store, version, lostUpToMs));
 }
 
+/** The partitions that have a version that consensus wrote. */
+export async function findUpdatedPartitions(dependencies: Dependencies): Promise<ReadonlySet<number>> {
+  const updated = new Set<number>();
+  for (const { partition, range } of listFilledPartitions(dependencies)) {
+    if (await hasVersion(dependencies, range, (version) => isUnmergeable(dependencies.store, version, 0)))
+      updated.add(partition);
+  }
+  return updated;
+}
+
 /**
  * Resolves to undefined if a merge with the remaining side could lose a write. Otherwise resolves to the partitions whose old versions this
  * node must discard first. Anti-entropy drops its strays (`floor-adoption.ts`) only where it is a replica, and they could spread before
@@ -60,28 +69,42 @@ export async function planRejoin(
   owners: readonly (readonly NodeId[])[],
 ): Promise<readonly number[] | undefined> {
   const { config, store } = dependencies;
-  const { completeUpToMs, floorMs } = side;
-  const lostUpToMs = side.hasOtherGroups ? Infinity : floorMs;
-  if (store.oldestHints().some(({ wallMs }) => wallMs > completeUpToMs && wallMs <= lostUpToMs))
-    return undefined;
-  const mayHavePurged = floorMs > Math.max(side.floorAtDropMs, store.status().floorMaxMs);
-  const bitmaps = new Map(side.authoritative);
+  const { completeUpToMs, floorMs, ownFloorAtDropMs = Infinity, reports } = side;
+  const { floorMaxMs } = store.status();
+  const lostUpToMs = side.hasOtherGroups ? Infinity : Math.max(floorMs, floorMaxMs);
+  const isHintAtRisk = ({ wallMs }: { readonly wallMs: number }): boolean =>
+    wallMs > Math.min(completeUpToMs, ownFloorAtDropMs) && wallMs <= lostUpToMs;
+  if (store.oldestHints().some(isHintAtRisk)) return undefined;
+  const isMutual = side.ownFloorAtDropMs !== undefined;
+  const mayHavePurged = floorMs > Math.max(side.floorAtDropMs, floorMaxMs);
+  const mayHaveMovedOn = mayHavePurged || isMutual || side.hasOtherGroups || !side.isIntact;
+  // Two sides that dropped each other must not both discard their copies.
+  const mayDiscard = mayHavePurged && !isMutual && config.antiEntropy !== false;
   const stalePartitions: number[] = [];
-  for (let partition = 0; partition < config.partitions; partition++) {
-    const hash = store.partitionHash(partition);
-    if (hash.count === 0) continue;
-    const range = merkleRange(merkleRoot(partition), config.partitions);
-    // All replicas had the versions up to this node's own floor.
-    const sharedUpToMs = Math.max(completeUpToMs, store.partitionFloor(partition));
+  for (const { partition, range } of listFilledPartitions(dependencies)) {
+    const has = (bitmap = ''): boolean => includesPartition(bitmap, partition);
+    const replicaIds = owners[partition] ?? [];
+    const sourceIds = reports.flatMap(({ id, authoritative }) =>
+      replicaIds.includes(id) && has(authoritative) ? [id] : [],
+    );
+    // All former replicas had the versions up to this node's floor, but none of them may have remained.
+    const wasReplicated = reports.some(({ atDrop }) => has(atDrop?.authoritative));
+    const sharedUpToMs = Math.min(
+      ownFloorAtDropMs,
+      Math.max(completeUpToMs, wasReplicated ? store.partitionFloor(partition) : 0),
+    );
+    const isUpdated = reports.some(({ updated }) => updated === undefined || has(updated));
+    const mayConflict = mayHaveMovedOn || isUpdated || (!wasReplicated && sourceIds.length > 0);
+    const isShared = reports.some(({ atDrop }) =>
+      includesHash(atDrop?.hashes ?? '', partition, store.partitionHash(partition)),
+    );
     const isAtRisk = (version: HashedVersion): boolean =>
       version.wallMs > sharedUpToMs && isUnmergeable(store, version, lostUpToMs);
-    const isShared = side.hashesAtDrop.some((hashes) => includesHash(hashes, partition, hash));
-    if (!isShared && (await hasVersion(dependencies, range, isAtRisk))) return undefined;
-    const replicaIds = owners[partition] ?? [];
-    const sourceIds = replicaIds.filter((id) => includesPartition(bitmaps.get(id) ?? '', partition));
+    if (mayConflict && !isShared && (await hasVersion(dependencies, range, isAtRisk))) return undefined;
+
     const rebuildingIds = replicaIds.filter((id) => !sourceIds.includes(id) && !side.silentIds.includes(id));
     const dropsStrays = sourceIds.length > 0 && rebuildingIds.join() === config.id;
-    if (!mayHavePurged || dropsStrays) continue;
+    if (!mayDiscard || dropsStrays) continue;
     if (!(await hasVersion(dependencies, range, ({ wallMs }) => wallMs <= floorMs))) continue;
     // Without an authoritative replica, only the former owners have the versions that still count.
     if (sourceIds.length === 0 && !side.isIntact) return undefined;
@@ -106,6 +129,15 @@ export async function discardStaleVersions(
       first = next;
     }
   }
+}
+
+function listFilledPartitions({
+  config,
+  store,
+}: Dependencies): readonly { readonly partition: number; readonly range: TokenRange }[] {
+  return Array.from({ length: config.partitions }, (_, partition) => partition)
+    .filter((partition) => store.partitionHash(partition).count > 0)
+    .map((partition) => ({ partition, range: merkleRange(merkleRoot(partition), config.partitions) }));
 }
 
 function isUnmergeable(store: Store, { token, wallMs }: HashedVersion, lostUpToMs: number): boolean {
