@@ -5,7 +5,10 @@ import type { Mutation } from './mutation.ts';
 const guard = 'src/replica/peers/identity/dropped-node-guard.ts';
 const check = 'src/replica/peers/identity/unmergeable-writes.ts';
 const list = 'src/core/ring/dropped-nodes.ts';
-const tests = ['src/replica/peers/identity/dropped-node-guard.test.ts'];
+const tests = [
+  'src/replica/peers/identity/dropped-node-guard.test.ts',
+  'src/replica/peers/identity/unmergeable-writes.test.ts',
+];
 
 export const droppedNodeMutations: readonly Mutation[] = [
   {
@@ -52,15 +55,15 @@ export const droppedNodeMutations: readonly Mutation[] = [
     name: 'dropped-gives-up-authority',
     guarantee: 'a node that has missed writes is authoritative for nothing',
     file: guard,
-    find: 'await clusterFile.update((state) => ({ ...state, vouched: new Set() }));',
-    replace: '',
+    find: 'vouched: new Set(), discarding',
+    replace: 'discarding',
     tests,
   },
   {
     name: 'dropped-discards-stale-versions',
     guarantee: 'an old disk resurrects no deleted key',
     file: guard,
-    find: 'await discardStaleVersions(this.#options, stalePartitions, side);',
+    find: 'await discardStaleVersions(this.#options, discarding);',
     replace: '',
     tests,
   },
@@ -76,7 +79,7 @@ export const droppedNodeMutations: readonly Mutation[] = [
     name: 'dropped-keeps-hints',
     guarantee: 'a write that exists only as hints keeps its nodes apart',
     file: check,
-    find: 'if (store.oldestHints().some(isHintAtRisk)) return undefined;',
+    find: 'if (await hasHint(store, isHintAtRisk)) return undefined;',
     replace: '',
     tests,
   },
@@ -134,6 +137,22 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: check,
     find: 'updated === undefined || has(updated)',
     replace: 'updated === undefined',
+    tests,
+  },
+  {
+    name: 'dropped-earlier-edit-counts',
+    guarantee: 'a node of an earlier edit is checked strictly once a later edit completes a write quorum',
+    file: list,
+    find: 'earlier.includes(entry)',
+    replace: 'false',
+    tests,
+  },
+  {
+    name: 'dropped-discard-is-finished',
+    guarantee: 'a power cut during the discard keeps no node apart',
+    file: guard,
+    find: 'const { config } = this.#options;\n    await this.#finishDiscard();',
+    replace: 'const { config } = this.#options;',
     tests,
   },
 ];

@@ -47,6 +47,18 @@ test('the return of a node ends its drop, but not a later one', () => {
   assert.deepEqual([merge(droppedAgain, back), merge(back, droppedAgain)], ['dropped', 'dropped']);
 });
 
+test('of two views of a drop, the stricter one counts, but not the time of an earlier drop', () => {
+  const [first] = applyEdit([], edit) as [DroppedNode];
+  const second = { ...first, incarnation: 5, droppedAtMs: 20_000, hasOnlyCopies: false };
+  for (const [known, reported] of [
+    [first, second],
+    [second, first],
+  ] as const) {
+    const [merged] = mergeDroppedNodes({ known: [known], reported: [reported] });
+    assert.deepEqual(merged, { ...second, hasOnlyCopies: true });
+  }
+});
+
 test('the longest list fits a handshake message, with its hashes and its partition sets', () => {
   const dropped = Array.from({ length: limits.membersMax }, (_, index) => ({
     id: String(index).padStart(64, 'n') as NodeId,

@@ -50,6 +50,12 @@ export interface PartitionReport {
   readonly updated?: string | undefined;
 }
 
+/** The stale data that a returning node has begun to discard. */
+export interface PendingDiscard {
+  readonly partitions: readonly number[];
+  readonly upToMs: number;
+}
+
 /** With these two limits, the list and a `PartitionReport` fit a handshake message. The oldest entries are discarded. */
 const entriesMax = 32;
 const hashedPartitionsMax = 4_096;
@@ -101,7 +107,12 @@ export function applyEdit(entries: readonly DroppedNode[], edit: NodeListEdit): 
     floorMaxMs <= entry.floorAtDropMs;
   const kept = entries
     .filter(({ id }) => !includesId(added, id))
-    .map((entry): DroppedNode => (isUndone(entry) ? { ...entry, status: 'undone' } : entry));
+    .map((entry): DroppedNode => {
+      if (isUndone(entry)) return { ...entry, status: 'undone' };
+      return hasQuorum && added.length > 0 && earlier.includes(entry)
+        ? { ...entry, hasOnlyCopies: true }
+        : entry;
+    });
   return [...kept, ...added].slice(-entriesMax);
 }
 
@@ -113,7 +124,8 @@ export function findUnknownDrops(lists: {
   return lists.reported.filter((entry) => {
     const known = lists.known.find(({ id }) => id === entry.id);
     if (known === undefined || entry.incarnation > known.incarnation) return true;
-    return known.status === 'undone' && entry.status === 'dropped';
+    if (entry.status !== 'dropped' || known.status === 'back') return false;
+    return known.status === 'undone' || (entry.hasOnlyCopies && !known.hasOnlyCopies);
   });
 }
 
@@ -128,7 +140,9 @@ export function mergeDroppedNodes(lists: {
     const known = merged.get(entry.id);
     const hasComeBack =
       entry.status === 'back' && known?.status === 'dropped' && entry.incarnation === known.incarnation;
-    if (hasComeBack || unknown.includes(entry))
+    if (entry.status === 'dropped' && known?.status === 'dropped')
+      merged.set(entry.id, combineDrops(known, entry));
+    else if (hasComeBack || unknown.includes(entry))
       merged.set(entry.id, entry.status === 'back' ? entry : { ...entry, atDrop: known?.atDrop });
   }
   return [...merged.values()].slice(-entriesMax);
@@ -185,6 +199,20 @@ export function isPartitionReport(value: unknown): value is PartitionReport {
   const summary: { readonly [name in keyof DataSummary]?: unknown } = Object(atDrop);
   const fields = [summary.hashes, summary.authoritative, authoritative, updated];
   return value === report && fields.every((field) => typeof field === 'string');
+}
+
+/**
+ * Combines two members' views of a drop, so that the stricter check counts. If the incarnations differ, one member may have missed the
+ * node's return, and the time of its earlier drop would blame the node for the writes since.
+ */
+function combineDrops(known: DroppedNode, reported: DroppedNode): DroppedNode {
+  const order = reported.incarnation - known.incarnation || known.droppedAtMs - reported.droppedAtMs;
+  return {
+    ...(order > 0 ? reported : known),
+    hasOnlyCopies: known.hasOnlyCopies || reported.hasOnlyCopies,
+    floorMs: Math.max(known.floorMs, reported.floorMs),
+    atDrop: known.atDrop,
+  };
 }
 
 function formatPartitionHash({ low }: RangeHash): string {

@@ -35,7 +35,7 @@ import {
   type ClusterRecordHeader,
 } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
-import type { DroppedNode } from '../../core/ring/dropped-nodes.ts';
+import type { DroppedNode, PendingDiscard } from '../../core/ring/dropped-nodes.ts';
 import type { Lineage } from '../../core/ring/lineage.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { Disk } from '../../ports/disk.ts';
@@ -73,6 +73,7 @@ export interface ClusterState {
   /** True if the node has taken its lineage from a peer, instead of founding it. */
   readonly hasJoined?: boolean | undefined;
   readonly dropped?: readonly DroppedNode[] | undefined;
+  readonly discarding?: PendingDiscard | undefined;
   /** The write quorum with which the node last ran. */
   readonly w?: number | undefined;
   /** The machine of each worker in that run, if the replicas of every key were on different machines. */
@@ -192,6 +193,7 @@ function serializeState({
   lineage,
   hasJoined,
   dropped,
+  discarding,
   w,
   machines,
   gone: departureReason,
@@ -211,6 +213,7 @@ function serializeState({
     ...(lineage === undefined ? [] : [`"lineage":${JSON.stringify(lineage)}`]),
     ...(hasJoined === true ? ['"hasJoined":true'] : []),
     ...(dropped === undefined ? [] : [`"dropped":${JSON.stringify(dropped)}`]),
+    ...(discarding === undefined ? [] : [`"discarding":${JSON.stringify(discarding)}`]),
     ...(w === undefined ? [] : [`"w":${w}`]),
     ...(machines === undefined ? [] : [`"machines":${JSON.stringify(machines)}`]),
     ...(departureReason === undefined ? [] : [`"gone":${JSON.stringify(departureReason)}`]),
@@ -230,6 +233,7 @@ function parseState(content: string): ClusterState {
     lineage,
     hasJoined,
     dropped,
+    discarding,
     w,
     machines,
     gone,
@@ -243,6 +247,7 @@ function parseState(content: string): ClusterState {
     readonly lineage?: Lineage;
     readonly hasJoined?: boolean;
     readonly dropped?: readonly DroppedNode[];
+    readonly discarding?: PendingDiscard;
     readonly w?: number;
     readonly machines?: ClusterState['machines'];
     readonly gone?: string;
@@ -258,6 +263,7 @@ function parseState(content: string): ClusterState {
     ...(lineage === undefined ? {} : { lineage }),
     ...(hasJoined === undefined ? {} : { hasJoined }),
     ...(dropped === undefined ? {} : { dropped }),
+    ...(discarding === undefined ? {} : { discarding }),
     ...(w === undefined ? {} : { w }),
     ...(machines === undefined ? {} : { machines }),
     ...(gone === undefined ? {} : { gone }),

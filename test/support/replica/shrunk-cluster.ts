@@ -1,8 +1,10 @@
 /** Simulated clusters whose nodes file is edited to drop nodes, and later lists them again. */
 
+import assert from 'node:assert/strict';
 import type { QuorumSettings } from '../../../src/core/config.ts';
-import { id } from './membership-helpers.ts';
-import { asInProduction, numbersTo, start } from './older-data.ts';
+import { allTokens } from '../../../src/core/ring/token.ts';
+import { id, until } from './membership-helpers.ts';
+import { asInProduction, isMerged, numbersTo, put, read, start } from './older-data.ts';
 import { bytes, second, withSimCluster, type SimHarness, type SimHarnessOptions } from './sim-harness.ts';
 
 export const floorLagMs = 3_040;
@@ -61,3 +63,62 @@ export function listApart({ cluster }: SimHarness): number[] {
     api?.peers().some(({ divergence }) => divergence === 'shrunk') === true ? [index + 1] : [],
   );
 }
+
+export const list = 'list';
+
+export async function appendItem(harness: SimHarness, through: number, item: string): Promise<void> {
+  assert.ok(await append(harness, through, { key: list, item }));
+}
+
+export async function assertRejoined(harness: SimHarness, values: Record<string, string>): Promise<void> {
+  await until(harness, () => isMerged(harness));
+  await harness.world.sleep(longSeconds * second);
+  for (const [key, value] of Object.entries(values)) assert.equal(await read(harness, 1, key), value, key);
+  assert.equal(harness.world.coverage.read('log dropped-node.diverged'), 0);
+}
+
+/** The values on a node's disk, joined. */
+export async function storedText(harness: SimHarness, number: number): Promise<string> {
+  const page = await harness.machine(number).store?.readRange(allTokens, 2 ** 24);
+  return (page?.records ?? []).map(({ version }) => new TextDecoder().decode(version.value)).join();
+}
+
+/** Writes, updates and deletes keys, and returns what they then read as. */
+export async function churn(harness: SimHarness, value: string): Promise<Record<string, string>> {
+  const values: Record<string, string> = {};
+  for (const number of numbersTo(12)) {
+    const [plain, atomic, deleted] = [`plain${number}`, `atomic${number}`, `deleted${value}${number}`];
+    await put(harness, 1, { [plain]: value, [deleted]: value });
+    assert.ok(await append(harness, 1, { key: atomic, item: value }));
+    await harness.node(1).delete({ key: bytes(deleted) });
+    Object.assign(values, { [plain]: value, [atomic]: await read(harness, 1, atomic), [deleted]: 'missing' });
+    await harness.world.sleep(second / 2);
+  }
+  return values;
+}
+
+/** Asserts that each key, which has its own name as its value, is on some disk. */
+export async function assertStored(harness: SimHarness, keys: readonly string[]): Promise<void> {
+  const texts = await Promise.all(harness.cluster.nodes.map((_, index) => storedText(harness, index + 1)));
+  const values = new Set(texts.join().split(','));
+  assert.deepEqual(
+    keys.filter((key) => !values.has(key)),
+    [],
+  );
+}
+
+/** Restarts the cluster with a nodes file that lists only these nodes. */
+export async function runOnly(
+  harness: SimHarness,
+  numbers: readonly number[],
+  quorum: QuorumSettings,
+): Promise<void> {
+  harness.cluster.cutPower('lose');
+  harness.cluster.changeMembers(
+    numbers.map((number) => ({ id: id(number), weight: 1, zone: '' })),
+    { quorum },
+  );
+  await start(harness, numbersTo(numbers.length), longSeconds);
+}
+
+export const manyKeys = numbersTo(150).map((number) => `key${number}`);

@@ -127,6 +127,7 @@ export class DroppedNodeGuard {
   /** Must be called, and its result awaited, before the node first connects. Rejects with a disk error. */
   async start(): Promise<void> {
     const { config } = this.#options;
+    await this.#finishDiscard();
     if (config.members.some(({ id }) => isAway(id, this.#entries)))
       this.#updated = formatPartitionSet(config.partitions, await findUpdatedPartitions(this.#options));
     else if (this.#entries.every(({ status }) => status !== 'dropped')) this.#updated = '';
@@ -284,12 +285,22 @@ export class DroppedNodeGuard {
     await restart(async () => {
       const stalePartitions = await this.#checkDisk(side);
       if (stalePartitions === undefined) return;
-      await clusterFile.update((state) => ({ ...state, vouched: new Set() }));
-      await discardStaleVersions(this.#options, stalePartitions, side);
+      const discarding = { partitions: stalePartitions, upToMs: side.floorMs };
+      await clusterFile.update((state) => ({ ...state, vouched: new Set(), discarding }));
+      await this.#finishDiscard();
       this.#update(mergeDroppedNodes({ known: this.#entries, reported: entries }));
       const message = `the disk has passed the check for a dropped node. It has discarded its old data in ${stalePartitions.length} partitions, and will resync`;
       observer.log('info', 'dropped-node.rejoining', message);
     });
+  }
+
+  /** Also runs at start-up: a partition that is half discarded would fail the next check. */
+  async #finishDiscard(): Promise<void> {
+    const { clusterFile } = this.#options;
+    const { discarding } = clusterFile.state ?? {};
+    if (discarding === undefined) return;
+    await discardStaleVersions(this.#options, discarding);
+    await clusterFile.update((state) => ({ ...state, discarding: undefined }));
   }
 
   async #checkDisk(side: RemainingSide): Promise<readonly number[] | undefined> {
@@ -316,9 +327,7 @@ export class DroppedNodeGuard {
   /** Changes the list now, and saves it in the background. As with known peers, a full disk must not isolate the node. */
   #update(entries: readonly DroppedNode[]): void {
     const { config, clusterFile, observer } = this.#options;
-    const isUnchanged =
-      entries.length === this.#entries.length &&
-      entries.every((entry, index) => entry === this.#entries[index]);
+    const isUnchanged = JSON.stringify(entries) === JSON.stringify(this.#entries);
     this.#entries = entries;
     // Until a remaining member has seen this node again, it may run on without it. So a restart must repeat the check.
     if (isUnchanged || isAway(config.id, entries)) return;

@@ -1,5 +1,5 @@
 /**
- * Decides whether this node's disk can be merged with the data of members that have run without it. The checks read only the index.
+ * Decides whether this node's disk can be merged with the data of members that have run without it.
  *
  * Their tombstone floor would drop a write that they lack. A version that consensus wrote would replace their updates of its key, or be
  * replaced by them. A stale value would resurrect a key whose tombstone they have purged.
@@ -8,8 +8,14 @@
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import { merkleRange, merkleRoot } from '../../../core/merkle/merkle-tree.ts';
 import type { HashedVersion } from '../../../core/merkle/range-hash.ts';
-import { includesHash, includesPartition, type PartitionReport } from '../../../core/ring/dropped-nodes.ts';
-import { allTokens, type Token, type TokenRange } from '../../../core/ring/token.ts';
+import type { StoredRecord } from '../../../core/record/record.ts';
+import {
+  includesHash,
+  includesPartition,
+  type PendingDiscard,
+  type PartitionReport,
+} from '../../../core/ring/dropped-nodes.ts';
+import { allTokens, nextToken, type Token, type TokenRange } from '../../../core/ring/token.ts';
 import { sleep, type Clock } from '../../../ports/clock.ts';
 import type { Store } from '../../../storage/store.ts';
 import { replicaLimits } from '../../replica-limits.ts';
@@ -72,9 +78,9 @@ export async function planRejoin(
   const { completeUpToMs, floorMs, ownFloorAtDropMs = Infinity, reports } = side;
   const { floorMaxMs } = store.status();
   const lostUpToMs = side.hasOtherGroups ? Infinity : Math.max(floorMs, floorMaxMs);
-  const isHintAtRisk = ({ wallMs }: { readonly wallMs: number }): boolean =>
+  const isHintAtRisk = ({ wallMs }: StoredRecord): boolean =>
     wallMs > Math.min(completeUpToMs, ownFloorAtDropMs) && wallMs <= lostUpToMs;
-  if (store.oldestHints().some(isHintAtRisk)) return undefined;
+  if (await hasHint(store, isHintAtRisk)) return undefined;
   const isMutual = side.ownFloorAtDropMs !== undefined;
   const mayHavePurged = floorMs > Math.max(side.floorAtDropMs, floorMaxMs);
   const mayHaveMovedOn = mayHavePurged || isMutual || side.hasOtherGroups || !side.isIntact;
@@ -113,18 +119,17 @@ export async function planRejoin(
   return stalePartitions;
 }
 
-/** Removes the versions up to the remaining side's floor. Rejects with a disk error. */
+/** Removes the versions of some partitions up to a time. Rejects with a disk error. */
 export async function discardStaleVersions(
   { config, store }: Dependencies,
-  partitions: readonly number[],
-  { floorMs }: RemainingSide,
+  { partitions, upToMs }: PendingDiscard,
 ): Promise<void> {
   for (const partition of partitions) {
     const range = merkleRange(merkleRoot(partition), config.partitions);
     for (let first: Token | undefined = range.first; first !== undefined;) {
       const { records, next } = await store.readRange({ ...range, first }, replicaLimits.recordBytesPerReply);
       await Promise.all(
-        records.filter(({ wallMs }) => wallMs <= floorMs).map((record) => store.removeRecord(record)),
+        records.filter(({ wallMs }) => wallMs <= upToMs).map((record) => store.removeRecord(record)),
       );
       first = next;
     }
@@ -142,6 +147,18 @@ function listFilledPartitions({
 
 function isUnmergeable(store: Store, { token, wallMs }: HashedVersion, lostUpToMs: number): boolean {
   return wallMs <= lostUpToMs || store.consensusDot(token) !== undefined;
+}
+
+async function hasHint(store: Store, matches: (hint: StoredRecord) => boolean): Promise<boolean> {
+  for (const { target } of store.hints()) {
+    for (let first: Token | undefined = allTokens.first; first !== undefined;) {
+      const hints = await store.readHints(target, versionsPerPage, { ...allTokens, first });
+      if (hints.some(matches)) return true;
+      const last: StoredRecord | undefined = hints.at(-1);
+      first = last && nextToken(last.token);
+    }
+  }
+  return false;
 }
 
 async function hasVersion(

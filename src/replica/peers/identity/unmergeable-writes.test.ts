@@ -1,0 +1,177 @@
+/** The old disk of a dropped node resurrects no deleted key, and discards nothing of which it has the only copy. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { id, until } from '../../../../test/support/replica/membership-helpers.ts';
+import { numbersTo, put, start } from '../../../../test/support/replica/older-data.ts';
+import {
+  append,
+  appendItem,
+  assertRejoined,
+  assertStored,
+  runOnly,
+  manyKeys,
+  listApart,
+  longSeconds,
+  relist,
+  runWith,
+  withFastFloors,
+} from '../../../../test/support/replica/shrunk-cluster.ts';
+import {
+  areInSync,
+  bytes,
+  kill,
+  second,
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
+import { sweep } from '../../../../test/support/sweeps.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
+import { encodeRecord } from '../../../core/record/record.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
+
+/** Deletes keys while the cluster is shrunk, and waits until their tombstones are purged. Returns the values of all keys. */
+async function deleteWhileShrunk(harness: SimHarness, shrunk: number): Promise<Record<string, string>> {
+  const keys = numbersTo(120).map((number) => `key${number}`);
+  const values = Object.fromEntries(keys.map((key) => [key, 'old']));
+  await put(harness, 1, values);
+  await harness.world.sleep(5 * second);
+  await runWith(harness, shrunk, 30);
+  for (const key of keys.slice(0, 60)) {
+    await harness.node(1).delete({ key: bytes(key) });
+    values[key] = 'missing';
+  }
+  await put(harness, 1, Object.fromEntries(keys.slice(90).map((key) => [key, (values[key] = 'new')])));
+  await harness.world.sleep(longSeconds * second);
+  return values;
+}
+
+for (const [before, shrunk, after] of sweep([
+  [3, 1, 5],
+  [4, 3, 7],
+  [7, 6, 7],
+] as const)) {
+  for (const startsLast of sweep([false, true])) {
+    test(`old disks resurrect no key if ${before} nodes become ${shrunk} and then ${after}, ${startsLast ? 'and start before the others' : 'started together'} [slow]`, () =>
+      withFastFloors({ nodes: before }, async (harness) => {
+        const values = await deleteWhileShrunk(harness, shrunk);
+        relist(harness, after);
+        if (startsLast) await start(harness, numbersTo(after).slice(shrunk), longSeconds);
+        await start(harness, numbersTo(after), 30);
+        await assertRejoined(harness, values);
+      }));
+  }
+}
+
+test('an old disk discards nothing while a remaining member has lost its own [slow]', () =>
+  withFastFloors({ nodes: 4 }, async (harness) => {
+    await deleteWhileShrunk(harness, 3);
+    for (const number of [2, 3]) harness.machine(number).replaceDisk();
+    relist(harness, 7);
+    await start(harness, [1, 2, 3, 5, 6, 7]);
+    await start(harness, [4], longSeconds);
+    assert.deepEqual(listApart(harness), [4]);
+  }));
+
+for (const { name, options, shrink } of [
+  {
+    name: 'two edits drop them all',
+    options: { nodes: 6 },
+    shrink: async (harness: SimHarness) => {
+      relist(harness, 4);
+      await start(harness, [1, 2, 3], longSeconds);
+    },
+  },
+  {
+    name: 'the last one has lost its disk',
+    options: { nodes: 5 },
+    shrink: (harness: SimHarness) => harness.machine(3).replaceDisk(),
+  },
+  {
+    name: 'the edit also raises N',
+    options: { nodes: 5, quorum: { n: 2, r: 1, w: 2 } },
+    shrink: () => undefined,
+  },
+]) {
+  test(`old disks keep their old data if no former replica remains, because ${name} [slow]`, () =>
+    withFastFloors(options, async (harness) => {
+      await put(harness, 1, Object.fromEntries(manyKeys.map((key) => [key, key])));
+      await harness.world.sleep(longSeconds * second);
+      await shrink(harness);
+      await runWith(harness, 3, 30);
+      await runWith(harness, options.nodes, 40);
+      await assertStored(harness, manyKeys);
+    }));
+}
+
+for (const items of [[], ['b']]) {
+  test(`a node that has run alone keeps its writes if the others have dropped it too, and ${items.length === 0 ? 'written nothing' : 'updated its key'}`, () =>
+    withFastFloors({}, async (harness) => {
+      await runWith(harness, 1, 1);
+      await put(harness, 1, { alone: 'alone' });
+      await appendItem(harness, 1, 'a');
+      await harness.world.sleep(longSeconds * second);
+      await runOnly(harness, [2, 3], { n: 2, r: 2, w: 2 });
+      for (const item of items) await appendItem(harness, 1, item);
+      await harness.world.sleep(longSeconds * second);
+      await runWith(harness, 3, 30);
+      await assertStored(harness, ['alone', 'a', ...items]);
+    }));
+}
+
+test('a remaining member that was down throughout rejoins with the dropped nodes, although the others have written [slow]', () =>
+  withFastFloors({ nodes: 5 }, async (harness) => {
+    const keys = manyKeys.slice(0, 60);
+    for (const key of keys) assert.ok(await append(harness, 1, { key, item: 'a' }));
+    await until(harness, () => areInSync(harness));
+    await Promise.all(harness.cluster.nodes.map((machine) => machine.stop()));
+    relist(harness, 3);
+    await start(harness, [1, 2], longSeconds);
+    const plain = Object.fromEntries(manyKeys.slice(60).map((key) => [key, 'new']));
+    await put(harness, 1, plain);
+    await runWith(harness, 5, 30);
+    await assertRejoined(harness, { ...Object.fromEntries(keys.map((key) => [key, 'a'])), ...plain });
+  }));
+
+test('a power cut during the discard keeps no node apart', (t) =>
+  withFastFloors({ partitions: 1 }, async (harness) => {
+    const values = Object.fromEntries(manyKeys.slice(0, 10).map((key) => [key, key]));
+    await put(harness, 1, values);
+    await harness.world.sleep(second);
+    await runWith(harness, 1);
+    await runWith(harness, 3, 0);
+    await harness.cluster.waitUntil(() => harness.machine(2).store !== undefined, second, 200);
+    const { store } = harness.machine(2);
+    assert.ok(store !== undefined);
+    t.mock.method(store, 'removeRecord').mock.mockImplementationOnce(() => new Promise(() => undefined));
+    await harness.world.sleep(3 * second);
+    assert.equal(store.status().keys, 1);
+    await runWith(harness, 3);
+    await assertRejoined(harness, values);
+  }));
+
+test('an old hint does not hide a later one, which separately dropped nodes stored as the only copies [slow]', () =>
+  withFastFloors({ nodes: 5 }, async (harness) => {
+    const [early = '', late = ''] = numbersTo(1_000)
+      .map((number) => `key${number}`)
+      .filter((key) => harness.node(4).placementOf(bytes(key)).owners.toSorted().join() === 'n1,n2,n3');
+    const writeAsHints = async (key: string): Promise<void> => {
+      relist(harness, 5);
+      await start(harness, [4, 5], 5);
+      await put(harness, 4, { [key]: key });
+    };
+    for (const number of [4, 5]) {
+      const { store } = harness.machine(number);
+      const dot = { wallMs: harness.node(number).wallNow(), counter: 0, actor: 'n4.old' };
+      const hint = encodeRecord({ key: bytes(early), dot, value: bytes(early) }, crc32, murmur3);
+      await Promise.all([1, 2, 3].map((target) => store?.putHint(id(target), hint)));
+      kill(harness.machine(number));
+    }
+    for (const size of [4, 3]) {
+      relist(harness, size);
+      await start(harness, numbersTo(size), 40);
+    }
+    await writeAsHints(late);
+    await runWith(harness, 3);
+    await runWith(harness, 5);
+    assert.ok(listApart(harness).length > 0);
+  }));
