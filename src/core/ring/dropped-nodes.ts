@@ -13,6 +13,7 @@
 
 import { isNodeId, type NodeId } from '../config.ts';
 import type { RangeHash } from '../merkle/range-hash.ts';
+import { asObject, type UnknownFields } from './unknown-fields.ts';
 
 export interface DroppedNode {
   readonly id: NodeId;
@@ -179,7 +180,7 @@ export function includesPartition(bitmap: string, partition: number): boolean {
 
 /** Validates parsed JSON from a peer, which sends neither `atDrop` nor undone edits. */
 export function isDroppedNode(value: unknown): value is DroppedNode {
-  const entry: { readonly [name in keyof DroppedNode]?: unknown } = Object(value);
+  const entry: UnknownFields<DroppedNode> = asObject(value);
   return (
     typeof entry.id === 'string' &&
     isNodeId(entry.id) &&
@@ -194,9 +195,9 @@ export function isDroppedNode(value: unknown): value is DroppedNode {
 
 /** Validates parsed JSON. */
 export function isPartitionReport(value: unknown): value is PartitionReport {
-  const report: { readonly [name in keyof PartitionReport]?: unknown } = Object(value);
+  const report: UnknownFields<PartitionReport> = asObject(value);
   const { atDrop = { hashes: '', authoritative: '' }, authoritative = '', updated = '' } = report;
-  const summary: { readonly [name in keyof DataSummary]?: unknown } = Object(atDrop);
+  const summary: UnknownFields<DataSummary> = asObject(atDrop);
   const fields = [summary.hashes, summary.authoritative, authoritative, updated];
   return value === report && fields.every((field) => typeof field === 'string');
 }

@@ -19,6 +19,7 @@
 
 import { isDroppedNode, isPartitionReport, type DroppedNode, type PartitionReport } from './dropped-nodes.ts';
 import { isGenerationId } from './incarnation.ts';
+import { asObject, type UnknownFields } from './unknown-fields.ts';
 
 const phases = ['empty', 'founded', 'fenced', 'diverged', 'established'] as const;
 
@@ -123,10 +124,4 @@ function isYounger(own: Lineage, peer: Lineage): boolean {
   return own.foundedAtMs === peer.foundedAtMs
     ? own.founders.join() > peer.founders.join()
     : own.foundedAtMs > peer.foundedAtMs;
-}
-
-type UnknownFields<Shape> = { readonly [name in keyof Shape]?: unknown };
-
-function asObject(value: unknown): object {
-  return typeof value === 'object' && value !== null ? value : {};
 }
