@@ -123,6 +123,7 @@ async function bundleForRequire(name, folder) {
     format: 'cjs',
     // Three of these bundles each contain the whole store. Names and short lines keep their stack traces readable.
     minifyWhitespace: true,
+    minifySyntax: true,
     lineLimit: 200,
     define: { 'import.meta.url': 'bundleUrl' },
     banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
