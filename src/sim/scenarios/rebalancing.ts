@@ -288,6 +288,9 @@ class MembershipOperator {
 
   /** Waits until all membership changes have finished; resolves to a message for each problem. */
   async finish(): Promise<string[]> {
+    // A running member that owns nothing exits even if its removal is only staged.
+    const willExit = ({ id, wish: stagedChange }: ClusterMember): boolean =>
+      stagedChange?.go !== 'remove' || this.#cluster.nodes.some((node) => node.id === id);
     const isSettled = (): boolean => {
       this.#pollRecords();
       const { nodes } = this.#cluster;
@@ -299,7 +302,7 @@ class MembershipOperator {
         record.next === undefined &&
         record.removed === undefined &&
         nodes.every(({ id, isServing }) => isServing && record.members.some((member) => member.id === id)) &&
-        !record.members.some((member) => member.wish?.go !== 'remove' && hasLeft(record, member))
+        !record.members.some((member) => willExit(member) && hasLeft(record, member))
       );
     };
     for (const node of this.#cluster.nodes) this.#cluster.start(node);
