@@ -11,7 +11,7 @@ export async function retryWithoutLoss(
 ): Promise<boolean> {
   if (await wait()) return true;
   const { conditions } = network;
-  if (conditions.lossPerMillion === 0) return false;
+  if (conditions.lossPerMillion === 0 && conditions.refusePerMillion === 0) return false;
   network.conditions = healthyLink;
   const hasSucceeded = await wait();
   network.conditions = conditions;
