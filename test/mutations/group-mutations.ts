@@ -250,4 +250,12 @@ export const groupMutations: readonly Mutation[] = [
     replace: 'const isTooWide = false &&',
     tests: ['src/replica/transactions/wide-transactions.test.ts'],
   },
+  {
+    name: 'sweep-revisits-repaired-tree',
+    guarantee: 'a page that is found corrupt just after the repair of another is repaired too',
+    file: 'src/replica/pages/page-sweep.ts',
+    find: 'if (corruptPages > 0 && this.#countCorruptPages(tree) !== corruptPages) continue;',
+    replace: '',
+    seeds: { from: 643_130_947, count: 1 },
+  },
 ];

@@ -121,6 +121,8 @@ export class PageSweep {
       }
       const nextVisit = await this.#sweepTree(storedTree, signal);
       if (nextVisit === 'next-sweep') continue;
+      // After a repair, the next corrupt page would restore the fingerprint that was captured above.
+      if (corruptPages > 0 && this.#countCorruptPages(tree) !== corruptPages) continue;
       const expiresAtMs = typeof nextVisit === 'object' ? nextVisit.expiresAtMs : 0;
       sweptTrees.set(tree, {
         fingerprint,
@@ -130,6 +132,10 @@ export class PageSweep {
     }
     this.#sweptTrees = sweptTrees;
     return sweepIntervalMs;
+  }
+
+  #countCorruptPages(tree: TreeName): number {
+    return this.#store.pages.stored().find((storedTree) => storedTree.tree === tree)?.corruptPages ?? 0;
   }
 
   async #sweepTree(
