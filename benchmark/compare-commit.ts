@@ -83,6 +83,10 @@ const plainLoads: readonly Load[] = [
       return { ...load, name: `redis-${name}, 64 connections, pipeline ${pipeline}` };
     }),
   ),
+  ...[1, 16].map((pipeline) => {
+    const protocol = { ...storeHttp, dialog: { kind: 'http', w: 1 } } as const;
+    return { name: `PUT at w=1, pipeline ${pipeline}`, mix: puts, connections: 64, pipeline, protocol };
+  }),
   { name: 'lone SET', mix: puts, connections: 1, pipeline: 1, protocol: storeRedis },
 ];
 

@@ -128,7 +128,7 @@ export class Connection {
 export function openDialog(spec: DialogSpec, options: DialogOptions): Dialog {
   switch (spec.kind) {
     case 'http':
-      return new HttpDialog(options);
+      return new HttpDialog(options, spec.w);
     case 'redis':
       return new RedisDialog(options, spec.waitFor);
     case 'etcd':

@@ -58,8 +58,8 @@ export interface DialogOptions {
 
 /** The protocol to use. This is plain data, because it is serialised and sent to the load generators. */
 export type DialogSpec =
-  /** HTTP requests to `/kv/<key>`; a write-back passes the `ETag` of its read as `X-Causal-Context`. */
-  | { readonly kind: 'http' }
+  /** HTTP requests to `/kv/<key>`; a write-back passes the `ETag` of its read as `X-Causal-Context`. `w` overrides the write quorum. */
+  | { readonly kind: 'http'; readonly w?: number }
   /** `SET`, `GET`, `INCR` and `SCAN`. Unless `waitFor` is 0, each write is followed by a `WAIT` for that many replicas. */
   | { readonly kind: 'redis'; readonly waitFor: number }
   /** etcd's v3 API as JSON over HTTP; a write-back is a transaction that is conditional on the revision that was read. */

@@ -15,8 +15,10 @@ export class HttpDialog implements Dialog {
   readonly #owed: Step[] = [];
   readonly #path: string;
   readonly #host: string;
+  readonly #writeQuery: string;
 
-  constructor(options: DialogOptions) {
+  constructor(options: DialogOptions, w?: number) {
+    this.#writeQuery = w === undefined ? '' : `?w=${w}`;
     this.#options = options;
     this.#path = `${options.url.pathname.replace(/\/$/, '')}/kv/`;
     this.#host = `Host: ${options.url.host}\r\n`;
@@ -27,7 +29,8 @@ export class HttpDialog implements Dialog {
 
   ask(step: Step): string {
     this.#owed.push(step);
-    const target = `${this.#path}${keyText(step.key)} HTTP/1.1\r\n${this.#host}`;
+    const query = step.kind === 'read' ? '' : this.#writeQuery;
+    const target = `${this.#path}${keyText(step.key)}${query} HTTP/1.1\r\n${this.#host}`;
     if (step.kind === 'read') return `GET ${target}\r\n`;
     if (step.kind === 'scan' || step.kind === 'count')
       throw new Error(`a step that nobody asks for: ${step.kind}`);
