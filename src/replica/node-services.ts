@@ -64,6 +64,7 @@ export function createNodeServices(
     store,
     clusterFile: members.file,
     lineage: options.lineage,
+    lowerWWrites: options.lineage.droppedNodes.lowerWWrites,
     transport: options.transport,
     clock,
     nodeClock,

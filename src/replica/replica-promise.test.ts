@@ -14,7 +14,8 @@ import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { openTestStore } from '../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../storage/log-store.ts';
 import type { Counters } from './operator/counters.ts';
-import type { Arrival, Replica } from './replica.ts';
+import type { Arrival } from './record-validator.ts';
+import type { Replica } from './replica.ts';
 import {
   pairConfig,
   createReplica,

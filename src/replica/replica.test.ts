@@ -16,7 +16,7 @@ import { createRecord } from '../../test/support/storage/store-contract-records.
 import { pairConfig, createReplica, wallMs } from '../../test/support/replica/replica-harness.ts';
 import { buildBTreeRun } from '../../test/support/pages/tree-run.ts';
 import { replicaLimits } from './replica-limits.ts';
-import type { Arrival } from './replica.ts';
+import type { Arrival } from './record-validator.ts';
 
 test('refused records are named, whether the replica or its store refused them, and the rest is stored', async () => {
   const store = await openTestStore(new SimDisk().session(), { valueBytesMax: 64 });

@@ -268,7 +268,7 @@ export class RequestHandler {
    */
   #put(
     from: PeerIdentity,
-    { run, path, hintFor, ageMsMax }: PutRequest,
+    { run, path, hintFor, ageMsMax, hasLowerW }: PutRequest,
     waitedMs: number,
   ): Promise<PutReply> {
     const { replica, isReturningMember } = this.#options;
@@ -277,6 +277,7 @@ export class RequestHandler {
       hintFor,
       ageMsMax: ageMsMax === undefined ? undefined : ageMsMax + waitedMs,
       path: path === 'handoff' && isReturningMember?.(from.id) === true ? 'hand-back' : path,
+      hasLowerW,
       waitedMs,
     } as const;
     const pendingStore =

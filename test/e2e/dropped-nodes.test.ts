@@ -79,3 +79,35 @@ test(
     assert.equal(await request(cluster, 'n1', 'jobs:2'), 'by n2');
   },
 );
+
+test('a single dropped node keeps a write with w=1 that the floor has passed, and a backup of it brings the write back', async (t) => {
+  const fastFloors = { partitions: 64, timing: { floorMs: 300, floorLagMs: 1_000, requestTimeoutMs: 1_000 } };
+  const cluster = await TemporaryCluster.create({ nodes: 3, settings: fastFloors });
+  t.after(() => cluster.remove());
+  const addressOf = (id: string): string => formatAddress(cluster.node(id).address);
+  const run = async (...args: readonly string[]): Promise<void> => {
+    const { code, stderr } = await runCommand(args, { cwd: cluster.folder });
+    assert.equal(code, 0, stderr);
+  };
+  await run('up');
+  await cluster.kill('n1', 'n2');
+  await write(cluster, 'n3', 'only?w=1');
+  await run('down');
+  const droppedAtMs = Date.now();
+
+  const nodes = ['n1', 'n2'].map((id) => ({ id, addr: addressOf(id) }));
+  await writeFile(join(cluster.folder, 'two.json'), JSON.stringify({ ...fastFloors, nodes, n: 2 }));
+  await run('up', '--config', 'two.json');
+  await until(async () => {
+    const status = await (await fetch(`http://${addressOf('n1')}/debug/persist`)).text();
+    return Number(/"floor_min_ms":\s*(\d+)/.exec(status)?.[1]) > droppedAtMs;
+  }, 'the floor');
+  await run('down', '--config', 'two.json');
+  await cluster.launch(...cluster.ids);
+  const logPath = join(cluster.dataDirectory('n3'), 'node.log');
+  await until(async () => (await readFile(logPath, 'utf8')).includes('dropped-node.diverged'), 'n3');
+
+  await run('backup', 'n3-backup', '--node', 'n3', '--addr', addressOf('n3'));
+  await run('restore', 'n3-backup', '--merge', '--partial', '--addr', addressOf('n1'));
+  assert.equal(await request(cluster, 'n2', 'only'), 'by n3');
+});

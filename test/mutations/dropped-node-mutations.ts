@@ -9,6 +9,8 @@ const tests = [
   'src/replica/peers/identity/dropped-node-guard.test.ts',
   'src/replica/peers/identity/unmergeable-writes.test.ts',
 ];
+const lowerW = 'src/replica/peers/identity/lower-w-writes.ts';
+const lowerWTests = ['src/replica/peers/identity/lower-w-writes.test.ts'];
 
 export const droppedNodeMutations: readonly Mutation[] = [
   {
@@ -154,5 +156,77 @@ export const droppedNodeMutations: readonly Mutation[] = [
     find: 'const { config } = this.#options;\n    await this.#finishDiscard();',
     replace: 'const { config } = this.#options;',
     tests,
+  },
+  {
+    name: 'lower-w-strict-check',
+    guarantee: 'a dropped node does not assume that the others have its writes with a lower W',
+    file: guard,
+    find: 'drop.hasOnlyCopies || hasLowerW ?',
+    replace: 'drop.hasOnlyCopies ?',
+    tests: lowerWTests,
+  },
+  {
+    name: 'lower-w-reaches-replicas',
+    guarantee: 'a replica learns that a write has a lower W',
+    file: 'src/replica/request-handler.ts',
+    find: '      hasLowerW,\n      waitedMs,',
+    replace: '      waitedMs,',
+    tests: lowerWTests,
+  },
+  {
+    name: 'lower-w-own-message',
+    guarantee: 'a write with a lower W does not lose its flag in a joined message',
+    file: 'src/replica/peers/rpc/joined-request.ts',
+    find: ' && isSameW;',
+    replace: ';',
+    tests: ['src/replica/peers/rpc/batched-calls.test.ts'],
+  },
+  {
+    name: 'lower-w-saved-first',
+    guarantee: 'a write with a lower W is confirmed only once its bound is saved',
+    file: 'src/replica/replica.ts',
+    find: 'if (pendingSave === undefined) return pendingStore;',
+    replace: 'if (pendingSave?.catch(() => undefined) !== null) return pendingStore;',
+    tests: lowerWTests,
+  },
+  {
+    name: 'lower-w-adopted',
+    guarantee: 'a node that may take over writes with a lower W adopts their bound',
+    file: guard,
+    find: 'adopt(report.lowerWUpToMs ?? 0)',
+    replace: 'adopt(0)',
+    tests: lowerWTests,
+  },
+  {
+    name: 'lower-w-raised-quorum',
+    guarantee: 'the writes from before W was raised count as writes with a lower W',
+    file: lowerW,
+    find: ': formerW < config.quorum.w;',
+    replace: ': false;',
+    tests: lowerWTests,
+  },
+  {
+    name: 'lower-w-earlier-release',
+    guarantee: 'the hints on a disk of 0.5.0 count as writes with a lower W',
+    file: lowerW,
+    find: '? store.hints().length > 0 :',
+    replace: '? false :',
+    tests: lowerWTests,
+  },
+  {
+    name: 'lower-w-bound-kept',
+    guarantee: 'a restart keeps the bound that the previous run implied',
+    file: 'src/replica/node-process.ts',
+    find: 'lowerWUpToMs: this.#lineage.droppedNodes.lowerWWrites.boundOf(state),',
+    replace: '',
+    tests: lowerWTests,
+  },
+  {
+    name: 'lower-w-bound-expires',
+    guarantee: 'writes with a lower W keep no node apart once the floor has passed them',
+    file: lowerW,
+    find: 'boundMs > this.#dependencies.store.status().floorMinMs',
+    replace: 'boundMs > 0',
+    tests: lowerWTests,
   },
 ];

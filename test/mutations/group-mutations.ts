@@ -69,7 +69,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-refuse-plain-writes',
     guarantee: 'a replica takes no plain write of a key that is in a group',
-    file: 'src/replica/replica.ts',
+    file: 'src/replica/record-validator.ts',
     find: "if (arrival.path === 'write' && !record.isConsensus) this.#checkUngrouped(record);",
     replace: '',
     tests: ['src/replica/replica.test.ts'],

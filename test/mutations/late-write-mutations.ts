@@ -70,8 +70,8 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-lost-disk-has-no-vote',
     guarantee: 'a replica that has lost its disk does not decide the outcome of a replayed write',
-    file: 'src/replica/replica.ts',
-    find: "if (arrival.path === 'replay') this.#checkCanVote(record);",
+    file: 'src/replica/record-validator.ts',
+    find: "if (arrival.path === 'replay') this.checkCanVote(record);",
     replace: '',
     tests: ofReplay,
   },
@@ -199,7 +199,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'late-group-survives-a-rebuild',
     guarantee: 'a replica that is being rebuilt does not replace a group by a plain write of its name',
-    file: 'src/replica/replica.ts',
+    file: 'src/replica/record-validator.ts',
     find: 'if (hintFor === undefined && !record.isConsensus) this.#checkPreservesGroup(record);',
     replace: '',
     tests: ofGroups,

@@ -137,7 +137,7 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'checksum-on-receipt',
     guarantee: 'a record that was corrupted in transit is refused, not stored',
-    file: 'src/replica/replica.ts',
+    file: 'src/replica/record-validator.ts',
     find: 'if (verifyRecord(record, this.#checksum)) return;',
     replace: 'if (record.length > 0) return;',
     tests: ['src/replica/request-handler.test.ts'],
@@ -153,15 +153,15 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'owner-check',
     guarantee: 'a record is stored only by a replica of its key, or as a hint for one',
-    file: 'src/replica/replica.ts',
-    find: 'if (!this.owns(record.token, replicaId)) {',
+    file: 'src/replica/record-validator.ts',
+    find: 'if (!this.#replica.owns(record.token, replicaId)) {',
     replace: 'if (record.bytes.length === 0) {',
     tests: [nodeContext],
   },
   {
     name: 'skew-refused-on-write',
     guarantee: 'a version with a timestamp too far ahead is refused, not stored',
-    file: 'src/replica/replica.ts',
+    file: 'src/replica/record-validator.ts',
     find: 'if (!this.#nodeClock.observe(record, wallMs)) {',
     replace: 'if (!this.#nodeClock.observe(record, wallMs) && record.length === 0) {',
     tests: [nodeContext, stories],

@@ -396,12 +396,14 @@ export class Membership {
         hasJoined,
         dropped,
         w,
+        lowerWUpToMs,
         machines,
       }: ClusterState): ClusterState => ({
         ...toStoredFields(record),
         ...(lineage && { lineage, hasJoined }),
         ...(dropped && { dropped }),
         ...(w !== undefined && { w }),
+        ...(lowerWUpToMs !== undefined && { lowerWUpToMs }),
         ...(machines && { machines }),
         vouched: needsFullSync ? new Set() : retainAuthority(authoritativePartitions, placement, config.id),
       });

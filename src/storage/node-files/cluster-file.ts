@@ -10,8 +10,8 @@
  *   restart.
  * - The lineage of its data (`core/ring/lineage.ts`). Releases before 0.6.0 ignore and drop it. Until the lineage is established,
  *   `lineage.json` has a copy, because a founder that forgot its lineage would overwrite a member's older data.
- * - The nodes that edits of the nodes file have dropped (`core/ring/dropped-nodes.ts`), and the write quorum and workers with which the
- *   node last ran. Releases before 0.6.0 ignore and drop these.
+ * - The nodes that edits of the nodes file have dropped (`core/ring/dropped-nodes.ts`), the write quorum and workers with which the
+ *   node last ran, and a bound on the timestamps of its writes with a lower W. Releases before 0.6.0 ignore and drop these.
  * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
  *
  * These fields are updated atomically, since the cluster record determines the partitions for which the node is authoritative.
@@ -76,6 +76,8 @@ export interface ClusterState {
   readonly discarding?: PendingDiscard | undefined;
   /** The write quorum with which the node last ran. */
   readonly w?: number | undefined;
+  /** The node may hold writes up to this timestamp that were acknowledged with fewer than `w` copies. */
+  readonly lowerWUpToMs?: number | undefined;
   /** The machine of each worker in that run, if the replicas of every key were on different machines. */
   readonly machines?: readonly (readonly [NodeId, NodeId])[] | undefined;
   /** The reason why this node is no longer a member; undefined while it is a member. */
@@ -195,6 +197,7 @@ function serializeState({
   dropped,
   discarding,
   w,
+  lowerWUpToMs,
   machines,
   gone: departureReason,
 }: ClusterState): string {
@@ -215,6 +218,7 @@ function serializeState({
     ...(dropped === undefined ? [] : [`"dropped":${JSON.stringify(dropped)}`]),
     ...(discarding === undefined ? [] : [`"discarding":${JSON.stringify(discarding)}`]),
     ...(w === undefined ? [] : [`"w":${w}`]),
+    ...(lowerWUpToMs === undefined ? [] : [`"lowerWUpToMs":${lowerWUpToMs}`]),
     ...(machines === undefined ? [] : [`"machines":${JSON.stringify(machines)}`]),
     ...(departureReason === undefined ? [] : [`"gone":${JSON.stringify(departureReason)}`]),
   ];
@@ -235,6 +239,7 @@ function parseState(content: string): ClusterState {
     dropped,
     discarding,
     w,
+    lowerWUpToMs,
     machines,
     gone,
   } = JSON.parse(content) as {
@@ -249,6 +254,7 @@ function parseState(content: string): ClusterState {
     readonly dropped?: readonly DroppedNode[];
     readonly discarding?: PendingDiscard;
     readonly w?: number;
+    readonly lowerWUpToMs?: number;
     readonly machines?: ClusterState['machines'];
     readonly gone?: string;
   };
@@ -265,6 +271,7 @@ function parseState(content: string): ClusterState {
     ...(dropped === undefined ? {} : { dropped }),
     ...(discarding === undefined ? {} : { discarding }),
     ...(w === undefined ? {} : { w }),
+    ...(lowerWUpToMs === undefined ? {} : { lowerWUpToMs }),
     ...(machines === undefined ? {} : { machines }),
     ...(gone === undefined ? {} : { gone }),
   };

@@ -96,6 +96,7 @@ export function createReplica(
     observer,
     isAuthoritative,
     closedTimestamp,
+    lowerWWrites: { record: () => undefined },
     receiver: new ArrivalLog(config.members.map(({ id }) => id)),
     keyWatch: { onVersion: () => undefined },
     groupKeys: new GroupKeys(store.siblingKeys, groups),

@@ -28,6 +28,7 @@ import type { MemberIntroduction } from '../../../ports/transport.ts';
 import type { ClusterFile, ClusterState } from '../../../storage/node-files/cluster-file.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { IncarnationStore } from './incarnation-check.ts';
+import { LowerWWrites } from './lower-w-writes.ts';
 import {
   discardStaleVersions,
   findUpdatedPartitions,
@@ -101,6 +102,7 @@ export function listWorkerMachines(
 }
 
 export class DroppedNodeGuard {
+  readonly lowerWWrites: LowerWWrites;
   readonly #options: DroppedNodeGuardOptions;
   readonly #floorsHeldUntilMs: number;
   #entries: readonly DroppedNode[];
@@ -115,6 +117,7 @@ export class DroppedNodeGuard {
   constructor(options: DroppedNodeGuardOptions) {
     const { config, clusterFile, store, clock } = options;
     this.#options = options;
+    this.lowerWWrites = new LowerWWrites(options);
     this.#entries = clusterFile.state?.dropped ?? [];
     const { floorMaxMs } = store.status();
     const isEditRecent = this.#entries.some(
@@ -138,14 +141,15 @@ export class DroppedNodeGuard {
     return Math.max(0, this.#floorsHeldUntilMs - this.#options.clock.monotonicNow());
   }
 
-  /** Resolves once the list is durable; undefined if it already is. Never rejects. */
+  /** Resolves once what the peers have reported is durable; undefined if it already is. Never rejects. */
   get pendingSave(): Promise<void> | undefined {
     return this.#pendingSave;
   }
 
-  reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'partitions'> {
-    if (this.#entries.length === 0) return {};
-    const { store, peerIds } = this.#options;
+  reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'partitions' | 'lowerWUpToMs'> {
+    const { clusterFile, store, peerIds } = this.#options;
+    const lowerWUpToMs = this.lowerWWrites.boundOf(clusterFile.state);
+    if (this.#entries.length === 0) return { lowerWUpToMs };
     const { floorMaxMs } = store.status();
     const dropped = this.#entries
       .filter(({ status }) => status !== 'undone')
@@ -158,13 +162,13 @@ export class DroppedNodeGuard {
       (entry) => entry.status === 'dropped' && peerIds().includes(entry.id),
     );
     const entry = listed.find(({ id }) => id === peerId) ?? listed.at(-1);
-    if (entry === undefined) return { dropped };
+    if (entry === undefined) return { lowerWUpToMs, dropped };
     const partitions = {
       atDrop: entry.atDrop,
       authoritative: formatAuthority(this.#options),
       updated: this.#updated,
     };
-    return { dropped, partitions };
+    return { lowerWUpToMs, dropped, partitions };
   }
 
   /** Returns the reason to refuse a member that was just introduced, or undefined to admit it. */
@@ -182,6 +186,7 @@ export class DroppedNodeGuard {
     if (isAway(peerId, findUnknownDrops({ known: reported, reported: this.#entries })))
       return this.#explain({ dropped: peerId, remaining: config.id });
     this.#update(mergeDroppedNodes({ known: this.#entries, reported }));
+    this.#track(this.lowerWWrites.adopt(report.lowerWUpToMs ?? 0));
     return undefined;
   }
 
@@ -245,15 +250,18 @@ export class DroppedNodeGuard {
   }
 
   #collectEvidence(): Evidence {
-    const { introductions, knownPeers, peerIds, groupsChecksum } = this.#options;
+    const { clusterFile, introductions, knownPeers, peerIds, groupsChecksum } = this.#options;
     const members = [...introductions.values()].filter(({ id }) => this.#mustCheckFor(id));
     const reports = members.flatMap(({ report }) => report ?? []);
     const drops = members.flatMap(({ id }) => this.#findOwnDrops(id));
     const entries = reports.flatMap(({ dropped = [] }) => dropped);
     const ownEdits = members.flatMap(({ id }) => this.#findOwnEdit(id) ?? []);
+    const hasLowerW = this.lowerWWrites.boundOf(clusterFile.state) !== undefined;
     const side = {
       isIntact: this.#areMembersIntact(entries),
-      completeUpToMs: Math.min(...drops.map((drop) => (drop.hasOnlyCopies ? 0 : drop.droppedAtMs))),
+      completeUpToMs: Math.min(
+        ...drops.map((drop) => (drop.hasOnlyCopies || hasLowerW ? 0 : drop.droppedAtMs)),
+      ),
       floorMs: Math.max(...drops.map(({ floorMs }) => floorMs)),
       floorAtDropMs: Math.min(...drops.map(({ floorAtDropMs }) => floorAtDropMs)),
       hasOtherGroups: reports.some((report) => ![0, groupsChecksum()].includes(report.groupsChecksum)),
@@ -326,13 +334,18 @@ export class DroppedNodeGuard {
 
   /** Changes the list now, and saves it in the background. As with known peers, a full disk must not isolate the node. */
   #update(entries: readonly DroppedNode[]): void {
-    const { config, clusterFile, observer } = this.#options;
+    const { config, clusterFile } = this.#options;
     const isUnchanged = JSON.stringify(entries) === JSON.stringify(this.#entries);
     this.#entries = entries;
     // Until a remaining member has seen this node again, it may run on without it. So a restart must repeat the check.
     if (isUnchanged || isAway(config.id, entries)) return;
-    const save: Promise<void> = clusterFile
-      .update((state) => ({ ...state, dropped: entries }))
+    this.#track(clusterFile.update((state) => ({ ...state, dropped: entries })));
+  }
+
+  #track(update: Promise<void> | undefined): void {
+    if (update === undefined) return;
+    const { observer } = this.#options;
+    const save: Promise<void> = update
       .catch((error: unknown) =>
         observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`),
       )

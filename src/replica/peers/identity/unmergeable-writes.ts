@@ -30,7 +30,7 @@ interface Dependencies {
 export interface RemainingSide {
   /** True if all of them are up, and have kept their disks. */
   readonly isIntact: boolean;
-  /** They have a copy of every write that W nodes had acknowledged by this time. */
+  /** They have a copy of every write that this side had acknowledged by this time. */
   readonly completeUpToMs: number;
   /** Their highest tombstone floor. */
   readonly floorMs: number;

@@ -32,7 +32,8 @@ function requestFor(kind: string, keys: readonly StoredRecord[]): Request {
   if (kind === 'claim') return { kind, timeoutMs, run };
   const hintFor = kind === 'hint' ? peers[0] : undefined;
   const ageMsMax = kind === 'repair' ? undefined : timeoutMs;
-  return { kind: 'put', path: kind === 'change' ? kind : 'write', hintFor, ageMsMax, run };
+  const put = { kind: 'put', path: kind === 'change' ? kind : 'write', hintFor, ageMsMax, run } as const;
+  return kind === 'lower W' ? { ...put, hasLowerW: true } : put;
 }
 
 /** A replica whose answer depends on each key, and on every other field of the request. */
@@ -55,7 +56,7 @@ function answer(request: Request): Reply {
   assert.ok(request.kind === 'put' || request.kind === 'claim');
   const keys = request.run.records;
   if (request.kind === 'put') {
-    const fields = `${request.path} ${request.hintFor} ${request.ageMsMax}`;
+    const fields = `${request.path} ${request.hintFor} ${request.ageMsMax} ${request.hasLowerW}`;
     return { kind: 'stored', count: keys.length, refusals: refused(keys, fields) };
   }
   const [tombstoneFloorsMs, cutoffsMs] = [keys.map(numberOf), keys.map((key) => 1 + numberOf(key))];
@@ -82,7 +83,7 @@ function callsAt(
 
 const someCalls = fc.array(
   fc.record({
-    kind: fc.constantFrom('get', 'get-fingerprints', 'claim', 'write', 'change', 'hint', 'repair'),
+    kind: fc.constantFrom('get', 'get-fingerprints', 'claim', 'write', 'change', 'hint', 'repair', 'lower W'),
     keys: fc.subarray(records, { minLength: 1 }),
     to: fc.subarray(peers, { minLength: 1 }),
   }),

@@ -73,7 +73,8 @@ export class JoinedRequest {
     if (Math.abs(timeoutMs - this.#timeoutMs) > toleranceMs) return false;
     if (first.kind === 'put' && request.kind === 'put') {
       const isSameAge = Math.abs((first.ageMsMax ?? -1_000) - (request.ageMsMax ?? -1_000)) <= toleranceMs;
-      return first.path === request.path && first.hintFor === request.hintFor && isSameAge;
+      const isSameW = (first.hasLowerW === true) === (request.hasLowerW === true);
+      return first.path === request.path && first.hintFor === request.hintFor && isSameAge && isSameW;
     }
     const areReads = !('run' in first) && !('run' in request);
     return first.kind === request.kind || (areReads && this.#options.level >= featureLevels.mixedReads);
