@@ -252,10 +252,10 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'sweep-revisits-repaired-tree',
-    guarantee: 'a page that is found corrupt just after the repair of another is repaired too',
+    guarantee: 'a page that is found corrupt during or just after the repair of another is repaired too',
     file: 'src/replica/pages/page-sweep.ts',
-    find: 'if (corruptPages > 0 && this.#countCorruptPages(tree) !== corruptPages) continue;',
-    replace: '',
-    seeds: { from: 643_130_947, count: 1 },
+    find: 'const { tree, pages, corruptionCount } = storedTree;',
+    replace: 'const { tree, pages, corruptPages: corruptionCount } = storedTree;',
+    tests: ['src/replica/pages/page-sweep.test.ts'],
   },
 ];

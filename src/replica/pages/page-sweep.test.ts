@@ -7,9 +7,9 @@ import { defaultTiming } from '../../core/config.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import { StoreError } from '../../core/errors.ts';
-import { NewPages, encodeVersionId } from '../../core/btree/page-id.ts';
+import { NewPages, encodeVersionId, type PageId } from '../../core/btree/page-id.ts';
 import { noPages, pageLimits, BTree } from '../../core/btree/btree.ts';
-import { formatTreeName } from '../../core/btree/tree-name.ts';
+import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { encodeTreeValue } from '../../core/btree/tree-value.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
@@ -72,7 +72,9 @@ function sweepOf(
   {
     meanwhile = () => Promise.resolve(),
     replica = owner,
+    fetch = () => Promise.resolve([]),
   }: {
+    readonly fetch?: (tree: TreeName, ids: readonly PageId[]) => Promise<StoredRecord[]>;
     readonly meanwhile?: () => Promise<unknown>;
     readonly replica?: Pick<Replica, 'owns' | 'isReceivingTree'>;
   } = {},
@@ -93,7 +95,7 @@ function sweepOf(
     siblingKeys: new SiblingKeys(),
     consensus: { settle: () => Promise.resolve(decided()) },
   } as unknown as NodeContext;
-  const exchange = { store: store.pages, fetch: () => Promise.resolve([]) };
+  const exchange = { store: store.pages, fetch };
   const completeness = new TreeCompleteness({ exchange, checksum: crc32 });
   return new PageSweep({ nodeContext, store, completeness, isAuthoritative: () => true });
 }
@@ -197,3 +199,40 @@ test('a tree is read again only after its pages, its key or the floor that it wa
   await readsOfSweep();
   assert.deepEqual(store.pages.stored(), []);
 });
+
+for (const moment of ['during', 'just after']) {
+  test(`a page that is found corrupt ${moment} the repair of another is repaired too`, async () => {
+    const disk = new SimDisk();
+    const [store, giver] = [
+      await openTestStore(disk.session()),
+      await openTestStore(new SimDisk().session()),
+    ];
+    const [root] = await Promise.all([store, giver].map((each) => write(each, 10)));
+    const completeness = new TreeCompleteness({
+      exchange: { store: giver.pages, fetch: () => Promise.resolve([]) },
+      checksum: crc32,
+    });
+    const ids = (await completeness.listReachablePages(root ?? assert.fail())) ?? [];
+    const { tree } = store.pages.stored()[0] ?? assert.fail();
+    const corrupt = async (id: PageId = assert.fail()): Promise<void> => {
+      const { bytes } = (await giver.pages.get(tree, id)) ?? assert.fail();
+      const path = disk.paths().find((name) => name.endsWith('.seg')) ?? '';
+      disk.corrupt(path, Buffer.from(disk.readNow(path) ?? []).indexOf(bytes) + bytes.length - 1, 0x10);
+      assert.equal(await store.pages.get(tree, id), undefined);
+    };
+    let fetchCount = 0;
+    const task = sweepOf(store, () => undefined, {
+      fetch: async (_, names) => {
+        if (fetchCount++ === 0 && moment === 'during') await corrupt(ids.at(-1));
+        const records = await Promise.all(names.map((name) => giver.pages.get(tree, name)));
+        return records.filter((record) => record !== undefined);
+      },
+    });
+    const { signal } = new AbortController();
+    await corrupt(ids.at(-2));
+    await task.sweep(signal);
+    if (moment === 'just after') await corrupt(ids.at(-1));
+    await task.sweep(signal);
+    assert.deepEqual([fetchCount, store.pages.stored()[0]?.corruptPages], [2, 0]);
+  });
+}

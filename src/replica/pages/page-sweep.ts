@@ -106,9 +106,9 @@ export class PageSweep {
     for (const [index, storedTree] of this.#store.pages.stored().entries()) {
       if (index % treesPerTick === treesPerTick - 1) await yieldToEventLoop(clock);
       if (signal.aborted) return 0;
-      const { tree, pages, corruptPages } = storedTree;
+      const { tree, pages, corruptionCount } = storedTree;
       // Capture the state before the visit, so that a concurrent change triggers another visit.
-      const fingerprint = `${pages} ${corruptPages}${this.#store.pages.rootFingerprint(tree)}`;
+      const fingerprint = `${pages} ${corruptionCount}${this.#store.pages.rootFingerprint(tree)}`;
       const floorMs = this.#store.partitionFloor(partitionOf(parseTreeToken(tree), placement.partitions));
       const previous = this.#sweptTrees.get(tree);
       if (
@@ -121,8 +121,6 @@ export class PageSweep {
       }
       const nextVisit = await this.#sweepTree(storedTree, signal);
       if (nextVisit === 'next-sweep') continue;
-      // After a repair, the next corrupt page would restore the fingerprint that was captured above.
-      if (corruptPages > 0 && this.#countCorruptPages(tree) !== corruptPages) continue;
       const expiresAtMs = typeof nextVisit === 'object' ? nextVisit.expiresAtMs : 0;
       sweptTrees.set(tree, {
         fingerprint,
@@ -132,10 +130,6 @@ export class PageSweep {
     }
     this.#sweptTrees = sweptTrees;
     return sweepIntervalMs;
-  }
-
-  #countCorruptPages(tree: TreeName): number {
-    return this.#store.pages.stored().find((storedTree) => storedTree.tree === tree)?.corruptPages ?? 0;
   }
 
   async #sweepTree(

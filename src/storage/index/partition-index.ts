@@ -92,6 +92,7 @@ export class PartitionIndex {
   /** The time bounds of each block of slots; undefined while the table has only one block. */
   #blockTimes: BlockTimes | undefined;
   #corruptCount = 0;
+  #corruptionCount = 0;
 
   /**
    * All tokens in the table share their upper `partitionBits` bits (0 to 16). `phase`, from 0 to 1, staggers the sizes at which tables
@@ -114,6 +115,11 @@ export class PartitionIndex {
 
   get corruptCount(): number {
     return this.#corruptCount;
+  }
+
+  /** How often an entry has been marked as corrupt. Unlike `corruptCount`, it does not fall after a repair. */
+  get corruptionCount(): number {
+    return this.#corruptionCount;
   }
 
   /** The Merkle hash of all versions that are not corrupt. */
@@ -240,6 +246,7 @@ export class PartitionIndex {
     this.#removeFromHash(slotStart);
     this.#words[slotStart + 7] = this.#word(slotStart + 7) | corruptFlag;
     this.#corruptCount++;
+    this.#corruptionCount++;
   }
 
   /** Removes an entry. The array is freed only when the last entry is removed. */

@@ -90,9 +90,10 @@ export class LogPages implements PageStore {
   }
 
   stored(): readonly StoredTree[] {
-    return [...this.#options.index.trees].flatMap(([tree, { keyCount, bytes, tables }]) =>
-      keyCount === 0 ? [] : [{ tree, pages: keyCount, bytes, corruptPages: tables[0]?.corruptCount ?? 0 }],
-    );
+    return [...this.#options.index.trees].flatMap(([tree, { keyCount, bytes, tables }]) => {
+      const { corruptCount: corruptPages = 0, corruptionCount = 0 } = tables[0] ?? {};
+      return keyCount === 0 ? [] : [{ tree, pages: keyCount, bytes, corruptPages, corruptionCount }];
+    });
   }
 
   rootFingerprint(tree: TreeName): string {

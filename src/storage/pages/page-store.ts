@@ -20,6 +20,8 @@ export interface StoredTree {
   readonly bytes: number;
   /** Number of unreadable pages. */
   readonly corruptPages: number;
+  /** How often a page has been found corrupt since the store was opened. A repair does not lower it. */
+  readonly corruptionCount: number;
 }
 
 export interface RootListing {
