@@ -43,7 +43,6 @@ import { PageSweep } from './pages/page-sweep.ts';
 import { TreeCompleteness } from './pages/tree-completeness.ts';
 import { BatchedCalls } from './peers/rpc/batched-calls.ts';
 import type { LineageGuard } from './peers/identity/lineage-guard.ts';
-import type { LowerWWrites } from './peers/identity/lower-w-writes.ts';
 import type { PeerHealth } from './peers/liveness/peer-health.ts';
 import { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import type { RequestAge } from './peers/rpc/request-age.ts';
@@ -70,7 +69,6 @@ export interface NodeServices extends Omit<
   readonly store: Store;
   readonly clusterFile: ClusterFile;
   readonly lineage: LineageGuard;
-  readonly lowerWWrites: LowerWWrites;
   readonly transport: Transport;
   readonly observer: Counters;
   readonly health: PeerHealth;

@@ -359,7 +359,7 @@ export class NodeProcess {
         ...state,
         vouched: authoritativePartitions,
         w: config.quorum.w,
-        lowerWUpToMs: this.#lineage.droppedNodes.lowerWWrites.boundOf(state),
+        lowerWUpToMs: this.#lineage.droppedNodes.lowerWWrites.boundMs,
         machines: listWorkerMachines(record, config.quorum.n),
       }));
     } catch (error) {

@@ -67,7 +67,7 @@ export interface NodeListEdit {
   readonly memberIds: readonly NodeId[];
   /** The peers that were members when this node last ran, and are not listed any more. */
   readonly dropped: readonly Pick<DroppedNode, 'id' | 'incarnation'>[];
-  /** The write quorum with which this node last ran. */
+  /** The lowest write quorum that a write above the floor may have had. */
   readonly formerW: number;
   /** The machine of each former member that is a worker, if a machine's workers held only one copy of a key. */
   readonly formerMachines: ReadonlyMap<NodeId, NodeId>;
@@ -84,8 +84,9 @@ export function applyEdit(entries: readonly DroppedNode[], edit: NodeListEdit): 
   // The nodes of an undone edit may have been dropped again before this node has seen them.
   const undone = absent.filter(({ status }) => status === 'undone');
   const dropped = [...edit.dropped, ...undone];
-  // Earlier edits count too, until the floor proves that the writes from before them are on all replicas.
-  const earlier = absent.filter(
+  // Earlier edits count too, until the floor proves that the writes from before them are on all replicas. A node that is listed
+  // again counts until it is back.
+  const earlier = entries.filter(
     ({ status, droppedAtMs }) => status === 'dropped' && droppedAtMs >= floorMinMs,
   );
   const machines = new Set([...dropped, ...earlier].map(({ id }) => formerMachines.get(id) ?? id));

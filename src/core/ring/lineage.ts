@@ -46,8 +46,6 @@ export interface LineageReport {
   /** The nodes that edits of the nodes file have dropped. */
   readonly dropped?: readonly DroppedNode[] | undefined;
   readonly partitions?: PartitionReport | undefined;
-  /** The sender may hold writes up to this timestamp that fewer than W nodes have. */
-  readonly lowerWUpToMs?: number | undefined;
 }
 
 /** What a member does about a peer. */
@@ -100,12 +98,10 @@ export function isLineageReport(value: unknown): value is LineageReport {
     floorMs,
     groupsChecksum,
     mergeRequestMs = 0,
-    lowerWUpToMs = 0,
     dropped = [],
     partitions = {},
   }: UnknownFields<LineageReport> = asObject(value);
-  if ([floorMs, groupsChecksum, mergeRequestMs, lowerWUpToMs].some((field) => typeof field !== 'number'))
-    return false;
+  if ([floorMs, groupsChecksum, mergeRequestMs].some((field) => typeof field !== 'number')) return false;
   if (!Array.isArray(dropped) || !dropped.every(isDroppedNode) || !isPartitionReport(partitions))
     return false;
   return lineage === undefined || isLineage(lineage);

@@ -559,7 +559,6 @@ test('a lineage survives its encoding, and a changed byte gives a valid lineage 
       lineage: { ...lineage },
       floorMs: position,
       groupsChecksum: byte,
-      lowerWUpToMs: position,
       dropped: list.map((entry) => ({ ...entry })),
       partitions: {
         atDrop: { hashes: '0123abcd'.repeat(position % 4_097), authoritative: 'f' },

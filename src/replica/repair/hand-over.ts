@@ -11,7 +11,7 @@ import type { ErrorCode } from '../../core/errors.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { PutRequest, RefusedRecord } from '../../protocol/messages.ts';
-import type { NodeContext } from '../node-context.ts';
+import { flagLowerW, type NodeContext } from '../node-context.ts';
 
 export type HandOverResult =
   /**
@@ -23,11 +23,12 @@ export type HandOverResult =
 
 /** Transfers records to `receiverId`, which may be this node. Never rejects. */
 export async function handOver(
-  { rpc, config, replica, checksum }: Pick<NodeContext, 'rpc' | 'config' | 'replica' | 'checksum'>,
+  nodeContext: NodeContext,
   receiverId: NodeId,
   records: readonly StoredRecord[],
   path: PutRequest['path'] = 'handoff',
 ): Promise<HandOverResult> {
+  const { rpc, config, replica, checksum, lowerWWrites } = nodeContext;
   const run = buildRun(records, checksum);
   if (receiverId === config.id) {
     const refusals = await replica.putDurably(run, {
@@ -36,7 +37,8 @@ export async function handOver(
     });
     return { kind: 'answered', refusals: toErrorCodes(refusals, records.length) };
   }
-  const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
+  const put = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
+  const request = lowerWWrites.mayInclude(records) ? flagLowerW(nodeContext, put) : put;
   const result = await rpc.callOne(receiverId, request, config.timing.requestTimeoutMs);
   if (result.kind === 'refused')
     return { kind: 'failed', code: result.code, reason: `${result.code}: ${result.message}` };

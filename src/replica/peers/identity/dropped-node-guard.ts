@@ -77,7 +77,7 @@ export async function recordEdit(
     memberIds: config.members.map(({ id }) => id),
     dropped,
     // compat(0.5.0): that release does not save its write quorum.
-    formerW: state.w ?? config.quorum.w,
+    formerW: (state.lowerWUpToMs ?? 0) > floorMinMs ? 1 : (state.w ?? 1),
     formerMachines: new Map(state.machines),
     nowMs: clock.wallNow(),
     floorMinMs,
@@ -130,7 +130,6 @@ export class DroppedNodeGuard {
   /** Must be called, and its result awaited, before the node first connects. Rejects with a disk error. */
   async start(): Promise<void> {
     const { config } = this.#options;
-    await this.#finishDiscard();
     if (config.members.some(({ id }) => isAway(id, this.#entries)))
       this.#updated = formatPartitionSet(config.partitions, await findUpdatedPartitions(this.#options));
     else if (this.#entries.every(({ status }) => status !== 'dropped')) this.#updated = '';
@@ -141,15 +140,14 @@ export class DroppedNodeGuard {
     return Math.max(0, this.#floorsHeldUntilMs - this.#options.clock.monotonicNow());
   }
 
-  /** Resolves once what the peers have reported is durable; undefined if it already is. Never rejects. */
+  /** Resolves once the list is durable; undefined if it already is. Never rejects. */
   get pendingSave(): Promise<void> | undefined {
     return this.#pendingSave;
   }
 
-  reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'partitions' | 'lowerWUpToMs'> {
-    const { clusterFile, store, peerIds } = this.#options;
-    const lowerWUpToMs = this.lowerWWrites.boundOf(clusterFile.state);
-    if (this.#entries.length === 0) return { lowerWUpToMs };
+  reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'partitions'> {
+    if (this.#entries.length === 0) return {};
+    const { store, peerIds } = this.#options;
     const { floorMaxMs } = store.status();
     const dropped = this.#entries
       .filter(({ status }) => status !== 'undone')
@@ -162,13 +160,13 @@ export class DroppedNodeGuard {
       (entry) => entry.status === 'dropped' && peerIds().includes(entry.id),
     );
     const entry = listed.find(({ id }) => id === peerId) ?? listed.at(-1);
-    if (entry === undefined) return { lowerWUpToMs, dropped };
+    if (entry === undefined) return { dropped };
     const partitions = {
       atDrop: entry.atDrop,
       authoritative: formatAuthority(this.#options),
       updated: this.#updated,
     };
-    return { lowerWUpToMs, dropped, partitions };
+    return { dropped, partitions };
   }
 
   /** Returns the reason to refuse a member that was just introduced, or undefined to admit it. */
@@ -176,7 +174,7 @@ export class DroppedNodeGuard {
     const { config, introductions } = this.#options;
     const report = introductions.get(peerId)?.report;
     // compat(0.5.0): that release can't check its disk.
-    if (report === undefined) return undefined;
+    if (report === undefined) return this.#abandonDiscard();
     const reported = report.dropped ?? [];
     if (this.#isChecking || this.#mustCheckFor(peerId)) {
       if (!this.#isChecking) this.#startCheck();
@@ -186,8 +184,7 @@ export class DroppedNodeGuard {
     if (isAway(peerId, findUnknownDrops({ known: reported, reported: this.#entries })))
       return this.#explain({ dropped: peerId, remaining: config.id });
     this.#update(mergeDroppedNodes({ known: this.#entries, reported }));
-    this.#track(this.lowerWWrites.adopt(report.lowerWUpToMs ?? 0));
-    return undefined;
+    return this.#abandonDiscard();
   }
 
   /** Records that a dropped node is back, which may be this one. A connection between two nodes of the dropped side does not bring either back. */
@@ -209,6 +206,20 @@ export class DroppedNodeGuard {
   /** True if the peer has run without this side, and this node's disk has failed the check. */
   isApartFrom(peerId: NodeId): boolean {
     return this.#failedAgainst !== undefined && this.#mustCheckFor(peerId);
+  }
+
+  /**
+   * The check before an interrupted discard does not cover data that arrives later. So this node connects to no peer while a member may
+   * still call for a new check, and then forgets the discard. Returns the reason to refuse a peer until then.
+   */
+  #abandonDiscard(): string | undefined {
+    const { config, clusterFile, introductions, peerIds } = this.#options;
+    if (clusterFile.state?.discarding === undefined) return undefined;
+    const silentIds = peerIds().filter((id) => !introductions.has(id));
+    if (silentIds.length > 0)
+      return `${config.id} was stopped while it discarded its old data, and waits for ${silentIds.join(', ')}. See ${runbook}`;
+    this.#save((state) => ({ ...state, discarding: undefined }));
+    return undefined;
   }
 
   /** The entry of a peer that this node's own nodes file has dropped, and that is not back. */
@@ -256,12 +267,13 @@ export class DroppedNodeGuard {
     const drops = members.flatMap(({ id }) => this.#findOwnDrops(id));
     const entries = reports.flatMap(({ dropped = [] }) => dropped);
     const ownEdits = members.flatMap(({ id }) => this.#findOwnEdit(id) ?? []);
-    const hasLowerW = this.lowerWWrites.boundOf(clusterFile.state) !== undefined;
+    const hasLowerW = this.lowerWWrites.boundMs !== undefined;
     const side = {
       isIntact: this.#areMembersIntact(entries),
       completeUpToMs: Math.min(
         ...drops.map((drop) => (drop.hasOnlyCopies || hasLowerW ? 0 : drop.droppedAtMs)),
       ),
+      interrupted: clusterFile.state?.discarding,
       floorMs: Math.max(...drops.map(({ floorMs }) => floorMs)),
       floorAtDropMs: Math.min(...drops.map(({ floorAtDropMs }) => floorAtDropMs)),
       hasOtherGroups: reports.some((report) => ![0, groupsChecksum()].includes(report.groupsChecksum)),
@@ -295,20 +307,12 @@ export class DroppedNodeGuard {
       if (stalePartitions === undefined) return;
       const discarding = { partitions: stalePartitions, upToMs: side.floorMs };
       await clusterFile.update((state) => ({ ...state, vouched: new Set(), discarding }));
-      await this.#finishDiscard();
+      await discardStaleVersions(this.#options, discarding);
+      await clusterFile.update((state) => ({ ...state, discarding: undefined }));
       this.#update(mergeDroppedNodes({ known: this.#entries, reported: entries }));
       const message = `the disk has passed the check for a dropped node. It has discarded its old data in ${stalePartitions.length} partitions, and will resync`;
       observer.log('info', 'dropped-node.rejoining', message);
     });
-  }
-
-  /** Also runs at start-up: a partition that is half discarded would fail the next check. */
-  async #finishDiscard(): Promise<void> {
-    const { clusterFile } = this.#options;
-    const { discarding } = clusterFile.state ?? {};
-    if (discarding === undefined) return;
-    await discardStaleVersions(this.#options, discarding);
-    await clusterFile.update((state) => ({ ...state, discarding: undefined }));
   }
 
   async #checkDisk(side: RemainingSide): Promise<readonly number[] | undefined> {
@@ -334,18 +338,18 @@ export class DroppedNodeGuard {
 
   /** Changes the list now, and saves it in the background. As with known peers, a full disk must not isolate the node. */
   #update(entries: readonly DroppedNode[]): void {
-    const { config, clusterFile } = this.#options;
+    const { config } = this.#options;
     const isUnchanged = JSON.stringify(entries) === JSON.stringify(this.#entries);
     this.#entries = entries;
     // Until a remaining member has seen this node again, it may run on without it. So a restart must repeat the check.
     if (isUnchanged || isAway(config.id, entries)) return;
-    this.#track(clusterFile.update((state) => ({ ...state, dropped: entries })));
+    this.#save((state) => ({ ...state, dropped: entries }));
   }
 
-  #track(update: Promise<void> | undefined): void {
-    if (update === undefined) return;
-    const { observer } = this.#options;
-    const save: Promise<void> = update
+  #save(transform: (state: ClusterState) => ClusterState): void {
+    const { clusterFile, observer } = this.#options;
+    const save: Promise<void> = clusterFile
+      .update(transform)
       .catch((error: unknown) =>
         observer.log('warn', 'cluster-file.not-saved', `cluster.json: ${errorMessageOf(error)}`),
       )

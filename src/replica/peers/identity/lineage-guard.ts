@@ -322,8 +322,10 @@ export class LineageGuard implements LineageAdmission {
     // every proposer has stopped, and no founder has accepted a version.
     await removePromises(store);
     const head = config.upgrade === 'manual' ? undefined : { version: initialVersion, level: firstLevel };
-    await this.#commit(lineage, ({ record }) => ({
+    await this.#commit(lineage, ({ record, w, lowerWUpToMs }) => ({
       ...(record === undefined ? { head } : { record }),
+      w,
+      lowerWUpToMs,
       vouched: new Set(),
       hasJoined: true,
     }));

@@ -1,8 +1,8 @@
 /** A dropped node that is listed again erases no write that was acknowledged with a lower W. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { id, until } from '../../../../test/support/replica/membership-helpers.ts';
+import { test, type TestContext } from 'node:test';
+import { id } from '../../../../test/support/replica/membership-helpers.ts';
 import { numbersTo, put, start } from '../../../../test/support/replica/older-data.ts';
 import {
   assertRejoined,
@@ -19,6 +19,11 @@ import { bytes, kill, second, type SimHarness } from '../../../../test/support/r
 import type { MemberIntroduction } from '../../../ports/transport.ts';
 import { ClusterFile, clusterFilePath } from '../../../storage/node-files/cluster-file.ts';
 import { LineageGuard } from './lineage-guard.ts';
+
+const siblingsWithoutHints = {
+  hintedHandoff: false,
+  siblings: [{ prefix: 'only', redis: 'refuse' }],
+} as const;
 
 async function killAll(harness: SimHarness, numbers: readonly number[]): Promise<void> {
   for (const number of numbers) kill(harness.machine(number));
@@ -40,13 +45,33 @@ async function openClusterFile(harness: SimHarness, number: number): Promise<Clu
   return await ClusterFile.open(harness.machine(number).disk.session());
 }
 
+/** Leaves `cluster.json` as 0.5.0 writes it. */
+async function downgradeClusterFile(harness: SimHarness, number: number): Promise<void> {
+  const file = await openClusterFile(harness, number);
+  await file.update((state) => ({ ...state, w: undefined, lowerWUpToMs: undefined }));
+}
+
+/** Hides a node's lineage report from its peers, which then take it for 0.5.0. */
+function pretendEarlierRelease(t: TestContext, number: number): { restore(): void } {
+  const { introduce } = LineageGuard.prototype;
+  return t.mock.method(
+    LineageGuard.prototype,
+    'introduce',
+    function (this: LineageGuard, member: MemberIntroduction) {
+      introduce.call(this, member.id === id(number) ? { ...member, report: undefined } : member);
+    },
+  ).mock;
+}
+
+function findKey(harness: SimHarness, ownerIds: string): string {
+  const ownersOf = (key: string): string => harness.node(1).placementOf(bytes(key)).owners.toSorted().join();
+  return manyKeys.map((key) => `only${key}`).find((key) => ownersOf(key) === ownerIds) ?? assert.fail();
+}
+
 for (const [name, options] of Object.entries({
   'a plain write': {},
   'a write without hinted handoff': { hintedHandoff: false },
-  'a sibling, for which there is no hint': {
-    hintedHandoff: false,
-    siblings: [{ prefix: 'only', redis: 'refuse' }],
-  },
+  'a sibling, for which there is no hint': siblingsWithoutHints,
 } as const)) {
   test(`a dropped node keeps the only copy of ${name}`, () =>
     withFastFloors(options, async (harness) => {
@@ -96,17 +121,58 @@ test('a dropped node keeps the only copy of a write from before W was raised', (
     await assertStored(harness, ['only']);
   }));
 
-test('a disk of 0.5.0 keeps the only copy of a write, also if it is restarted first', () =>
-  withFastFloors({}, async (harness) => {
+test('a dropped node keeps the only copy of a write if W was raised only while it was away', () =>
+  withFastFloors({ quorum: { n: 3, r: 3, w: 1 } }, async (harness) => {
+    await killAll(harness, [1, 2]);
+    await put(harness, 3, { only: 'only' });
+    relist(harness, 3);
+    await start(harness, [1, 2]);
+    await runWith(harness, 2, 30);
+    relist(harness, 3, { n: 3, r: 3, w: 1 });
+    await start(harness, [1, 2, 3], longSeconds);
+    await assertStored(harness, ['only']);
+  }));
+
+test('a disk of 0.5.0 keeps the only copy of a write that has no hint, also if it is restarted first', () =>
+  withFastFloors(siblingsWithoutHints, async (harness) => {
     await killAll(harness, [1, 2]);
     assert.equal(await putWithOneCopy(harness, 3, 'only'), 'stored');
-    const file = await openClusterFile(harness, 3);
-    await file.update((state) => ({ ...state, w: undefined, lowerWUpToMs: undefined }));
+    await downgradeClusterFile(harness, 3);
     await runWith(harness, 2, 30);
     relist(harness, 3);
     await start(harness, [3]);
     await runWith(harness, 3);
-    await assertStored(harness, ['only']);
+    assert.deepEqual(listApart(harness), [3]);
+  }));
+
+for (const isEditAtUpgrade of [true, false]) {
+  test(`a write that was not flagged because of a member of 0.5.0 is kept, if the edit comes ${isEditAtUpgrade ? 'with' : 'after'} its upgrade`, (t) =>
+    withFastFloors({ ...siblingsWithoutHints, nodes: 5 }, async (harness) => {
+      const key = findKey(harness, 'n3,n4,n5');
+      const earlierRelease = pretendEarlierRelease(t, 1);
+      await runWith(harness, 5, 5);
+      await killAll(harness, [3, 4]);
+      assert.equal(await putWithOneCopy(harness, 2, key), 'stored');
+      assert.equal((await openClusterFile(harness, 5)).state?.lowerWUpToMs, undefined);
+      await downgradeClusterFile(harness, 1);
+      earlierRelease.restore();
+      if (!isEditAtUpgrade) {
+        relist(harness, 5);
+        await start(harness, [1, 2, 3, 4], longSeconds);
+      }
+      await dropAndRelist(harness);
+      assert.deepEqual(listApart(harness), [5]);
+    }));
+}
+
+test('a node that a remaining member equalled at the edit rejoins, although it holds a hint', () =>
+  withFastFloors({}, async (harness) => {
+    await killAll(harness, [1]);
+    await put(harness, 3, { hinted: 'hinted' });
+    assert.equal(await putWithOneCopy(harness, 2, 'other'), 'stored');
+    await harness.world.sleep(second);
+    await dropAndRelist(harness);
+    await assertRejoined(harness, { hinted: 'hinted', other: 'other' });
   }));
 
 test('new nodes that have taken writes over from a dropped node keep them [slow]', () =>
@@ -118,7 +184,6 @@ test('new nodes that have taken writes over from a dropped node keep them [slow]
     relist(harness, 7);
     await start(harness, [3, 4, 5, 6, 7], longSeconds);
     await start(harness, [1, 2], 30);
-    assert.deepEqual(listApart(harness), [3, 4, 5, 6, 7]);
     await assertStored(harness, keys);
   }));
 
@@ -139,10 +204,9 @@ test('a node that has fallen behind rejoins if the floor had passed its writes w
     await harness.world.sleep(longSeconds * second);
     await churn(harness, 'a');
     await killAll(harness, [5]);
-    assert.equal(await putWithOneCopy(harness, 1, 'late'), 'stored');
     const values = await churn(harness, 'b');
     await dropAndRelist(harness);
-    await assertRejoined(harness, { ...values, late: 'late' });
+    await assertRejoined(harness, values);
   }));
 
 test('a node does not confirm the write before it has saved the bound, and saves it once for many writes', () =>
@@ -158,21 +222,4 @@ test('a node does not confirm the write before it has saved the bound, and saves
     failSaves();
     await harness.world.sleep(60 * second);
     assert.equal(await putWithOneCopy(harness, 3, 'third'), 'stored');
-  }));
-
-test('a peer of 0.5.0 is not sent the flag', (t) =>
-  withFastFloors({ timing: {} }, async (harness) => {
-    const { introduce } = LineageGuard.prototype;
-    t.mock.method(
-      LineageGuard.prototype,
-      'introduce',
-      function (this: LineageGuard, member: MemberIntroduction) {
-        introduce.call(this, member.id === id(1) ? { ...member, report: undefined } : member);
-      },
-    );
-    await runWith(harness, 3);
-    assert.equal(await putWithOneCopy(harness, 3, 'key'), 'stored');
-    await until(harness, () => harness.machine(1).store?.status().keys === 1);
-    await harness.world.sleep(second);
-    assert.equal((await openClusterFile(harness, 1)).state?.lowerWUpToMs, undefined);
   }));

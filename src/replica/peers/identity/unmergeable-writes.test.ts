@@ -1,4 +1,4 @@
-/** The old disk of a dropped node resurrects no deleted key, and discards nothing of which it has the only copy. */
+/** The old disk of a dropped node loses no write of which it has the only copy. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -24,53 +24,9 @@ import {
   second,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
-import { sweep } from '../../../../test/support/sweeps.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
-
-/** Deletes keys while the cluster is shrunk, and waits until their tombstones are purged. Returns the values of all keys. */
-async function deleteWhileShrunk(harness: SimHarness, shrunk: number): Promise<Record<string, string>> {
-  const keys = numbersTo(120).map((number) => `key${number}`);
-  const values = Object.fromEntries(keys.map((key) => [key, 'old']));
-  await put(harness, 1, values);
-  await harness.world.sleep(5 * second);
-  await runWith(harness, shrunk, 30);
-  for (const key of keys.slice(0, 60)) {
-    await harness.node(1).delete({ key: bytes(key) });
-    values[key] = 'missing';
-  }
-  await put(harness, 1, Object.fromEntries(keys.slice(90).map((key) => [key, (values[key] = 'new')])));
-  await harness.world.sleep(longSeconds * second);
-  return values;
-}
-
-for (const [before, shrunk, after] of sweep([
-  [3, 1, 5],
-  [4, 3, 7],
-  [7, 6, 7],
-] as const)) {
-  for (const startsLast of sweep([false, true])) {
-    test(`old disks resurrect no key if ${before} nodes become ${shrunk} and then ${after}, ${startsLast ? 'and start before the others' : 'started together'} [slow]`, () =>
-      withFastFloors({ nodes: before }, async (harness) => {
-        const values = await deleteWhileShrunk(harness, shrunk);
-        relist(harness, after);
-        if (startsLast) await start(harness, numbersTo(after).slice(shrunk), longSeconds);
-        await start(harness, numbersTo(after), 30);
-        await assertRejoined(harness, values);
-      }));
-  }
-}
-
-test('an old disk discards nothing while a remaining member has lost its own [slow]', () =>
-  withFastFloors({ nodes: 4 }, async (harness) => {
-    await deleteWhileShrunk(harness, 3);
-    for (const number of [2, 3]) harness.machine(number).replaceDisk();
-    relist(harness, 7);
-    await start(harness, [1, 2, 3, 5, 6, 7]);
-    await start(harness, [4], longSeconds);
-    assert.deepEqual(listApart(harness), [4]);
-  }));
 
 for (const { name, options, shrink } of [
   {
@@ -132,22 +88,36 @@ test('a remaining member that was down throughout rejoins with the dropped nodes
     await assertRejoined(harness, { ...Object.fromEntries(keys.map((key) => [key, 'a'])), ...plain });
   }));
 
-test('a power cut during the discard keeps no node apart', (t) =>
-  withFastFloors({ partitions: 1 }, async (harness) => {
-    const values = Object.fromEntries(manyKeys.slice(0, 10).map((key) => [key, key]));
-    await put(harness, 1, values);
-    await harness.world.sleep(second);
-    await runWith(harness, 1);
-    await runWith(harness, 3, 0);
-    await harness.cluster.waitUntil(() => harness.machine(2).store !== undefined, second, 200);
-    const { store } = harness.machine(2);
-    assert.ok(store !== undefined);
-    t.mock.method(store, 'removeRecord').mock.mockImplementationOnce(() => new Promise(() => undefined));
-    await harness.world.sleep(3 * second);
-    assert.equal(store.status().keys, 1);
-    await runWith(harness, 3);
-    await assertRejoined(harness, values);
-  }));
+for (const edits of [
+  [
+    [1, 2, 3, 4],
+    [1, 2, 3, 5],
+    [1, 2, 3],
+  ],
+  [
+    [1, 2, 3, 4],
+    [1, 2, 3, 4, 5],
+    [1, 2, 3, 5],
+    [1, 2, 3],
+  ],
+]) {
+  test(`a node that is listed again but never starts still counts as dropped, in ${edits.length} edits [slow]`, () =>
+    withFastFloors({ nodes: 5 }, async (harness) => {
+      const keys = manyKeys.slice(0, 10);
+      for (const number of [1, 2, 3]) kill(harness.machine(number));
+      await harness.world.sleep(3 * second);
+      await put(harness, 4, Object.fromEntries(keys.map((key) => [key, key])));
+      for (const [index, numbers] of edits.entries()) {
+        harness.cluster.cutPower('lose');
+        harness.cluster.changeMembers(numbers.map((number) => ({ id: id(number), weight: 1, zone: '' })));
+        await start(harness, [1, 2, 3]);
+        await put(harness, 1, { [`after${index}`]: 'new' });
+      }
+      await harness.world.sleep(30 * second);
+      await runWith(harness, 5);
+      await assertStored(harness, keys);
+    }));
+}
 
 test('an old hint does not hide a later one, which separately dropped nodes stored as the only copies [slow]', () =>
   withFastFloors({ nodes: 5 }, async (harness) => {

@@ -8,6 +8,7 @@
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import { merkleRange, merkleRoot } from '../../../core/merkle/merkle-tree.ts';
 import type { HashedVersion } from '../../../core/merkle/range-hash.ts';
+import { compareDots } from '../../../core/record/dot.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
 import {
   includesHash,
@@ -15,7 +16,7 @@ import {
   type PendingDiscard,
   type PartitionReport,
 } from '../../../core/ring/dropped-nodes.ts';
-import { allTokens, nextToken, type Token, type TokenRange } from '../../../core/ring/token.ts';
+import { allTokens, nextToken, partitionOf, type Token, type TokenRange } from '../../../core/ring/token.ts';
 import { sleep, type Clock } from '../../../ports/clock.ts';
 import type { Store } from '../../../storage/store.ts';
 import { replicaLimits } from '../../replica-limits.ts';
@@ -32,6 +33,11 @@ export interface RemainingSide {
   readonly isIntact: boolean;
   /** They have a copy of every write that this side had acknowledged by this time. */
   readonly completeUpToMs: number;
+  /**
+   * What an earlier check has found them to have, if a crash interrupted its discard. The partition hashes can't show that any more. The
+   * discard resumes only after a new check, since they may have lost their copies since.
+   */
+  readonly interrupted: PendingDiscard | undefined;
   /** Their highest tombstone floor. */
   readonly floorMs: number;
   /** The same at the edit. */
@@ -75,11 +81,17 @@ export async function planRejoin(
   owners: readonly (readonly NodeId[])[],
 ): Promise<readonly number[] | undefined> {
   const { config, store } = dependencies;
-  const { completeUpToMs, floorMs, ownFloorAtDropMs = Infinity, reports } = side;
+  const { completeUpToMs, interrupted, floorMs, ownFloorAtDropMs = Infinity, reports } = side;
   const { floorMaxMs } = store.status();
   const lostUpToMs = side.hasOtherGroups ? Infinity : Math.max(floorMs, floorMaxMs);
-  const isHintAtRisk = ({ wallMs }: StoredRecord): boolean =>
-    wallMs > Math.min(completeUpToMs, ownFloorAtDropMs) && wallMs <= lostUpToMs;
+  const isShared = (partition: number): boolean =>
+    reports.some(({ atDrop }) =>
+      includesHash(atDrop?.hashes ?? '', partition, store.partitionHash(partition)),
+    );
+  const isHintAtRisk = async (hint: StoredRecord): Promise<boolean> =>
+    hint.wallMs > Math.min(completeUpToMs, ownFloorAtDropMs) &&
+    hint.wallMs <= lostUpToMs &&
+    !(isShared(partitionOf(hint.token, config.partitions)) && (await holdsVersion(store, hint)));
   if (await hasHint(store, isHintAtRisk)) return undefined;
   const isMutual = side.ownFloorAtDropMs !== undefined;
   const mayHavePurged = floorMs > Math.max(side.floorAtDropMs, floorMaxMs);
@@ -95,18 +107,17 @@ export async function planRejoin(
     );
     // All former replicas had the versions up to this node's floor, but none of them may have remained.
     const wasReplicated = reports.some(({ atDrop }) => has(atDrop?.authoritative));
+    const checkedUpToMs = interrupted?.partitions.includes(partition) === true ? interrupted.upToMs : 0;
     const sharedUpToMs = Math.min(
       ownFloorAtDropMs,
-      Math.max(completeUpToMs, wasReplicated ? store.partitionFloor(partition) : 0),
+      Math.max(completeUpToMs, checkedUpToMs, wasReplicated ? store.partitionFloor(partition) : 0),
     );
     const isUpdated = reports.some(({ updated }) => updated === undefined || has(updated));
     const mayConflict = mayHaveMovedOn || isUpdated || (!wasReplicated && sourceIds.length > 0);
-    const isShared = reports.some(({ atDrop }) =>
-      includesHash(atDrop?.hashes ?? '', partition, store.partitionHash(partition)),
-    );
     const isAtRisk = (version: HashedVersion): boolean =>
       version.wallMs > sharedUpToMs && isUnmergeable(store, version, lostUpToMs);
-    if (mayConflict && !isShared && (await hasVersion(dependencies, range, isAtRisk))) return undefined;
+    if (mayConflict && !isShared(partition) && (await hasVersion(dependencies, range, isAtRisk)))
+      return undefined;
 
     const rebuildingIds = replicaIds.filter((id) => !sourceIds.includes(id) && !side.silentIds.includes(id));
     const dropsStrays = sourceIds.length > 0 && rebuildingIds.join() === config.id;
@@ -149,11 +160,16 @@ function isUnmergeable(store: Store, { token, wallMs }: HashedVersion, lostUpToM
   return wallMs <= lostUpToMs || store.consensusDot(token) !== undefined;
 }
 
-async function hasHint(store: Store, matches: (hint: StoredRecord) => boolean): Promise<boolean> {
+async function holdsVersion(store: Store, { key, token, version }: StoredRecord): Promise<boolean> {
+  const stored = await store.fingerprint(key, token);
+  return stored !== undefined && compareDots(stored.dot, version.dot) === 0;
+}
+
+async function hasHint(store: Store, matches: (hint: StoredRecord) => Promise<boolean>): Promise<boolean> {
   for (const { target } of store.hints()) {
     for (let first: Token | undefined = allTokens.first; first !== undefined;) {
       const hints = await store.readHints(target, versionsPerPage, { ...allTokens, first });
-      if (hints.some(matches)) return true;
+      for (const hint of hints) if (await matches(hint)) return true;
       const last: StoredRecord | undefined = hints.at(-1);
       first = last && nextToken(last.token);
     }
