@@ -5,10 +5,11 @@ import type { Mutation } from './mutation.ts';
 const guard = 'src/replica/peers/identity/dropped-node-guard.ts';
 const check = 'src/replica/peers/identity/unmergeable-writes.ts';
 const list = 'src/core/ring/dropped-nodes.ts';
+const staleVersionsTest = 'src/replica/peers/identity/stale-versions.test.ts';
 const tests = [
   'src/replica/peers/identity/dropped-node-guard.test.ts',
   'src/replica/peers/identity/unmergeable-writes.test.ts',
-  'src/replica/peers/identity/stale-versions.test.ts',
+  staleVersionsTest,
 ];
 const lowerW = 'src/replica/peers/identity/lower-w-writes.ts';
 const lowerWTests = ['src/replica/peers/identity/lower-w-writes.test.ts'];
@@ -68,7 +69,7 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: guard,
     find: 'await discardStaleVersions(this.#options, discarding);',
     replace: '',
-    tests,
+    tests: [staleVersionsTest],
   },
   {
     name: 'dropped-keeps-last-copies',
@@ -76,7 +77,7 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: check,
     find: 'if (sourceIds.length === 0 && !side.isIntact) return undefined;',
     replace: '',
-    tests,
+    tests: [staleVersionsTest],
   },
   {
     name: 'dropped-keeps-hints',
@@ -156,7 +157,7 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: guard,
     find: 'interrupted: clusterFile.state?.discarding',
     replace: 'interrupted: undefined',
-    tests,
+    tests: [staleVersionsTest],
   },
   {
     name: 'lower-w-strict-check',
@@ -260,7 +261,7 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: guard,
     find: 'if (silentIds.length > 0)',
     replace: 'if (false)',
-    tests,
+    tests: [staleVersionsTest],
   },
   {
     name: 'dropped-discard-is-forgotten',
@@ -268,6 +269,6 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: guard,
     find: 'this.#save((state) => ({ ...state, discarding: undefined }));',
     replace: '',
-    tests,
+    tests: [staleVersionsTest],
   },
 ];

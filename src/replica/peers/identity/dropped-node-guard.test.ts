@@ -172,7 +172,8 @@ test('the former write quorum decides whether the dropped nodes may have the onl
     for (const number of [1, 2, 3]) kill(harness.machine(number));
     await put(harness, 4, { session: 'new' });
     await runWith(harness, 3, 30);
-    await runWith(harness, 4);
+    relist(harness, 4, { n: 3, r: 3, w: 1 });
+    await start(harness, numbersTo(4), longSeconds);
     assert.deepEqual(listApart(harness), [4]);
   }));
 
