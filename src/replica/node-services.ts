@@ -95,6 +95,7 @@ export function createNodeServices(
     isUp: liveness.isUp,
     silentMs: (peer) => heartbeat.unresponsiveMs(peer),
     hasPeerOfEarlierRelease: () => earlierReleaseIds.size > 0 && [...earlierReleaseIds].some(liveness.isUp),
+    isOfEarlierRelease: (peer) => earlierReleaseIds.has(peer),
     onSuspectGossip: (...args) =>
       [heartbeat, regions].forEach((listener) => listener.onSuspectGossip(...args)),
     status: () => ({ ...status(), ...nodeClock.reportConfirmedTimestamp(), ...master.report() }),

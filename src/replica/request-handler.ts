@@ -76,6 +76,8 @@ interface RequestHandlerOptions {
   readonly crossEpoch: CrossEpochHandler;
   /** Receives the spans of traced requests. */
   readonly tracing?: Tracing | undefined;
+  /** See `NodeContext`. Any write of such a peer may have a lower W. */
+  readonly isOfEarlierRelease: (peer: NodeId) => boolean;
   /** True if the peer was removed from the cluster, and has come back with an intact disk to hand over its records. */
   readonly isReturningMember?: (peer: NodeId) => boolean;
 }
@@ -271,13 +273,13 @@ export class RequestHandler {
     { run, path, hintFor, ageMsMax, hasLowerW }: PutRequest,
     waitedMs: number,
   ): Promise<PutReply> {
-    const { replica, isReturningMember } = this.#options;
+    const { replica, isReturningMember, isOfEarlierRelease } = this.#options;
     const arrival = {
       origin: replica.arrivals.encodeOrigin(path, from.id),
       hintFor,
       ageMsMax: ageMsMax === undefined ? undefined : ageMsMax + waitedMs,
       path: path === 'handoff' && isReturningMember?.(from.id) === true ? 'hand-back' : path,
-      hasLowerW,
+      hasLowerW: hasLowerW === true || isOfEarlierRelease(from.id),
       waitedMs,
     } as const;
     const pendingStore =

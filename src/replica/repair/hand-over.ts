@@ -11,7 +11,7 @@ import type { ErrorCode } from '../../core/errors.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { PutRequest, RefusedRecord } from '../../protocol/messages.ts';
-import { flagLowerW, type NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../node-context.ts';
 
 export type HandOverResult =
   /**
@@ -28,7 +28,7 @@ export async function handOver(
   records: readonly StoredRecord[],
   path: PutRequest['path'] = 'handoff',
 ): Promise<HandOverResult> {
-  const { rpc, config, replica, checksum, lowerWWrites } = nodeContext;
+  const { rpc, config, replica, checksum, lowerWWrites, isOfEarlierRelease } = nodeContext;
   const run = buildRun(records, checksum);
   if (receiverId === config.id) {
     const refusals = await replica.putDurably(run, {
@@ -37,8 +37,8 @@ export async function handOver(
     });
     return { kind: 'answered', refusals: toErrorCodes(refusals, records.length) };
   }
-  const put = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
-  const request = lowerWWrites.mayInclude(records) ? flagLowerW(nodeContext, put) : put;
+  const hasLowerW = lowerWWrites.mayInclude(records) && !isOfEarlierRelease(receiverId);
+  const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, hasLowerW, run } as const;
   const result = await rpc.callOne(receiverId, request, config.timing.requestTimeoutMs);
   if (result.kind === 'refused')
     return { kind: 'failed', code: result.code, reason: `${result.code}: ${result.message}` };

@@ -16,8 +16,11 @@ import {
   withFastFloors,
 } from '../../../../test/support/replica/shrunk-cluster.ts';
 import { bytes, kill, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
-import type { MemberIntroduction } from '../../../ports/transport.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
+import type { MemberIntroduction, PeerIdentity } from '../../../ports/transport.ts';
+import { decodeMessage, encodeRequest } from '../../../protocol/message-codec.ts';
 import { ClusterFile, clusterFilePath } from '../../../storage/node-files/cluster-file.ts';
+import { RequestHandler } from '../../request-handler.ts';
 import { LineageGuard } from './lineage-guard.ts';
 
 const siblingsWithoutHints = {
@@ -45,22 +48,31 @@ async function openClusterFile(harness: SimHarness, number: number): Promise<Clu
   return await ClusterFile.open(harness.machine(number).disk.session());
 }
 
-/** Leaves `cluster.json` as 0.5.0 writes it. */
-async function downgradeClusterFile(harness: SimHarness, number: number): Promise<void> {
-  const file = await openClusterFile(harness, number);
-  await file.update((state) => ({ ...state, w: undefined, lowerWUpToMs: undefined }));
-}
-
-/** Hides a node's lineage report from its peers, which then take it for 0.5.0. */
-function pretendEarlierRelease(t: TestContext, number: number): { restore(): void } {
+/** Makes a node look like 0.5.0: its peers see no lineage report, and no flag on its puts. */
+function pretendEarlierRelease(t: TestContext, number: number): void {
   const { introduce } = LineageGuard.prototype;
-  return t.mock.method(
+  const { onFrame } = RequestHandler.prototype;
+  t.mock.method(
     LineageGuard.prototype,
     'introduce',
     function (this: LineageGuard, member: MemberIntroduction) {
       introduce.call(this, member.id === id(number) ? { ...member, report: undefined } : member);
     },
-  ).mock;
+  );
+  t.mock.method(
+    RequestHandler.prototype,
+    'onFrame',
+    function (this: RequestHandler, from: PeerIdentity, frame: Uint8Array) {
+      const message = from.id === id(number) ? decodeMessage(frame, murmur3) : undefined;
+      if (message?.type !== 'request' || message.request.kind !== 'put')
+        return onFrame.call(this, from, frame);
+      return onFrame.call(
+        this,
+        from,
+        encodeRequest(message.header, { ...message.request, hasLowerW: false }),
+      );
+    },
+  );
 }
 
 function findKey(harness: SimHarness, ownerIds: string): string {
@@ -137,7 +149,8 @@ test('a disk of 0.5.0 keeps the only copy of a write that has no hint, also if i
   withFastFloors(siblingsWithoutHints, async (harness) => {
     await killAll(harness, [1, 2]);
     assert.equal(await putWithOneCopy(harness, 3, 'only'), 'stored');
-    await downgradeClusterFile(harness, 3);
+    const file = await openClusterFile(harness, 3);
+    await file.update((state) => ({ ...state, w: undefined, lowerWUpToMs: undefined }));
     await runWith(harness, 2, 30);
     relist(harness, 3);
     await start(harness, [3]);
@@ -145,25 +158,32 @@ test('a disk of 0.5.0 keeps the only copy of a write that has no hint, also if i
     assert.deepEqual(listApart(harness), [3]);
   }));
 
-for (const isEditAtUpgrade of [true, false]) {
-  test(`a write that was not flagged because of a member of 0.5.0 is kept, if the edit comes ${isEditAtUpgrade ? 'with' : 'after'} its upgrade`, (t) =>
+for (const coordinator of [1, 2]) {
+  test(`a write through n${coordinator} is kept if n1 ran 0.5.0 at the time, and was upgraded on an empty disk`, (t) =>
     withFastFloors({ ...siblingsWithoutHints, nodes: 5 }, async (harness) => {
       const key = findKey(harness, 'n3,n4,n5');
-      const earlierRelease = pretendEarlierRelease(t, 1);
+      pretendEarlierRelease(t, 1);
       await runWith(harness, 5, 5);
       await killAll(harness, [3, 4]);
-      assert.equal(await putWithOneCopy(harness, 2, key), 'stored');
-      assert.equal((await openClusterFile(harness, 5)).state?.lowerWUpToMs, undefined);
-      await downgradeClusterFile(harness, 1);
-      earlierRelease.restore();
-      if (!isEditAtUpgrade) {
-        relist(harness, 5);
-        await start(harness, [1, 2, 3, 4], longSeconds);
-      }
+      assert.equal(await putWithOneCopy(harness, coordinator, key), 'stored');
+      t.mock.restoreAll();
+      harness.machine(1).replaceDisk();
       await dropAndRelist(harness);
       assert.deepEqual(listApart(harness), [5]);
     }));
 }
+
+test('a member of 0.5.0 is not sent the flag, with a write or with a hint', (t) =>
+  withFastFloors({ timing: {} }, async (harness) => {
+    pretendEarlierRelease(t, 1);
+    await runWith(harness, 3);
+    assert.equal(await putWithOneCopy(harness, 3, 'written'), 'stored');
+    await killAll(harness, [1]);
+    assert.equal(await putWithOneCopy(harness, 3, 'hinted'), 'stored');
+    await start(harness, [1]);
+    assert.equal(harness.machine(1).store?.status().keys, 2);
+    assert.equal((await openClusterFile(harness, 1)).state?.lowerWUpToMs, undefined);
+  }));
 
 test('a node that a remaining member equalled at the edit rejoins, although it holds a hint', () =>
   withFastFloors({}, async (harness) => {

@@ -29,7 +29,7 @@ export class LowerWWrites {
 
   constructor(dependencies: Dependencies) {
     const { config, clusterFile, clock } = dependencies;
-    // compat(0.5.0): that release saves neither its W nor a bound, and flags none of the writes that it coordinates.
+    // compat(0.5.0): that release saves neither its W nor a bound.
     const wasLower = clusterFile.state !== undefined && (clusterFile.state.w ?? 0) < config.quorum.w;
     this.#dependencies = dependencies;
     this.#inheritedBoundMs = wasLower ? clock.wallNow() + config.timing.floorLagMs : 0;
@@ -51,7 +51,11 @@ export class LowerWWrites {
   /** Resolves once the saved bound covers the records; undefined if it already does. Rejects with a disk error. */
   record(records: readonly StoredRecord[]): Promise<void> | undefined {
     const { config, clusterFile } = this.#dependencies;
-    const latestMs = records.reduce((maxMs, { wallMs }) => Math.max(maxMs, wallMs), 0);
+    // An accept quorum is never below W.
+    const latestMs = records.reduce(
+      (maxMs, { wallMs, isConsensus }) => (isConsensus ? maxMs : Math.max(maxMs, wallMs)),
+      0,
+    );
     if (latestMs <= savedBoundOf(clusterFile.state)) return undefined;
     // The writes that arrive during a save queue behind it, and need no save of their own.
     return clusterFile.update((state) =>

@@ -134,6 +134,7 @@ async function startCoordinator(
     isUp: () => true,
     silentMs: () => 0,
     hasPeerOfEarlierRelease: () => false,
+    isOfEarlierRelease: () => false,
     lowerWWrites: { mayInclude: () => false, record: () => undefined },
     suspicion,
     hedgePolicy: new HedgePolicy({ delayMsMax: 50, tailLatencyMs: () => suspicion.tailLatencyMs }),
