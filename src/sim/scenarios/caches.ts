@@ -43,6 +43,7 @@ const valueBytes = 200;
  */
 const finalKeyCount = 90;
 const writePauseMicros = second;
+const writeAttemptsMax = 10;
 const keysPerFill = 30;
 const readPauseMicros = second / 2;
 const pollMicros = second / 20;
@@ -168,9 +169,14 @@ class HotKeyReader {
     }
   }
 
+  /** Retries, since a node may still refuse writes after the last fault, for example with `CLOCK_AHEAD`. */
   async writeAll(): Promise<void> {
     for (const key of hotKeys) {
-      await this.#client.put(this.#random.pick(this.#cluster.nodes), key, valueBytes);
+      for (let attempt = 0; attempt < writeAttemptsMax; attempt++) {
+        const { end } = await this.#client.put(this.#random.pick(this.#cluster.nodes), key, valueBytes);
+        if (end?.outcome.kind === 'stored') break;
+        await this.#world.sleep(writePauseMicros);
+      }
     }
   }
 
