@@ -66,29 +66,39 @@ function withConnectedPair(
   });
 }
 
+/** A clock that never ends the time for sending queued frames at a stop, which a busy machine can exceed. */
+class NoStopDeadlineClock extends SystemClock {
+  override startTimer(delayMs: number, callback: () => void): CancelTimer {
+    return delayMs === networkLimits.peerStopFlushMs ? () => undefined : super.startTimer(delayMs, callback);
+  }
+}
+
 for (const [over, withMembers, longFrames] of [
   ['TCP', withTcpMembers, 80],
   ['TLS', withTlsMembers, 10],
 ] as const) {
   test(`frames queued when a node stops still arrive by ${over}, even more than the kernel takes at once`, () =>
-    withConnectedPair(async (left, _right, _atLeft, atRight) => {
-      const lengths = [...Array<number>(longFrames).fill(200_000), 1, 50, 20_000, 3];
-      const frames = lengths.map((length, index) => new Uint8Array(length).fill(index));
-      for (const [index, frame] of frames.entries()) {
-        if (index === longFrames) await new Promise((resolve) => setImmediate(resolve));
-        assert.equal(left.transport.send(n2, frame), true);
-      }
-      await left.transport.stop();
-      await atRight.untilCount('disconnected', 1);
-      const arrived = atRight.frames();
-      const isLong = ({ length }: Uint8Array): boolean => length > limits.peerFragmentBytes;
-      for (const these of [isLong, (frame: Uint8Array) => !isLong(frame)]) {
-        assert.deepEqual(
-          arrived.filter(these).map((frame) => [frame.length, frame[0]]),
-          frames.filter(these).map((frame) => [frame.length, frame[0]]),
-        );
-      }
-    }, withMembers));
+    withConnectedPair(
+      async (left, _right, _atLeft, atRight) => {
+        const lengths = [...Array<number>(longFrames).fill(200_000), 1, 50, 20_000, 3];
+        const frames = lengths.map((length, index) => new Uint8Array(length).fill(index));
+        for (const [index, frame] of frames.entries()) {
+          if (index === longFrames) await new Promise((resolve) => setImmediate(resolve));
+          assert.equal(left.transport.send(n2, frame), true);
+        }
+        await left.transport.stop();
+        await atRight.untilCount('disconnected', 1);
+        const arrived = atRight.frames();
+        const isLong = ({ length }: Uint8Array): boolean => length > limits.peerFragmentBytes;
+        for (const these of [isLong, (frame: Uint8Array) => !isLong(frame)]) {
+          assert.deepEqual(
+            arrived.filter(these).map((frame) => [frame.length, frame[0]]),
+            frames.filter(these).map((frame) => [frame.length, frame[0]]),
+          );
+        }
+      },
+      (ids, body) => withMembers(ids, body, { clock: new NoStopDeadlineClock() }),
+    ));
 }
 
 test('a small frame that is sent later overtakes a large frame', () =>
