@@ -96,11 +96,15 @@ function crash(...nodes: readonly SimNode[]): void {
   for (const node of nodes) node.crash({ kind: 'powerLost', unsynced: 'lose' });
 }
 
-/** Flips a bit in the middle or at the end of the log. */
-function corrupt(node: SimNode, where: 'midst' | 'end'): void {
+function lastSegmentOf(node: SimNode): { readonly path: string; readonly length: number } {
   const path = node.disk.paths().findLast((name) => name.endsWith('.seg'));
   assert.ok(path !== undefined);
-  const length = node.disk.readNow(path)?.length ?? 0;
+  return { path, length: node.disk.readNow(path)?.length ?? 0 };
+}
+
+/** Flips a bit in the middle or at the end of the log. */
+function corrupt(node: SimNode, where: 'midst' | 'end'): void {
+  const { path, length } = lastSegmentOf(node);
   node.disk.corrupt(path, where === 'end' ? length - 3 : Math.floor(length / 2), 1);
 }
 
@@ -311,16 +315,35 @@ describe('the position that a log had reached', () => {
       ));
   }
 
-  test('is detected as lost when the durable end of the log is corrupt, which locally looks like a torn write', () =>
+  test('is detected as lost when the durable end of the log is missing, which locally looks like a torn write', () =>
     withFixture(async (harness) => {
       const { world, n3 } = harness;
       for (const key of ['a', 'b', 'c']) await harness.put(n3, key, 'one');
       await world.sleep(2 * heartbeatMicros);
       crash(n3);
-      corrupt(n3, 'end');
+      const { path, length } = lastSegmentOf(n3);
+      n3.disk.truncateNow(path, length - 3);
       await harness.start(n3);
       assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.equal(world.coverage.read('log node.rolled-back'), 1);
+    }));
+
+  test('is not needed to detect a corrupt last batch, so the node forms no quorum with a stale replica', () =>
+    withFixture(async (harness) => {
+      const { world, n1, n2, n3 } = harness;
+      await world.sleep(10 * second);
+      crash(n2);
+      await harness.put(n1, 'a', 'one', 2);
+      crash(n1, n3);
+      corrupt(n1, 'end');
+      await harness.start(n1, n2);
+      const read = async (): Promise<unknown> => (await n2.api?.get({ key: encode('a') }))?.kind;
+      await world.sleep(10 * second);
+      assert.equal(await read(), 'unavailable');
+      await harness.start(n3);
+      await world.sleep(10 * second);
+      crash(n3);
+      assert.equal(await read(), 'found');
     }));
 
   test('is not lost when corruption in the middle of the log is quarantined, which the node detects itself', () =>

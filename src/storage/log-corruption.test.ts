@@ -185,7 +185,9 @@ describe('a flipped bit', () => {
         `offset ${offset} is named: ${JSON.stringify(status.quarantined)}`,
       );
       const isLast = corrupt === extents.length - 1;
-      if (!isLast) {
+      if (isLast) {
+        assert.equal(status.lossReason, 'damaged');
+      } else {
         // A batch in the middle costs at most the entry that was hit.
         assert.ok(status.keys >= log.batches.length, `offset ${offset}: ${status.keys} keys`);
         assert.equal(

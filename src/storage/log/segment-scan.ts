@@ -6,7 +6,7 @@
  * they are not recovered, because they could be left over from the segment that previously used the file.
  *
  * Bytes after the last valid batch are normally a torn tail, from a write that was never acknowledged. They are treated as corruption if a
- * later segment shows that they may have been acknowledged.
+ * later segment shows that they may have been acknowledged, or if they do not look like a torn write (torn-write.ts).
  */
 
 import { readUint32 } from '../../core/bytes/bytes.ts';
@@ -22,6 +22,7 @@ import {
   type BatchHeader,
   type EntryView,
 } from './segment-format.ts';
+import { isTornWrite } from './torn-write.ts';
 
 export interface SegmentScanOptions {
   readonly window: FileWindow;
@@ -207,6 +208,18 @@ class SegmentScanner {
       return;
     }
     const tornBytes = isReused === true ? await this.#tornBatchBytes() : size - this.#offset;
+    const tail = {
+      ...this.#options,
+      offset: this.#offset,
+      sequence: this.#sequence,
+      batchMark: this.#batchMark,
+    };
+    if (isLast && !(await isTornWrite(tail))) {
+      this.#hasDataLoss = true;
+      const reason = 'the last batch does not match its checksum, and may have been acknowledged';
+      const bytes = tornBytes || size - this.#offset;
+      return await this.#options.onCorruption({ offset: this.#offset, bytes, reason, isTornTail: false });
+    }
     if (tornBytes === 0) return;
     const reason = isLast
       ? 'torn tail: the last batch was not completely written'

@@ -261,12 +261,19 @@ describe('a segment in a reused file', () => {
 
   test('has only its torn batch quarantined, not the old content after it', async () => {
     const { disk, path, end, untilMs } = await reusedSegment();
-    disk.corrupt(path, end - 1, 0xff);
+    disk.writeNow(path, (disk.readNow(path) ?? new Uint8Array(0)).fill(0, end - 100, end));
     const { store } = await open(disk);
     assert.equal(await newestOf(store), untilMs - 1);
+    assert.equal(store.status().lossReason, 'fresh');
     const [range] = store.status().quarantined;
     assert.match(range?.reason ?? '', /torn tail/);
     assert.equal((range?.offset ?? 0) + (range?.bytes ?? 0), end);
+  });
+
+  test('reports a flipped bit in its last batch as data loss', async () => {
+    const { disk, path, end } = await reusedSegment();
+    disk.corrupt(path, end - 1, 0x10);
+    assert.equal((await open(disk)).store.status().lossReason, 'damaged');
   });
 
   test('shows none of its old entries where a write between others is missing', async () => {
