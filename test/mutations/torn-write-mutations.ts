@@ -23,7 +23,7 @@ export const tornWriteMutations: readonly Mutation[] = [
     name: 'unwritten-sector-is-torn',
     guarantee: 'an unwritten sector within a batch costs no authority',
     file: 'src/storage/log/torn-write.ts',
-    find: 'if (isZeros(start, start + sectorBytes)) return true;',
+    find: 'if (isZeros(Math.max(start, 0), start + sectorBytes)) return true;',
     replace: ';',
     tests: ['src/storage/log/torn-write.test.ts'],
   },

@@ -10,7 +10,7 @@ import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { Batch } from './batch.ts';
 import { FileWindow } from './file-window.ts';
-import { recordKind, segmentHeaderBytes } from './segment-format.ts';
+import { batchHeaderBytes, entryHeaderBytes, recordKind, segmentHeaderBytes } from './segment-format.ts';
 import { isTornWrite } from './torn-write.ts';
 
 const sectorBytes = 512;
@@ -98,6 +98,20 @@ for (const kind of fileKinds) {
             `offset ${offset}, sectors ${missing.toString(2)}`,
           );
         }
+      }
+    });
+
+    test('counts as torn if an unwritten sector hides only the start of an entry', async () => {
+      const random = new SimRandom(7);
+      for (let hiddenBytes = 5; hiddenBytes < 20; hiddenBytes++) {
+        const zeros = new Uint8Array(
+          2 * sectorBytes - 100 - batchHeaderBytes - entryHeaderBytes - hiddenBytes,
+        );
+        const written = write(kind, 100, [zeros, nonZeroBytes(random, 50)], random);
+        assert.ok(
+          await isTorn(written, written.after.fill(0, sectorBytes, 2 * sectorBytes)),
+          `${hiddenBytes} bytes`,
+        );
       }
     });
 

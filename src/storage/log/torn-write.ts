@@ -4,10 +4,14 @@
  *
  * A power cut may leave any sectors of a write unwritten. They keep their previous content: zeros, or stale bytes in a recycled file. As in
  * etcd's `isTornEntry`, an invalid batch counts as torn if such sectors can explain it. Otherwise a power cut on healthy disks would cost
- * nodes their authority. A batch that is one bit away from valid was written completely, whatever it looks like.
+ * nodes their authority. Some tails have both explanations:
  *
- * Wider corruption goes unnoticed if it hits an entry that has a sector of zeros or ends with zeros, or if it lies where a recycled file
- * had stale bytes. Only peers can notice such a loss (core/ring/incarnation.ts).
+ * - A batch that is one bit away from valid counts as corrupt. It may be torn too: its unwritten sectors may have held just that bit, and
+ *   0.2 % of torn batches per MiB match by chance. A torn write over the remains of a write that a full disk refused also counts as
+ *   corrupt. The node then resyncs, and loses nothing.
+ * - Wider corruption counts as torn if the batch now starts with a zero, or if its first invalid part now ends with zeros, overlaps a sector
+ *   of zeros, or reaches past the file's end. In a recycled file, it also does if that part reaches past the batch's first page. Only peers
+ *   can notice such a loss (core/ring/incarnation.ts).
  */
 
 import { writeUint32 } from '../../core/bytes/bytes.ts';
@@ -110,7 +114,7 @@ function mayBeUnwritten({ offset, isReused }: InvalidTail, bytes: Uint8Array, pa
   const nextSector = (position: number): number => position + (-(offset + position) & (sectorBytes - 1));
   const isZeros = (start: number, end: number): boolean =>
     bytes.subarray(start, end).every((byte) => byte === 0);
-  for (let start = nextSector(part.start); start + sectorBytes <= part.end; start += sectorBytes)
-    if (isZeros(start, start + sectorBytes)) return true;
+  for (let start = nextSector(part.start + 1) - sectorBytes; start < part.end; start += sectorBytes)
+    if (isZeros(Math.max(start, 0), start + sectorBytes)) return true;
   return isZeros(part.end - 1, nextSector(part.end));
 }
