@@ -164,6 +164,20 @@ describe('a truncated log', () => {
       assert.deepEqual(again.status().quarantined, []);
     }
   });
+
+  test('reports data loss, if only an older checkpoint still matches it', async () => {
+    const disk = new SimDisk();
+    const store = await openTestStore(disk.session());
+    await store.merge(createRecord({ key: 'a' }));
+    await store.checkpoint();
+    const olderFiles = filesOf(disk);
+    await store.merge(createRecord({ key: 'b' }));
+    await store.close();
+    // The older log replaces the newer one, and both checkpoints are there.
+    const opened = await openTestStore(diskWith(new Map([...filesOf(disk), ...olderFiles])).session());
+    const { keys, lossReason } = opened.status();
+    assert.deepEqual({ keys, lossReason }, { keys: 1, lossReason: 'damaged' });
+  });
 });
 
 describe('a flipped bit', () => {
