@@ -50,7 +50,7 @@ interface ScanCorruption {
   readonly offset: number;
   readonly bytes: number;
   readonly reason: string;
-  /** True if the range is known to contain no acknowledged write. */
+  /** True if the range is taken for a write that was never acknowledged. */
   readonly isTornTail: boolean;
 }
 

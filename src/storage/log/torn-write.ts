@@ -10,7 +10,7 @@
  *   0.2 % of torn batches per MiB match by chance. A torn write over the remains of a write that a full disk refused also counts as
  *   corrupt. The node then resyncs, and loses nothing.
  * - Wider corruption counts as torn if the batch now starts with a zero, or if its first invalid part now ends with zeros, overlaps a sector
- *   of zeros, or reaches past the file's end. In a recycled file, it also does if that part reaches past the batch's first page. Only peers
+ *   of zeros, or reaches past the file's end. In a recycled file, it also does if that part lies where stale bytes may remain. Only peers
  *   can notice such a loss (core/ring/incarnation.ts).
  */
 
