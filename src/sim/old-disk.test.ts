@@ -15,6 +15,7 @@ import { inMacrotask } from './kernel/drain.ts';
 import { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 import { runWorld, type World } from './kernel/simulation.ts';
+import { eraseDoublewrite, firstBatchIn } from '../../test/support/storage/segment-files.ts';
 import { seedSweep } from '../../test/support/sweeps.ts';
 
 const second = 1_000_000;
@@ -100,12 +101,6 @@ function lastSegmentOf(node: SimNode): { readonly path: string; readonly length:
   const path = node.disk.paths().findLast((name) => name.endsWith('.seg'));
   assert.ok(path !== undefined);
   return { path, length: node.disk.readNow(path)?.length ?? 0 };
-}
-
-/** Flips a bit in the middle or at the end of the log. */
-function corrupt(node: SimNode, where: 'midst' | 'end'): void {
-  const { path, length } = lastSegmentOf(node);
-  node.disk.corrupt(path, where === 'end' ? length - 3 : Math.floor(length / 2), 1);
 }
 
 const lossReasonOf = (node: SimNode): unknown => node.store?.status().lossReason;
@@ -315,36 +310,44 @@ describe('the position that a log had reached', () => {
       ));
   }
 
-  test('is detected as lost when the durable end of the log is missing, which locally looks like a torn write', () =>
+  test('is detected as lost when the durable end of the log and its copy are missing, which locally looks like a torn write', () =>
     withFixture(async (harness) => {
       const { world, n3 } = harness;
       for (const key of ['a', 'b', 'c']) await harness.put(n3, key, 'one');
       await world.sleep(2 * heartbeatMicros);
       crash(n3);
       const { path, length } = lastSegmentOf(n3);
+      eraseDoublewrite(n3.disk, path);
       n3.disk.truncateNow(path, length - 3);
       await harness.start(n3);
       assert.equal(lossReasonOf(n3), 'rolled-back');
       assert.equal(world.coverage.read('log node.rolled-back'), 1);
     }));
 
-  test('is not needed to detect a corrupt last batch, so the node forms no quorum with a stale replica', () =>
-    withFixture(async (harness) => {
-      const { world, n1, n2, n3 } = harness;
-      await world.sleep(10 * second);
-      crash(n2);
-      await harness.put(n1, 'a', 'one', 2);
-      crash(n1, n3);
-      corrupt(n1, 'end');
-      await harness.start(n1, n2);
-      const read = async (): Promise<unknown> => (await n2.api?.get({ key: encode('a') }))?.kind;
-      await world.sleep(10 * second);
-      assert.equal(await read(), 'unavailable');
-      await harness.start(n3);
-      await world.sleep(10 * second);
-      crash(n3);
-      assert.equal(await read(), 'found');
-    }));
+  for (const { part, lostBytes, outcome } of [
+    { part: 'the last bytes', lostBytes: 8, outcome: 'found' },
+    { part: 'all batches', lostBytes: Infinity, outcome: 'unavailable' },
+  ]) {
+    test(`is not needed when ${part} become zeros: a quorum with a stale replica says ${outcome}`, () =>
+      withFixture(async (harness) => {
+        const { world, n1, n2, n3 } = harness;
+        await world.sleep(10 * second);
+        crash(n2);
+        for (const key of ['x', 'y', 'a']) await harness.put(n1, key, 'one', 2);
+        crash(n1, n3);
+        const { path, length } = lastSegmentOf(n1);
+        const bytes = n1.disk.readNow(path) ?? assert.fail();
+        n1.disk.writeNow(path, bytes.fill(0, Math.max(firstBatchIn(bytes), length - lostBytes)));
+        await harness.start(n1, n2);
+        const read = async (): Promise<unknown> => (await n2.api?.get({ key: encode('a') }))?.kind;
+        await world.sleep(10 * second);
+        assert.equal(await read(), outcome);
+        await harness.start(n3);
+        await world.sleep(10 * second);
+        crash(n3);
+        assert.equal(await read(), 'found');
+      }));
+  }
 
   test('is not lost when corruption in the middle of the log is quarantined, which the node detects itself', () =>
     withFixture(async (harness) => {
@@ -352,7 +355,8 @@ describe('the position that a log had reached', () => {
       for (const key of ['a', 'b', 'c']) await harness.put(n3, key, 'one');
       await world.sleep(2 * heartbeatMicros);
       crash(n3);
-      corrupt(n3, 'midst');
+      const { path } = lastSegmentOf(n3);
+      n3.disk.corrupt(path, firstBatchIn(n3.disk.readNow(path)) + 40, 1);
       await harness.start(n3);
       assert.equal(lossReasonOf(n3), 'damaged');
       assert.equal(world.coverage.read('log node.rolled-back'), 0);

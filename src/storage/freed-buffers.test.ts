@@ -42,7 +42,15 @@ test('the sections of a file take no memory once they are written', async () => 
 
 test('the file of a compaction takes no memory once it is written', async () => {
   const { file, longest } = recordingFile();
-  const header = { firstId: 1, lastId: 1, generation: 1, batchMark: 1, sequence: 0, isReused: false };
+  const header = {
+    firstId: 1,
+    lastId: 1,
+    generation: 1,
+    batchMark: 1,
+    sequence: 0,
+    isReused: false,
+    slotBytes: 0,
+  };
   const output = new CompactionFile({ file, header, checksum: crc32 });
   await output.start();
   for (let sequence = 0; sequence < 10; sequence++) output.add(new Uint8Array(10_000), sequence);

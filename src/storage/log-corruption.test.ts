@@ -7,6 +7,7 @@ import { errorCodeOf } from '../core/errors.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { openTestStore, type TestOptions } from '../../test/support/storage/log-store-harness.ts';
+import { eraseDoublewrite, firstBatchIn } from '../../test/support/storage/segment-files.ts';
 import type { LogStore } from './log-store.ts';
 import { batchHeaderBytes, readBatchHeader, segmentHeaderBytes } from './log/segment-format.ts';
 import {
@@ -51,7 +52,7 @@ function diskWith(files: ReadonlyMap<string, Uint8Array>): SimDisk {
 
 function batchesIn(bytes: Uint8Array): BatchExtent[] {
   const extents: BatchExtent[] = [];
-  for (let offset = segmentHeaderBytes; offset < bytes.length;) {
+  for (let offset = firstBatchIn(bytes); offset < bytes.length;) {
     const end = offset + batchHeaderBytes + readBatchHeader(bytes, offset).payloadBytes;
     extents.push({ offset, end });
     offset = end;
@@ -97,7 +98,7 @@ async function assertHolds(store: LogStore, log: WrittenLog, intact: number): Pr
 }
 
 describe('a truncated log', () => {
-  test('recovers all earlier batches, if truncated at any byte of its last two batches [slow]', async () => {
+  test('recovers all earlier batches, if torn at any byte of two batches that have no copy [slow]', async () => {
     const log = await writeLog(smallLog());
     const bytes = log.files.get(firstSegment) ?? new Uint8Array(0);
     const extents = batchesIn(bytes);
@@ -105,6 +106,7 @@ describe('a truncated log', () => {
     const from = extents.at(-2)?.offset ?? 0;
     for (let length = from; length <= bytes.length; length++) {
       const disk = diskWith(log.files);
+      eraseDoublewrite(disk, firstSegment);
       disk.truncateNow(firstSegment, length);
       const store = await openTestStore(disk.session());
       const intact = extents.filter((extent) => extent.end <= length).length;
@@ -181,16 +183,22 @@ describe('a truncated log', () => {
 });
 
 describe('a flipped bit', () => {
-  test('at any byte of a log is found, named by file and offset, and never served [slow]', async () => {
+  test('at any byte of a log is repaired, or is named by file and offset and never served [slow]', async () => {
     const log = await writeLog(smallLog());
     const bytes = log.files.get(firstSegment) ?? new Uint8Array(0);
     const extents = batchesIn(bytes);
     for (let offset = 0; offset < bytes.length; offset++) {
+      if (offset === segmentHeaderBytes) offset = firstBatchIn(bytes);
       const disk = diskWith(log.files);
       disk.corrupt(firstSegment, offset, 1 << (offset % 8));
       const store = await openTestStore(disk.session());
       const status = store.status();
       const corrupt = extents.findIndex((extent) => offset < extent.end);
+      if (corrupt >= extents.length - 2) {
+        await assertHolds(store, log, log.batches.length);
+        assert.equal(status.lossReason, 'fresh', 'the last two batches are restored from their copies');
+        continue;
+      }
       await assertHolds(store, log, offset < segmentHeaderBytes ? log.batches.length : corrupt);
       const from = offset < segmentHeaderBytes ? 0 : (extents[corrupt]?.offset ?? 0);
       const named = status.quarantined.filter((range) => range.file === firstSegment);
@@ -198,17 +206,12 @@ describe('a flipped bit', () => {
         named.some((range) => range.offset >= from && range.offset <= offset),
         `offset ${offset} is named: ${JSON.stringify(status.quarantined)}`,
       );
-      const isLast = corrupt === extents.length - 1;
-      if (isLast) {
-        assert.equal(status.lossReason, 'damaged');
-      } else {
-        // A batch in the middle costs at most the entry that was hit.
-        assert.ok(status.keys >= log.batches.length, `offset ${offset}: ${status.keys} keys`);
-        assert.equal(
-          status.lossReason,
-          offset >= segmentHeaderBytes && isInEntry(extents, corrupt, offset) ? 'damaged' : 'fresh',
-        );
-      }
+      // A batch in the middle costs at most the entry that was hit.
+      assert.ok(status.keys >= log.batches.length, `offset ${offset}: ${status.keys} keys`);
+      assert.equal(
+        status.lossReason,
+        offset >= segmentHeaderBytes && isInEntry(extents, corrupt, offset) ? 'damaged' : 'fresh',
+      );
       assert.ok(disk.paths().some((path) => path.startsWith('quarantine/log_')));
     }
   });
@@ -221,7 +224,7 @@ describe('a flipped bit', () => {
     await store.close();
     const bytes = disk.readNow(firstSegment) ?? new Uint8Array(0);
     const files = filesOf(disk);
-    for (let offset = segmentHeaderBytes; offset < bytes.length; offset++) {
+    for (let offset = firstBatchIn(bytes); offset < bytes.length; offset++) {
       const flipped = diskWith(files);
       flipped.corrupt(firstSegment, offset, 0x10);
       const opened = await openTestStore(flipped.session());

@@ -10,6 +10,8 @@ import { partitionOf } from '../core/ring/token.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { openOnDisk, openTestStore, testClock } from '../../test/support/storage/log-store-harness.ts';
 import type { Clock } from '../ports/clock.ts';
+import { firstBatchIn } from '../../test/support/storage/segment-files.ts';
+import { batchHeaderBytes } from './log/segment-format.ts';
 import type { Store } from './store.ts';
 import { assertStored, createRecord } from '../../test/support/storage/store-contract-records.ts';
 
@@ -273,7 +275,7 @@ describe('a failing fsync', () => {
     };
     await assert.rejects(store.merge(createRecord({ key: 'lost' })), { code: 'DISK_SYNC_FAILED' });
     await waiting;
-    assert.deepEqual(operations, ['write', 'sync']);
+    assert.deepEqual(operations, ['write', 'write', 'sync']);
   });
 
   test('of the folder, when a segment is created, is fatal too', async () => {
@@ -324,7 +326,11 @@ describe('a failing read', () => {
     const recover = disk.failNext({ operation: 'read', pathIncludes: 'log/', times: Infinity });
     await assert.rejects(Promise.resolve(store.get(record.key, record.token)), { code: 'DISK_READ_FAILED' });
     const [range] = store.status().quarantined;
-    assert.deepEqual([range?.file, range?.offset], ['log/00000001-00000001.1.seg', 60]);
+    const path = 'log/00000001-00000001.1.seg';
+    assert.deepEqual(
+      [range?.file, range?.offset],
+      [path, firstBatchIn(disk.readNow(path)) + batchHeaderBytes],
+    );
     await assert.rejects(Promise.resolve(store.fingerprint(record.key, record.token)), {
       code: 'DISK_READ_FAILED',
     });

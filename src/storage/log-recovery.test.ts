@@ -17,6 +17,7 @@ import {
   testClock,
   type TestOptions,
 } from '../../test/support/storage/log-store-harness.ts';
+import { eraseDoublewrite, firstBatchIn } from '../../test/support/storage/segment-files.ts';
 import type { LogStore } from './log-store.ts';
 import { batchHeaderBytes, firstGeneration, segmentHeaderBytes } from './log/segment-format.ts';
 import { segmentPath } from './log/segment-name.ts';
@@ -68,7 +69,7 @@ describe('corruption in a finished segment', () => {
     const records = recordsOf(30);
     const disk = await severalSegments(records);
     const [, second = ''] = segmentPaths(disk);
-    disk.corrupt(second, segmentHeaderBytes + batchHeaderBytes + 60, 0xff);
+    disk.corrupt(second, firstBatchIn(disk.readNow(second)) + batchHeaderBytes + 60, 0xff);
     const store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
     assert.equal(await countStored(store, records), records.length - 1);
     assert.ok(store.status().quarantined.every((range) => range.file === second));
@@ -116,14 +117,14 @@ describe('corruption in a finished segment', () => {
   });
 
   test('at its end loses only the affected entry of a batch that holds several', async () => {
-    const { disk, store } = await openOnDisk({ segmentBytesMax: 600 });
+    const { disk, store } = await openOnDisk({ segmentBytesMax: 750 });
     const batches = [recordsOf(4, 'first'), recordsOf(4, 'second'), recordsOf(4, 'third')];
     for (const batch of batches) await Promise.all(batch.map((record) => store.merge(record)));
     disk.crash();
     for (const path of disk.paths()) if (!path.endsWith('.seg')) disk.removeNow(path);
     const [first = ''] = segmentPaths(disk);
     assert.equal(segmentPaths(disk).length, 3, 'each batch fills a segment');
-    disk.corrupt(first, segmentHeaderBytes + batchHeaderBytes + 60, 0xff);
+    disk.corrupt(first, firstBatchIn(disk.readNow(first)) + batchHeaderBytes + 60, 0xff);
     const restarted = await openTestStore(disk.session(), { segmentBytesMax: 600 });
     assert.equal(await countStored(restarted, batches.flat()), 11);
     assert.equal(restarted.status().lossReason, 'damaged');
@@ -141,7 +142,8 @@ describe('corruption in a finished segment', () => {
     await store.merge(createRecord({ key: 'carrier', value: batches }));
     await store.merge(createRecord({ key: 'behind' }));
     disk.crash();
-    disk.corrupt(first, segmentHeaderBytes + 4, 0xff);
+    eraseDoublewrite(disk, first);
+    disk.corrupt(first, firstBatchIn(disk.readNow(first)) + 4, 0xff);
     const corrupt = await openTestStore(disk.session());
     const stolen = createRecord({ key: 'forged 0' });
     assert.equal(await corrupt.get(stolen.key, stolen.token), undefined);
@@ -156,7 +158,7 @@ describe('a torn tail', () => {
     const hint = createRecord({ key: 'a' });
     await store.putHint(n2, hint);
     const path = segmentPaths(disk)[0] ?? '';
-    const first = disk.readNow(path)?.subarray(segmentHeaderBytes) ?? new Uint8Array(0);
+    const first = disk.readNow(path)?.subarray(firstBatchIn(disk.readNow(path))) ?? new Uint8Array(0);
     await store.removeHint(n2, hint);
     disk.crash();
     const whole = disk.readNow(path) ?? new Uint8Array(0);
@@ -264,6 +266,7 @@ describe('a checkpoint', () => {
     await checkpoint;
     disk.crash();
     const path = segmentPaths(disk)[0] ?? '';
+    eraseDoublewrite(disk, path);
     disk.corrupt(path, (disk.readNow(path)?.length ?? 0) - 1, 1);
     const restarted = await openTestStore(disk.session());
     assert.equal(await countStored(restarted, [before, after]), 1);

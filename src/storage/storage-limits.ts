@@ -59,6 +59,8 @@ export const storageLimits = {
   checkpointTickBytes: 256 * kibibyte,
   /** Bytes of a segment that recovery reads in one call. */
   segmentReadBytes: mebibyte,
+  /** Maximum attempts per read during recovery, since read errors may be transient. If all attempts fail, the data is treated as lost. */
+  recoveryReadAttemptsMax: 4,
   /** Bytes of a segment that compaction reads in one call. Processing them blocks the event loop for about 2 ms. */
   maintenanceReadBytes: 256 * kibibyte,
   /** The number of entries that compaction processes per event-loop tick. That takes about a millisecond. */
@@ -114,6 +116,12 @@ export const storageLimits = {
    */
   preallocatedBytes: mebibyte,
   preallocationBatchBytesMax: 32 * 1024,
+  /**
+   * The size of a slot of the doublewrite buffer (log/doublewrite.ts), as a fraction of the segment size and at most. Copying more would
+   * take longer than a second fsync.
+   */
+  doublewriteSlotFraction: 1 / 64,
+  doublewriteSlotBytesMax: 64 * kibibyte,
   /** The size of a disk page; it must be a power of two. Before a partial write to an uncached page, the OS has to read the page. */
   diskPageBytes: 4_096,
   /**

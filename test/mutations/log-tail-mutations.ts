@@ -36,11 +36,11 @@ export const logTailMutations: readonly Mutation[] = [
     tests: ['src/storage/read/cached-record.test.ts'],
   },
   {
-    name: 'tail-begins-with-the-header',
+    name: 'tail-skips-the-header',
     guarantee: 'the in-memory log tail has each entry at its file offset',
     file: 'src/storage/log/log-writer.ts',
-    find: 'append(segment, isFirstBatch ? 0 : offset, chunks)',
-    replace: 'append(segment, offset, chunks)',
+    find: 'append(segment, offset, chunks)',
+    replace: 'append(segment, isFirstBatch ? 0 : offset, chunks)',
     tests: ['src/storage/log/log-tail.test.ts'],
   },
   {

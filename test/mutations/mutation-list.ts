@@ -34,7 +34,7 @@ import { replicaMutations } from './replica-mutations.ts';
 import { scriptMutations } from './script-mutations.ts';
 import { siblingMutations } from './sibling-mutations.ts';
 import { spareFileMutations } from './spare-file-mutations.ts';
-import { tornWriteMutations } from './torn-write-mutations.ts';
+import { doublewriteMutations } from './doublewrite-mutations.ts';
 import { transactionMutations } from './transaction-mutations.ts';
 import { storageMutations } from './storage-mutations.ts';
 import { streamMutations } from './stream-mutations.ts';
@@ -69,7 +69,7 @@ export const mutations: readonly Mutation[] = [
   ...storageMutations,
   ...logTailMutations,
   ...spareFileMutations,
-  ...tornWriteMutations,
+  ...doublewriteMutations,
   ...edgeMutations,
   ...peerTlsMutations,
   ...accessMutations,

@@ -11,8 +11,8 @@ export const storageMutations: readonly Mutation[] = [
     name: 'sync-before-acknowledge',
     guarantee: 'a write is synced before it is acknowledged',
     file: 'src/storage/log/log-writer.ts',
-    find: `if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
-    else this.#syncLater();`,
+    find: `if (this.#options.durability.mode === 'always') await this.#commit(segment, offset + batch.bytes);
+      else this.#syncLater();`,
     replace: 'this.#syncLater();',
     seeds: { from: 5, count: 6 },
   },
@@ -20,8 +20,8 @@ export const storageMutations: readonly Mutation[] = [
     name: 'sync-is-awaited',
     guarantee: 'a write is visible and acknowledged only after its fsync',
     file: 'src/storage/log/log-writer.ts',
-    find: `if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);`,
-    replace: `if (this.#options.durability.mode === 'always') this.#sync(segment, offset + batch.bytes).catch(() => undefined);`,
+    find: `if (this.#options.durability.mode === 'always') await this.#commit(segment, offset + batch.bytes);`,
+    replace: `if (this.#options.durability.mode === 'always') this.#commit(segment, offset + batch.bytes).catch(() => undefined);`,
     tests: ['src/storage/log/group-commit.test.ts'],
   },
   {
@@ -85,8 +85,8 @@ export const storageMutations: readonly Mutation[] = [
     name: 'full-disk-refuses',
     guarantee: 'a write that found the disk full is not acknowledged',
     file: 'src/storage/log/log-writer.ts',
-    find: 'return await this.#writeWithReserve(batch, freesSpace, await this.#afterFailedWrite(segment, error));',
-    replace: 'await this.#afterFailedWrite(segment, error);',
+    find: 'return await this.#writeWithReserve(batch, freesSpace, refusal);',
+    replace: ';',
     tests: ['src/storage/log-disk-failure.test.ts'],
   },
   {
@@ -165,7 +165,7 @@ export const storageMutations: readonly Mutation[] = [
     name: 'failed-read-tried-again',
     guarantee: 'a read that fails once during recovery loses no data',
     file: 'src/storage/recovery/log-replay.ts',
-    find: 'if (attempt === readAttemptsMax) return skipUnreadableSegment(options, error);',
+    find: 'if (attempt === storageLimits.recoveryReadAttemptsMax) return skipUnreadableSegment(options, error);',
     replace: 'return skipUnreadableSegment(options, error);',
     tests: ['src/storage/recovery/segment-replay.test.ts'],
   },
@@ -507,14 +507,13 @@ export const storageMutations: readonly Mutation[] = [
     name: 'log-counts-what-is-durable',
     guarantee: 'peers are told only of durable entries, or they would refuse a node for an ordinary restart',
     file: 'src/storage/log/log-writer.ts',
-    find: `    if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
-    else this.#syncLater();
-    segment.end = offset + batch.bytes;
-    this.#sequence += batch.count;`,
-    replace: `    this.#sequence += batch.count;
-    if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
-    else this.#syncLater();
-    segment.end = offset + batch.bytes;`,
+    find: 'this.#doublewriteOf(segment).stage(offset, chunks);',
+    replace: `this.#doublewriteOf(segment).stage(offset, chunks);
+      this.#sequence += batch.count;
+      await this.#commit(segment, offset + batch.bytes).finally(() => (this.#sequence -= batch.count));
+      segment.end = offset + batch.bytes;
+      this.#sequence += batch.count;
+      return { segment, offset };`,
     tests: ['src/storage/log/group-commit.test.ts'],
   },
   {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as zlib from 'node:zlib';
 import fc from 'fast-check';
-import { suffixChecksum, crc32, combineChecksums, isOneBitError } from './crc32.ts';
+import { suffixChecksum, crc32, combineChecksums } from './crc32.ts';
 
 test('the checksum matches the check value of the CRC-32 catalogue', () => {
   assert.equal(crc32(new TextEncoder().encode('123456789')), 0xcbf43926);
@@ -63,18 +63,5 @@ test('pieces of a frequent length are joined correctly', () => {
   for (let round = 0; round < 600; round++) {
     const first = Uint8Array.of(round, round >>> 8, 7 * round);
     assert.equal(combineChecksums(crc32(first), crc32(second), second.length), crc32(second, crc32(first)));
-  }
-});
-
-test('one flipped bit in the data or in its stored checksum is recognized, and two are not', () => {
-  const bytes = Uint8Array.from({ length: 20 }, (_, index) => index);
-  const differences = Array.from({ length: 8 * bytes.length }, (_, bit) => {
-    const flipped = bytes.map((byte, index) => (index === bit >>> 3 ? byte ^ (1 << (bit & 7)) : byte));
-    return crc32(flipped) ^ crc32(bytes);
-  });
-  for (let bit = 0; bit < 32; bit++) differences.push(1 << bit);
-  for (const first of differences) {
-    assert.ok(isOneBitError(first, bytes.length + 4));
-    for (const second of differences) assert.ok(!isOneBitError(first ^ second, bytes.length + 4));
   }
 });

@@ -108,17 +108,6 @@ export function suffixChecksum(totalCrc: number, prefixCrc: number, suffixBytes:
   return combineChecksums(prefixCrc, totalCrc, suffixBytes);
 }
 
-/**
- * Whether one flipped bit, in at most `length` bytes of data and stored CRC, explains `difference`: the XOR of the computed and the stored
- * CRC. Any other error passes for one bit with a probability of `length` / 2^29.
- */
-export function isOneBitError(difference: number, length: number): boolean {
-  // A flipped bit that is n bits before the end changes the remainder by x^n.
-  for (let bit = 0, change = 1 << 31; bit < 8 * length; bit++, change = multiplyByX(change))
-    if (change === (difference | 0)) return true;
-  return false;
-}
-
 /** Entry n is x^(2^n), modulo the CRC polynomial. The highest bit is the coefficient of x^0. */
 const powers = new Int32Array(32);
 for (let index = 0, power = 1 << 30; index < powers.length; index++) {

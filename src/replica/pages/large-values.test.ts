@@ -90,6 +90,8 @@ test('a replica that was away gets the pages that it missed, and only those', ()
   withSimCluster({}, async (harness) => {
     const { node, machine, cluster, world } = harness;
     for (const first of [0, 1_000]) await append(node(1), numbersFrom(first, 1_000));
+    // The writes did not wait for the third replica.
+    await world.sleep(second);
     const { pages } = await disk(harness, 3);
     assert.ok(pages > 150);
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });

@@ -21,8 +21,8 @@ both put n1 stock/apples 0 | put n3 stock/apples 0
 put n2 stock/apples 1
     stored
 both cas n1 stock/apples 1 0 | cas n3 stock/apples 1 0
-    n1: stored
-    n3: refused: the key holds 0
+    n1: refused: the key holds 0
+    n3: stored
 
 # An atomic decrement is simpler: subtract one, unless the stock would fall below zero.
 
@@ -37,8 +37,8 @@ get n2 stock/apples
 # A client that needs several requests takes a lock first. The lock expires automatically, in case its holder dies.
 
 both lock n1 lock/apples ada | lock n3 lock/apples linus
-    n1: refused: linus holds the lock
-    n3: linus holds the lock
+    n1: ada holds the lock
+    n3: refused: ada holds the lock
 
 # With one owner left there is no majority, so atomic updates are refused.
 

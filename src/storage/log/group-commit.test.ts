@@ -74,13 +74,13 @@ function recordsOf(count: number): StoredRecord[] {
 }
 
 describe('group commit', () => {
-  test('all writes of one event-loop tick share one disk write and one fsync', async () => {
+  test('all writes of one event-loop tick share one disk write, one copy and one fsync', async () => {
     const { disk, store } = await openOnDisk();
     await store.merge(createRecord({ key: 'first' }));
     const operations: string[] = [];
     disk.beforeOperation = (operation) => operations.push(operation);
     await Promise.all(recordsOf(100).map((record) => store.merge(record)));
-    assert.deepEqual(operations, ['write', 'sync']);
+    assert.deepEqual(operations, ['write', 'write', 'sync']);
   });
 
   test('a record that arrives while a batch is in flight goes into the next one', async () => {
@@ -176,7 +176,7 @@ describe('group commit', () => {
       if (operation === 'write') writes++;
     };
     await Promise.all(recordsOf(storageLimits.batchEntriesMax + 1).map((record) => store.merge(record)));
-    assert.equal(writes, 2);
+    assert.equal(writes, 4, 'two batches, each with its slot of the doublewrite buffer');
     assert.equal(store.status().keys, storageLimits.batchEntriesMax + 2);
   });
 
@@ -205,7 +205,7 @@ describe('group commit', () => {
       await until(() => waiting() === 1);
       puts.push(put(`later ${round}`));
     }
-    for (let sync = 0; sync < 4; sync++) {
+    while (answered.length < puts.length) {
       release();
       await until(() => waiting() === 1 || answered.length === puts.length);
     }
@@ -413,7 +413,7 @@ describe('durability', () => {
     await store.sync();
     assert.deepEqual(writes, []);
     await store.merge(createRecord({ key: 'later' }));
-    assert.equal(writes.length, 1);
+    assert.equal(writes.length, 2, 'the batch and its copy');
   });
 
   test('"never" fsyncs only at a finished segment, a checkpoint and the close', async () => {
@@ -428,7 +428,7 @@ describe('durability', () => {
     for (const record of recordsOf(5)) await store.merge(record);
     assert.deepEqual(syncs, []);
     for (const { key } of recordsOf(20)) await store.merge(createRecord({ key, wallMs: 2_000 }));
-    assert.equal(syncs.length, store.status().segments - 1);
+    assert.equal(syncs.length, 2 * (store.status().segments - 1), 'the batches, and then their end');
     await store.checkpoint();
     disk.crash();
     assert.equal((await openTestStore(disk.session())).status().keys, 20);

@@ -22,8 +22,9 @@ import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { Batch, BufferPool, RunCopier } from './batch.ts';
+import { chooseSlotBytes, firstBatchOffset } from './doublewrite.ts';
 import type { BatchLocation } from './segment.ts';
-import { batchHeaderBytes, segmentHeaderBytes } from './segment-format.ts';
+import { batchHeaderBytes } from './segment-format.ts';
 import { SlowDiskDetector } from './slow-disk-detector.ts';
 
 /** The weight of the latest write in the moving average of write durations, as in TCP's round-trip estimate (RFC 6298). */
@@ -67,7 +68,8 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   constructor(options: GroupCommitOptions<Entry, Rows>) {
     this.#options = options;
     this.#slowDiskDetector = new SlowDiskDetector(options.clock);
-    this.#segmentCapacity = options.segmentBytesMax - segmentHeaderBytes;
+    this.#segmentCapacity =
+      options.segmentBytesMax - firstBatchOffset(chooseSlotBytes(options.segmentBytesMax));
   }
 
   /** Starts a new arrival. All entries that are appended until the next call belong to it. */

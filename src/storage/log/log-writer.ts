@@ -24,12 +24,8 @@ import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import { replenishReserve } from '../node-files/reserve.ts';
 import type { Batch } from './batch.ts';
-import {
-  encodeSegmentHeader,
-  firstGeneration,
-  segmentHeaderBytes,
-  type SegmentHeader,
-} from './segment-format.ts';
+import { chooseSlotBytes, DoublewriteBuffer, encodeBuffer } from './doublewrite.ts';
+import { encodeSegmentHeader, firstGeneration, type SegmentHeader } from './segment-format.ts';
 import { logDirectory, segmentPath } from './segment-name.ts';
 import type { LogReserve } from './log-reserve.ts';
 import type { LogTail } from './log-tail.ts';
@@ -73,6 +69,9 @@ export class LogWriter {
   readonly #zeros: Uint8Array;
   /** Segments that were abandoned after a failed write and still need an fsync. */
   readonly #unsyncedSegments = new Set<Segment>();
+  readonly #doublewrites = new WeakMap<Segment, DoublewriteBuffer>();
+  /** The last call of `sync`; never rejects. */
+  #lastSync: Promise<unknown> = Promise.resolve();
   #lastSegmentId: number;
   #sequence: number;
   #state: 'open' | 'full' | 'read-only' | 'failed' = 'open';
@@ -134,27 +133,38 @@ export class LogWriter {
     assert(batchMark !== undefined, 'the active segment must have a batch mark');
     assert(this.#sequence + batch.count <= logEntriesMax, 'the sequence numbers of this log are used up');
     const isFirstBatch = segment.end === 0;
-    const offset = isFirstBatch ? segmentHeaderBytes : segment.end;
+    const offset = isFirstBatch ? segment.start : segment.end;
     const padding =
       segment.isReused === true ? -(offset + batch.bytes) & (storageLimits.diskPageBytes - 1) : 0;
     const chunks = batch.seal(batchMark, this.#sequence, padding);
-    if (isFirstBatch)
-      chunks.unshift(encodeSegmentHeader(toSegmentHeader(segment, batchMark), this.#options.checksum));
+    const allChunks = isFirstBatch ? [...this.#encodeStart(segment, batchMark), ...chunks] : chunks;
     const pendingZeros = this.#preallocator?.beforeWrite(segment.end, offset + batch.bytes);
     if (pendingZeros !== undefined) await pendingZeros;
+    let isWritten = false;
     try {
-      await segment.file.write(chunks, segment.end);
+      await segment.file.write(allChunks, segment.end);
+      isWritten = true;
+      const lastChunk = chunks.pop();
+      if (lastChunk !== undefined) chunks.push(lastChunk.subarray(0, lastChunk.length - padding));
+      this.#doublewriteOf(segment).stage(offset, chunks);
+      if (this.#options.durability.mode === 'always') await this.#commit(segment, offset + batch.bytes);
+      else this.#syncLater();
     } catch (error) {
-      return await this.#writeWithReserve(batch, freesSpace, await this.#afterFailedWrite(segment, error));
+      if (errorCodeOf(error) === 'DISK_SYNC_FAILED') throw error;
+      const refusal = await this.#afterFailedWrite(segment, error, { isWritten });
+      return await this.#writeWithReserve(batch, freesSpace, refusal);
     }
-    if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
-    else this.#syncLater();
     segment.end = offset + batch.bytes;
     this.#sequence += batch.count;
-    const lastChunk = chunks.pop();
-    if (lastChunk !== undefined) chunks.push(lastChunk.subarray(0, lastChunk.length - padding));
-    this.#options.tail.append(segment, isFirstBatch ? 0 : offset, chunks);
+    this.#options.tail.append(segment, offset, chunks);
     return { segment, offset };
+  }
+
+  /** The bytes before a segment's first batch of entries. */
+  #encodeStart(segment: Segment, batchMark: number): Uint8Array[] {
+    const { checksum } = this.#options;
+    const header = toSegmentHeader(segment, batchMark);
+    return [encodeSegmentHeader(header, checksum), encodeBuffer(header, segment.start, checksum)];
   }
 
   /** Retries a refused batch with space from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
@@ -166,11 +176,24 @@ export class LogWriter {
     throw refusal;
   }
 
-  /** Makes everything written so far durable. Rejects with `DISK_SYNC_FAILED`. */
-  async sync(): Promise<void> {
+  /** Makes everything written so far durable. Rejects with `DISK_SYNC_FAILED`, or with the error of a failed write. */
+  sync(): Promise<void> {
+    // One at a time, since each writes to the doublewrite buffer.
+    const result = this.#lastSync.then(() => this.#syncSegments());
+    this.#lastSync = result.catch(() => undefined);
+    return result;
+  }
+
+  async #syncSegments(): Promise<void> {
     if (this.#state === 'failed') throw this.failedError();
     for (const segment of [...this.#unsyncedSegments, this.#activeSegment]) {
-      if (segment !== undefined && segment.syncedEnd < segment.end) await this.#sync(segment, segment.end);
+      if (segment === undefined || segment.syncedEnd >= segment.end) continue;
+      try {
+        await this.#commit(segment, segment.end);
+      } catch (error) {
+        throw errorCodeOf(error) === 'DISK_SYNC_FAILED' ? error : this.#refuseWrites(error);
+      }
+      if (segment.syncedEnd >= segment.end) this.#unsyncedSegments.delete(segment);
     }
   }
 
@@ -219,6 +242,7 @@ export class LogWriter {
     await this.sync();
     await this.#truncateExcess(segment);
     this.#activeSegment = undefined;
+    this.#doublewrites.delete(segment);
     segment.sealed = true;
     this.#options.onSealed();
   }
@@ -245,6 +269,8 @@ export class LogWriter {
   #segmentWithCapacity(bytes: number): Segment | undefined {
     const active = this.#activeSegment;
     if (active === undefined || active.end === 0) return active;
+    // A segment has no doublewrite buffer if an earlier release began it, or if its header is corrupt.
+    if (active.slotBytes === 0) return undefined;
     return active.end + bytes <= this.#options.segmentBytesMax ? active : undefined;
   }
 
@@ -254,12 +280,13 @@ export class LogWriter {
   }
 
   async #createSegment(): Promise<Segment> {
-    const { disk, random, segments, spares, checksum } = this.#options;
+    const { disk, random, segments, spares, checksum, segmentBytesMax } = this.#options;
     const id = this.#lastSegmentId + 1;
     assert(id <= 0xffff_ffff, 'the segment ids of this log are used up');
     const name = { firstId: id, lastId: id, generation: firstGeneration };
     const path = segmentPath(name);
-    const header = { ...name, batchMark: random.below(2 ** 32), sequence: this.#sequence };
+    const slotBytes = chooseSlotBytes(segmentBytesMax);
+    const header = { ...name, batchMark: random.below(2 ** 32), sequence: this.#sequence, slotBytes };
     let segment: Segment;
     try {
       const reusedFile = await spares.reuseAs(
@@ -318,14 +345,30 @@ export class LogWriter {
         fields,
       );
     }
-    await this.#sync(segment, segment.end);
+    await this.#fsync(segment);
   }
 
-  #sync(segment: Segment, end: number): Promise<void> {
+  /** Makes the segment durable up to `end`, the end of its last batch. */
+  async #commit(segment: Segment, end: number): Promise<void> {
+    const durableEnd = Math.max(segment.start, segment.syncedEnd);
+    await this.#doublewriteOf(segment).commit(durableEnd, () => this.#fsync(segment));
+    segment.syncedEnd = end;
+  }
+
+  #doublewriteOf(segment: Segment): DoublewriteBuffer {
+    const { file, batchMark, slotBytes } = segment;
+    assert(batchMark !== undefined, 'the active segment must have a batch mark');
+    let buffer = this.#doublewrites.get(segment);
+    if (buffer === undefined) {
+      buffer = new DoublewriteBuffer({ file, batchMark, slotBytes, checksum: this.#options.checksum });
+      this.#doublewrites.set(segment, buffer);
+    }
+    return buffer;
+  }
+
+  #fsync(segment: Segment): Promise<void> {
     return segment.file.sync().then(
       () => {
-        if (end > segment.syncedEnd) segment.syncedEnd = end;
-        this.#unsyncedSegments.delete(segment);
         this.#lastSyncWallMs = this.#options.clock.wallNow();
       },
       (error: unknown) => {
@@ -343,13 +386,20 @@ export class LogWriter {
     if (durability.mode !== 'interval' || this.#cancelSyncTimer !== undefined) return;
     this.#cancelSyncTimer = clock.startTimer(durability.intervalMs, () => {
       this.#cancelSyncTimer = undefined;
-      // A failed fsync has already changed the state and notified the node.
+      // A failure has already changed the state, and was reported.
       this.sync().catch(() => undefined);
     });
   }
 
-  /** Truncates the partial data of a failed write. Returns the error for the batch. */
-  async #afterFailedWrite(segment: Segment, error: unknown): Promise<StoreError> {
+  /**
+   * Truncates the data of a failed write. Returns the error for the batch. `isWritten` is true if only the write to the doublewrite buffer
+   * failed.
+   */
+  async #afterFailedWrite(
+    segment: Segment,
+    error: unknown,
+    { isWritten }: { readonly isWritten: boolean },
+  ): Promise<StoreError> {
     const refusal = this.#refuseWrites(error);
     if (refusal.code === 'DISK_FULL') await this.#options.spares.removeAll();
     let isTruncated = false;
@@ -366,6 +416,8 @@ export class LogWriter {
         { file: segment.path, offset: segment.end, error: errorMessageOf(cause) },
       );
     }
+    // The whole batch may be on the disk, and must not return after a power cut.
+    if (isWritten) await this.#fsync(segment);
     if (!isTruncated || refusal.code !== 'DISK_FULL') this.#abandon(segment);
     return refusal;
   }
@@ -434,5 +486,6 @@ function toSegmentHeader(segment: Segment, batchMark: number): SegmentHeader {
     batchMark,
     sequence: segment.sequence,
     isReused: segment.isReused === true,
+    slotBytes: segment.slotBytes,
   };
 }

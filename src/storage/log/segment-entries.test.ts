@@ -14,7 +14,15 @@ import { readEntryChunks, readEntryChunksAt } from './segment-entries.ts';
 import { asciiBytes, entryHeaderBytes, recordKind, writeEntryHeader } from './segment-format.ts';
 import { Segment } from './segment.ts';
 
-const header = { firstId: 1, lastId: 1, generation: 1, batchMark: 77, sequence: 0, isReused: false };
+const header = {
+  firstId: 1,
+  lastId: 1,
+  generation: 1,
+  batchMark: 77,
+  sequence: 0,
+  isReused: false,
+  slotBytes: 0,
+};
 
 function entryOf(payload: string): Uint8Array {
   const entry = new Uint8Array(entryHeaderBytes + payload.length);

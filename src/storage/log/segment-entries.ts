@@ -18,7 +18,6 @@ import {
   isEntryIntact,
   readBatchHeader,
   readEntry,
-  segmentHeaderBytes,
   type EntryView,
 } from './segment-format.ts';
 import type { Segment } from './segment.ts';
@@ -78,7 +77,7 @@ async function* scanAllEntries(segment: Segment, options: SegmentReadOptions): A
   const { checksum, clock } = options;
   let entriesInTick = 0;
   const window = new FileWindow(segment.file, segment.end, storageLimits.maintenanceReadBytes);
-  let offset = segmentHeaderBytes;
+  let offset = segment.start;
   while (offset < segment.end) {
     if (offset + batchHeaderBytes > segment.end) throw corruptSegmentError(segment, offset);
     if (!window.has(offset, batchHeaderBytes)) await window.load(offset, batchHeaderBytes);

@@ -35,6 +35,7 @@ describe('segment format', () => {
         batchMark: uint32,
         sequence: uint48,
         isReused: fc.boolean(),
+        slotBytes: fc.constantFrom(0, 64, 65_536),
       },
       { noNullPrototype: true },
     );
@@ -49,7 +50,15 @@ describe('segment format', () => {
   });
 
   test('a truncated header is rejected', () => {
-    const header = { firstId: 1, lastId: 1, generation: 1, batchMark: 2, sequence: 3, isReused: false };
+    const header = {
+      firstId: 1,
+      lastId: 1,
+      generation: 1,
+      batchMark: 2,
+      sequence: 3,
+      isReused: false,
+      slotBytes: 0,
+    };
     const bytes = encodeSegmentHeader(header, crc32);
     for (let length = 0; length < bytes.length; length++) {
       assert.equal(decodeSegmentHeader(bytes.subarray(0, length), crc32), undefined);

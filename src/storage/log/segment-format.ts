@@ -9,9 +9,9 @@
  *           16  u32  generation, 1 when written by a commit, higher when written by a compaction
  *           20  u32  batch mark: a random number that starts every batch of this segment
  *           24  u48  sequence number at which the segment starts
- *           30  u16  zero
+ *           30  u16  slot size of the doublewrite buffer (doublewrite.ts) ÷ 64; 0 if the segment has none
  *           32  u32  CRC-32 of bytes 0 to 31
- *           36       batches
+ *           36       the doublewrite buffer, if any, then batches
  *   batch    0  u32  batch mark of the segment
  *            4  u32  payload bytes
  *            8  u32  number of entries
@@ -50,6 +50,8 @@ export { entryHeaderBytes, recordKind } from '../../core/record/entry-run.ts';
 
 export const segmentHeaderBytes = 36;
 export const batchHeaderBytes = 24;
+/** The unit in which the header counts the size of a doublewrite slot. */
+export const slotBytesMin = 64;
 export const dropKind = 2;
 /** The generation of a segment that has never been compacted. */
 export const firstGeneration = 1;
@@ -65,6 +67,8 @@ export interface SegmentHeader {
   readonly sequence: number;
   /** Whether the file was recycled from an older segment. Old bytes may remain wherever they have not been overwritten. */
   readonly isReused: boolean;
+  /** The slot size of the doublewrite buffer; 0 if there is none, as in the output of a compaction. */
+  readonly slotBytes: number;
 }
 
 export interface BatchHeader {
@@ -101,6 +105,7 @@ export function encodeSegmentHeader(header: SegmentHeader, checksum: Checksum): 
   writeUint32(bytes, 16, header.generation);
   writeUint32(bytes, 20, header.batchMark);
   writeUint48(bytes, 24, header.sequence);
+  writeUint16(bytes, 30, header.slotBytes / slotBytesMin);
   writeUint32(bytes, 32, checksum(bytes, 0, 0, 32));
   return bytes;
 }
@@ -117,6 +122,7 @@ export function decodeSegmentHeader(bytes: Uint8Array, checksum: Checksum): Segm
     batchMark: readUint32(bytes, 20),
     sequence: readUint48(bytes, 24),
     isReused: readUint16(bytes, 6) === 1,
+    slotBytes: readUint16(bytes, 30) * slotBytesMin,
   };
 }
 

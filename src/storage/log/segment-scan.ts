@@ -6,12 +6,12 @@
  * they are not recovered, because they could be left over from the segment that previously used the file.
  *
  * Bytes after the last valid batch are normally a torn tail, from a write that was never acknowledged. They are treated as corruption if a
- * later segment shows that they may have been acknowledged, or if they do not look like a torn write (torn-write.ts).
+ * later segment or the doublewrite buffer shows that they may have been acknowledged.
  */
 
 import { readUint32 } from '../../core/bytes/bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
-import type { FileWindow } from './file-window.ts';
+import { FileWindow } from './file-window.ts';
 import {
   batchChecksum,
   batchHeaderBytes,
@@ -22,7 +22,6 @@ import {
   type BatchHeader,
   type EntryView,
 } from './segment-format.ts';
-import { isTornWrite } from './torn-write.ts';
 
 export interface SegmentScanOptions {
   readonly window: FileWindow;
@@ -40,17 +39,27 @@ export interface SegmentScanOptions {
   readonly nextSequence: number | undefined;
   /** False if a later segment contains data. In that case, every write to this segment was either acknowledged or abandoned. */
   readonly isLast: boolean;
+  /** Undefined if `nextSequence` tells where the segment must end. */
+  readonly tail: TailRecovery | undefined;
   /** Called for each valid entry, which starts at `entry.start` in `bytes` and at `offset` in the file. */
   readonly onEntry: (entry: EntryView, bytes: Uint8Array, offset: number) => void;
   /** Called for each corrupt range. A gap in the sequence is reported as a range of zero bytes. */
   readonly onCorruption: (corruption: ScanCorruption) => Promise<void>;
 }
 
+/** What a segment's doublewrite buffer knows about the end of the segment. */
+export interface TailRecovery {
+  /** Rewrites the batches at `offset` from their copy, and resolves to their end; undefined if that is not possible. */
+  restore(offset: number): Promise<number | undefined>;
+  /** The offset that the valid batches must reach. Otherwise batches are missing that may have been acknowledged. */
+  durableEnd(): number;
+}
+
 interface ScanCorruption {
   readonly offset: number;
   readonly bytes: number;
   readonly reason: string;
-  /** True if the range is taken for a write that was never acknowledged. */
+  /** True if the range is known to contain no acknowledged write. */
   readonly isTornTail: boolean;
 }
 
@@ -79,7 +88,7 @@ interface FoundBatch {
 
 class SegmentScanner {
   readonly #options: SegmentScanOptions;
-  readonly #window: FileWindow;
+  #window: FileWindow;
   #batchMark: number | undefined;
   #offset: number;
   #sequence: number;
@@ -96,13 +105,13 @@ class SegmentScanner {
   }
 
   async run(): Promise<SegmentScanResult> {
-    const { size } = this.#window;
-    while (this.#offset < size) {
+    for (;;) {
       const header = await this.#loadBatchAt(this.#offset);
       if (header !== undefined) {
         await this.#consumeBatch({ offset: this.#offset, header });
         continue;
       }
+      if (await this.#restoreFromCopy()) continue;
       const next = await this.#findNextBatch(this.#offset + 1);
       if (next === undefined) {
         await this.#handleTail();
@@ -112,13 +121,19 @@ class SegmentScanner {
       this.#offset = next.offset;
     }
     return {
-      end: this.#offset,
+      end: Math.min(this.#offset, this.#window.size),
       sequence: this.#sequence,
       hasDataLoss: this.#hasDataLoss,
       isCorrupt: this.#isCorrupt,
       endsWithEmptyBatch: this.#endsWithEmptyBatch,
       batchMark: this.#batchMark,
     };
+  }
+
+  async #restoreFromCopy(): Promise<boolean> {
+    const end = await this.#options.tail?.restore(this.#offset);
+    if (end !== undefined) this.#window = new FileWindow(this.#window.file, Math.max(this.#window.size, end));
+    return end !== undefined;
   }
 
   /** Passes the entries of a valid batch to `onEntry`, and advances past the batch. */
@@ -202,24 +217,25 @@ class SegmentScanner {
   async #handleTail(): Promise<void> {
     const { isLast, nextSequence, hasGaps, isReused } = this.#options;
     const { size } = this.#window;
-    if (!isLast && (hasGaps || nextSequence === undefined || nextSequence > this.#sequence)) {
+    const missingBytes = (this.#options.tail?.durableEnd() ?? 0) - this.#offset;
+    if (missingBytes > 0) this.#hasDataLoss = true;
+    const hasTail = this.#offset < size;
+    if (hasTail && !isLast && (hasGaps || nextSequence === undefined || nextSequence > this.#sequence)) {
       await this.#salvage(size, hasGaps ? undefined : nextSequence);
       this.#offset = size;
       return;
     }
-    const tornBytes = isReused === true ? await this.#tornBatchBytes() : size - this.#offset;
-    const tail = {
-      ...this.#options,
-      offset: this.#offset,
-      sequence: this.#sequence,
-      batchMark: this.#batchMark,
-    };
-    if (isLast && !(await isTornWrite(tail))) {
-      this.#hasDataLoss = true;
-      const reason = 'the last batch does not match its checksum, and may have been acknowledged';
-      const bytes = tornBytes || size - this.#offset;
-      return await this.#options.onCorruption({ offset: this.#offset, bytes, reason, isTornTail: false });
+    if (missingBytes > 0) {
+      const reason = 'the last batches are corrupt or missing, and may have been acknowledged';
+      return await this.#options.onCorruption({
+        offset: this.#offset,
+        bytes: missingBytes,
+        reason,
+        isTornTail: false,
+      });
     }
+    if (!hasTail) return;
+    const tornBytes = isReused === true ? await this.#tornBatchBytes() : size - this.#offset;
     if (tornBytes === 0) return;
     const reason = isLast
       ? 'torn tail: the last batch was not completely written'

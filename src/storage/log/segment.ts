@@ -9,6 +9,7 @@
 import { assert, StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { DiskFile } from '../../ports/disk.ts';
+import { firstBatchOffset } from './doublewrite.ts';
 import { dropKind } from './segment-format.ts';
 import { segmentPath, type SegmentName } from './segment-name.ts';
 
@@ -17,6 +18,8 @@ export interface SegmentOptions extends SegmentName {
   readonly sequence: number;
   /** See `SegmentHeader.isReused`; undefined if the header is corrupt. */
   readonly isReused?: boolean | undefined;
+  /** See `SegmentHeader.slotBytes`; 0 by default. */
+  readonly slotBytes?: number | undefined;
   readonly file: DiskFile;
   /** The file offset of the next batch; 0 until the header is written. */
   readonly end: number;
@@ -33,6 +36,9 @@ export class Segment implements SegmentName {
   /** Number of entries in the whole log before this segment. */
   readonly sequence: number;
   readonly isReused: boolean | undefined;
+  readonly slotBytes: number;
+  /** The file offset of the first batch of entries. */
+  readonly start: number;
   readonly file: DiskFile;
   readonly path: string;
   /** The segment's ordinal in the `SegmentTable`; -1 until the segment is added. */
@@ -87,6 +93,8 @@ export class Segment implements SegmentName {
     this.batchMark = options.batchMark;
     this.sequence = options.sequence;
     this.isReused = options.isReused;
+    this.slotBytes = options.slotBytes ?? 0;
+    this.start = firstBatchOffset(this.slotBytes);
     this.file = options.file;
     this.end = options.end;
     this.syncedEnd = options.end;

@@ -19,6 +19,7 @@ import { batchHeaderBytes, readBatchHeader, segmentHeaderBytes } from './segment
 import { segmentPath } from './segment-name.ts';
 import { Segment } from './segment.ts';
 import { findSpareFiles } from './spare-files.ts';
+import { eraseDoublewrite, firstBatchIn } from '../../../test/support/storage/segment-files.ts';
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 /** Segments of several pages, so that older bytes remain after the new bytes. */
@@ -261,7 +262,8 @@ describe('a segment in a reused file', () => {
 
   test('has only its torn batch quarantined, not the old content after it', async () => {
     const { disk, path, end, untilMs } = await reusedSegment();
-    disk.writeNow(path, (disk.readNow(path) ?? new Uint8Array(0)).fill(0, end - 100, end));
+    eraseDoublewrite(disk, path);
+    disk.corrupt(path, end - 1, 0xff);
     const { store } = await open(disk);
     assert.equal(await newestOf(store), untilMs - 1);
     assert.equal(store.status().lossReason, 'fresh');
@@ -281,7 +283,7 @@ describe('a segment in a reused file', () => {
     // but old.
     const { disk, path, untilMs } = await reusedSegment();
     const bytes = disk.readNow(path) ?? new Uint8Array(0);
-    const first = segmentHeaderBytes;
+    const first = firstBatchIn(bytes);
     const second = first + batchHeaderBytes + readBatchHeader(bytes, first).payloadBytes;
     const old = createRecord({ key: 'forgotten', value: 'f'.repeat(1_500) });
     const other = new SimDisk();

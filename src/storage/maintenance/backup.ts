@@ -1,7 +1,7 @@
 /**
  * Backs up the store to a new folder, mostly with hard links. Sealed files never change, so a link is as good as a copy.
  *
- * The last segment is copied byte for byte, because both the original and the backup may still be appended to. The `beforeFinish` hook lets
+ * The last segment is copied, because both the original and the backup may still be appended to. The `beforeFinish` hook lets
  * the backups of several nodes end at the same point in time. A backup has no `node-state.json`, so a node that starts from it gets a new
  * actor id and can't reuse a version id.
  */
@@ -17,6 +17,8 @@ import { checkpointPath, snapshotDirectory } from '../recovery/checkpoint-file.t
 import { writeAtomically } from '../node-files/atomic-write.ts';
 import { writeChecksummed } from '../node-files/checksummed-file.ts';
 import { quarantineDirectory } from '../recovery/quarantine.ts';
+import { encodeBuffer } from '../log/doublewrite.ts';
+import { segmentHeaderBytes } from '../log/segment-format.ts';
 import { logDirectory } from '../log/segment-name.ts';
 import type { Segment } from '../log/segment.ts';
 import type { CacheCutoffs } from '../caches/cache-cutoffs.ts';
@@ -66,7 +68,7 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   await linkSegments(capturedSegments.slice(0, -1));
   const lastSegment = capturedSegments.at(-1);
   if (lastSegment !== undefined)
-    await copySegment(disk, lastSegment, { to: `${path}/${lastSegment.path}`, end });
+    await copySegment(disk, lastSegment, { to: `${path}/${lastSegment.path}`, end, checksum });
   const checkpointFile = checkpointPath(checkpointNumber);
   await disk.link(checkpointFile, `${path}/${checkpointFile}`);
   if (floorBytes !== undefined)
@@ -100,7 +102,7 @@ async function checkTarget(disk: Disk, path: string): Promise<void> {
 async function copySegment(
   disk: Disk,
   segment: Segment,
-  { to, end }: { readonly to: string; readonly end: number },
+  { to, end, checksum }: { readonly to: string; readonly end: number; readonly checksum: Checksum },
 ): Promise<void> {
   const copy: DiskFile = await disk.open(to, 'create');
   try {
@@ -117,6 +119,10 @@ async function copySegment(
       await copy.write([chunk], copiedBytes);
       copiedBytes += bytesRead;
     }
+    // The original's doublewrite buffer may by now describe batches after `end`.
+    const { batchMark, sequence, slotBytes } = segment;
+    if (batchMark !== undefined && slotBytes > 0 && end > 0)
+      await copy.write([encodeBuffer({ batchMark, sequence, slotBytes }, end, checksum)], segmentHeaderBytes);
     await copy.sync();
   } finally {
     await copy.close();

@@ -15,6 +15,7 @@ import {
   testClock,
   type TestOptions,
 } from '../../../test/support/storage/log-store-harness.ts';
+import { firstBatchIn } from '../../../test/support/storage/segment-files.ts';
 import type { LogStore } from '../log-store.ts';
 import { batchHeaderBytes } from '../log/segment-format.ts';
 import {
@@ -25,7 +26,7 @@ import {
 
 const n2 = 'n2' as NodeId;
 const small = {
-  segmentBytesMax: 2_000,
+  segmentBytesMax: 2_150,
   checkpointAfterBytes: 1_000_000,
   compactionDeadBytesMin: 0,
 } satisfies TestOptions;
@@ -344,7 +345,7 @@ describe('compaction', () => {
     );
     for (const record of [createRecord({ key: 'rotten', value: 'dead' }), ...kept]) await store.merge(record);
     const first = 'log/00000001-00000001.1.seg';
-    disk.corrupt(first, 100, 0xff);
+    disk.corrupt(first, firstBatchIn(disk.readNow(first)) + 64, 0xff);
     await store.compactNow();
     assert.ok(disk.paths().includes(first), 'the corrupt record is the newest of its key');
     await store.merge(createRecord({ key: 'rotten', value: 'healed', wallMs: 2_000 }));

@@ -122,7 +122,13 @@ class Compaction {
       lastId: last.lastId,
       generation: Math.max(...inputs.map((segment) => segment.generation)) + 1,
     };
-    const header = { ...name, batchMark: random.below(2 ** 32), sequence: first.sequence, isReused: false };
+    const header = {
+      ...name,
+      batchMark: random.below(2 ** 32),
+      sequence: first.sequence,
+      isReused: false,
+      slotBytes: 0,
+    };
     const path = segmentPath(name);
     let file = await disk.open(`${path}.tmp`, 'create');
     try {

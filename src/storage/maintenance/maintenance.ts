@@ -236,7 +236,8 @@ export class Maintenance {
     const lastSegment = index.segments.inOrder().at(-1);
     if (
       lastSegment?.sealed === false &&
-      lastSegment.liveBytes - this.expiryEstimator.expiredBytes(lastSegment) < lastSegment.end / 2
+      lastSegment.liveBytes - this.expiryEstimator.expiredBytes(lastSegment) <
+        (lastSegment.end - lastSegment.start) / 2
     )
       await seal();
     for (;;) {

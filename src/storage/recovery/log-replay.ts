@@ -5,6 +5,9 @@
 
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
+import type { Observer } from '../../ports/observer.ts';
+import { storageLimits } from '../storage-limits.ts';
+import { readDoublewrite } from './doublewrite-recovery.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import { isAllZeros, type Quarantine } from './quarantine.ts';
 import {
@@ -29,6 +32,7 @@ import type { RestoredSegment } from './checkpoint-restore.ts';
 
 export interface LogReplayOptions {
   readonly checksum: Checksum;
+  readonly observer: Observer;
   readonly quarantine: Quarantine;
   readonly index: LogIndex;
   /** The segments in log order. All must already be in the index's segment table. */
@@ -38,7 +42,7 @@ export interface LogReplayOptions {
 
 /** Replays the log into the index, and returns the sequence number at the end of the log. */
 export async function replayLog(options: LogReplayOptions): Promise<number> {
-  const { segmentFiles, from, quarantine, index, checksum } = options;
+  const { segmentFiles, from, quarantine, index, checksum, observer } = options;
   let { sequence } = from;
   for (const [fileIndex, { segment, size, hasValidHeader }] of segmentFiles.entries()) {
     if (isBefore(segment, from)) continue;
@@ -54,6 +58,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       size,
       index,
       checksum,
+      observer,
       quarantine,
       from: isResumed ? from : undefined,
       sequence,
@@ -90,6 +95,7 @@ interface SegmentReplayOptions {
   readonly size: number;
   readonly index: LogIndex;
   readonly checksum: Checksum;
+  readonly observer: Observer;
   readonly quarantine: Quarantine;
   /** The position at which replay starts; undefined to start at the beginning of the segment. */
   readonly from: { readonly offset: number; readonly sequence: number } | undefined;
@@ -100,9 +106,6 @@ interface SegmentReplayOptions {
   readonly isLast: boolean;
 }
 
-/** Maximum attempts per read, since read errors may be transient. If all attempts fail, the data is treated as lost. */
-const readAttemptsMax = 4;
-
 /** Reads a segment to its end, and sets the segment's `end` and `batchMark`. */
 async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScanResult> {
   const { segment } = options;
@@ -112,7 +115,7 @@ async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScan
       return await readSegment(options);
     } catch (error) {
       if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
-      if (attempt === readAttemptsMax) return skipUnreadableSegment(options, error);
+      if (attempt === storageLimits.recoveryReadAttemptsMax) return skipUnreadableSegment(options, error);
       // Restore the counters, because the next attempt replays and counts the same entries again.
       segment.batchMark = batchMark;
       segment.dropBytes = dropBytes;
@@ -142,17 +145,17 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
   const { segment, size, index, checksum, quarantine, from } = options;
   const isHeaderKnown = segment.batchMark !== undefined;
   const isCompacted = segment.generation > firstGeneration;
-  const start = Math.min(segmentHeaderBytes, size);
   const result = await scanSegment({
     window: new FileWindow(segment.file, size),
     checksum,
-    offset: from?.offset ?? start,
+    offset: from?.offset ?? segment.start,
     sequence: from?.sequence ?? (isHeaderKnown ? segment.sequence : options.sequence),
     batchMark: segment.batchMark,
     isReused: segment.isReused,
     hasGaps: isCompacted || !isHeaderKnown,
     nextSequence: options.nextSequence,
     isLast: options.isLast,
+    tail: options.nextSequence === undefined ? await readDoublewrite(segment, options) : undefined,
     onEntry: (entry, bytes, offset) => replayEntry(index, segment, entry, bytes, offset),
     onCorruption: async (corruption) => {
       const range = {
@@ -244,6 +247,7 @@ export async function openSegment(
     batchMark: validHeader?.batchMark ?? checkpointBatchMark,
     sequence: validHeader?.sequence ?? checkpointEntry?.sequence ?? 0,
     isReused: validHeader?.isReused,
+    slotBytes: validHeader?.slotBytes,
     file,
     end: checkpointEntry?.end ?? 0,
   });
@@ -266,7 +270,7 @@ async function readHeader(
   checksum: Checksum,
 ): Promise<SegmentHeader | undefined> {
   const bytes = new Uint8Array(Math.min(size, segmentHeaderBytes));
-  for (let attempt = 1; attempt <= readAttemptsMax; attempt++) {
+  for (let attempt = 1; attempt <= storageLimits.recoveryReadAttemptsMax; attempt++) {
     try {
       await file.read(bytes, 0);
       return decodeSegmentHeader(bytes, checksum);

@@ -4,7 +4,7 @@
  *
  * Corruption never prevents the store from starting. All acknowledged records before a corrupt batch are kept, and corrupt bytes are
  * reported and quarantined. Recovery refuses to run only if a newer release wrote the log. The disk must stay unchanged in that case, so
- * nothing is written until the whole log has been read.
+ * nothing is written until the whole log has been read, except for batches that are restored from the doublewrite buffer.
  *
  * Recovery finishes with an fsync, because the recovered data may exist only in the page cache. A power cut could otherwise lose data that
  * a client has already read.
@@ -18,13 +18,14 @@ import type { Observer } from '../../ports/observer.ts';
 import { cacheFile, type StoreCaches } from '../caches/store-caches.ts';
 import { checkpointPath, parseCheckpointName, snapshotDirectory } from './checkpoint-file.ts';
 import { restoreCheckpoint, type RestoredCheckpoint } from './checkpoint-restore.ts';
+import { resetDoublewrite } from './doublewrite-recovery.ts';
 import { EntryReader } from '../log/entry-reader.ts';
 import { LogIndex } from '../index/log-index.ts';
 import { isBefore, startOfLog, type AppliedPosition } from './applied-position.ts';
 import { openSegment, replayLog, type OpenedSegment } from './log-replay.ts';
 import type { Quarantine } from './quarantine.ts';
 import { planWithCheckpoint, planWithoutCheckpoint, type RecoveryPlan } from './recovery-plan.ts';
-import { firstGeneration, segmentHeaderBytes } from '../log/segment-format.ts';
+import { firstGeneration } from '../log/segment-format.ts';
 import { logDirectory, parseSegmentName, segmentPath, type SegmentName } from '../log/segment-name.ts';
 import { SegmentTable, type Segment } from '../log/segment.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -194,7 +195,9 @@ class Recovery {
     for (const name of plan.keep) {
       const checkpointEntry = entriesByPath.get(segmentPath(name));
       // Segments that the checkpoint does not list must be fsynced before use, and some systems can fsync only writable files.
-      const mode = checkpointEntry === undefined || name === plan.keep.at(-1) ? 'readwrite' : 'read';
+      // Batches may have to be restored in the segment in which the replay begins.
+      const mayChange = name === plan.keep.at(-1) || name.firstId === checkpoint?.position.segmentId;
+      const mode = checkpointEntry === undefined || mayChange ? 'readwrite' : 'read';
       segmentFiles.push(await openSegment(disk, name, { checksum, mode, checkpointEntry }));
     }
     return segmentFiles;
@@ -264,7 +267,7 @@ class Recovery {
   ): Promise<Segment | undefined> {
     const { disk, observer } = this.#options;
     const { segment, size } = lastFile;
-    if (segment.end <= segmentHeaderBytes && segment.liveBytes === 0) {
+    if (segment.end <= segment.start && segment.liveBytes === 0) {
       // The segment has no batches, so delete it. The next batch starts a new segment.
       segments.remove(segment);
       await segment.file.close();
@@ -291,6 +294,13 @@ class Recovery {
     const durableEnd = position.segmentId === segment.firstId ? position.offset : 0;
     await rewriteTail(segment, durableEnd);
     await segment.file.sync();
+    try {
+      await resetDoublewrite(segment, this.#options.checksum);
+    } catch (error) {
+      if (errorCodeOf(error) === 'DISK_SYNC_FAILED') throw error;
+      // A node with a full disk must still start. Its next write reports the error.
+      isAppendable = false;
+    }
     segment.syncedEnd = segment.end;
     segment.sealed = !isAppendable;
     return isAppendable ? segment : undefined;

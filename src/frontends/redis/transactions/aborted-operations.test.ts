@@ -261,7 +261,9 @@ test('an update can fetch pages of the value that an earlier update of its batch
     pages.areUnavailable = true;
     const replies = Promise.all([
       transact(connect(1), `LPUSH ${key} first`, `LLEN ${key}`),
-      transact(connect(1), `LINDEX ${key} 1002`, `LSET ${key} 1002 middle`),
+      harness.world
+        .sleep(20_000)
+        .then(() => transact(connect(1), `LINDEX ${key} 1002`, `LSET ${key} 1002 middle`)),
     ]);
     await waitForMissedPages(harness);
     pages.areUnavailable = false;

@@ -1,0 +1,213 @@
+/**
+ * The doublewrite buffer: a second copy of the newest batches, near the start of their segment, as in InnoDB.
+ *
+ * A corrupt last batch looks like a torn write, because no later batch shows that it was acknowledged (Alagappan et al. 2018,
+ * "Protocol-aware recovery for consensus-based storage"). So the fsync that makes batches durable also makes a copy of them durable, and
+ * recovery restores them from it (recovery/doublewrite-recovery.ts). Only a batch that is invalid in both places is torn. Batches that are
+ * too large for a slot are fsynced first, and a second fsync records where they end. Two slots alternate, so that a torn write spares the
+ * previous one.
+ *
+ * A second fsync for every batch, or a copy in another file, costs several times as much. Treating every torn write as a loss would block
+ * reads after a power cut, until all replicas are back.
+ *
+ *   buffer   a batch header with no entries, zeros up to the end of the file's first page, slot 0, slot 1
+ *   slot     pages, each with a part of the content and then its own CRC-32, little-endian
+ *   content  0  u32  CRC-32 of the rest, seeded with the batch mark
+ *            4  u32  file offset up to which the segment was durable before this slot was written
+ *            8  u32  length of the copy; may be 0
+ *           12       copy of the segment from that offset
+ *
+ * The content is XORed with the batch mark, so that a search for a valid batch never finds the copy.
+ *
+ * compat(0.5.0): to these releases, the buffer is a valid, empty batch. All pages that end with their own CRC leave the same remainder, so
+ * rewriting a page does not change the checksum of that batch.
+ */
+
+import { readUint32, writeUint32 } from '../../core/bytes/bytes.ts';
+import type { Checksum } from '../../core/bytes/crc32.ts';
+import type { DiskFile } from '../../ports/disk.ts';
+import { storageLimits } from '../storage-limits.ts';
+import {
+  batchChecksum,
+  batchHeaderBytes,
+  segmentHeaderBytes,
+  slotBytesMin,
+  writeBatchHeader,
+} from './segment-format.ts';
+
+/** What identifies the buffer of a segment. */
+export interface BufferLayout {
+  readonly batchMark: number;
+  /** The size of each of the two slots: a power of two. */
+  readonly slotBytes: number;
+}
+
+export interface SlotContent {
+  /** The file offset up to which the segment was durable before the slot was written. */
+  readonly durableEnd: number;
+  /** The batches that follow `durableEnd`. They may never have been acknowledged. */
+  readonly copy: Uint8Array;
+}
+
+const contentHeaderBytes = 12;
+const pageChecksumBytes = 4;
+
+/** The slot size for new segments of this size. */
+export function chooseSlotBytes(segmentBytesMax: number): number {
+  const bytes = 2 ** Math.floor(Math.log2(segmentBytesMax * storageLimits.doublewriteSlotFraction));
+  return Math.min(storageLimits.doublewriteSlotBytesMax, Math.max(slotBytesMin, bytes));
+}
+
+/** The file offset of a slot. */
+export function slotOffset(slotBytes: number, slot: number): number {
+  return pageBytesOf(slotBytes) + slot * slotBytes;
+}
+
+/** The file offset of a segment's first batch of entries. `slotBytes` is 0 if the segment has no buffer. */
+export function firstBatchOffset(slotBytes: number): number {
+  return slotBytes === 0 ? segmentHeaderBytes : slotOffset(slotBytes, 2);
+}
+
+/** Encodes the bytes between the segment header and the first batch of entries. Both slots say that the log is durable up to `durableEnd`. */
+export function encodeBuffer(
+  layout: BufferLayout & { readonly sequence: number },
+  durableEnd: number,
+  checksum: Checksum,
+): Uint8Array {
+  const { batchMark, sequence, slotBytes } = layout;
+  const bytes = new Uint8Array(firstBatchOffset(slotBytes) - segmentHeaderBytes);
+  const content = new Uint8Array(contentBytesMax(slotBytes));
+  writeContentHeader(content, { batchMark, durableEnd, copyBytes: 0 }, checksum);
+  for (const slot of [0, 1]) {
+    const pages = bytes.subarray(slotOffset(slotBytes, slot) - segmentHeaderBytes);
+    encodePages({ content, pages }, layout, checksum);
+  }
+  const payloadBytes = bytes.length - batchHeaderBytes;
+  writeBatchHeader(bytes, 0, { batchMark, payloadBytes, entryCount: 0, sequence });
+  writeUint32(bytes, 20, batchChecksum(bytes, 0, payloadBytes, checksum));
+  return bytes;
+}
+
+/** Decodes the bytes of a slot; undefined if they are torn or corrupt, or belong to the segment that previously used the file. */
+export function decodeSlot(
+  pages: Uint8Array,
+  layout: BufferLayout,
+  checksum: Checksum,
+): SlotContent | undefined {
+  const { batchMark, slotBytes } = layout;
+  const pageBytes = pageBytesOf(slotBytes);
+  const partBytes = pageBytes - pageChecksumBytes;
+  const content = new Uint8Array(contentBytesMax(slotBytes));
+  for (let page = 0; page * pageBytes < slotBytes; page++)
+    content.set(pages.subarray(page * pageBytes, page * pageBytes + partBytes), page * partBytes);
+  mask(content, batchMark);
+  const end = contentHeaderBytes + readUint32(content, 8);
+  if (end > content.length || readUint32(content, 0) !== checksum(content, batchMark, 4, end))
+    return undefined;
+  return { durableEnd: readUint32(content, 4), copy: content.subarray(contentHeaderBytes, end) };
+}
+
+/** Writes the slots of the segment that is being appended to. */
+export class DoublewriteBuffer {
+  readonly #file: DiskFile;
+  readonly #layout: BufferLayout;
+  readonly #checksum: Checksum;
+  readonly #content: Uint8Array;
+  readonly #pages: Uint8Array;
+  /** The range of the file that was written since the last commit. `#content` holds its bytes, if they fit. */
+  #start = 0;
+  #end = 0;
+  #nextSlot = 0;
+
+  constructor(options: BufferLayout & { readonly file: DiskFile; readonly checksum: Checksum }) {
+    this.#file = options.file;
+    this.#layout = options;
+    this.#checksum = options.checksum;
+    this.#content = new Uint8Array(contentBytesMax(options.slotBytes));
+    this.#pages = new Uint8Array(options.slotBytes);
+  }
+
+  /** Notes that a batch has been written to the file at `position`. */
+  stage(position: number, chunks: readonly Uint8Array[]): void {
+    if (position !== this.#end) this.#start = this.#end = position;
+    for (const chunk of chunks) {
+      const offset = contentHeaderBytes + this.#end - this.#start;
+      if (offset + chunk.length <= this.#content.length) this.#content.set(chunk, offset);
+      this.#end += chunk.length;
+    }
+  }
+
+  /**
+   * Makes the staged batches durable, together with a slot that covers them. The segment must be durable up to `durableEnd`. Calls must not
+   * overlap. Rejects with the error of a write, or of `fsync`.
+   */
+  async commit(durableEnd: number, fsync: () => Promise<void>): Promise<void> {
+    const end = this.#end;
+    const copyBytes = end - durableEnd;
+    const hasCopy = this.#start === durableEnd && contentHeaderBytes + copyBytes <= this.#content.length;
+    this.#start = end;
+    if (!hasCopy) await fsync();
+    await this.#writeSlot(hasCopy ? { durableEnd, copyBytes } : { durableEnd: end, copyBytes: 0 });
+    await fsync();
+    this.#nextSlot = 1 - this.#nextSlot;
+  }
+
+  #writeSlot({ durableEnd, copyBytes }: Omit<ContentHeader, 'batchMark'>): Promise<void> {
+    const { batchMark, slotBytes } = this.#layout;
+    writeContentHeader(this.#content, { batchMark, durableEnd, copyBytes }, this.#checksum);
+    const content = this.#content.subarray(0, contentHeaderBytes + copyBytes);
+    const pages = encodePages({ content, pages: this.#pages }, this.#layout, this.#checksum);
+    return this.#file.write([pages], slotOffset(slotBytes, this.#nextSlot));
+  }
+}
+
+interface ContentHeader {
+  readonly batchMark: number;
+  readonly durableEnd: number;
+  readonly copyBytes: number;
+}
+
+function writeContentHeader(content: Uint8Array, header: ContentHeader, checksum: Checksum): void {
+  writeUint32(content, 4, header.durableEnd);
+  writeUint32(content, 8, header.copyBytes);
+  writeUint32(content, 0, checksum(content, header.batchMark, 4, contentHeaderBytes + header.copyBytes));
+}
+
+/** Spreads `content` over whole pages at the start of `pages`, and returns those pages. */
+function encodePages(
+  { content, pages }: { readonly content: Uint8Array; readonly pages: Uint8Array },
+  { batchMark, slotBytes }: BufferLayout,
+  checksum: Checksum,
+): Uint8Array {
+  const pageBytes = pageBytesOf(slotBytes);
+  const partBytes = pageBytes - pageChecksumBytes;
+  const view = new DataView(pages.buffer, pages.byteOffset);
+  let offset = 0;
+  for (let start = 0; start < content.length; start += partBytes, offset += pageBytes) {
+    const part = content.subarray(start, start + partBytes);
+    pages.set(part, offset);
+    mask(pages.subarray(offset, offset + 4 * Math.ceil(part.length / 4)), batchMark);
+    view.setUint32(offset + partBytes, checksum(pages, 0, offset, offset + partBytes), true);
+  }
+  return pages.subarray(0, offset);
+}
+
+/** The batch mark as a word in the machine's byte order. */
+const markWord = new Int32Array(1);
+const markBytes = new Uint8Array(markWord.buffer);
+
+/** XORs each word of `bytes`, which must be aligned, with the batch mark. A `DataView` would take ten times as long until it is optimized. */
+function mask(bytes: Uint8Array, batchMark: number): void {
+  writeUint32(markBytes, 0, batchMark);
+  const word = markWord[0] ?? 0;
+  const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
+  for (let index = 0; index < words.length; index++) words[index] = (words[index] ?? 0) ^ word;
+}
+
+function pageBytesOf(slotBytes: number): number {
+  return Math.min(storageLimits.diskPageBytes, slotBytes);
+}
+
+function contentBytesMax(slotBytes: number): number {
+  return slotBytes - (slotBytes / pageBytesOf(slotBytes)) * pageChecksumBytes;
+}
