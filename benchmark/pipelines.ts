@@ -1,7 +1,7 @@
 /**
  * Measures pipelines on real nodes, beside other versions of the store, on several shapes of cluster.
  *
- * Each load has one connection with 100 requests in flight, like a busy Node.js application. All versions run at once and are driven in
+ * Unless its name says otherwise, a load has one connection with 100 requests in flight, like a busy Node.js application. All versions run at once and are driven in
  * turn, and each ratio is the median of the ratios within a round. CPU time is that of all nodes, per request.
  *
  *   npx node benchmark/pipelines.ts 1eae66eb c19ced35      commits, or folders with installed checkouts
@@ -26,7 +26,7 @@ import {
 import { comparePops } from './suite/competing-pops.ts';
 import { storeRedis, type RunningContestant } from './suite/contestants.ts';
 import { LoaderPool } from './suite/loader-pool.ts';
-import { measureRun } from './suite/measure-run.ts';
+import { measureRun, type RunSpec } from './suite/measure-run.ts';
 import { counts, gets, puts, type Mix } from './suite/mix.ts';
 import { installVersion, printComparison } from './suite/other-version.ts';
 import type { Run } from './suite/results.ts';
@@ -80,6 +80,11 @@ const loads: Readonly<Record<string, Load>> = {
   // A job takes about four milliseconds.
   BullMQ: (_, contestant, { round, durationMs }) =>
     measureJobs(contestant, { round, jobs: Math.ceil(durationMs / 4) }),
+  // Last, because larger values would slow the loads that follow.
+  'SET, one writer': pipelined(puts, { pipeline: 1 }),
+  'SET, 64 writers': pipelined(puts, { connections: 64, pipeline: 1 }),
+  'SET, 10 kB': pipelined(puts, { valueBytes: 10_000 }),
+  'SET, one writer, 100 kB': pipelined(puts, { pipeline: 1, valueBytes: 100_000 }),
 };
 const regionLoads = { ...loads, 'forwarded script': pipelinedCommands(`${oneKeyScript} ${remotePrefix}#`) };
 
@@ -132,7 +137,7 @@ async function compare(
   }
 }
 
-function pipelined(mix: Mix): Load {
+function pipelined(mix: Mix, changes: Partial<RunSpec> = {}): Load {
   const spec = {
     mix,
     keys,
@@ -141,6 +146,7 @@ function pipelined(mix: Mix): Load {
     warmUpMs: 0,
     valueBytes: smallValueBytes,
     pace: { kind: 'closed' },
+    ...changes,
   } as const;
   return ({ loaders }, contestant, { round, durationMs }) =>
     measureRun(contestant, { ...spec, durationMs }, { loaders, round });
