@@ -406,6 +406,7 @@ describe('a start', () => {
     const record = createRecord({ key: 'a' });
     const disk = new SimDisk();
     const failing = await openTestStore(disk.session());
+    await failing.merge(createRecord({ key: 'first' }));
     disk.failNext({ operation: 'sync', pathIncludes: '.seg' });
     await assert.rejects(failing.merge(record), { code: 'DISK_SYNC_FAILED' });
     disk.crash({ unsynced: 'keep' });

@@ -15,7 +15,7 @@ export const spareFileMutations: readonly Mutation[] = [
     name: 'spare-file-header-first',
     guarantee: 'a recycled file has its new header on disk before it gets its new name',
     file: 'src/storage/log/spare-files.ts',
-    find: `      await file.write([header], 0);
+    find: `      await file.write(header, 0);
       await file.sync();`,
     replace: '',
     tests: ['src/storage/log/spare-files.test.ts'],

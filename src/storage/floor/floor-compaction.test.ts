@@ -20,7 +20,7 @@ import type { LogStore } from '../log-store.ts';
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 
 const options = {
-  segmentBytesMax: 2_000,
+  segmentBytesMax: 2_200,
   compactionDeadBytesMin: 0,
   checkpointAfterBytes: 1_000_000,
   compactionBytesPerSecond: 1e9,
@@ -41,7 +41,7 @@ async function raise(store: LogStore, floorMs: number): Promise<void> {
 /** Writes live values that fill most of a segment, so that its few dead bytes cause no compaction. */
 async function writeLive(store: LogStore, name: string, count: number, wallMs = 1_000): Promise<void> {
   for (let index = 0; index < count; index++) {
-    await store.merge(createRecord({ key: `${name} ${index}`, value: 'x'.repeat(150), wallMs }));
+    await store.merge(createRecord({ key: `${name} ${index}`, value: 'x'.repeat(160), wallMs }));
   }
 }
 

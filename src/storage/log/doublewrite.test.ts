@@ -76,7 +76,7 @@ describe('the doublewrite buffer', () => {
         for (const { bytes } of await commitAll(layout, batchLengths)) {
           const header = readBatchHeader(bytes, segmentHeaderBytes);
           assert.deepEqual([header.entryCount, header.sequence], [0, 7]);
-          assert.equal(segmentHeaderBytes + 24 + header.payloadBytes, bytes.length);
+          assert.equal(segmentHeaderBytes + 24 + header.payloadBytes, slotOffset(layout.slotBytes, 2));
           assert.equal(batchChecksum(bytes, segmentHeaderBytes, header.payloadBytes, crc32), header.checksum);
         }
       }),

@@ -5,12 +5,13 @@
  * "Protocol-aware recovery for consensus-based storage"). So the fsync that makes batches durable also makes a copy of them durable, and
  * recovery restores them from it (recovery/doublewrite-recovery.ts). Only a batch that is invalid in both places is torn. Batches that are
  * too large for a slot are fsynced first, and a second fsync records where they end. Two slots alternate, so that a torn write spares the
- * previous one.
+ * previous one. The buffer is durable before the segment gets its name, so on a healthy disk one slot is always valid.
  *
  * A second fsync for every batch, or a copy in another file, costs several times as much. Treating every torn write as a loss would block
  * reads after a power cut, until all replicas are back.
  *
- *   buffer   a batch header with no entries, zeros up to the end of the file's first page, slot 0, slot 1
+ *   buffer   a batch header with no entries, zeros up to the end of the file's first page, slot 0, slot 1, sentinel
+ *   sentinel an empty batch. Damage that destroys a slot and the batch that it copies also destroys the sentinel, unlike a torn write
  *   slot     pages, each with a part of the content and then its own CRC-32, little-endian
  *   content  0  u32  CRC-32 of the rest, seeded with the batch mark
  *            4  u32  file offset up to which the segment was durable before this slot was written
@@ -19,7 +20,7 @@
  *
  * The content is XORed with the batch mark, so that a search for a valid batch never finds the copy.
  *
- * compat(0.5.0): to these releases, the buffer is a valid, empty batch. All pages that end with their own CRC leave the same remainder, so
+ * compat(0.5.0): to these releases, the slots are in a valid, empty batch. All pages that end with their own CRC leave the same remainder, so
  * rewriting a page does not change the checksum of that batch.
  */
 
@@ -30,9 +31,11 @@ import { storageLimits } from '../storage-limits.ts';
 import {
   batchChecksum,
   batchHeaderBytes,
+  encodeSegmentHeader,
   segmentHeaderBytes,
   slotBytesMin,
   writeBatchHeader,
+  type SegmentHeader,
 } from './segment-format.ts';
 
 /** What identifies the buffer of a segment. */
@@ -65,7 +68,15 @@ export function slotOffset(slotBytes: number, slot: number): number {
 
 /** The file offset of a segment's first batch of entries. `slotBytes` is 0 if the segment has no buffer. */
 export function firstBatchOffset(slotBytes: number): number {
-  return slotBytes === 0 ? segmentHeaderBytes : slotOffset(slotBytes, 2);
+  return slotBytes === 0 ? segmentHeaderBytes : slotOffset(slotBytes, 2) + batchHeaderBytes;
+}
+
+/** Encodes all that precedes a segment's first batch of entries. */
+export function encodeSegmentStart(header: SegmentHeader, checksum: Checksum): Uint8Array[] {
+  return [
+    encodeSegmentHeader(header, checksum),
+    encodeBuffer(header, firstBatchOffset(header.slotBytes), checksum),
+  ];
 }
 
 /** Encodes the bytes between the segment header and the first batch of entries. Both slots say that the log is durable up to `durableEnd`. */
@@ -82,9 +93,13 @@ export function encodeBuffer(
     const pages = bytes.subarray(slotOffset(slotBytes, slot) - segmentHeaderBytes);
     encodePages({ content, pages }, layout, checksum);
   }
-  const payloadBytes = bytes.length - batchHeaderBytes;
-  writeBatchHeader(bytes, 0, { batchMark, payloadBytes, entryCount: 0, sequence });
-  writeUint32(bytes, 20, batchChecksum(bytes, 0, payloadBytes, checksum));
+  const writeEmptyBatch = (offset: number, payloadBytes: number): void => {
+    writeBatchHeader(bytes, offset, { batchMark, payloadBytes, entryCount: 0, sequence });
+    writeUint32(bytes, offset + 20, batchChecksum(bytes, offset, payloadBytes, checksum));
+  };
+  const sentinelOffset = bytes.length - batchHeaderBytes;
+  writeEmptyBatch(0, sentinelOffset - batchHeaderBytes);
+  writeEmptyBatch(sentinelOffset, 0);
   return bytes;
 }
 
@@ -104,6 +119,10 @@ export function decodeSlot(
   const end = contentHeaderBytes + readUint32(content, 8);
   if (end > content.length || readUint32(content, 0) !== checksum(content, batchMark, 4, end))
     return undefined;
+  // A failed write may have stopped after the content. Its batch was refused.
+  const lastPage = Math.floor((end - 1) / partBytes) * pageBytes;
+  const pageChecksum = new DataView(pages.buffer, pages.byteOffset).getUint32(lastPage + partBytes, true);
+  if (pageChecksum !== checksum(pages, 0, lastPage, lastPage + partBytes)) return undefined;
   return { durableEnd: readUint32(content, 4), copy: content.subarray(contentHeaderBytes, end) };
 }
 

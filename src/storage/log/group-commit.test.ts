@@ -28,7 +28,7 @@ import {
   createRecord,
 } from '../../../test/support/storage/store-contract-records.ts';
 
-/** A store on a disk whose fsyncs wait until the test lets them finish. */
+/** A store on a disk whose fsyncs of batches wait until the test lets them finish. */
 async function openPaused(options: { readonly clock?: Clock } = {}): Promise<{
   readonly store: LogStore;
   readonly release: () => void;
@@ -36,7 +36,9 @@ async function openPaused(options: { readonly clock?: Clock } = {}): Promise<{
 }> {
   const disk = createPausingDisk();
   const store = await openTestStore(disk.session(), options);
-  disk.shouldPause = (operation) => operation === 'sync';
+  let isSegment = false;
+  disk.beforeOperation = (_operation, path) => void (isSegment = path.endsWith('.seg'));
+  disk.shouldPause = (operation) => operation === 'sync' && isSegment;
   return { store, release: () => disk.paused.shift()?.(), waiting: () => disk.paused.length };
 }
 
@@ -382,8 +384,8 @@ describe('durability', () => {
     const durability = { mode: 'interval', intervalMs: 250 } as const;
     const store = await openTestStore(disk.session(), { durability, clock });
     let syncs = 0;
-    disk.beforeOperation = (operation) => {
-      if (operation === 'sync') syncs++;
+    disk.beforeOperation = (operation, path) => {
+      if (operation === 'sync' && path.endsWith('.seg')) syncs++;
     };
     for (const record of recordsOf(5)) await store.merge(record);
     assert.equal(syncs, 0);

@@ -22,10 +22,11 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
+import { writeAtomically } from '../node-files/atomic-write.ts';
 import { replenishReserve } from '../node-files/reserve.ts';
 import type { Batch } from './batch.ts';
-import { chooseSlotBytes, DoublewriteBuffer, encodeBuffer } from './doublewrite.ts';
-import { encodeSegmentHeader, firstGeneration, type SegmentHeader } from './segment-format.ts';
+import { chooseSlotBytes, DoublewriteBuffer, encodeSegmentStart } from './doublewrite.ts';
+import { firstGeneration, slotBytesMin } from './segment-format.ts';
 import { logDirectory, segmentPath } from './segment-name.ts';
 import type { LogReserve } from './log-reserve.ts';
 import type { LogTail } from './log-tail.ts';
@@ -67,6 +68,7 @@ export class LogWriter {
   /** Preallocates the active segment's file by writing zeros ahead of the last batch. */
   #preallocator: Preallocator | undefined;
   readonly #zeros: Uint8Array;
+  readonly #normalSlotBytes: number;
   /** Segments that were abandoned after a failed write and still need an fsync. */
   readonly #unsyncedSegments = new Set<Segment>();
   readonly #doublewrites = new WeakMap<Segment, DoublewriteBuffer>();
@@ -90,6 +92,7 @@ export class LogWriter {
     this.#activeSegment = options.activeSegment;
     const { preallocatedBytes = storageLimits.preallocatedBytes, durability } = options;
     this.#zeros = new Uint8Array(durability.mode === 'always' ? preallocatedBytes : 0);
+    this.#normalSlotBytes = chooseSlotBytes(options.segmentBytesMax);
     this.#preallocate();
     this.#lastSegmentId = options.lastSegmentId;
     this.#sequence = options.sequence;
@@ -132,17 +135,15 @@ export class LogWriter {
     const batchMark = segment.batchMark;
     assert(batchMark !== undefined, 'the active segment must have a batch mark');
     assert(this.#sequence + batch.count <= logEntriesMax, 'the sequence numbers of this log are used up');
-    const isFirstBatch = segment.end === 0;
-    const offset = isFirstBatch ? segment.start : segment.end;
+    const offset = nextOffset(segment);
     const padding =
       segment.isReused === true ? -(offset + batch.bytes) & (storageLimits.diskPageBytes - 1) : 0;
     const chunks = batch.seal(batchMark, this.#sequence, padding);
-    const allChunks = isFirstBatch ? [...this.#encodeStart(segment, batchMark), ...chunks] : chunks;
-    const pendingZeros = this.#preallocator?.beforeWrite(segment.end, offset + batch.bytes);
+    const pendingZeros = this.#preallocator?.beforeWrite(offset, offset + batch.bytes);
     if (pendingZeros !== undefined) await pendingZeros;
     let isWritten = false;
     try {
-      await segment.file.write(allChunks, segment.end);
+      await segment.file.write(chunks, offset);
       isWritten = true;
       const lastChunk = chunks.pop();
       if (lastChunk !== undefined) chunks.push(lastChunk.subarray(0, lastChunk.length - padding));
@@ -158,13 +159,6 @@ export class LogWriter {
     this.#sequence += batch.count;
     this.#options.tail.append(segment, offset, chunks);
     return { segment, offset };
-  }
-
-  /** The bytes before a segment's first batch of entries. */
-  #encodeStart(segment: Segment, batchMark: number): Uint8Array[] {
-    const { checksum } = this.#options;
-    const header = toSegmentHeader(segment, batchMark);
-    return [encodeSegmentHeader(header, checksum), encodeBuffer(header, segment.start, checksum)];
   }
 
   /** Retries a refused batch with space from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
@@ -188,10 +182,17 @@ export class LogWriter {
     if (this.#state === 'failed') throw this.failedError();
     for (const segment of [...this.#unsyncedSegments, this.#activeSegment]) {
       if (segment === undefined || segment.syncedEnd >= segment.end) continue;
-      try {
-        await this.#commit(segment, segment.end);
-      } catch (error) {
-        throw errorCodeOf(error) === 'DISK_SYNC_FAILED' ? error : this.#refuseWrites(error);
+      if (this.#activeSegment !== undefined && segment !== this.#activeSegment) {
+        // An abandoned file may refuse writes. It needs no slot, since the header of the next segment tells where it ends.
+        await this.#fsync(segment);
+        segment.syncedEnd = segment.end;
+      } else {
+        await this.#commit(segment, segment.end).catch(async (error: unknown) => {
+          if (errorCodeOf(error) === 'DISK_SYNC_FAILED') throw error;
+          // The batches were acknowledged, so they are fsynced even without a slot.
+          await this.#fsync(segment);
+          throw this.#refuseWrites(error);
+        });
       }
       if (segment.syncedEnd >= segment.end) this.#unsyncedSegments.delete(segment);
     }
@@ -269,9 +270,14 @@ export class LogWriter {
   #segmentWithCapacity(bytes: number): Segment | undefined {
     const active = this.#activeSegment;
     if (active === undefined || active.end === 0) return active;
-    // A segment has no doublewrite buffer if an earlier release began it, or if its header is corrupt.
-    if (active.slotBytes === 0) return undefined;
+    // An earlier release wrote no doublewrite buffer, and a full disk gets only a minimal one.
+    if (active.slotBytes < this.#slotBytes) return undefined;
     return active.end + bytes <= this.#options.segmentBytesMax ? active : undefined;
+  }
+
+  /** The slot size for a new segment. On a full disk, deletes may need all of the reserve. */
+  get #slotBytes(): number {
+    return this.#state === 'full' ? slotBytesMin : this.#normalSlotBytes;
   }
 
   async #rotateSegment(): Promise<Segment> {
@@ -280,39 +286,42 @@ export class LogWriter {
   }
 
   async #createSegment(): Promise<Segment> {
-    const { disk, random, segments, spares, checksum, segmentBytesMax } = this.#options;
+    const { disk, random, segments, spares, checksum } = this.#options;
     const id = this.#lastSegmentId + 1;
     assert(id <= 0xffff_ffff, 'the segment ids of this log are used up');
     const name = { firstId: id, lastId: id, generation: firstGeneration };
     const path = segmentPath(name);
-    const slotBytes = chooseSlotBytes(segmentBytesMax);
+    const slotBytes = this.#slotBytes;
     const header = { ...name, batchMark: random.below(2 ** 32), sequence: this.#sequence, slotBytes };
     let segment: Segment;
     try {
-      const reusedFile = await spares.reuseAs(
-        path,
-        encodeSegmentHeader({ ...header, isReused: true }, checksum),
-      );
-      const file = reusedFile ?? (await disk.open(path, 'create'));
+      const start = (isReused: boolean): Uint8Array[] =>
+        encodeSegmentStart({ ...header, isReused }, checksum);
+      const reusedFile = await spares.reuseAs(path, start(true));
+      if (reusedFile === undefined) await writeAtomically(disk, path, (file) => file.write(start(false), 0));
+      const file = reusedFile ?? (await disk.open(path, 'readwrite'));
       segment = new Segment({ ...header, isReused: reusedFile !== undefined, file, end: 0 });
       segments.add(segment);
     } catch (error) {
-      throw this.#refuseWrites(error);
+      throw this.#creationError(path, error);
     }
     this.#lastSegmentId = id;
     try {
-      await disk.syncDirectory(logDirectory);
+      if (segment.isReused === true) await disk.syncDirectory(logDirectory);
     } catch (error) {
-      if (errorCodeOf(error) === 'DISK_SYNC_FAILED') {
-        throw this.#enterFailedState(`the new segment ${path} cannot be made durable`, error);
-      }
       this.#abandon(segment);
-      throw this.#refuseWrites(error);
+      throw this.#creationError(path, error);
     }
     this.#activeSegment = segment;
     if (segment.isReused === true) this.#preallocator = undefined;
     else this.#preallocate();
     return segment;
+  }
+
+  #creationError(path: string, error: unknown): StoreError {
+    return errorCodeOf(error) === 'DISK_SYNC_FAILED'
+      ? this.#enterFailedState(`the new segment ${path} cannot be made durable`, error)
+      : this.#refuseWrites(error);
   }
 
   /** Starts preallocation at the end of the active segment, which is also the end of its file. */
@@ -322,7 +331,7 @@ export class LogWriter {
     if (segment === undefined || zeros.length === 0) return;
     this.#preallocator = new Preallocator({
       file: segment.file,
-      end: segment.end,
+      end: nextOffset(segment),
       zeros,
       endMax: this.#options.segmentBytesMax,
     });
@@ -405,7 +414,7 @@ export class LogWriter {
     let isTruncated = false;
     await this.#preallocator?.extendsPast(0);
     try {
-      await segment.file.truncate(segment.end);
+      await segment.file.truncate(nextOffset(segment));
       this.#preallocate();
       isTruncated = true;
     } catch (cause) {
@@ -432,7 +441,7 @@ export class LogWriter {
     }
     this.#options.segments.remove(segment);
     segment.retire();
-    // If the removal fails too, recovery just finds an empty segment without a header.
+    // If the removal fails too, recovery just finds an empty segment.
     this.#options.disk.remove(segment.path).catch(() => undefined);
   }
 
@@ -478,14 +487,7 @@ export class LogWriter {
   }
 }
 
-function toSegmentHeader(segment: Segment, batchMark: number): SegmentHeader {
-  return {
-    firstId: segment.firstId,
-    lastId: segment.lastId,
-    generation: segment.generation,
-    batchMark,
-    sequence: segment.sequence,
-    isReused: segment.isReused === true,
-    slotBytes: segment.slotBytes,
-  };
+/** The file offset of a segment's next batch. */
+function nextOffset(segment: Segment): number {
+  return Math.max(segment.start, segment.end);
 }

@@ -21,7 +21,7 @@ export interface SegmentOptions extends SegmentName {
   /** See `SegmentHeader.slotBytes`; 0 by default. */
   readonly slotBytes?: number | undefined;
   readonly file: DiskFile;
-  /** The file offset of the next batch; 0 until the header is written. */
+  /** The file offset at which the last batch ends; 0 until the first batch is written. */
   readonly end: number;
 }
 

@@ -184,7 +184,7 @@ describe('the file of a dead segment', () => {
     const operations: string[] = [];
     disk.beforeOperation = (operation) => void operations.push(operation);
     await spares.recycle([segment]);
-    assert.ok((await spares.reuseAs('log/new', new Uint8Array(36))) !== undefined);
+    assert.ok((await spares.reuseAs('log/new', [new Uint8Array(36)])) !== undefined);
     const order = operations.filter((operation) =>
       ['rename', 'syncDirectory', 'write', 'sync'].includes(operation),
     );

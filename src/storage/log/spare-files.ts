@@ -79,7 +79,7 @@ export class SpareFiles {
    * Turns a spare file into the new segment `path`, with `header` durably written at its start. Returns undefined if no spare file is
    * usable. The new name is durable only once the caller has fsynced the directory.
    */
-  async reuseAs(path: string, header: Uint8Array): Promise<DiskFile | undefined> {
+  async reuseAs(path: string, header: readonly Uint8Array[]): Promise<DiskFile | undefined> {
     const { disk, observer } = this.#options;
     for (let sparePath = this.#paths.shift(); sparePath !== undefined; sparePath = this.#paths.shift()) {
       try {
@@ -136,11 +136,11 @@ export class SpareFiles {
   }
 
   /** Writes and fsyncs the header. Returns false, without writing, if the file has another hard link, for example from a backup. */
-  async #tryWriteHeader(path: string, header: Uint8Array): Promise<boolean> {
+  async #tryWriteHeader(path: string, header: readonly Uint8Array[]): Promise<boolean> {
     const file = await this.#options.disk.open(path, 'readwrite');
     try {
       if (await file.isShared()) return false;
-      await file.write([header], 0);
+      await file.write(header, 0);
       await file.sync();
       return true;
     } finally {

@@ -363,7 +363,7 @@ describe('compaction', () => {
     const newest = await overwrite(store, 30, 10);
     const undo = disk.failNext({
       operation: 'write',
-      pathIncludes: '.seg.tmp',
+      pathIncludes: '.2.seg.tmp',
       times: 1_000,
       code: 'DISK_FULL',
     });

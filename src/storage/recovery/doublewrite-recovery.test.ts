@@ -16,6 +16,7 @@ import { assertStored, createRecord } from '../../../test/support/storage/store-
 import { seedSweep } from '../../../test/support/sweeps.ts';
 import type { Durability } from '../../core/config.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
+import { SimulatedCrash } from '../../sim/disk/disk-faults.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import type { LogStore } from '../log-store.ts';
@@ -77,6 +78,15 @@ for (const mode of ['always', 'never'] as const) {
           const store = await openDamaged(disk, damage, from);
           assert.equal(store.status().lossReason, from < copiedFrom ? 'damaged' : 'fresh', `from ${from}`);
           await assertStoredOrLossReported(store, [...earlier, small]);
+        }
+      });
+
+      test(`${name} from anywhere in a short segment: repaired, or reported as a loss`, async () => {
+        for (const count of [1, 2, 3]) {
+          const records = earlier.slice(0, count);
+          const { disk, ends } = await crashAfter(records, more);
+          for (let from = 1; from < (ends.at(-1) ?? 0); from += 35)
+            await assertStoredOrLossReported(await openDamaged(disk, damage, from), records);
         }
       });
 
@@ -142,17 +152,48 @@ describe('the doublewrite buffer', () => {
     await assertStored(await openTestStore(disk.session(), options), ...earlier);
   });
 
-  test('may itself be corrupt or unreadable', async () => {
+  test('counts as a loss if it is unreadable, since the end of the log is then unknown', async () => {
     const { disk } = await crashAfter(earlier);
-    eraseDoublewrite(disk, path);
-    const store = await openTestStore(disk.session(), options);
-    assert.deepEqual([store.status().keys, store.status().lossReason], [3, 'fresh']);
-    disk.crash();
     // The first read is that of the segment header.
     let reads = 0;
     disk.failNext({ operation: 'read', pathIncludes: path, times: 8, onlyWhile: () => ++reads > 1 });
-    const again = await openTestStore(disk.session(), options);
-    assert.deepEqual([again.status().keys, again.status().lossReason], [3, 'fresh']);
+    const store = await openTestStore(disk.session(), options);
+    assert.deepEqual([store.status().keys, store.status().lossReason], [3, 'damaged']);
+  });
+
+  test('is durable before the first batch, so that any pages of that batch may be torn', async () => {
+    const { disk, store } = await openOnDisk(options);
+    disk.beforeOperation = (operation, file) => {
+      if (operation === 'write' && file === path) throw new SimulatedCrash();
+    };
+    await Promise.race([store.merge(small).catch(() => undefined), disk.whenCrashed()]);
+    assert.equal(contentOf(disk).length, firstBatchIn(contentOf(disk)));
+  });
+
+  test('does not keep other batches from being fsynced if its file refuses writes', async () => {
+    const { disk, store } = await openOnDisk({ ...options, durability: { mode: 'never' } });
+    await store.merge(small);
+    disk.failNext({ operation: 'write', pathIncludes: path, times: Infinity });
+    await assert.rejects(store.sync(), { code: 'DISK_WRITE_FAILED' });
+    assert.deepEqual(disk.readDurable(path), contentOf(disk));
+    await assert.rejects(store.merge(large), { code: 'DISK_WRITE_FAILED' });
+    await store.merge(large);
+    await store.sync();
+    disk.crash();
+    disk.clearFaults();
+    await assertStored(await openTestStore(disk.session(), options), small, large);
+  });
+
+  test('is minimal while the disk is full, so that a small reserve is enough for deletes', async () => {
+    const { disk, store } = await openOnDisk();
+    await store.merge(large);
+    await store.compactNow();
+    disk.truncateNow('log/reserve', 3_000);
+    disk.capacityBytes = disk.usedBytes;
+    const lastStart = (): number =>
+      firstBatchIn(disk.readNow(disk.paths().findLast((each) => each.endsWith('.seg')) ?? ''));
+    await store.merge(createRecord({ key: 'large', tombstone: true, wallMs: 2_000 }));
+    assert.ok(lastStart() < 300);
   });
 
   test('covers a recovered batch that it did not cover before the crash', async () => {
@@ -185,8 +226,13 @@ describe('the doublewrite buffer', () => {
     await assertStored(await openTestStore(disk.session(), options), ...earlier, small);
   });
 
-  for (const record of [small, large]) {
-    test(`refuses a batch of ${record.length} bytes for good if its slot cannot be written`, async () => {
+  for (const [record, bytesWritten] of [
+    [small, 0],
+    [small, 300],
+    [large, 0],
+    [large, 300],
+  ] as const) {
+    test(`refuses a batch of ${record.length} bytes for good if its slot fails after ${bytesWritten} bytes`, async () => {
       const { disk, store } = await openOnDisk(options);
       await store.merge(createRecord({ key: 'kept' }));
       let writes = 0;
@@ -194,6 +240,7 @@ describe('the doublewrite buffer', () => {
         operation: 'write',
         pathIncludes: path,
         code: 'DISK_FULL',
+        bytesWritten,
         onlyWhile: () => ++writes === 2,
       });
       await assert.rejects(store.merge(record), { code: 'DISK_FULL' });

@@ -18,11 +18,11 @@ interface DoublewriteRecoveryOptions {
   readonly observer: Observer;
 }
 
-/** Reads a segment's buffer. Ignores a slot that is invalid or unreadable, since the log itself has the same data. */
+/** Reads a segment's buffer. One slot may be torn. If both are invalid or unreadable, the buffer is corrupt, and the segment's end unknown. */
 export async function readDoublewrite(
   segment: Segment,
   { checksum, observer }: DoublewriteRecoveryOptions,
-): Promise<TailRecovery> {
+): Promise<TailRecovery & { readonly isCorrupt: boolean }> {
   const slots = [await readSlot(segment, 0, checksum), await readSlot(segment, 1, checksum)].filter(
     (slot) => slot !== undefined,
   );
@@ -49,7 +49,7 @@ export async function readDoublewrite(
     observer.log('warn', 'log.batch-restored', `${problem}, and were restored from their copy`, fields);
     return end;
   };
-  return { restore, durableEnd: () => durableEnd };
+  return { restore, durableEnd: () => durableEnd, isCorrupt: segment.slotBytes > 0 && slots.length === 0 };
 }
 
 /**

@@ -11,6 +11,7 @@ import { readDoublewrite } from './doublewrite-recovery.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import { isAllZeros, type Quarantine } from './quarantine.ts';
 import {
+  batchHeaderBytes,
   decodeDrop,
   decodeSegmentHeader,
   dropKind,
@@ -67,26 +68,23 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       // written.
       isLast: segmentFiles.slice(fileIndex + 1).every((laterFile) => laterFile.size === 0),
     });
-    if (!isResumed && !hasValidHeader && size > 0) await reportCorruptHeader(options, fileIndex);
+    if (!isResumed && !hasValidHeader && size > 0) {
+      const reason = 'the header of the segment does not match its checksum';
+      await quarantine.preserve({
+        file: segment.path,
+        offset: 0,
+        bytes: Math.min(size, segmentHeaderBytes),
+        reason,
+      });
+      // A header is durable before its file gets its name. So damage, not a torn write, has left this file without batches.
+      if (segment.end <= segmentHeaderBytes && nextFile?.hasValidHeader !== true)
+        await quarantine.tryRecordLoss('damaged');
+    }
     if (result.hasDataLoss) await quarantine.tryRecordLoss('damaged');
     if (result.isCorrupt || (!hasValidHeader && !isResumed)) segment.isCorrupt = true;
     sequence = Math.max(sequence, result.sequence);
   }
   return sequence;
-}
-
-/** Reports a corrupt segment header. If the segment is the last one and has no batches, the damage is reported as a torn write. */
-async function reportCorruptHeader(options: LogReplayOptions, fileIndex: number): Promise<void> {
-  const { segmentFiles, quarantine } = options;
-  const file = segmentFiles[fileIndex];
-  if (file === undefined) return;
-  const { segment, size } = file;
-  const isTorn = fileIndex === segmentFiles.length - 1 && segment.end <= segmentHeaderBytes;
-  const reason = isTorn
-    ? 'torn tail: the header and the first batch were not completely written'
-    : 'the header of the segment does not match its checksum';
-  const bytes = Math.min(size, segmentHeaderBytes);
-  await quarantine.preserve({ file: segment.path, offset: 0, bytes, reason });
 }
 
 interface SegmentReplayOptions {
@@ -145,17 +143,20 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
   const { segment, size, index, checksum, quarantine, from } = options;
   const isHeaderKnown = segment.batchMark !== undefined;
   const isCompacted = segment.generation > firstGeneration;
+  const tail = options.nextSequence === undefined ? await readDoublewrite(segment, options) : undefined;
+  // The scan includes the sentinel of the doublewrite buffer.
+  const start = segment.slotBytes === 0 ? segment.start : segment.start - batchHeaderBytes;
   const result = await scanSegment({
     window: new FileWindow(segment.file, size),
     checksum,
-    offset: from?.offset ?? segment.start,
+    offset: from?.offset ?? start,
     sequence: from?.sequence ?? (isHeaderKnown ? segment.sequence : options.sequence),
     batchMark: segment.batchMark,
     isReused: segment.isReused,
     hasGaps: isCompacted || !isHeaderKnown,
     nextSequence: options.nextSequence,
     isLast: options.isLast,
-    tail: options.nextSequence === undefined ? await readDoublewrite(segment, options) : undefined,
+    tail,
     onEntry: (entry, bytes, offset) => replayEntry(index, segment, entry, bytes, offset),
     onCorruption: async (corruption) => {
       const range = {
@@ -172,6 +173,16 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
   });
   segment.end = result.end;
   segment.batchMark = result.batchMark;
+  if (tail?.isCorrupt === true) {
+    const reason = 'the doublewrite buffer is corrupt, so the last batches may be missing';
+    quarantine.report({
+      file: segment.path,
+      offset: segmentHeaderBytes,
+      bytes: start - segmentHeaderBytes,
+      reason,
+    });
+    return { ...result, hasDataLoss: true };
+  }
   if (isCompacted && !result.endsWithEmptyBatch) {
     const reason = 'the compacted segment is truncated';
     quarantine.report({ file: segment.path, offset: result.end, bytes: 0, reason });
