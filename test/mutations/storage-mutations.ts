@@ -101,8 +101,13 @@ export const storageMutations: readonly Mutation[] = [
     name: 'sealed-segment-synced',
     guarantee: 'a segment is durable before the next one is begun',
     file: 'src/storage/log/log-writer.ts',
-    find: '    await this.sync();\n    await this.#truncateExcess(segment);',
-    replace: '    this.#activeSegment = undefined;',
+    find: `      await this.sync();
+    } catch (error) {
+      if (errorCodeOf(error) === 'DISK_SYNC_FAILED') throw error;
+      return this.#abandon(segment);
+    }
+    await this.#truncateExcess(segment);`,
+    replace: '} finally {}',
     tests: ['src/storage/log/group-commit.test.ts', 'src/storage/log-crash.test.ts'],
   },
   {

@@ -52,7 +52,7 @@ test('a node that was down, or has lost its disk, learns that the level has rise
     await until(harness, () => heads(harness).length === 3);
     await until(harness, allHave(harness, `2 at level ${latestLevel}`));
     // With an empty disk, the node needs both other replicas for a read.
-    await until(harness, () => harness.node(3).readiness().read);
+    await until(harness, () => harness.machine(3).api?.readiness().read === true);
     await assertAllFound(harness, [1, 2, 3]);
     assert.equal(harness.node(1).members.record.members[2]?.id, id(3));
   }));

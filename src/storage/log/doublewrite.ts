@@ -171,6 +171,11 @@ export class DoublewriteBuffer {
     this.#nextSlot = 1 - this.#nextSlot;
   }
 
+  /** Overwrites the slot of a commit whose write failed, since the whole slot may have reached the file. Rejects with the disk's error. */
+  revert(durableEnd: number): Promise<void> {
+    return this.#writeSlot({ durableEnd, copyBytes: 0 });
+  }
+
   #writeSlot({ durableEnd, copyBytes }: Omit<ContentHeader, 'batchMark'>): Promise<void> {
     const { batchMark, slotBytes } = this.#layout;
     writeContentHeader(this.#content, { batchMark, durableEnd, copyBytes }, this.#checksum);

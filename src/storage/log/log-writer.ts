@@ -180,9 +180,11 @@ export class LogWriter {
 
   async #syncSegments(): Promise<void> {
     if (this.#state === 'failed') throw this.failedError();
-    for (const segment of [...this.#unsyncedSegments, this.#activeSegment]) {
-      if (segment === undefined || segment.syncedEnd >= segment.end) continue;
-      if (this.#activeSegment !== undefined && segment !== this.#activeSegment) {
+    const active = this.#activeSegment;
+    const segments = [...this.#unsyncedSegments, ...(active !== undefined && active.end > 0 ? [active] : [])];
+    for (const segment of segments) {
+      if (segment.syncedEnd >= segment.end) continue;
+      if (segment !== segments.at(-1)) {
         // An abandoned file may refuse writes. It needs no slot, since the header of the next segment tells where it ends.
         await this.#fsync(segment);
         segment.syncedEnd = segment.end;
@@ -240,7 +242,12 @@ export class LogWriter {
   async seal(): Promise<void> {
     const segment = this.#activeSegment;
     if (segment === undefined || segment.end === 0) return;
-    await this.sync();
+    try {
+      await this.sync();
+    } catch (error) {
+      if (errorCodeOf(error) === 'DISK_SYNC_FAILED') throw error;
+      return this.#abandon(segment);
+    }
     await this.#truncateExcess(segment);
     this.#activeSegment = undefined;
     this.#doublewrites.delete(segment);
@@ -425,8 +432,13 @@ export class LogWriter {
         { file: segment.path, offset: segment.end, error: errorMessageOf(cause) },
       );
     }
-    // The whole batch may be on the disk, and must not return after a power cut.
-    if (isWritten) await this.#fsync(segment);
+    if (isWritten) {
+      // The whole batch and its slot may be on the disk, and must not return after a restart.
+      await this.#doublewriteOf(segment)
+        .revert(nextOffset(segment))
+        .catch(() => undefined);
+      await this.#fsync(segment);
+    }
     if (!isTruncated || refusal.code !== 'DISK_FULL') this.#abandon(segment);
     return refusal;
   }

@@ -90,6 +90,17 @@ for (const mode of ['always', 'never'] as const) {
         }
       });
 
+      test(`${name} from anywhere before a checkpoint's position: the later write is kept, or reported as lost`, async () => {
+        const { disk, store } = await openOnDisk({ ...options, ...more });
+        await store.merge(large);
+        await store.checkpoint();
+        await store.merge(small);
+        await store.sync();
+        disk.crash();
+        for (let from = 1; from < contentOf(disk).length; from += 70)
+          await assertStoredOrLossReported(await openDamaged(disk, damage, from), [small]);
+      });
+
       test(`${name} in a last batch that is too large to copy: reported as a loss`, async () => {
         const { disk, ends } = await crashAfter([small, large], more);
         const [start = 0, end = 0] = ends;
@@ -184,6 +195,45 @@ describe('the doublewrite buffer', () => {
     await assertStored(await openTestStore(disk.session(), options), small, large);
   });
 
+  test('does not keep the log from moving on to a new segment if its file refuses writes', async () => {
+    const { disk, store } = await openOnDisk({ ...options, durability: { mode: 'never' } });
+    const huge = createRecord({ key: 'huge', value: 'x'.repeat(32_000) });
+    await store.merge(small);
+    disk.failNext({ operation: 'write', pathIncludes: path, times: Infinity });
+    await store.merge(huge);
+    await store.sync();
+    disk.crash();
+    await assertStored(await openTestStore(disk.session(), options), small, huge);
+  });
+
+  test('covers an abandoned segment as long as the next one has no batch', async () => {
+    const { disk, store } = await openOnDisk({ ...options, durability: { mode: 'never' } });
+    await store.merge(small);
+    disk.failNext({ operation: 'write', pathIncludes: path });
+    await assert.rejects(store.merge(large));
+    let writes = 0;
+    disk.failNext({
+      operation: 'write',
+      pathIncludes: '00000002',
+      code: 'DISK_FULL',
+      onlyWhile: () => ++writes === 2,
+    });
+    await assert.rejects(store.merge(large));
+    await store.sync();
+    disk.crash();
+    await openTestStore(disk.session(), options);
+    disk.crash();
+    await assertStored(await openDamaged(disk, (bytes, from) => bytes.fill(0, from), -8), small);
+  });
+
+  test('restores a batch on a full disk', async () => {
+    const { disk, ends } = await crashAfter([large, small]);
+    disk.truncateNow(path, ends[0] ?? 0);
+    disk.writeNow('reserve', new Uint8Array(1_000));
+    disk.capacityBytes = disk.usedBytes;
+    await assertStored(await openTestStore(disk.session(), options), large, small);
+  });
+
   test('is minimal while the disk is full, so that a small reserve is enough for deletes', async () => {
     const { disk, store } = await openOnDisk();
     await store.merge(large);
@@ -231,6 +281,8 @@ describe('the doublewrite buffer', () => {
     [small, 300],
     [large, 0],
     [large, 300],
+    [small, 512],
+    [large, 512],
   ] as const) {
     test(`refuses a batch of ${record.length} bytes for good if its slot fails after ${bytesWritten} bytes`, async () => {
       const { disk, store } = await openOnDisk(options);
@@ -243,6 +295,9 @@ describe('the doublewrite buffer', () => {
         bytesWritten,
         onlyWhile: () => ++writes === 2,
       });
+      // A second attempt to write the slot may fail too.
+      if (bytesWritten < 512)
+        disk.failNext({ operation: 'write', pathIncludes: path, onlyWhile: () => writes >= 2 });
       await assert.rejects(store.merge(record), { code: 'DISK_FULL' });
       disk.crash();
       const { keys, lossReason } = (await openTestStore(disk.session(), options)).status();

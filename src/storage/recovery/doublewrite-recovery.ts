@@ -6,26 +6,38 @@
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
+import type { Disk, DiskFile } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { decodeSlot, encodeBuffer, slotOffset, type SlotContent } from '../log/doublewrite.ts';
-import { segmentHeaderBytes } from '../log/segment-format.ts';
+import {
+  batchChecksum,
+  batchHeaderBytes,
+  readBatchHeader,
+  segmentHeaderBytes,
+} from '../log/segment-format.ts';
 import type { TailRecovery } from '../log/segment-scan.ts';
 import type { Segment } from '../log/segment.ts';
+import { withReserve } from '../node-files/reserve.ts';
 import { storageLimits } from '../storage-limits.ts';
 
 interface DoublewriteRecoveryOptions {
+  readonly disk: Disk;
   readonly checksum: Checksum;
   readonly observer: Observer;
 }
 
-/** Reads a segment's buffer. One slot may be torn. If both are invalid or unreadable, the buffer is corrupt, and the segment's end unknown. */
+/**
+ * Reads a segment's buffer. One slot may be torn. If the other slot or the sentinel is invalid too, the buffer is corrupt, and the end of
+ * the segment is unknown.
+ */
 export async function readDoublewrite(
   segment: Segment,
-  { checksum, observer }: DoublewriteRecoveryOptions,
+  { disk, checksum, observer }: DoublewriteRecoveryOptions,
 ): Promise<TailRecovery & { readonly isCorrupt: boolean }> {
   const slots = [await readSlot(segment, 0, checksum), await readSlot(segment, 1, checksum)].filter(
     (slot) => slot !== undefined,
   );
+  const isIntact = slots.length === 2 || (slots.length === 1 && (await hasSentinel(segment, checksum)));
   let durableEnd = Math.max(0, ...slots.map((slot) => slot.durableEnd));
   const restore = async (offset: number): Promise<number | undefined> => {
     const slot = slots.find(
@@ -41,7 +53,7 @@ export async function readDoublewrite(
     const fields = { file: segment.path, offset, bytes: bytes.length };
     const problem = `${bytes.length} bytes at offset ${offset} of ${segment.path} were torn or corrupt`;
     try {
-      await segment.file.write([bytes], offset);
+      await withReserve(disk, () => segment.file.write([bytes], offset));
     } catch (error) {
       observer.log('warn', 'log.restore-failed', `${problem}: ${errorMessageOf(error)}`, fields);
       return undefined;
@@ -49,7 +61,7 @@ export async function readDoublewrite(
     observer.log('warn', 'log.batch-restored', `${problem}, and were restored from their copy`, fields);
     return end;
   };
-  return { restore, durableEnd: () => durableEnd, isCorrupt: segment.slotBytes > 0 && slots.length === 0 };
+  return { restore, durableEnd: () => durableEnd, isCorrupt: segment.slotBytes > 0 && !isIntact };
 }
 
 /**
@@ -87,11 +99,27 @@ async function readSlot(
 ): Promise<SlotContent | undefined> {
   const { file, batchMark, slotBytes } = segment;
   if (batchMark === undefined || slotBytes === 0) return undefined;
-  const pages = new Uint8Array(slotBytes);
+  const pages = await tryRead(file, { offset: slotOffset(slotBytes, slot), length: slotBytes });
+  return pages && decodeSlot(pages, { batchMark, slotBytes }, checksum);
+}
+
+async function hasSentinel({ file, start, batchMark }: Segment, checksum: Checksum): Promise<boolean> {
+  const bytes = await tryRead(file, { offset: start - batchHeaderBytes, length: batchHeaderBytes });
+  if (bytes === undefined) return false;
+  const header = readBatchHeader(bytes, 0);
+  return header.batchMark === batchMark && header.checksum === batchChecksum(bytes, 0, 0, checksum);
+}
+
+/** Reads a range, which is filled up with zeros past the end of the file; undefined if it is unreadable. */
+async function tryRead(
+  file: DiskFile,
+  range: { readonly offset: number; readonly length: number },
+): Promise<Uint8Array | undefined> {
+  const bytes = new Uint8Array(range.length);
   for (let attempt = 1; attempt <= storageLimits.recoveryReadAttemptsMax; attempt++) {
     try {
-      await file.read(pages, slotOffset(slotBytes, slot));
-      return decodeSlot(pages, { batchMark, slotBytes }, checksum);
+      await file.read(bytes, range.offset);
+      return bytes;
     } catch (error) {
       if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
     }

@@ -11,7 +11,6 @@ import { readDoublewrite } from './doublewrite-recovery.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import { isAllZeros, type Quarantine } from './quarantine.ts';
 import {
-  batchHeaderBytes,
   decodeDrop,
   decodeSegmentHeader,
   dropKind,
@@ -33,6 +32,7 @@ import type { RestoredSegment } from './checkpoint-restore.ts';
 
 export interface LogReplayOptions {
   readonly checksum: Checksum;
+  readonly disk: Disk;
   readonly observer: Observer;
   readonly quarantine: Quarantine;
   readonly index: LogIndex;
@@ -43,7 +43,7 @@ export interface LogReplayOptions {
 
 /** Replays the log into the index, and returns the sequence number at the end of the log. */
 export async function replayLog(options: LogReplayOptions): Promise<number> {
-  const { segmentFiles, from, quarantine, index, checksum, observer } = options;
+  const { segmentFiles, from, quarantine, index, checksum, disk, observer } = options;
   let { sequence } = from;
   for (const [fileIndex, { segment, size, hasValidHeader }] of segmentFiles.entries()) {
     if (isBefore(segment, from)) continue;
@@ -59,6 +59,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       size,
       index,
       checksum,
+      disk,
       observer,
       quarantine,
       from: isResumed ? from : undefined,
@@ -68,7 +69,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       // written.
       isLast: segmentFiles.slice(fileIndex + 1).every((laterFile) => laterFile.size === 0),
     });
-    if (!isResumed && !hasValidHeader && size > 0) {
+    if (!hasValidHeader && size > 0) {
       const reason = 'the header of the segment does not match its checksum';
       await quarantine.preserve({
         file: segment.path,
@@ -76,9 +77,10 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
         bytes: Math.min(size, segmentHeaderBytes),
         reason,
       });
-      // A header is durable before its file gets its name. So damage, not a torn write, has left this file without batches.
-      if (segment.end <= segmentHeaderBytes && nextFile?.hasValidHeader !== true)
-        await quarantine.tryRecordLoss('damaged');
+      // A header is durable before its file gets its name, so this is damage. It may reach the end of the log, unless a batch was found
+      // after it. compat(0.5.0): these releases can tear a header, which then costs a resync.
+      const hasLaterBatch = segment.end > (isResumed ? from.offset : segmentHeaderBytes);
+      if (!hasLaterBatch && nextFile?.hasValidHeader !== true) await quarantine.tryRecordLoss('damaged');
     }
     if (result.hasDataLoss) await quarantine.tryRecordLoss('damaged');
     if (result.isCorrupt || (!hasValidHeader && !isResumed)) segment.isCorrupt = true;
@@ -93,6 +95,7 @@ interface SegmentReplayOptions {
   readonly size: number;
   readonly index: LogIndex;
   readonly checksum: Checksum;
+  readonly disk: Disk;
   readonly observer: Observer;
   readonly quarantine: Quarantine;
   /** The position at which replay starts; undefined to start at the beginning of the segment. */
@@ -144,12 +147,10 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
   const isHeaderKnown = segment.batchMark !== undefined;
   const isCompacted = segment.generation > firstGeneration;
   const tail = options.nextSequence === undefined ? await readDoublewrite(segment, options) : undefined;
-  // The scan includes the sentinel of the doublewrite buffer.
-  const start = segment.slotBytes === 0 ? segment.start : segment.start - batchHeaderBytes;
   const result = await scanSegment({
     window: new FileWindow(segment.file, size),
     checksum,
-    offset: from?.offset ?? start,
+    offset: from?.offset ?? segment.start,
     sequence: from?.sequence ?? (isHeaderKnown ? segment.sequence : options.sequence),
     batchMark: segment.batchMark,
     isReused: segment.isReused,
@@ -178,7 +179,7 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
     quarantine.report({
       file: segment.path,
       offset: segmentHeaderBytes,
-      bytes: start - segmentHeaderBytes,
+      bytes: segment.start - segmentHeaderBytes,
       reason,
     });
     return { ...result, hasDataLoss: true };
