@@ -3,7 +3,8 @@
  *
  * Budgets are counts rather than times, so they also hold on a busy machine. With one request at a time on one connection, the counts are
  * nearly deterministic. Each system call budget is the measured count plus a margin for heartbeats and occasional split packets. The margin
- * is less than one call per operation. Pipelined operations share one event-loop tick, one flush and one fsync.
+ * is less than one call per operation. Pipelined operations share one event-loop tick, one flush and one fsync. A replica writes
+ * each batch twice: to the log, and to the doublewrite buffer.
  *
  * If a change exceeds a budget for a good reason, raise the budget here and state the reason.
  */
@@ -31,7 +32,7 @@ export const budgets: readonly CostBudget[] = [
     protocol: 'http',
     pipeline: 1,
     readsMax: 8.8,
-    writesMax: 11.6,
+    writesMax: 14.6,
     heapBytesMax: 250_000,
   },
   {
@@ -49,7 +50,7 @@ export const budgets: readonly CostBudget[] = [
     protocol: 'redis',
     pipeline: 1,
     readsMax: 8.8,
-    writesMax: 11.6,
+    writesMax: 14.6,
     heapBytesMax: 250_000,
   },
   {
