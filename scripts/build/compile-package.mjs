@@ -32,6 +32,7 @@ const common = {
   bundle: true,
   legalComments: 'none',
   logLevel: 'warning',
+  minifySyntax: true,
   platform: 'node',
   target: manifest.engines.node.replace('>=', 'node'),
   external: ['@opentelemetry/*'],
@@ -123,7 +124,6 @@ async function bundleForRequire(name, folder) {
     format: 'cjs',
     // Three of these bundles each contain the whole store. Names and short lines keep their stack traces readable.
     minifyWhitespace: true,
-    minifySyntax: true,
     lineLimit: 200,
     define: { 'import.meta.url': 'bundleUrl' },
     banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
