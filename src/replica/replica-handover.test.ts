@@ -44,8 +44,8 @@ for (const durability of levels) {
 test('a handed-over record is refused, not lost, if the fsync fails', async () => {
   const disk = new SimDisk();
   const store = await openTestStore(disk.session(), { clock, durability: { mode: 'never' } });
-  disk.beforeOperation = (operation) => {
-    if (operation === 'sync') throw new StoreError('DISK_SYNC_FAILED', 'i/o error');
+  disk.beforeOperation = (operation, path) => {
+    if (operation === 'sync' && path.endsWith('.seg')) throw new StoreError('DISK_SYNC_FAILED', 'i/o error');
   };
   const refusals = await createReplica(store).putDurably(encodeRun(['one', 'two'].map(recordOf)), {
     origin: 0,

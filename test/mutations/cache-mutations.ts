@@ -101,7 +101,7 @@ export const cacheMutations: readonly Mutation[] = [
     file: 'src/replica/requests/coordinator/read-tally.ts',
     find: "return this.#hasDiscarded ? 'retry' : 'fail';",
     replace: "return 'fail';",
-    tests: ofTrimmer,
+    tests: ['src/replica/requests/coordinator/read-tally.test.ts'],
   },
   {
     name: 'ages-by-agreed-time',

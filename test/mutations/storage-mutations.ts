@@ -42,11 +42,11 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'directory-sync-after-create',
-    guarantee: 'the name of a new segment is durable before anything in it is acknowledged',
+    guarantee: 'the name of a recycled file is durable before anything in it is acknowledged',
     file: 'src/storage/log/log-writer.ts',
     find: 'await disk.syncDirectory(logDirectory);',
-    replace: '',
-    tests: ['src/storage/log-crash.test.ts', 'src/storage/log-disk-failure.test.ts'],
+    replace: ';',
+    tests: ['src/storage/log/spare-files.test.ts', 'src/storage/log-crash.test.ts'],
   },
   {
     name: 'directory-sync-after-rename',

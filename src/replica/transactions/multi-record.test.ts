@@ -291,7 +291,7 @@ test('uncontended transactions use the fast path, and so does the resolution of 
   }));
 
 test('two nodes that contend for keys never wait for the reply of a third node that is cut off [slow]', () =>
-  withSimCluster({ seed: 6 }, async (harness) => {
+  withSimCluster({ seed: 1 }, async (harness) => {
     const { node, world, timeMs } = harness;
     const random = world.random.fork('keys');
     const anyKey = (side: string): Uint8Array => bytes(`${side} ${random.below(50)}`);

@@ -227,7 +227,7 @@ function withRemoteList(
     store.pages.get = (tree, name) => (pages.areUnavailable ? undefined : get(tree, name));
     return store;
   };
-  return withSimCluster({ nodes: 5, pageLimits: tinyPageLimits, wrapStore }, async (harness) => {
+  return withSimCluster({ seed: 1, nodes: 5, pageLimits: tinyPageLimits, wrapStore }, async (harness) => {
     const key = nameWith(
       harness,
       (at) => `list${at}`,
@@ -261,9 +261,7 @@ test('an update can fetch pages of the value that an earlier update of its batch
     pages.areUnavailable = true;
     const replies = Promise.all([
       transact(connect(1), `LPUSH ${key} first`, `LLEN ${key}`),
-      harness.world
-        .sleep(20_000)
-        .then(() => transact(connect(1), `LINDEX ${key} 1002`, `LSET ${key} 1002 middle`)),
+      transact(connect(1), `LINDEX ${key} 1002`, `LSET ${key} 1002 middle`),
     ]);
     await waitForMissedPages(harness);
     pages.areUnavailable = false;

@@ -79,6 +79,8 @@ async function interruptDiscard(
     mock.mockImplementationOnce(() => new Promise(() => undefined), call - 1);
   await harness.world.sleep(3 * second);
   assert.equal(store.status().keys, stalledCount);
+  const clusterFile = new TextDecoder().decode(harness.machine(2).disk.readDurable('cluster.json'));
+  assert.match(clusterFile, /"vouched":""/, 'the node is authoritative for nothing');
   return values;
 }
 
