@@ -324,20 +324,33 @@ describe('the position that a log had reached', () => {
       assert.equal(world.coverage.read('log node.rolled-back'), 1);
     }));
 
-  for (const { part, lostBytes, outcome } of [
-    { part: 'the last bytes', lostBytes: 8, outcome: 'found' },
-    { part: 'all batches', lostBytes: Infinity, outcome: 'unavailable' },
+  const zeroEnd =
+    (lostBytes: number) =>
+    (node: SimNode): void => {
+      const { path, length } = lastSegmentOf(node);
+      const bytes = node.disk.readNow(path) ?? assert.fail();
+      node.disk.writeNow(path, bytes.fill(0, Math.max(firstBatchIn(bytes), length - lostBytes)));
+    };
+  const deleteLast = (node: SimNode): void => node.disk.removeNow(lastSegmentOf(node).path);
+  const emptyLast = (node: SimNode): void => node.disk.truncateNow(lastSegmentOf(node).path, 0);
+  for (const { event, damage, outcome, fillerCount = 0 } of [
+    { event: 'the last bytes become zeros', damage: zeroEnd(8), outcome: 'found' },
+    { event: 'all batches become zeros', damage: zeroEnd(Infinity), outcome: 'unavailable' },
+    { event: 'the only segment is deleted', damage: deleteLast, outcome: 'unavailable' },
+    { event: 'the only segment is emptied', damage: emptyLast, outcome: 'unavailable' },
+    { event: 'the second segment is deleted', damage: deleteLast, outcome: 'unavailable', fillerCount: 130 },
+    { event: 'the second segment is emptied', damage: emptyLast, outcome: 'unavailable', fillerCount: 130 },
   ]) {
-    test(`is not needed when ${part} become zeros: a quorum with a stale replica says ${outcome}`, () =>
+    test(`is not needed when ${event}: a quorum with a stale replica says ${outcome}`, () =>
       withFixture(async (harness) => {
         const { world, n1, n2, n3 } = harness;
         await world.sleep(10 * second);
         crash(n2);
+        for (let index = 0; index < fillerCount; index++)
+          await harness.put(n1, `${index}`, 'x'.repeat(9_000), 2);
         for (const key of ['x', 'y', 'a']) await harness.put(n1, key, 'one', 2);
         crash(n1, n3);
-        const { path, length } = lastSegmentOf(n1);
-        const bytes = n1.disk.readNow(path) ?? assert.fail();
-        n1.disk.writeNow(path, bytes.fill(0, Math.max(firstBatchIn(bytes), length - lostBytes)));
+        damage(n1);
         await harness.start(n1, n2);
         const read = async (): Promise<unknown> => (await n2.api?.get({ key: encode('a') }))?.kind;
         await world.sleep(10 * second);

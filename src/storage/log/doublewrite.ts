@@ -137,6 +137,8 @@ export class DoublewriteBuffer {
   #start = 0;
   #end = 0;
   #nextSlot = 0;
+  /** The slot of the last commit, whether it succeeded or not. */
+  #lastSlot = 0;
 
   constructor(options: BufferLayout & { readonly file: DiskFile; readonly checksum: Checksum }) {
     this.#file = options.file;
@@ -165,14 +167,16 @@ export class DoublewriteBuffer {
     const copyBytes = end - durableEnd;
     const hasCopy = this.#start === durableEnd && contentHeaderBytes + copyBytes <= this.#content.length;
     this.#start = end;
+    this.#lastSlot = this.#nextSlot;
     if (!hasCopy) await fsync();
     await this.#writeSlot(hasCopy ? { durableEnd, copyBytes } : { durableEnd: end, copyBytes: 0 });
     await fsync();
     this.#nextSlot = 1 - this.#nextSlot;
   }
 
-  /** Overwrites the slot of a commit whose write failed, since the whole slot may have reached the file. Rejects with the disk's error. */
+  /** Overwrites the slot of the last commit, whose batch is refused. Even a failed write may have stored it. Rejects with the disk's error. */
   revert(durableEnd: number): Promise<void> {
+    this.#nextSlot = this.#lastSlot;
     return this.#writeSlot({ durableEnd, copyBytes: 0 });
   }
 

@@ -26,6 +26,7 @@ import { writeAtomically } from '../node-files/atomic-write.ts';
 import { replenishReserve } from '../node-files/reserve.ts';
 import type { Batch } from './batch.ts';
 import { chooseSlotBytes, DoublewriteBuffer, encodeSegmentStart } from './doublewrite.ts';
+import { logBoundFile, writeLogBound } from './log-bound.ts';
 import { firstGeneration, slotBytesMin } from './segment-format.ts';
 import { logDirectory, segmentPath } from './segment-name.ts';
 import type { LogReserve } from './log-reserve.ts';
@@ -55,6 +56,8 @@ export interface LogWriterOptions {
   readonly activeSegment: Segment | undefined;
   readonly lastSegmentId: number;
   readonly sequence: number;
+  /** The value in `log-bound.json`. */
+  readonly logBound: number;
   /** Called when a segment is sealed. */
   readonly onSealed: () => void;
   /** Called once after a failed fsync. */
@@ -76,6 +79,7 @@ export class LogWriter {
   #lastSync: Promise<unknown> = Promise.resolve();
   #lastSegmentId: number;
   #sequence: number;
+  #logBound: number;
   #state: 'open' | 'full' | 'read-only' | 'failed' = 'open';
   #reason = '';
   /** Set while a segment's file is missing. It overrides every state but `failed`. */
@@ -96,6 +100,7 @@ export class LogWriter {
     this.#preallocate();
     this.#lastSegmentId = options.lastSegmentId;
     this.#sequence = options.sequence;
+    this.#logBound = options.logBound;
     this.unlinkDetector = new UnlinkDetector({
       ...options,
       onChecked: (segment) => this.#setUnlinked(segment),
@@ -368,7 +373,18 @@ export class LogWriter {
   async #commit(segment: Segment, end: number): Promise<void> {
     const durableEnd = Math.max(segment.start, segment.syncedEnd);
     await this.#doublewriteOf(segment).commit(durableEnd, () => this.#fsync(segment));
+    if (this.#logBound <= segment.sequence) await this.#raiseLogBound(segment.sequence + 1);
     segment.syncedEnd = end;
+  }
+
+  async #raiseLogBound(sequence: number): Promise<void> {
+    try {
+      await writeLogBound(this.#options.disk, sequence);
+    } catch (error) {
+      if (errorCodeOf(error) !== 'DISK_SYNC_FAILED') throw error;
+      throw this.#enterFailedState(`${logBoundFile.path} cannot be made durable`, error);
+    }
+    this.#logBound = sequence;
   }
 
   #doublewriteOf(segment: Segment): DoublewriteBuffer {
@@ -408,8 +424,8 @@ export class LogWriter {
   }
 
   /**
-   * Truncates the data of a failed write. Returns the error for the batch. `isWritten` is true if only the write to the doublewrite buffer
-   * failed.
+   * Truncates the data of a failed write. Returns the error for the batch. `isWritten` is true if the batch was written, and its
+   * commit failed.
    */
   async #afterFailedWrite(
     segment: Segment,

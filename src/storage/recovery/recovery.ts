@@ -20,6 +20,7 @@ import { checkpointPath, parseCheckpointName, snapshotDirectory } from './checkp
 import { restoreCheckpoint, type RestoredCheckpoint } from './checkpoint-restore.ts';
 import { resetDoublewrite } from './doublewrite-recovery.ts';
 import { EntryReader } from '../log/entry-reader.ts';
+import { readLogBound, writeLogBound } from '../log/log-bound.ts';
 import { LogIndex } from '../index/log-index.ts';
 import { isBefore, startOfLog, type AppliedPosition } from './applied-position.ts';
 import { openSegment, replayLog, type OpenedSegment } from './log-replay.ts';
@@ -47,6 +48,8 @@ export interface RecoveredLog {
   readonly lastSegmentId: number;
   /** End of the log. */
   readonly position: AppliedPosition;
+  /** The value in `log-bound.json`; 0 if it is unknown. */
+  readonly logBound: number;
   /** Highest checkpoint number so far. */
   readonly checkpointNumber: number;
   readonly checkpoint: Pick<RestoredCheckpoint, 'bytes' | 'format' | 'position'> | undefined;
@@ -71,7 +74,8 @@ class Recovery {
   /** Temporary and obsolete files, which are deleted at the end of recovery. */
   readonly #leftoverFiles: string[] = [];
   readonly #rejectedCheckpoints: string[] = [];
-  /** The log's sequence at the newest readable checkpoint. A complete log reaches at least this sequence. */
+  #logBound = 0;
+  /** The sequence that a complete log reaches at least, by `log-bound.json` and the newest readable checkpoint. */
   #sequenceMin = 0;
 
   constructor(options: RecoveryOptions) {
@@ -79,7 +83,7 @@ class Recovery {
   }
 
   async run(): Promise<RecoveredLog> {
-    const { quarantine, observer, caches } = this.#options;
+    const { disk, quarantine, observer, caches } = this.#options;
     await quarantine.load();
     quarantine.deferWrites();
     const reason = await caches?.load();
@@ -89,7 +93,9 @@ class Recovery {
     }
     const filesOnDisk = await this.#findSegments();
     const checkpointNumbers = await this.#findCheckpoints();
+    this.#logBound = await readLogBound(disk, observer);
     if (filesOnDisk.length === 0 && checkpointNumbers.length === 0) await quarantine.tryRecordLoss('fresh');
+    else this.#sequenceMin = this.#logBound;
     for (const number of checkpointNumbers) {
       const recovered = await this.#recoverFromCheckpoint(number, filesOnDisk);
       if (typeof recovered !== 'string') return recovered;
@@ -105,10 +111,7 @@ class Recovery {
     const plan = planWithoutCheckpoint(filesOnDisk);
     const segmentFiles = await this.#openSegments(plan, undefined);
     const attempt = { ...this.#createIndex(), plan, segmentFiles, checkpoint: undefined };
-    const sequence = await this.#replay(attempt);
-    // If the whole last segment is missing, the only sign is that the log ends before a checkpoint's position.
-    if (sequence < this.#sequenceMin) await this.#options.quarantine.tryRecordLoss('damaged');
-    return await this.#finish(attempt, sequence);
+    return await this.#finish(attempt, await this.#replay(attempt));
   }
 
   /** Recovers from the given checkpoint. If the checkpoint is unusable, returns the reason as a string. */
@@ -222,6 +225,11 @@ class Recovery {
   /** Applies the changes to the disk, such as truncating and deleting files. Runs only after the whole log has been read. */
   async #finish(attempt: RecoveryAttempt, sequence: number): Promise<RecoveredLog> {
     const { disk, quarantine } = this.#options;
+    if (sequence < this.#sequenceMin && !quarantine.hasDataLoss) {
+      const reason = `the log ends after ${sequence} entries, but had at least ${this.#sequenceMin}: its last file is missing or truncated`;
+      quarantine.report({ file: logDirectory, offset: 0, bytes: 0, reason });
+      await quarantine.tryRecordLoss('damaged');
+    }
     await disk.makeDirectory(logDirectory);
     await disk.makeDirectory(snapshotDirectory);
     await disk.syncDirectory('');
@@ -254,9 +262,27 @@ class Recovery {
         offset: lastFile?.segment.end ?? 0,
         sequence,
       },
+      logBound: await this.#resetLogBound(sequence),
       checkpointNumber: this.#checkpointNumber,
       checkpoint,
     };
+  }
+
+  /** Sets the bound to the end of the recovered log, which must be durable. Returns `RecoveredLog.logBound`. */
+  async #resetLogBound(sequence: number): Promise<number> {
+    const { disk, quarantine } = this.#options;
+    if (sequence === this.#logBound) return sequence;
+    try {
+      // A higher bound may be the only evidence of a loss, until the marker file is durable.
+      if (quarantine.lossReason !== false) await quarantine.recordLoss(quarantine.lossReason);
+    } catch {
+      return this.#logBound;
+    }
+    // A node with a full disk must still start. Its next write sets the bound, or reports the error.
+    return await writeLogBound(disk, sequence).then(
+      () => sequence,
+      () => 0,
+    );
   }
 
   /** Truncates the last segment after its last valid batch, and fsyncs it. Returns the segment if more batches can be appended to it. */
