@@ -5,8 +5,8 @@
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
-import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
-import type { Disk, DiskFile } from '../../ports/disk.ts';
+import { errorMessageOf } from '../../core/errors.ts';
+import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { decodeSlot, encodeBuffer, slotOffset, type SlotContent } from '../log/doublewrite.ts';
 import {
@@ -18,7 +18,7 @@ import {
 import type { TailRecovery } from '../log/segment-scan.ts';
 import type { Segment } from '../log/segment.ts';
 import { withReserve } from '../node-files/reserve.ts';
-import { storageLimits } from '../storage-limits.ts';
+import { tryRead } from './retried-read.ts';
 
 interface DoublewriteRecoveryOptions {
   readonly disk: Disk;
@@ -108,23 +108,6 @@ async function hasSentinel({ file, start, batchMark }: Segment, checksum: Checks
   if (bytes === undefined) return false;
   const header = readBatchHeader(bytes, 0);
   return header.batchMark === batchMark && header.checksum === batchChecksum(bytes, 0, 0, checksum);
-}
-
-/** Reads a range, which is filled up with zeros past the end of the file; undefined if it is unreadable. */
-async function tryRead(
-  file: DiskFile,
-  range: { readonly offset: number; readonly length: number },
-): Promise<Uint8Array | undefined> {
-  const bytes = new Uint8Array(range.length);
-  for (let attempt = 1; attempt <= storageLimits.recoveryReadAttemptsMax; attempt++) {
-    try {
-      await file.read(bytes, range.offset);
-      return bytes;
-    } catch (error) {
-      if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
-    }
-  }
-  return undefined;
 }
 
 /**

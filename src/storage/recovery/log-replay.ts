@@ -29,6 +29,7 @@ import { scanSegment, type SegmentScanResult } from '../log/segment-scan.ts';
 import { Segment } from '../log/segment.ts';
 import { isBefore, type AppliedPosition } from './applied-position.ts';
 import type { RestoredSegment } from './checkpoint-restore.ts';
+import { tryRead } from './retried-read.ts';
 
 export interface LogReplayOptions {
   readonly checksum: Checksum;
@@ -281,16 +282,8 @@ async function readHeader(
   size: number,
   checksum: Checksum,
 ): Promise<SegmentHeader | undefined> {
-  const bytes = new Uint8Array(Math.min(size, segmentHeaderBytes));
-  for (let attempt = 1; attempt <= storageLimits.recoveryReadAttemptsMax; attempt++) {
-    try {
-      await file.read(bytes, 0);
-      return decodeSegmentHeader(bytes, checksum);
-    } catch (error) {
-      if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
-    }
-  }
-  return undefined;
+  const bytes = await tryRead(file, { offset: 0, length: Math.min(size, segmentHeaderBytes) });
+  return bytes === undefined ? undefined : decodeSegmentHeader(bytes, checksum);
 }
 
 function matchesName(header: SegmentHeader, name: SegmentName): boolean {
