@@ -17,7 +17,7 @@ export const logBoundMutations: readonly Mutation[] = [
     name: 'short-log-is-loss',
     guarantee: 'a node that lost its last segment forms no quorum with a stale replica',
     file: 'src/storage/recovery/recovery.ts',
-    find: 'else this.#sequenceMin = this.#logBound;',
+    find: 'this.#sequenceMin = this.#logBound;',
     replace: ';',
     tests: ['src/sim/old-disk.test.ts'],
   },

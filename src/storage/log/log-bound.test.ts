@@ -10,8 +10,10 @@ import {
 } from '../../../test/support/storage/log-store-harness.ts';
 import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { assertStored, createRecord } from '../../../test/support/storage/store-contract-records.ts';
+import { silentObserver, type Observer } from '../../ports/observer.ts';
 import type { SimDisk } from '../../sim/disk/sim-disk.ts';
 import type { LogStore } from '../log-store.ts';
+import { refuseNewerFormats } from '../recovery/format-check.ts';
 import { logBoundFile } from './log-bound.ts';
 
 /** Each record fills a segment. */
@@ -28,6 +30,9 @@ const damages: Readonly<Record<string, (disk: SimDisk) => void>> = {
   'the last segment is emptied': (disk) => disk.truncateNow(lastSegmentOf(disk), 0),
   'two segments are deleted': (disk) => {
     for (const path of segmentsOf(disk).slice(-2)) disk.removeNow(path);
+  },
+  'all segments and checkpoints are deleted': (disk) => {
+    for (const path of disk.paths()) if (/\.(?:seg|ckpt)$/.test(path)) disk.removeNow(path);
   },
   'all segments are emptied': (disk) => {
     for (const path of segmentsOf(disk)) disk.truncateNow(path, 0);
@@ -47,10 +52,11 @@ async function openFilled(
 }
 
 /** Cuts the power, damages the disk, and opens the store again. */
-function restart(disk: SimDisk, damage?: (disk: SimDisk) => void): Promise<LogStore> {
+async function restart(disk: SimDisk, damage?: (disk: SimDisk) => void): Promise<LogStore> {
   disk.crash();
   damage?.(disk);
-  return openTestStore(disk.session(), options);
+  await refuseNewerFormats(disk);
+  return await openTestStore(disk.session(), options);
 }
 
 const deleteLastSegment = (disk: SimDisk): void => disk.removeNow(lastSegmentOf(disk));
@@ -60,12 +66,7 @@ for (const [name, damage] of Object.entries(damages)) {
     for (const mode of ['always', 'never'] as const) {
       test(`under durability ${mode}, the loss is reported until it is cleared`, async () => {
         const { disk } = await openFilled({ durability: { mode } });
-        const { lossReason, quarantined } = (await restart(disk, damage)).status();
-        assert.equal(lossReason, 'damaged');
-        assert.match(
-          quarantined.at(-1)?.reason ?? '',
-          /had at least 3: its last file is missing or truncated/,
-        );
+        assert.equal((await restart(disk, damage)).status().lossReason, 'damaged');
         const restarted = await restart(disk);
         assert.equal(restarted.status().lossReason, 'damaged');
         await restarted.clearLoss();
@@ -82,6 +83,19 @@ for (const [name, damage] of Object.entries(damages)) {
     });
   });
 }
+
+test('the operator is told what is missing', async () => {
+  const { disk } = await openFilled();
+  disk.crash();
+  deleteLastSegment(disk);
+  const logged: unknown[] = [];
+  const observer: Observer = {
+    ...silentObserver,
+    log: (level, event, _message, fields) => void logged.push([level, event, fields]),
+  };
+  await openTestStore(disk.session(), { ...options, observer });
+  assert.deepEqual(logged[0], ['error', 'log.end-missing', { entries: 2, entriesMin: 3 }]);
+});
 
 test('the segment that is written after a loss is covered too', async () => {
   const { disk } = await openFilled();
@@ -157,6 +171,7 @@ test('a failed fsync of the bound stops all writes', async () => {
 for (const [name, damage] of Object.entries<(disk: SimDisk) => void>({
   'missing, as after an upgrade': (disk) => disk.removeNow(logBoundFile.path),
   corrupt: (disk) => disk.corrupt(logBoundFile.path, 37, 4),
+  'corrupt in its format number': (disk) => disk.corrupt(logBoundFile.path, 10, 2),
   unreadable: (disk) => void disk.failNext({ operation: 'read', pathIncludes: logBoundFile.path }),
 })) {
   test(`a bound that is ${name} is no loss, and is written again`, async () => {

@@ -5,8 +5,10 @@
  *
  *   {"format":1,"crc":"<8 hex digits>","state":1234}
  *
- * The bound is raised once for each segment, between the first fsync of its batches and their acknowledgement. Releases before 0.6.0
- * ignore the file. They only lengthen the log, so the bound still holds after a downgrade.
+ * The bound is raised once for each segment, after the first fsync of its batches. Under durability `always`, that precedes their
+ * acknowledgement. Under the other modes, the loss of a segment that was never fsynced looks like a power cut.
+ *
+ * Releases before 0.6.0 ignore the file. If one of them rebuilds a shorter log after a downgrade, the next upgrade costs a resync.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
@@ -26,7 +28,7 @@ export const logBoundFile: ChecksummedFile = {
   bytesMax: 128,
 };
 
-/** Reads the bound. It is 0 if the file is missing, corrupt or unreadable, since the log itself may be whole. */
+/** Reads the bound. It is 0 if the file is missing, corrupt, unreadable or of another format, since the log itself may be whole. */
 export async function readLogBound(disk: Disk, observer: Observer): Promise<number> {
   try {
     return Number((await readChecksummed(disk, logBoundFile)) ?? 0);

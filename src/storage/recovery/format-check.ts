@@ -11,7 +11,6 @@ import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { cacheFile } from '../caches/store-caches.ts';
 import { floorFileName, floorsFormat } from '../floor/tombstone-floors.ts';
-import { logBoundFile } from '../log/log-bound.ts';
 import { logDirectory } from '../log/segment-name.ts';
 import { segmentFormat } from '../log/segment-format.ts';
 import { clusterFileFormat, clusterFilePath } from '../node-files/cluster-file.ts';
@@ -28,7 +27,6 @@ const fileKinds: readonly { readonly folder: string; readonly suffix: string; re
   { folder: '', suffix: unmergedFoundersFile.path, format: unmergedFoundersFile.format },
   { folder: '', suffix: floorFileName, format: floorsFormat },
   { folder: '', suffix: cacheFile.path, format: cacheFile.format },
-  { folder: '', suffix: logBoundFile.path, format: logBoundFile.format },
   { folder: logDirectory, suffix: '.seg', format: segmentFormat },
   { folder: snapshotDirectory, suffix: '.ckpt', format: checkpointFormat.format },
 ];

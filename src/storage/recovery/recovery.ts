@@ -94,8 +94,8 @@ class Recovery {
     const filesOnDisk = await this.#findSegments();
     const checkpointNumbers = await this.#findCheckpoints();
     this.#logBound = await readLogBound(disk, observer);
+    this.#sequenceMin = this.#logBound;
     if (filesOnDisk.length === 0 && checkpointNumbers.length === 0) await quarantine.tryRecordLoss('fresh');
-    else this.#sequenceMin = this.#logBound;
     for (const number of checkpointNumbers) {
       const recovered = await this.#recoverFromCheckpoint(number, filesOnDisk);
       if (typeof recovered !== 'string') return recovered;
@@ -224,10 +224,11 @@ class Recovery {
 
   /** Applies the changes to the disk, such as truncating and deleting files. Runs only after the whole log has been read. */
   async #finish(attempt: RecoveryAttempt, sequence: number): Promise<RecoveredLog> {
-    const { disk, quarantine } = this.#options;
+    const { disk, quarantine, observer } = this.#options;
     if (sequence < this.#sequenceMin && !quarantine.hasDataLoss) {
-      const reason = `the log ends after ${sequence} entries, but had at least ${this.#sequenceMin}: its last file is missing or truncated`;
-      quarantine.report({ file: logDirectory, offset: 0, bytes: 0, reason });
+      const message =
+        'the last file of the log is missing or truncated; its data will be fetched from other replicas';
+      observer.log('error', 'log.end-missing', message, { entries: sequence, entriesMin: this.#sequenceMin });
       await quarantine.tryRecordLoss('damaged');
     }
     await disk.makeDirectory(logDirectory);
