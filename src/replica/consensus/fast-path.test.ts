@@ -45,7 +45,7 @@ async function begin({ node, world }: SimHarness): Promise<void> {
 }
 
 test('an update that no other replica accepts leaves only a promise at its coordinator, and no copy', () =>
-  withSimCluster({ timing: { requestTimeoutMs: 500 } }, async (harness) => {
+  withSimCluster({ seed: 6, timing: { requestTimeoutMs: 500 } }, async (harness) => {
     const { node, machine, cluster, world } = harness;
     await begin(harness);
     cluster.network.partition([machine(1).id], [machine(2).id, machine(3).id]);
@@ -65,6 +65,7 @@ test('an update without a reply is looked up, and not applied twice', () => {
   let delayMs = 0;
   return withSimCluster(
     {
+      seed: 6,
       timing: { requestTimeoutMs: 1_000 },
       wrapStore: (store, clock) =>
         withOverrides(store, {

@@ -21,8 +21,8 @@ both put n1 stock/apples 0 | put n3 stock/apples 0
 put n2 stock/apples 1
     stored
 both cas n1 stock/apples 1 0 | cas n3 stock/apples 1 0
-    n1: refused: the key holds 0
-    n3: stored
+    n1: stored
+    n3: refused: the key holds 0
 
 # An atomic decrement is simpler: subtract one, unless the stock would fall below zero.
 

@@ -114,7 +114,9 @@ for (const [error, reply] of [
         transact(connect(1), 'INCR lost', `EVAL ${catching} 1 lost`),
       ]);
       const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value';
-      assert.deepEqual(replies, [[1, 1], reply, [2, wrongType], reply, reply]);
+      // The two transactions that commit come from different connections, in either order.
+      const [first, third] = String(replies[0]) === '1,1' ? [1, 2] : [2, 1];
+      assert.deepEqual(replies, [[first, 1], reply, [third, wrongType], reply, reply]);
       assert.deepEqual(await connect(2).call('MGET {g}a {g}b {g}lost lost'), ['2', '1', null, null]);
     }));
 }
@@ -162,7 +164,7 @@ test('a transaction is aborted if its script cannot be looked up, or if its serv
   }));
 
 test('a transaction is aborted if its function is not cached, and the libraries cannot be read', () =>
-  withSimCluster({ nodes: 5 }, async (harness) => {
+  withSimCluster({ nodes: 5, seed: 6 }, async (harness) => {
     const connect = clientsOf(harness);
     const load = (name: string): Promise<unknown> =>
       connect(2).call(

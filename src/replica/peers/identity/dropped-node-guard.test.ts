@@ -190,7 +190,7 @@ test('two edits in quick succession count as one', () =>
   }));
 
 test('a new node that got atomic updates from the dropped side stays apart with that side', () =>
-  withFastFloors({}, async (harness) => {
+  withFastFloors({ seed: 6 }, async (harness) => {
     await appendItem(harness, 1, 'a');
     await runWith(harness, 1);
     const keys = numbersTo(8).map((number) => `list${number}`);

@@ -32,7 +32,8 @@ function isolate(harness: SimHarness): { readonly key: Uint8Array; readonly othe
 for (const nodes of [3, 5, 9]) {
   for (const timeoutMs of [undefined, 300]) {
     test(`a write that times out says so, and names the silent replicas (${nodes} nodes, timeout ${timeoutMs ?? 'default'})`, () =>
-      withSimCluster({ nodes }, async (harness) => {
+      // The timeout must end before the failure detector suspects the replicas.
+      withSimCluster({ nodes, timing: { requestTimeoutMs: 1_000 } }, async (harness) => {
         const { key, others } = isolate(harness);
         const outcome = await harness.node(1).put({ key, value: someValue, timeoutMs });
         assert.ok(outcome.kind === 'unknown');
