@@ -90,6 +90,11 @@ test('a single dropped node keeps a write with w=1 that the floor has passed, an
     assert.equal(code, 0, stderr);
   };
   await run('up');
+  // A restart would finish an interrupted agreement on the cluster id, and that record lists all three nodes.
+  for (const id of cluster.ids) {
+    const path = join(cluster.dataDirectory(id), 'node.log');
+    await until(async () => (await readFile(path, 'utf8')).includes('clusterId='), `the cluster id at ${id}`);
+  }
   await cluster.kill('n1', 'n2');
   await write(cluster, 'n3', 'only?w=1');
   await run('down');

@@ -60,9 +60,9 @@ for (const [name, tag] of Object.entries({ 'one key group': '{shop}', 'several r
         outcomes.set(String(id), attempt.outcome);
       };
       // Each round loses all messages from a later step of the protocol on.
-      for (let round = 0; round < 12; round++) {
+      for (let round = 0; round < 24; round++) {
         const orders = Promise.all([0, 1, 2].map((index) => order(3 * round + index)));
-        await world.sleep(150 * round ** 2);
+        await world.sleep(40 * round ** 2);
         network.conditions = { ...healthy, lossPerMillion: 1e6 };
         await world.sleep(4 * second);
         network.conditions = healthy;

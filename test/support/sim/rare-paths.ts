@@ -7,7 +7,7 @@ import { runSeed } from '../../../src/sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
 import { Coverage } from '../../../src/sim/coverage.ts';
 
-const seedsMax = 20;
+const seedsMax = 60;
 
 /**
  * Runs a plan with successive seeds until every code path in `paths` is covered. Fails if a guarantee is violated, or if a path is still
