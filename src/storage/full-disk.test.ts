@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 
 import { crc32 } from '../core/bytes/crc32.ts';
 import type { NodeId } from '../core/config.ts';
-import { StoreError } from '../core/errors.ts';
+import { errorCodeOf, StoreError } from '../core/errors.ts';
 import { NewPages, encodeVersionId } from '../core/btree/page-id.ts';
 import { noPages, BTree } from '../core/btree/btree.ts';
 import { formatTreeName } from '../core/btree/tree-name.ts';
@@ -71,6 +71,20 @@ async function fill(store: LogStore, from = 0): Promise<number> {
 }
 
 describe('a full disk of constant size', () => {
+  test('gives no reserved space to a write that was admitted before the reserve was released', async () => {
+    const full = new FullDisk();
+    const store = await full.open();
+    for (let number = 0; number < 20; number++) await store.merge(valueOf(number));
+    await store.checkpoint();
+    full.disk.capacityBytes = full.disk.usedBytes;
+    let queued: Promise<unknown> | undefined;
+    full.disk.beforeOperation = (operation) => {
+      if (operation === 'write') queued ??= store.merge(createRecord({ key: 'new' })).catch(errorCodeOf);
+    };
+    await store.merge(deleteOf(0));
+    assert.equal(await queued, 'DISK_FULL');
+  });
+
   test('removes hints although its reserve is too small for all removals at once', async () => {
     const full = new FullDisk();
     const store = await full.open();

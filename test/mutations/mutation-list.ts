@@ -35,6 +35,7 @@ import { scriptMutations } from './script-mutations.ts';
 import { siblingMutations } from './sibling-mutations.ts';
 import { spareFileMutations } from './spare-file-mutations.ts';
 import { doublewriteMutations } from './doublewrite-mutations.ts';
+import { fullDiskMutations } from './full-disk-mutations.ts';
 import { logBoundMutations } from './log-bound-mutations.ts';
 import { transactionMutations } from './transaction-mutations.ts';
 import { storageMutations } from './storage-mutations.ts';
@@ -71,6 +72,7 @@ export const mutations: readonly Mutation[] = [
   ...logTailMutations,
   ...spareFileMutations,
   ...doublewriteMutations,
+  ...fullDiskMutations,
   ...logBoundMutations,
   ...edgeMutations,
   ...peerTlsMutations,

@@ -146,6 +146,8 @@ export class LogWriter {
     const chunks = batch.seal(batchMark, this.#sequence, padding);
     const pendingZeros = this.#preallocator?.beforeWrite(offset, offset + batch.bytes);
     if (pendingZeros !== undefined) await pendingZeros;
+    // The batch may have been admitted before the reserve was released, and must not take the space that compaction needs.
+    if (this.#options.reserve.isInUse && !freesSpace()) throw this.diskFullError();
     let isWritten = false;
     try {
       await segment.file.write(chunks, offset);
