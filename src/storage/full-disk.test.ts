@@ -17,7 +17,7 @@ import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
 import { openTestStore, testClock, type TestOptions } from '../../test/support/storage/log-store-harness.ts';
 import { finishesBeforePowerCut } from '../../test/support/storage/power-cut.ts';
-import { assertStored, createRecord } from '../../test/support/storage/store-contract-records.ts';
+import { assertStored, createRecord, wholeRing } from '../../test/support/storage/store-contract-records.ts';
 import type { LogStore } from './log-store.ts';
 import { replenishReserve } from './node-files/reserve.ts';
 import { storageLimits } from './storage-limits.ts';
@@ -83,6 +83,27 @@ describe('a full disk of constant size', () => {
     };
     await store.merge(deleteOf(0));
     assert.equal(await queued, 'DISK_FULL');
+  });
+
+  test('replaces a corrupt version while its reserve is in use', async () => {
+    const full = new FullDisk();
+    const store = await full.open();
+    const [older, newer] = [valueOf(-1, 1_500), valueOf(-1, 1_600)];
+    await store.merge(newer);
+    await fill(store);
+    for (let number = 0; number < 15; number++) await store.merge(deleteOf(number));
+    const path = full.disk.paths().find((each) => each.endsWith('.seg')) ?? assert.fail();
+    const offset = Buffer.from(full.disk.readNow(path) ?? []).indexOf(Buffer.from(newer.bytes));
+    full.disk.corrupt(path, offset + newer.bytes.length - 1, 1);
+    await assert.rejects(async () => await store.get(newer.key, newer.token), { code: 'RECORD_CORRUPT' });
+    const [corrupt = assert.fail()] = await store.listCorrupt(wholeRing, 1);
+    full.disk.capacityBytes += 1_000;
+    // The checkpoint that follows the replacement finds no space.
+    await assert.rejects(
+      store.replaceCorrupt(corrupt, [older]),
+      /not enough disk space to write a checkpoint/,
+    );
+    await assertStored(store, older);
   });
 
   test('removes hints although its reserve is too small for all removals at once', async () => {

@@ -58,8 +58,8 @@ export const fullDiskMutations: readonly Mutation[] = [
     name: 'queued-batch-spares-reserve',
     guarantee: 'a full disk keeps the space that its compaction needs',
     file: 'src/storage/log/log-writer.ts',
-    find: 'if (this.#options.reserve.isInUse && !freesSpace()) throw this.diskFullError();',
-    replace: ';',
+    find: 'this.#options.reserve.isInUse && batch.predatesRelease && !freesSpace()',
+    replace: 'false',
     tests: ['src/storage/full-disk.test.ts'],
   },
 ];

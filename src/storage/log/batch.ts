@@ -60,6 +60,8 @@ export class Batch<Entry = unknown, Rows = unknown> {
   #lastArrivalNumber: number | undefined;
   /** How many batches of small entries have been queued ahead of this batch since it was created. */
   overtakenCount = 0;
+  /** Whether the log's reserve was whole when the batch was created, so that its writes were admitted without a check for a full disk. */
+  predatesRelease = false;
   /** An earlier batch that holds B+tree pages to which this batch's records refer. If the earlier batch fails, this batch must fail too. */
   dependency: Pick<Batch, 'failure'> | undefined = undefined;
   /** The error with which the batch failed; undefined if it was written or has not settled yet. */

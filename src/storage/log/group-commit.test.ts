@@ -256,6 +256,7 @@ describe('group commit', () => {
     });
     let settled = 0;
     const commit = new GroupCommit({
+      reserve: { isInUse: false },
       clock: testClock,
       checksum: () => 0,
       syncsEachBatch: true,

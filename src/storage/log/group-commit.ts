@@ -23,6 +23,7 @@ import { storageLimits } from '../storage-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { Batch, BufferPool, RunCopier } from './batch.ts';
 import { chooseSlotBytes, firstBatchOffset } from './doublewrite.ts';
+import type { LogReserve } from './log-reserve.ts';
 import type { BatchLocation } from './segment.ts';
 import { batchHeaderBytes } from './segment-format.ts';
 import { SlowDiskDetector } from './slow-disk-detector.ts';
@@ -40,6 +41,7 @@ export interface GroupCommitOptions<Entry, Rows> {
    * one segment's worth of space into which to copy live entries.
    */
   readonly segmentBytesMax: number;
+  readonly reserve: Pick<LogReserve, 'isInUse'>;
   /** Writes a batch, or rejects with a `StoreError`. */
   readonly write: (batch: Batch<Entry, Rows>) => Promise<BatchLocation>;
   /** Makes a batch visible to readers, and replies to the callers that wrote its entries. */
@@ -187,6 +189,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
       checksum: this.#options.checksum,
       buffer: this.#bufferPool.acquire(),
     });
+    batch.predatesRelease = !this.#options.reserve.isInUse;
     for (const queuedItem of this.#queue.slice(index))
       if (queuedItem instanceof Batch) queuedItem.overtakenCount++;
     this.#queue.splice(index, 0, batch);

@@ -137,6 +137,8 @@ export class LogWriter {
     } catch (error) {
       return await this.#writeWithReserve(batch, freesSpace, error);
     }
+    // Queued writes must not take the space that has since been released for deletes and compaction.
+    if (this.#options.reserve.isInUse && batch.predatesRelease && !freesSpace()) throw this.diskFullError();
     const batchMark = segment.batchMark;
     assert(batchMark !== undefined, 'the active segment must have a batch mark');
     assert(this.#sequence + batch.count <= logEntriesMax, 'the sequence numbers of this log are used up');
@@ -146,8 +148,6 @@ export class LogWriter {
     const chunks = batch.seal(batchMark, this.#sequence, padding);
     const pendingZeros = this.#preallocator?.beforeWrite(offset, offset + batch.bytes);
     if (pendingZeros !== undefined) await pendingZeros;
-    // The batch may have been admitted before the reserve was released, and must not take the space that compaction needs.
-    if (this.#options.reserve.isInUse && !freesSpace()) throw this.diskFullError();
     let isWritten = false;
     try {
       await segment.file.write(chunks, offset);

@@ -24,6 +24,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
   const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onCorruption: () => undefined });
   const index = new LogIndex({ segments: new SegmentTable(), reader, partitions: 4 });
   const committer: StagedCommitter = new GroupCommit({
+    reserve: { isInUse: false },
     clock: testClock,
     checksum: crc32,
     syncsEachBatch: true,
