@@ -16,3 +16,8 @@ test('a seed gives the same history with or without a listener [slow]', async ()
     assert.ok(narrator.lines.length > 20);
   }
 });
+
+test('the timers of a node that an upgrade has just restarted are no leak [slow]', async () => {
+  const { violations } = await inMacrotask(() => runSeed(315_669_885));
+  assert.deepEqual(violations, []);
+});

@@ -131,6 +131,8 @@ const clockLeadMsMax = 600;
 const consecutivePausesMax = 4;
 /** Time allowed for the read repairs that the final reads trigger. */
 const repairWaitMicros = 5_000_000;
+/** How long a node may keep the timers of its startup. */
+const startupMicrosMax = 1_000_000;
 
 export const durableWrites: Scenario = {
   name: 'durable-writes',
@@ -181,6 +183,10 @@ class DurableWritesScenario {
     await this.#readAllKeys({ r: this.#plan.quorum.n });
     await this.#world.sleep(repairWaitMicros);
     const afterReadRepair = await this.#captureState();
+    // An upgrade restarts nodes at a fixed time, which may fall into the quiet phase.
+    const sinceUpgradeMicros = this.#world.scheduler.nowMicros - (this.#plan.upgradedAtMicros ?? Infinity);
+    if (sinceUpgradeMicros >= 0 && sinceUpgradeMicros < startupMicrosMax)
+      await this.#world.sleep(startupMicrosMax);
     const leaks = checkNoLeaks({ ...this.#sampleLoad(), bounds });
     await this.#powerCycleAll();
     const afterPowerLoss = await this.#captureState();
