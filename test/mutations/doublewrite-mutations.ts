@@ -19,7 +19,7 @@ export const doublewriteMutations: readonly Mutation[] = [
     file: 'src/storage/log/segment-scan.ts',
     find: 'if (missingBytes > 0) this.#hasDataLoss = true;',
     replace: ';',
-    tests: ['src/sim/old-disk.test.ts'],
+    tests,
   },
   {
     name: 'end-follows-its-batch',

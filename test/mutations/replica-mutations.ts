@@ -389,8 +389,7 @@ export const replicaMutations: readonly Mutation[] = [
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
     find: 'this.#newest = this.#mergeWithNewest(record);\n    }\n    const',
     replace: 'this.#newest ??= record;\n    }\n    const',
-    tests: [nodeContext],
-    seeds: { from: 38, count: 1 },
+    tests: ['src/replica/requests/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'epoch-mismatch-refused',

@@ -210,19 +210,25 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.healAndRead(), 'missing');
     }));
 
-  test('leaves no copy for scans to list if it loses', () =>
-    withCluster(async (key, { cluster }) => {
-      const [a] = key.replicas;
-      await hintThenGroup(key, 'new');
-      await key.write(a, undefined);
-      cluster.network.heal();
-      const isReplayed = (): boolean => key.others.some((node) => countHints(node) === 0);
-      assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
-      const copies = await Promise.all(
-        key.replicas.map(async ({ store }) => await store?.get(key.key, murmurHash(key.key))),
-      );
-      assert.ok(copies.filter((copy) => copy?.tombstone === true).length >= 2);
-    }));
+  // Not every seed leaves the deletion of the copy to the replay.
+  for (const seed of [5, 6, 7]) {
+    test(`leaves no copy for scans to list if it loses (seed ${seed})`, () =>
+      withCluster(
+        async (key, { cluster }) => {
+          const [a] = key.replicas;
+          await hintThenGroup(key, 'new');
+          await key.write(a, undefined);
+          cluster.network.heal();
+          const isReplayed = (): boolean => key.others.some((node) => countHints(node) === 0);
+          assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
+          const copies = await Promise.all(
+            key.replicas.map(async ({ store }) => await store?.get(key.key, murmurHash(key.key))),
+          );
+          assert.ok(copies.filter((copy) => copy?.tombstone === true).length >= 2);
+        },
+        { seed },
+      ));
+  }
 });
 
 for (const [what, name] of [
