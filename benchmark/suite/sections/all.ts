@@ -185,9 +185,10 @@ async function measureCounters(bench: Bench): Measured {
     for (const [operation, mix] of [['SET', puts] as const, ['INCR', counts] as const]) {
       const spec = { ...defaultLoad(bench), keys, mix };
       const plans = redis.map((contestant) => ({ contestant, operation, at: keys, spec }));
-      // Earlier sections have already created the keys for `SET` and warmed up its code. This unmeasured run does the same for `INCR`.
-      const warmUp = plans.map((plan) => ({ ...plan, spec: { ...spec, durationMs: 30 * spec.durationMs } }));
-      if (mix === counts && keys > 1) await measureAlternately(bench, warmUp, 1);
+      // These unmeasured rounds create the keys and compile the code. The servers take short turns, because V8 may discard the compiled
+      // code of a process that idles for several seconds.
+      const warmUp = plans.map((plan) => ({ ...plan, spec: { ...spec, durationMs: 3 * spec.durationMs } }));
+      if (keys > 1) await measureAlternately(bench, warmUp, (mix === counts ? 4 : 1) * bench.profile.rounds);
       points.push(...(await measureAlternately(bench, plans, bench.profile.rounds)));
     }
   }

@@ -32,8 +32,8 @@ export async function measureQueues(bench: Bench): Promise<Pick<Section, 'settin
     .filter(({ dialog }) => dialog.kind === 'redis')
     .map((contestant) => ({ contestant, operation: 'job', at: atOnce }));
   // Warm up the JIT compiler. These runs are not measured.
-  for (const { contestant } of plans)
-    for (let count = 0; count < 2 * rounds; count++) await measureJobs(contestant, { jobs, round: 0 });
+  for (let count = 0; count < 2 * rounds; count++)
+    for (const { contestant } of plans) await measureJobs(contestant, { jobs, round: 0 });
   const points: Point[] = await runInterleaved(bench, plans, {
     rounds,
     run: ({ contestant }, round) => measureJobs(contestant, { jobs, round }),
