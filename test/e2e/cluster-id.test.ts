@@ -16,22 +16,10 @@ import { featureLevels } from '../../src/core/ring/cluster-level.ts';
 import { nodeId } from '../support/platform/transport-contract-raw-peer.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases } from '../support/releases/release-list.ts';
+import { waitForClusterId } from './wait-for-cluster-id.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, startCommand } from './run-command.ts';
 import { runCli, linkRegions, startRegion } from './small-region.ts';
-
-/** Waits until all nodes have one id. */
-async function idOf({ nodes }: TemporaryCluster): Promise<string> {
-  let ids: readonly (string | null | undefined)[] = [];
-  const areEqual = async (): Promise<boolean> => {
-    ids = await Promise.all(
-      nodes.map(async ({ address }) => (await callRouteOrUndefined(address, 'GET /cluster'))?.cluster_id),
-    );
-    return ids.every((id) => typeof id === 'string' && id === ids[0]);
-  };
-  assert.ok(await waitUntil(areEqual, { timeoutMs: waitTimeoutMs }), ids.join(', '));
-  return String(ids[0]);
-}
 
 async function restore(cluster: TemporaryCluster, ...words: readonly string[]): Promise<void> {
   assert.match(
@@ -54,7 +42,7 @@ test('a restored cluster gets a new id, and a single restored node adopts that o
   const [shop, copy] = [await TemporaryCluster.create(options), await TemporaryCluster.create(options)];
   t.after(() => Promise.all([shop.remove(), copy.remove()]));
   await shop.start();
-  const id = await idOf(shop);
+  const id = await waitForClusterId(shop);
   assert.match(await runCli(shop, 'members'), new RegExp(`^The cluster id is ${id}\\.$`, 'm'));
   assert.ok(hasStatus(await shop.client('n1').put('price', '100'), 204));
   const backup = join(shop.folder, 'backup');
@@ -63,8 +51,8 @@ test('a restored cluster gets a new id, and a single restored node adopts that o
   await shop.kill('n2');
   await Promise.all([restore(copy, backup), restore(shop, backup, 'n2', '--replace')]);
   await Promise.all([copy.start(), shop.start('n2')]);
-  assert.equal(await idOf(shop), id);
-  const copyId = await idOf(copy);
+  assert.equal(await waitForClusterId(shop), id);
+  const copyId = await waitForClusterId(copy);
   assert.notEqual(copyId, id);
   await Promise.all([untilValue(shop, 'n2', 'price'), untilValue(copy, 'n2', 'price')]);
 
@@ -87,13 +75,13 @@ test('a restored region is refused by the other one until it is added again', as
   t.after(() => Promise.all([eu.remove(), us.remove()]));
   await Promise.all([eu.start(), us.start()]);
   await linkRegions(eu, us);
-  const id = await idOf(eu);
+  const id = await waitForClusterId(eu);
   const backup = join(eu.folder, 'backup');
   assert.match(await runCli(eu, 'backup', backup), /is a backup of the whole cluster/);
   await eu.kill('e1');
   await restore(eu, backup, '--replace');
   await eu.start();
-  const restoredId = await idOf(eu);
+  const restoredId = await waitForClusterId(eu);
   const isRefused = async (): Promise<boolean> =>
     (await readFile(join(us.dataDirectory('u1'), 'node.log'), 'utf8')).includes(
       `knows region eu as cluster ${id}, but e1 has ${restoredId}`,
@@ -110,7 +98,7 @@ test('a member that announces its new address to another cluster is not admitted
   const [shop, staging] = [await startRegion('n1'), await startRegion('n1')];
   t.after(() => Promise.all([shop.remove(), staging.remove()]));
   await Promise.all([shop.start(), staging.start()]);
-  const [shopId, stagingId] = [await idOf(shop), await idOf(staging)];
+  const [shopId, stagingId] = [await waitForClusterId(shop), await waitForClusterId(staging)];
   const [formerPort = 0, port] = await findFreePorts(2);
   const workers = [
     { ...shop.node('n1'), id: nodeId('n2'), address: { host: '127.0.0.1', port: formerPort } },
@@ -134,7 +122,7 @@ for (const release of releases.filter(({ level }) => level === featureLevels.clu
     const shop = await TemporaryCluster.create({ nodes: 3 });
     t.after(() => Promise.all([shop.remove(), rm(folder, { recursive: true, force: true })]));
     await shop.start();
-    const id = await idOf(shop);
+    const id = await waitForClusterId(shop);
     await shop.kill('n2');
     // n1 dials the foreign node, which dials n3.
     const data = join(shop.folder, 'stranger');
@@ -151,6 +139,6 @@ for (const release of releases.filter(({ level }) => level === featureLevels.clu
     assert.ok(!(await readdir(data)).includes('known-peers.json'));
     await shop.start('n2');
     await shop.waitForPeers();
-    assert.equal(await idOf(shop), id);
+    assert.equal(await waitForClusterId(shop), id);
   });
 }

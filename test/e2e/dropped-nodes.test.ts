@@ -12,12 +12,19 @@ import { withoutProgram } from '../support/skips.ts';
 import { keepN1, request, until, withoutLineages } from './node-list-edits.ts';
 import { mainPath, runCommand } from './run-command.ts';
 import { runCli } from './small-region.ts';
+import { waitForClusterId } from './wait-for-cluster-id.ts';
 
 const settings = { groups: ['jobs:'], partitions: 4_096 };
 
 async function up(cluster: TemporaryCluster, args: readonly string[], main = mainPath): Promise<void> {
   const { code, stderr } = await runCommand(['up', ...args], { cwd: cluster.folder, main });
   assert.equal(code, 0, stderr);
+}
+
+async function bootstrap(cluster: TemporaryCluster, main = mainPath): Promise<void> {
+  await up(cluster, [], main);
+  // A restart would finish an interrupted agreement on the cluster id, and that record lists all three nodes.
+  await waitForClusterId(cluster);
 }
 
 async function write(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
@@ -27,7 +34,7 @@ async function write(cluster: TemporaryCluster, id: string, key: string): Promis
 async function createCluster(t: TestContext, main = mainPath): Promise<TemporaryCluster> {
   const cluster = await TemporaryCluster.create({ nodes: 3, settings });
   t.after(() => cluster.remove());
-  await up(cluster, [], main);
+  await bootstrap(cluster, main);
   await write(cluster, 'n1', 'jobs:1?w=3');
   return cluster;
 }
@@ -89,12 +96,7 @@ test('a single dropped node keeps a write with w=1 that the floor has passed, an
     const { code, stderr } = await runCommand(args, { cwd: cluster.folder });
     assert.equal(code, 0, stderr);
   };
-  await run('up');
-  // A restart would finish an interrupted agreement on the cluster id, and that record lists all three nodes.
-  for (const id of cluster.ids) {
-    const path = join(cluster.dataDirectory(id), 'node.log');
-    await until(async () => (await readFile(path, 'utf8')).includes('clusterId='), `the cluster id at ${id}`);
-  }
+  await bootstrap(cluster);
   await cluster.kill('n1', 'n2');
   await write(cluster, 'n3', 'only?w=1');
   await run('down');
