@@ -14,6 +14,10 @@ export async function waitForClusterId({ nodes }: TemporaryCluster): Promise<str
     );
     return ids.every((id) => typeof id === 'string' && id === ids[0]);
   };
-  assert.ok(await waitUntil(areEqual, { timeoutMs: waitTimeoutMs }), ids.join(', '));
+  const hasAgreed = await waitUntil(areEqual, { timeoutMs: waitTimeoutMs });
+  const replies = nodes.map(
+    ({ id }, index) => `${id}: ${ids[index] === undefined ? 'no reply' : ids[index]}`,
+  );
+  assert.ok(hasAgreed, `the nodes did not agree on a cluster id (${replies.join(', ')})`);
   return String(ids[0]);
 }
