@@ -11,13 +11,17 @@ export interface Release {
   readonly level: number;
 }
 
-/** The last release of each listed level, oldest first. Level 1 stays in the list because its releases use a different handshake. */
+/**
+ * The last release of each listed level, and the two latest releases, oldest first. Level 1 stays in the list because its releases use a
+ * different handshake.
+ */
 export const releases: readonly Release[] = [
   { commit: 'faf497c', level: 1 },
   { commit: 'db3acec4', level: 3 },
   { commit: '4a021705', level: 4 },
   { commit: 'c19ced35', level: 5 },
   { commit: '9ba9293b', level: 6 },
+  { commit: '3243355c', level: 6 },
 ];
 
 /** The releases that are guaranteed to work in the same cluster as the current release. */
