@@ -28,6 +28,7 @@ import type { MasterApi } from './advertised-node/master-tracker.ts';
 import type { KeyTrace } from './operator/key-trace.ts';
 import type { PageLoader, TreePages } from './pages/tree-pages.ts';
 import type { RegionsApi } from './regions/regions-api.ts';
+import type { PeerEvents } from './peers/peer-history.ts';
 import type { Readiness } from './operator/readiness.ts';
 import type { SafeToStopStatus } from './operator/safe-to-stop.ts';
 import type {
@@ -102,6 +103,8 @@ export interface PeerStatus {
   readonly hintsPending: number;
   /** Set if the peer's data can't be merged with this node's. */
   readonly divergence?: Divergence;
+  /** The peer's recent restarts and outages. */
+  readonly events?: PeerEvents;
 }
 
 export type Health =

@@ -128,7 +128,8 @@ export class StatusReporter implements StatusApi {
     const { clock, health, suspicion, store, lineage } = this.#services;
     const sources = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
     return listPeers(this.#epochState().config).map((id) => {
-      const status = buildPeerStatus(id, sources);
+      const events = this.#dependencies.liveness.history.eventsOf(id, sources.nowMs);
+      const status = { ...buildPeerStatus(id, sources), events };
       const divergence = status.up ? undefined : lineage.divergenceOf(id);
       return divergence === undefined ? status : { ...status, divergence };
     });

@@ -14,6 +14,7 @@ import { listPeers, type NodeServices, type EpochState, type EpochConfig } from 
 import { Heartbeat, type Pong } from './liveness/heartbeat.ts';
 import { PeerHealth } from './liveness/peer-health.ts';
 import { PeerSuspicion } from './liveness/peer-suspicion.ts';
+import { PeerHistory } from './peer-history.ts';
 
 interface PeerLivenessDependencies {
   readonly clock: Clock;
@@ -32,6 +33,7 @@ export class PeerLiveness {
   readonly health: PeerHealth;
   readonly suspicion: PeerSuspicion;
   readonly heartbeat: Heartbeat;
+  readonly history = new PeerHistory();
   readonly #selfId: NodeId;
   readonly #options: NodeOptions;
   readonly #dependencies: PeerLivenessDependencies;
@@ -97,6 +99,7 @@ export class PeerLiveness {
 
   setPeers(peers: readonly NodeId[], level: number): void {
     this.health.setPeers(peers);
+    this.history.setPeers(peers);
     this.heartbeat.setPeers(peers, level);
     this.suspicion.setPeers(peers);
   }
@@ -105,6 +108,7 @@ export class PeerLiveness {
   tick(periodMs: number): void {
     const nowMs = this.#dependencies.clock.monotonicNow();
     this.health.tick(nowMs);
+    this.history.tick(this.isUp, nowMs);
     this.suspicion.detectLocalStall({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
     this.#tickDueMs = nowMs + periodMs;
   }
@@ -141,12 +145,16 @@ export class PeerLiveness {
     const nowMs = this.#dependencies.clock.monotonicNow();
     const wasUp = this.health.isUp(from.id, nowMs);
     this.health.onMessage(from.id, nowMs);
-    if (!wasUp) this.onPeerUp(from.id);
+    if (!wasUp) {
+      this.history.onHeardAgain(from.id, nowMs);
+      this.onPeerUp(from.id);
+    }
     this.#dependencies.epochState().handler.onFrame(from, frame);
   }
 
   #onConnected(peer: PeerIdentity): void {
     this.health.onConnected(peer, this.#dependencies.clock.monotonicNow());
+    this.history.onConnected(peer, this.#dependencies.clock.monotonicNow());
     this.suspicion.onConnected(peer.id);
     this.#dependencies.services().messages.onConnected(peer);
     this.heartbeat.probe(peer.id);
@@ -156,6 +164,7 @@ export class PeerLiveness {
   #onDisconnected(peer: PeerIdentity): void {
     const { leases, messages, keyWatch, workers } = this.#dependencies.services();
     this.health.onDisconnected(peer);
+    if (!this.isUp(peer.id)) this.history.onDown(peer.id, this.#dependencies.clock.monotonicNow());
     leases.onDown(peer.id);
     this.#dependencies.epochState().onDisconnected(peer);
     messages.onDisconnected(peer);
