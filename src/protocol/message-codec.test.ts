@@ -312,6 +312,19 @@ const statuses = fc
             ...condition,
             masterView: { ...masterView, disk },
           })),
+          {
+            ...condition,
+            masterView: {
+              ...masterView,
+              sentinelPort: 26_379,
+              lag: {
+                ...(master !== undefined && { laggingNode: master }),
+                isBusy: index === 0,
+                hasPromptQuorum: index === 1,
+                isLimping: index === 2,
+              },
+            },
+          },
           { ...condition, masterView, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
         ];
       }),

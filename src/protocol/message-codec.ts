@@ -20,10 +20,12 @@
  *                 (a node ignores flags that it doesn't know) · u32 its epoch · u32 partitions to fetch ·
  *                 u32 records to hand over · optionally `lag` or, from level 5, `parts` (told apart by their length)
  *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions
- *   parts         u8 flags that say which fields follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming
+ *   parts         u8 flags that say which fields follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming ·
+ *                 8: vote (only after a naming; releases before 0.7.0 ignore it)
  *   naming        the Sentinel master: u8 flags: 1 `seesMaster`, 2 `isEligible`, 4 `isQueried`, 8 `isForced`, 16 `reachesHome`,
  *                 32 a port follows, 64 and 128 `disk` · u48 term · u8 length · node id, or none · optional u16 Sentinel port
  *                 (nodes that don't know the flags from 8 on ignore them, and the port)
+ *   vote          u8 flags: 1 `isBusy`, 2 `hasPromptQuorum`, 4 `isLimping` · u8 length · id of the lagging node, or none
  *   refused (134) u8 code length · code · message (UTF-8)
  *
  * `Ping`, `NodeStatus` and `MasterView` in messages.ts explain the fields and flags. The other message kinds
@@ -60,6 +62,7 @@ import {
 } from './message-frame.ts';
 import {
   diskStates,
+  type LagReport,
   type MasterView,
   type NodeStatus,
   type Message,
@@ -84,6 +87,7 @@ const statusBytes = 19;
 const regionLagBytes = 8;
 const confirmedMsBytes = 6;
 const masterViewFixedBytes = 8;
+const lagReportFixedBytes = 2;
 const portBytes = 2;
 /** The lag that is sent for a region whose initial sync has not finished. Longer lags are capped at this value. */
 const unknownLagMs = 0xffff_ffff;
@@ -196,7 +200,14 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
   writer.uint48(wallMs).uint8(flags).uint32(epoch).uint32(partitionsToFetch).uint32(recordsToHandOff);
   const { regionLag, confirmedMs, masterView } = status;
   if (hasOptionalFields(status)) {
-    writer.uint8(packFlags(regionLag !== undefined, confirmedMs !== undefined, masterView !== undefined));
+    writer.uint8(
+      packFlags(
+        regionLag !== undefined,
+        confirmedMs !== undefined,
+        masterView !== undefined,
+        masterView?.lag !== undefined,
+      ),
+    );
   }
   if (regionLag !== undefined) {
     writer.uint32(Math.min(Math.round(regionLag.ms), unknownLagMs)).uint32(regionLag.partitions);
@@ -218,6 +229,11 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
     );
     shortText.write(writer.uint48(masterView.term), masterView.master ?? '');
     if (sentinelPort !== undefined) writer.uint16(sentinelPort);
+    // Earlier releases stop reading here.
+    if (masterView.lag !== undefined) {
+      const { isBusy, hasPromptQuorum, isLimping, laggingNode = '' } = masterView.lag;
+      shortText.write(writer.uint8(packFlags(isBusy, hasPromptQuorum, isLimping)), laggingNode);
+    }
   }
   return writer.output;
 }
@@ -233,7 +249,8 @@ function optionalFieldBytes(status: NodeStatus): number {
     (regionLag === undefined ? 0 : regionLagBytes) +
     (confirmedMs === undefined ? 0 : confirmedMsBytes) +
     (masterView === undefined ? 0 : masterViewFixedBytes + (masterView.master?.length ?? 0)) +
-    (masterView?.sentinelPort === undefined ? 0 : portBytes)
+    (masterView?.sentinelPort === undefined ? 0 : portBytes) +
+    (masterView?.lag === undefined ? 0 : lagReportFixedBytes + (masterView.lag.laggingNode?.length ?? 0))
   );
 }
 
@@ -273,7 +290,14 @@ function decodeOptionalFields(
   return {
     ...((presentFields & 1) === 0 ? {} : { regionLag: decodeRegionLag(reader) }),
     ...((presentFields & 2) === 0 ? {} : { confirmedMs: reader.uint48() }),
-    ...((presentFields & 4) === 0 ? {} : { masterView: decodeMasterView(reader) }),
+    ...((presentFields & 4) === 0
+      ? {}
+      : {
+          masterView: {
+            ...decodeMasterView(reader),
+            ...((presentFields & 8) === 0 ? {} : { lag: decodeLagReport(reader) }),
+          },
+        }),
   };
 }
 
@@ -291,6 +315,16 @@ function decodeMasterView(reader: FieldReader): MasterView {
     ...((flags & 16) === 0 ? {} : { reachesHome: true }),
     ...((flags & 32) === 0 ? {} : { sentinelPort: reader.uint16() }),
     ...(disk === 'working' ? {} : { disk }),
+  };
+}
+
+function decodeLagReport(reader: FieldReader): LagReport {
+  const [flags, id] = [reader.uint8(), shortText.read(reader)];
+  return {
+    ...(id === '' ? {} : { laggingNode: parseNodeId(id) }),
+    isBusy: (flags & 1) !== 0,
+    hasPromptQuorum: (flags & 2) !== 0,
+    isLimping: (flags & 4) !== 0,
   };
 }
 

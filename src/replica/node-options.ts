@@ -4,6 +4,7 @@ import type { NodeConfig } from '../core/config.ts';
 import type { Checksum } from '../core/bytes/crc32.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { CpuMeter } from '../ports/cpu-meter.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { Random } from '../ports/random.ts';
 import type { Tracing } from '../ports/tracing.ts';
@@ -26,6 +27,7 @@ export interface NodeOptions {
   readonly store: Store;
   readonly transport: Transport;
   readonly clock: Clock;
+  readonly cpuMeter: CpuMeter;
   readonly random: Random;
   readonly observer: Observer;
   readonly checksum: Checksum;

@@ -60,7 +60,15 @@ export interface IncarnationNetwork {
  */
 export interface NodeEnvironment extends Pick<
   NodeOptions,
-  'clock' | 'random' | 'observer' | 'checksum' | 'softwareVersion' | 'maxLevel' | 'serialStart' | 'tracing'
+  | 'clock'
+  | 'cpuMeter'
+  | 'random'
+  | 'observer'
+  | 'checksum'
+  | 'softwareVersion'
+  | 'maxLevel'
+  | 'serialStart'
+  | 'tracing'
 > {
   /** The node's configuration. It lists only the initial members; members that joined later appear only in the cluster record. */
   readonly config: NodeConfig;

@@ -8,6 +8,7 @@ import { FileDisk } from '../platform/disk/file-disk.ts';
 import { isTracingEnabled, startTracing } from '../platform/open-telemetry.ts';
 import { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
 import { SystemClock } from '../platform/system-clock.ts';
+import { systemCpuMeter } from '../platform/system-cpu-meter.ts';
 import { SystemRandom } from '../platform/system-random.ts';
 import { zlibChecksum } from '../platform/zlib-checksum.ts';
 import type { Observer } from '../ports/observer.ts';
@@ -81,6 +82,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     config,
     disk,
     clock,
+    cpuMeter: systemCpuMeter,
     random,
     observer,
     checksum,

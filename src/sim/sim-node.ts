@@ -274,6 +274,7 @@ export class SimNode {
       config,
       disk,
       clock,
+      cpuMeter: scope,
       random,
       observer,
       checksum: crc32,

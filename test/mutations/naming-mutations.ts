@@ -9,8 +9,8 @@ export const namingMutations: readonly Mutation[] = [
     name: 'named-node-needs-quorum',
     guarantee: 'a node that has lost its quorum is not reported as the master',
     file: 'src/replica/advertised-node/master-tracker.ts',
-    find: 'hasQuorum ? this.#findLocalProblem(nowMs) : noQuorumReason',
-    replace: 'this.#findLocalProblem(nowMs)',
+    find: 'const reason = hasQuorum ?',
+    replace: 'const reason = true ?',
     tests,
   },
   {

@@ -15,6 +15,7 @@ import type { MasterView, NodeStatus } from '../../protocol/messages.ts';
 import type { Heartbeat } from '../peers/liveness/heartbeat.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
+import type { PeerLag } from '../peers/liveness/peer-lag.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import {
@@ -29,6 +30,8 @@ import {
   type ClusterView,
 } from './choose-master.ts';
 import type { DiskWatchdog } from './disk-watchdog.ts';
+import type { MemberLag } from './limp-vote.ts';
+import type { LimpWatchdog } from './limp-watchdog.ts';
 
 /** Why a node sends its clients away. If an operator has `planned` it, the node can still run their requests. */
 export type StepDownCause = 'planned' | 'unhealthy';
@@ -62,8 +65,12 @@ export interface MasterApi {
   isWithdrawn(member: string): boolean;
   /** Why this member should get no clients; undefined if it is healthy. */
   unhealthyReason(): string | undefined;
-  /** Whether this member lacks a quorum, or a link to a home region that its peers have. It may then miss messages and changes. */
+  /** Whether this member limps, lacks a quorum, or lacks a link to a home region that its peers have. It may then miss messages and changes. */
   readonly isCutOff: boolean;
+  /** The peers that are up, but whose replies to this member have been late for seconds. The fault may be on either side. */
+  readonly laggingPeers: readonly NodeId[];
+  /** The members that have stepped down because they limp, or that a majority names as limping. May include this member. */
+  readonly limpingMembers: readonly NodeId[];
   /** Names another healthy node, and makes the former one disconnect its clients. */
   failOver(): FailoverOutcome;
   /** Tells the peers the number of this member's Sentinel port. */
@@ -84,6 +91,8 @@ interface MasterTrackerDependencies {
   readonly epoch: { readonly config: NodeConfig; readonly placement: PlacementTable };
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
   readonly diskWatchdog: Pick<DiskWatchdog, 'state' | 'onHeartbeat'>;
+  readonly limpWatchdog: LimpWatchdog;
+  readonly lag: Pick<PeerLag, 'isLagging' | 'isPrompt' | 'isTimingOut' | 'wasBusy'>;
   /** Whether the node has left an epoch, and has yet to store the cluster record of the next. */
   readonly isSwitchingEpoch: boolean;
   readonly record: Pick<ClusterRecord, 'regions'>;
@@ -94,6 +103,9 @@ interface MasterTrackerDependencies {
 const announcedFields = ['master', 'seesMaster', 'reachesHome', 'isEligible', 'isQueried'] as const;
 /** The fields that are announced while any member's disk stalls, also without Sentinel clients. */
 const diskFields = ['disk', 'isEligible'] as const;
+
+/** One recomputation asks about up to six sets of members. */
+const cachedQuorumsMax = 16;
 
 const noQuorumReason = 'for most keys, this node does not reach a majority of the replicas';
 const hungDiskReason = 'the disk of this node does not respond';
@@ -123,9 +135,8 @@ export class MasterTracker implements MasterApi {
   #isolatedSinceMs = Infinity;
   /** Whether this node has lost its role by a forced failover, and has not yet disconnected its clients. */
   #wasDeposed = false;
-  #cachedQuorum:
-    | { readonly placement: PlacementTable; readonly liveMemberIds: string; readonly isReached: boolean }
-    | undefined;
+  /** The recent results of `reachesQuorum`, by the ids of the members. */
+  #cachedQuorums: { readonly placement: PlacementTable; readonly results: Map<string, boolean> } | undefined;
   /** After this node has become unable to serve, peers may still send clients to it until this monotonic time. */
   #shedClientsUntilMs = -Infinity;
   #cancelAnnouncement: CancelTimer | undefined;
@@ -182,7 +193,24 @@ export class MasterTracker implements MasterApi {
   }
 
   get isCutOff(): boolean {
-    return this.#unhealthyReason === noQuorumReason || this.#unhealthyReason === homeUnreachableReason;
+    const isLimping = this.#localView.lag?.isLimping === true;
+    return (
+      isLimping || this.#unhealthyReason === noQuorumReason || this.#unhealthyReason === homeUnreachableReason
+    );
+  }
+
+  get laggingPeers(): readonly NodeId[] {
+    const { lag } = this.#dependencies();
+    return [...this.#liveViews.keys()].filter((id) => lag.isLagging(id));
+  }
+
+  get limpingMembers(): readonly NodeId[] {
+    const { epoch, limpWatchdog } = this.#dependencies();
+    const viewOf = (id: NodeId): MasterView | undefined =>
+      id === epoch.config.id ? this.#localView : this.#liveViews.get(id);
+    return epoch.config.members.flatMap(({ id, node = id }) =>
+      node === limpWatchdog.namedNode || viewOf(id)?.lag?.isLimping === true ? [id] : [],
+    );
   }
 
   failOver(): FailoverOutcome {
@@ -218,6 +246,7 @@ export class MasterTracker implements MasterApi {
   /** Called every `heartbeatMs`. */
   onHeartbeat(): void {
     const nowMs = this.#dependencies().services.clock.monotonicNow();
+    this.#dependencies().limpWatchdog.measureCpu(nowMs);
     this.#checkHomeLinks(nowMs);
     this.recompute();
     const { isEligible, isQueried } = this.#localView;
@@ -237,24 +266,21 @@ export class MasterTracker implements MasterApi {
   /** Recomputes the choice, starting from `initialChoice`. Called whenever a peer has replied or gone down. */
   recompute(initialChoice: MasterChoice = this.#localView): void {
     if (this.#stage === 'stopped') return;
-    const { services, epoch, diskWatchdog, isSwitchingEpoch } = this.#dependencies();
+    const { services, epoch, diskWatchdog, limpWatchdog, isSwitchingEpoch } = this.#dependencies();
     const { id: self, members, timing } = epoch.config;
     const nowMs = services.clock.monotonicNow();
-    const liveViews = (this.#liveViews = new Map<NodeId, MasterView | undefined>());
-    for (const { id } of members) {
-      // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
-      const status = services.health.isUp(id, nowMs) ? services.health.statusOf(id) : undefined;
-      if (status !== undefined || id === self) liveViews.set(id, status?.masterView);
-    }
-    const hasQuorum = liveViews.has(self) && this.#reachesQuorum(liveViews);
-    const reason = hasQuorum ? this.#findLocalProblem(nowMs) : noQuorumReason;
+    const liveViews = this.#collectViews(nowMs);
+    const hasQuorum = liveViews.has(self) && this.#reachesQuorum([...liveViews.keys()]);
+    const reason = hasQuorum ? (this.#findLocalProblem(nowMs) ?? limpWatchdog.reason) : noQuorumReason;
+    // What a limping member knows of its peers may be old. It starts no term, and does not trust a peer that still sees it as healthy.
+    const isLimping = limpWatchdog.reason !== undefined;
     const canServe = reason === undefined;
     const isEligible = canServe && this.#stage === 'serving';
     this.#unhealthyReason = isEligible ? undefined : (reason ?? 'this node is stopping');
     const peerChoices = [...liveViews.values()].filter((masterView) => masterView !== undefined);
     const view = (this.#clusterView = {
       peerChoices,
-      hasQuorum,
+      hasQuorum: hasQuorum && !isLimping,
       termMin: Math.floor(services.clock.wallNow() / 1_000),
       members: members.map(({ id, node = id }) => ({
         node,
@@ -272,6 +298,7 @@ export class MasterTracker implements MasterApi {
       ...(this.#canReachHomeRegions && { reachesHome: true }),
       ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
       ...(diskWatchdog.state !== 'working' && { disk: diskWatchdog.state }),
+      lag: limpWatchdog.report,
     };
     if (choice.master !== previousView.master && previousView.master === this.#localNodeId)
       this.#wasDeposed = choice.isForced === true;
@@ -280,11 +307,14 @@ export class MasterTracker implements MasterApi {
     }
     const hasChanged = (field: keyof MasterView): boolean => previousView[field] !== this.#localView[field];
     const isDiskStalled = [previousView, this.#localView, ...peerChoices].some(hasStalledDisk);
-    if ((isQueried && announcedFields.some(hasChanged)) || (isDiskStalled && diskFields.some(hasChanged)))
-      this.#announceSoon();
+    const hasNews =
+      announcedFields.some(hasChanged) || previousView.lag?.laggingNode !== limpWatchdog.report.laggingNode;
+    if ((isQueried && hasNews) || (isDiskStalled && diskFields.some(hasChanged))) this.#announceSoon();
     // Between epochs, the peers' choices are not updated. If that lasts, clients must ask another sentinel.
     const isStuck = isSwitchingEpoch && diskWatchdog.state === 'hung';
-    this.#setMaster(!isStuck && isMasterSeenHealthy(choice, peerChoices) ? choice.master : undefined);
+    const hasSteppedDown = isLimping && choice.master === this.#localNodeId;
+    const isUsable = !isStuck && !hasSteppedDown && isMasterSeenHealthy(choice, peerChoices);
+    this.#setMaster(isUsable ? choice.master : undefined);
     const unfitMembers = members.filter(
       ({ id }, index) => liveViews.has(id) && view.members[index]?.isEligible === false,
     );
@@ -326,6 +356,54 @@ export class MasterTracker implements MasterApi {
   get #localNodeId(): NodeId {
     const { id: self, members } = this.#dependencies().epoch.config;
     return members.find(({ id }) => id === self)?.node ?? self;
+  }
+
+  /** Updates and returns `#liveViews`, and takes the vote on a limping node. */
+  #collectViews(nowMs: number): ReadonlyMap<NodeId, MasterView | undefined> {
+    const { services, epoch, limpWatchdog } = this.#dependencies();
+    const { id: self, members } = epoch.config;
+    const liveViews = new Map<NodeId, MasterView | undefined>();
+    this.#liveViews = liveViews;
+    for (const { id } of members) {
+      // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
+      const status = services.health.isUp(id, nowMs) ? services.health.statusOf(id) : undefined;
+      if (status !== undefined || id === self) liveViews.set(id, status?.masterView);
+    }
+    if (this.#canGossip) this.#judgeLimping(nowMs);
+    // The latest report of a limping node may be from before its sickness.
+    for (const { id, node = id } of members) {
+      const view = node === limpWatchdog.namedNode ? liveViews.get(id) : undefined;
+      if (view !== undefined) liveViews.set(id, { ...view, isEligible: false, seesMaster: false });
+    }
+    return liveViews;
+  }
+
+  #judgeLimping(nowMs: number): void {
+    const { epoch, lag, limpWatchdog } = this.#dependencies();
+    const { id: self, members } = epoch.config;
+    const isFit = (view: MasterView | undefined): boolean =>
+      view?.isEligible === true && !hasStalledDisk(view);
+    const peers = members
+      .filter(({ id }) => id !== self && this.#liveViews.has(id))
+      .map(({ id, node = id }): MemberLag => ({
+        id,
+        node,
+        isLagging: lag.isLagging(id),
+        isPrompt: lag.isPrompt(id),
+        isTimingOut: lag.isTimingOut(id, nowMs),
+        wasBusy: lag.wasBusy(id, nowMs),
+        isFit: isFit(this.#liveViews.get(id)),
+        report: this.#liveViews.get(id)?.lag,
+      }));
+    limpWatchdog.judge(
+      {
+        self: { id: self, node: this.#localNodeId, isFit: isFit(this.#localView) },
+        peers,
+        nodeCount: new Set(members.map(({ id, node = id }) => node)).size,
+        isQuorum: (quorum) => this.#reachesQuorum(quorum.map(({ id }) => id)),
+      },
+      nowMs,
+    );
   }
 
   /** Whether this node, or any peer that is up, names this node. */
@@ -396,15 +474,15 @@ export class MasterTracker implements MasterApi {
     this.#isolatedSinceMs = isIsolated ? Math.min(this.#isolatedSinceMs, nowMs) : Infinity;
   }
 
-  /** A cached `reachesQuorum`, which rescans the partitions only when the live peers or the placement have changed. */
-  #reachesQuorum(members: ReadonlyMap<NodeId, unknown>): boolean {
+  /** A cached `reachesQuorum`, which rescans the partitions only when the members or the placement have changed. */
+  #reachesQuorum(ids: readonly NodeId[]): boolean {
     const { config, placement } = this.#dependencies().epoch;
-    const liveMemberIds = [...members.keys()].join();
-    if (this.#cachedQuorum?.placement !== placement || this.#cachedQuorum.liveMemberIds !== liveMemberIds) {
-      const isReached = reachesQuorum(placement, config.quorum, (id) => members.has(id));
-      this.#cachedQuorum = { placement, liveMemberIds, isReached };
-    }
-    return this.#cachedQuorum.isReached;
+    if (this.#cachedQuorums?.placement !== placement || this.#cachedQuorums.results.size > cachedQuorumsMax)
+      this.#cachedQuorums = { placement, results: new Map() };
+    const [{ results }, key] = [this.#cachedQuorums, ids.join()];
+    const isReached = results.get(key) ?? reachesQuorum(placement, config.quorum, (id) => ids.includes(id));
+    results.set(key, isReached);
+    return isReached;
   }
 
   #announceSoon(): void {

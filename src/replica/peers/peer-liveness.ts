@@ -13,6 +13,7 @@ import type { NodeOptions } from '../node-options.ts';
 import { listPeers, type NodeServices, type EpochState, type EpochConfig } from '../epoch-state.ts';
 import { Heartbeat, type Pong } from './liveness/heartbeat.ts';
 import { PeerHealth } from './liveness/peer-health.ts';
+import { PeerLag } from './liveness/peer-lag.ts';
 import { PeerSuspicion } from './liveness/peer-suspicion.ts';
 import { PeerHistory } from './peer-history.ts';
 
@@ -32,6 +33,7 @@ interface PeerLivenessDependencies {
 export class PeerLiveness {
   readonly health: PeerHealth;
   readonly suspicion: PeerSuspicion;
+  readonly lag: PeerLag;
   readonly heartbeat: Heartbeat;
   readonly history = new PeerHistory();
   readonly #selfId: NodeId;
@@ -52,6 +54,7 @@ export class PeerLiveness {
     this.#dependencies = dependencies;
     this.#isClusterNew = options.isNew;
     this.health = new PeerHealth({ peers, ...config.timing });
+    this.lag = new PeerLag(config.timing);
     this.heartbeat = new Heartbeat({
       selfId: config.id,
       timing: config.timing,
@@ -60,12 +63,14 @@ export class PeerLiveness {
       rpc: () => epochState().nodeContext.rpc,
       createPing: (peer) => epochState().antiEntropyRequests.createPing(peer),
       status,
+      onProbeSent: (peer, sentAtMs) => this.lag.onProbeSent(peer, sentAtMs),
       onPong: (...pong) => this.#onPong(...pong),
     });
     this.heartbeat.setPeers(peers, placement.level);
     this.suspicion = new PeerSuspicion({
       peers,
       onChange: (peer, isSuspect) => this.#onSuspicion(peer, isSuspect),
+      onSlowReply: (peer, times) => this.lag.onSlowReply(peer, times),
     });
   }
 
@@ -102,6 +107,7 @@ export class PeerLiveness {
     this.history.setPeers(peers);
     this.heartbeat.setPeers(peers, level);
     this.suspicion.setPeers(peers);
+    this.lag.setPeers(peers);
   }
 
   /** Advances the failure detectors. The next call is due in `periodMs`. */
@@ -111,6 +117,10 @@ export class PeerLiveness {
     this.history.tick(this.isUp, nowMs);
     this.suspicion.detectLocalStall({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
     this.#tickDueMs = nowMs + periodMs;
+    // Between epochs, no heartbeat is sent.
+    if (this.health.wasStalled(nowMs) || this.#dependencies.epochState().nodeContext.rpc.isStopped)
+      this.lag.forgetAllProbes();
+    for (const peer of this.lag.tick(nowMs)) this.heartbeat.probeNext(peer);
   }
 
   /** Starts the transport, and handles its events. Those of other regions' nodes go to `RegionPeers`. */
@@ -137,6 +147,7 @@ export class PeerLiveness {
   /** Starts hinted handoff and anti-entropy immediately when a peer comes back. */
   onPeerUp(peer: NodeId): void {
     const { handoff, antiEntropy } = this.#dependencies.epochState();
+    this.lag.forgetProbes(peer);
     handoff.onPeerUp();
     antiEntropy.onPeerUp(peer);
   }
@@ -156,6 +167,7 @@ export class PeerLiveness {
     this.health.onConnected(peer, this.#dependencies.clock.monotonicNow());
     this.history.onConnected(peer, this.#dependencies.clock.monotonicNow());
     this.suspicion.onConnected(peer.id);
+    this.lag.onConnected(peer);
     this.#dependencies.services().messages.onConnected(peer);
     this.heartbeat.probe(peer.id);
     this.onPeerUp(peer.id);
@@ -165,6 +177,7 @@ export class PeerLiveness {
     const { leases, messages, keyWatch, workers } = this.#dependencies.services();
     this.health.onDisconnected(peer);
     if (!this.isUp(peer.id)) this.history.onDown(peer.id, this.#dependencies.clock.monotonicNow());
+    this.lag.onDisconnected(peer);
     leases.onDown(peer.id);
     this.#dependencies.epochState().onDisconnected(peer);
     messages.onDisconnected(peer);
@@ -184,8 +197,10 @@ export class PeerLiveness {
   }
 
   #onPong(peer: NodeId, { sharedHash, status }: Pong, sentAtMs: number): void {
-    const { epochState, membership, master } = this.#dependencies;
+    const { clock, epochState, membership, master } = this.#dependencies;
     const { nodeClock, keyWatch, serving } = this.#dependencies.services();
+    const isBusy = status?.masterView?.lag?.isBusy === true;
+    this.lag.onPong(peer, { sentAtMs, nowMs: clock.monotonicNow() }, { isBusy });
     if (status !== undefined) {
       // Ignore the clocks of removed members.
       if (!epochState().removed.includes(peer))

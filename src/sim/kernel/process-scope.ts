@@ -2,16 +2,19 @@
  * One simulated process. Every callback of the process runs through its scope.
  *
  * Killing the process drops all its callbacks, so no pending `finally` block runs. This is equivalent to a SIGKILL between two events.
- * Pausing the process models a long garbage collection or SIGSTOP: callbacks are queued, and run in order when it resumes.
+ * Pausing the process models a long garbage collection or SIGSTOP: callbacks are queued, and run in order when it resumes. Callbacks take
+ * no virtual time, so the process uses CPU time only in `compute`.
  */
 
+import type { CpuMeter, CpuReading } from '../../ports/cpu-meter.ts';
 import type { Scheduler } from './scheduler.ts';
 
-export class ProcessScope {
+export class ProcessScope implements CpuMeter {
   readonly name: string;
   readonly #scheduler: Scheduler;
   #isAlive = true;
   #isPaused = false;
+  #cpuMs = 0;
   #queue: (() => void)[] = [];
   readonly #killListeners = new Set<() => void>();
 
@@ -48,6 +51,19 @@ export class ProcessScope {
   resume(): void {
     this.#isPaused = false;
     this.#scheduler.after(1, () => this.#runNextQueued());
+  }
+
+  /** Models a long computation: a pause that counts as CPU time. */
+  compute(durationMicros: number): void {
+    this.pause();
+    this.#scheduler.after(durationMicros, () => {
+      this.#cpuMs += durationMicros / 1_000;
+      this.resume();
+    });
+  }
+
+  read(): CpuReading {
+    return { cpuMs: this.#cpuMs, activeMs: this.#cpuMs };
   }
 
   #runNextQueued(): void {

@@ -117,6 +117,8 @@ export class MemoryNode implements NodeApi {
     healthyNodes: [],
     unhealthyReason: () => undefined,
     isCutOff: false,
+    laggingPeers: [],
+    limpingMembers: [],
     failOver: () => 'no-successor',
     advertiseSentinelPort: () => {},
     isWithdrawn: () => false,

@@ -22,6 +22,7 @@ export interface HeartbeatOptions {
   readonly rpc: () => Pick<RemoteCalls, 'call'>;
   readonly createPing: (peer: NodeId) => Ping;
   readonly status: () => NodeStatus;
+  readonly onProbeSent?: (peer: NodeId, sentAtMs: number) => void;
   /** Called with each reply to a probe. `sentAtMs` is the monotonic time at which the probe was sent. */
   readonly onPong: (peer: NodeId, pong: Pong, sentAtMs: number) => void;
   /**
@@ -84,6 +85,7 @@ export class Heartbeat {
     const { health, clock, timing, rpc, createPing, onPong } = this.#options;
     const sentAtMs = clock.monotonicNow();
     health.onProbeSent(peer, sentAtMs);
+    this.#options.onProbeSent?.(peer, sentAtMs);
     this.#schedule.onProbeSent(peer);
     const ping = suspects.length === 0 ? createPing(peer) : { ...createPing(peer), suspects };
     rpc().call([peer], ping, timing.peerDownAfterMs, (_, result) => {

@@ -67,6 +67,7 @@ const demotionMarginMs = 2;
 export class PeerSuspicion {
   readonly #peers = new Map<NodeId, PeerStats>();
   readonly #onChange: (peer: NodeId, isSuspect: boolean) => void;
+  readonly #onSlowReply: ((peer: NodeId, times: RequestTimes) => void) | undefined;
   /** Estimates the 98th percentile latency of the peers that are not suspect. */
   readonly #tailLatency = new LatencyQuantile(replicaLimits.suspectAfterMsMin / 2);
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
@@ -80,8 +81,11 @@ export class PeerSuspicion {
   constructor(options: {
     readonly peers: readonly NodeId[];
     readonly onChange: (peer: NodeId, isSuspect: boolean) => void;
+    /** Called with each slow reply for which this node is not to blame. */
+    readonly onSlowReply?: (peer: NodeId, times: RequestTimes) => void;
   }) {
     this.#onChange = options.onChange;
+    this.#onSlowReply = options.onSlowReply;
     this.setPeers(options.peers);
   }
 
@@ -108,6 +112,7 @@ export class PeerSuspicion {
     if (latencyMs > slowMs) {
       if (this.#overlapsStall(sentAtMs)) return;
       this.#addStrike(peer, stats, { sentAtMs, nowMs });
+      this.#onSlowReply?.(peer, { sentAtMs, nowMs });
     } else {
       stats.strikeCount = 0;
       if (!stats.isSuspect) this.#tailLatency.add(latencyMs);

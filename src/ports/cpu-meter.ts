@@ -1,0 +1,13 @@
+/** The interface through which a node learns how hard its own process works, so that it can tell its peers that it is loaded, not sick. */
+
+/** Totals since the start of the process, in milliseconds. Only differences between readings are meaningful. */
+export interface CpuReading {
+  /** The CPU time of all threads. */
+  readonly cpuMs: number;
+  /** The time for which the event loop was not waiting for events. Includes the time for which it waited for a CPU. */
+  readonly activeMs: number;
+}
+
+export interface CpuMeter {
+  read(): CpuReading;
+}

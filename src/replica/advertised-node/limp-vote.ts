@@ -1,0 +1,77 @@
+/**
+ * The vote by which the nodes find one that *limps*: it is up, but so slow that its clients are better off elsewhere
+ * (docs/decisions/0050-nodes-choose-the-master-for-sentinel-clients-by-gossip.md). These rules are pure; `limp-watchdog.ts` applies them.
+ *
+ * A late round trip does not show which side is at fault, nor whether the cause is load. So a member names a node only if that node alone
+ * lags, the other nodes are prompt, and the node does not report a busy CPU. Each node has one vote, so at most one node has a majority.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import type { LagReport } from '../../protocol/messages.ts';
+
+/** What a member knows of a member that is up, which may be itself. */
+export interface MemberLag {
+  readonly id: NodeId;
+  /** The member's node. It differs from `id` only for a worker. */
+  readonly node: NodeId;
+  /** The next four fields are those of `PeerLag`. */
+  readonly isLagging: boolean;
+  readonly isPrompt: boolean;
+  readonly isTimingOut: boolean;
+  readonly wasBusy: boolean;
+  /** Whether the member can serve clients, and has no stalled disk. */
+  readonly isFit: boolean;
+  /** The member's latest report; undefined for a release before 0.7.0, which can neither report load nor step down. */
+  readonly report: LagReport | undefined;
+}
+
+/** Whether these members are a quorum for most partitions. */
+export type IsQuorum = (members: readonly MemberLag[]) => boolean;
+
+/** The node that a member of `ownNode` names as lagging, if any. */
+export function castVote(
+  ownNode: NodeId,
+  members: readonly MemberLag[],
+  isQuorum: IsQuorum,
+): NodeId | undefined {
+  const lagging = members.filter(({ node, isLagging }) => isLagging && node !== ownNode);
+  const candidate = lagging[0]?.node;
+  const isSick = ({ node, wasBusy, report }: MemberLag): boolean =>
+    node === candidate && !wasBusy && report !== undefined;
+  if (candidate === undefined || !lagging.every(isSick)) return undefined;
+  return isQuorum(members.filter(({ node, isPrompt }) => isPrompt && node !== candidate))
+    ? candidate
+    : undefined;
+}
+
+/** The node that a majority of all `nodeCount` nodes name. A node names what most of its workers name. */
+export function countVotes(members: readonly MemberLag[], nodeCount: number): NodeId | undefined {
+  if (members.every(({ report }) => report?.laggingNode === undefined)) return undefined;
+  const nodes = new Set(members.map(({ node }) => node));
+  const votes = [...nodes].map((voter) => {
+    const workers = members.filter(({ node }) => node === voter);
+    return findMajority(
+      workers.map(({ report }) => report?.laggingNode),
+      workers.length,
+    );
+  });
+  return findMajority(votes, nodeCount);
+}
+
+/**
+ * Whether the clients of a node would be better off elsewhere: the other nodes are a quorum, can serve, and find each other prompt. If all
+ * links are bad, no node can be spared.
+ */
+export function canSpare(limpingNode: NodeId, members: readonly MemberLag[], isQuorum: IsQuorum): boolean {
+  return isQuorum(
+    members.filter(
+      ({ node, isFit, report }) => node !== limpingNode && isFit && report?.hasPromptQuorum !== false,
+    ),
+  );
+}
+
+function findMajority(votes: readonly (NodeId | undefined)[], voterCount: number): NodeId | undefined {
+  return votes.find(
+    (vote) => vote !== undefined && 2 * votes.filter((other) => other === vote).length > voterCount,
+  );
+}

@@ -1,0 +1,158 @@
+/**
+ * Finds the peers whose round trips have been late for seconds, although their frames may keep arriving. The fault may be on either side, so
+ * this is only evidence for a vote (`advertised-node/limp-vote.ts`). It does no I/O, and takes `nowMs` as an argument.
+ *
+ * Each late round trip is a strike, but at most one counts per heartbeat interval, by the time at which its request was sent. So the strikes
+ * measure how long the trouble has lasted, whatever the rate of requests. A peer *lags* if it has more recent strikes than one pause of less
+ * than `peerDownAfterMs` can cause. Every limit grows with the peer's best round trip, so distance alone is no lag.
+ */
+
+import type { NodeId, Timing } from '../../../core/config.ts';
+import type { PeerIdentity } from '../../../ports/transport.ts';
+import type { RequestTimes } from './peer-suspicion.ts';
+
+/** A round trip is late beyond both limits. 200 ms is the shortest retransmission timeout of TCP on Linux. */
+const lateLimit = { ms: 200, timesBest: 4 };
+/** A heartbeat is slow beyond this share of the limit for lateness. The margin keeps equally slow links from being told apart by chance. */
+const slowShare = 0.5;
+
+interface PeerState {
+  readonly incarnation: number;
+  isConnected: boolean;
+  /** The shortest round trip of a heartbeat to this incarnation. It outlasts a connection, since a bad link also breaks connections. */
+  bestMs: number;
+  /** When the recent late requests, and the recent slow heartbeats, were sent. Oldest first. */
+  readonly lateStrikes: number[];
+  readonly slowStrikes: number[];
+  /** When the first heartbeat since the last timely reply was sent. */
+  unansweredSinceMs: number | undefined;
+  /** When the peer last reported a busy CPU. */
+  busyAtMs: number;
+}
+
+export class PeerLag {
+  readonly #peers = new Map<NodeId, PeerState>();
+  readonly #timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs'>;
+  /** The number of strikes from which a peer lags: 4 by default. */
+  readonly #strikesMin: number;
+  /** How long a strike counts. A peer lags if it is late for half of this time. */
+  readonly #windowMs: number;
+
+  constructor(timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs'>) {
+    const { heartbeatMs, peerDownAfterMs } = (this.#timing = timing);
+    this.#strikesMin = Math.max(4, Math.floor((peerDownAfterMs - lateLimit.ms) / heartbeatMs) + 2);
+    this.#windowMs = 2 * this.#strikesMin * heartbeatMs;
+  }
+
+  /** Forgets the nodes that are not in this list. */
+  setPeers(peers: readonly NodeId[]): void {
+    for (const id of [...this.#peers.keys()]) if (!peers.includes(id)) this.#peers.delete(id);
+  }
+
+  onConnected({ id, incarnation }: PeerIdentity): void {
+    const known = this.#peers.get(id);
+    if (known?.incarnation === incarnation) known.isConnected = true;
+    else this.#peers.set(id, createState(incarnation));
+  }
+
+  onDisconnected({ id, incarnation }: PeerIdentity): void {
+    const state = this.#peers.get(id);
+    if (state?.incarnation !== incarnation) return;
+    state.isConnected = false;
+    state.unansweredSinceMs = undefined;
+  }
+
+  /** Stops waiting for the heartbeats that were sent while the peer was down. */
+  forgetProbes(peer: NodeId): void {
+    const state = this.#peers.get(peer);
+    if (state !== undefined) state.unansweredSinceMs = undefined;
+  }
+
+  /** Called when this node itself may be why heartbeats have gone unanswered. */
+  forgetAllProbes(): void {
+    for (const peer of this.#peers.keys()) this.forgetProbes(peer);
+  }
+
+  onProbeSent(peer: NodeId, nowMs: number): void {
+    const state = this.#peers.get(peer);
+    if (state?.isConnected === true) state.unansweredSinceMs ??= nowMs;
+  }
+
+  /** Records the reply to a heartbeat that has not timed out. */
+  onPong(peer: NodeId, times: RequestTimes, { isBusy }: { readonly isBusy: boolean }): void {
+    const state = this.#peers.get(peer);
+    if (state === undefined) return;
+    const latencyMs = times.nowMs - times.sentAtMs;
+    state.bestMs = Math.min(state.bestMs, latencyMs);
+    state.unansweredSinceMs = undefined;
+    if (isBusy) state.busyAtMs = times.nowMs;
+    this.#judgeHeartbeat(state, times.sentAtMs, latencyMs);
+  }
+
+  /** Records a read that `PeerSuspicion` found slow. Heartbeats alone can miss a peer whose pauses are in step with them. */
+  onSlowReply(peer: NodeId, { sentAtMs, nowMs }: RequestTimes): void {
+    const state = this.#peers.get(peer);
+    if (state !== undefined && nowMs - sentAtMs > lateAfterMs(state))
+      this.#addStrike(state.lateStrikes, sentAtMs);
+  }
+
+  /** Called every `heartbeatMs`, before the heartbeats are sent. Returns the peers to probe now, because they have been slow. */
+  tick(nowMs: number): readonly NodeId[] {
+    const slowPeers: NodeId[] = [];
+    for (const [peer, state] of this.#peers) {
+      const { unansweredSinceMs: sinceMs, lateStrikes, slowStrikes } = state;
+      if (sinceMs !== undefined)
+        this.#judgeHeartbeat(state, Math.max(sinceMs, nowMs - this.#timing.heartbeatMs), nowMs - sinceMs);
+      for (const strikes of [lateStrikes, slowStrikes])
+        while ((strikes[0] ?? Infinity) < nowMs - this.#windowMs) strikes.shift();
+      if (lateStrikes.length + slowStrikes.length > 0) slowPeers.push(peer);
+    }
+    return slowPeers;
+  }
+
+  isLagging(peer: NodeId): boolean {
+    return (this.#peers.get(peer)?.lateStrikes.length ?? 0) >= this.#strikesMin;
+  }
+
+  /** Whether the peer is far from lagging. One slow heartbeat is forgiven. */
+  isPrompt(peer: NodeId): boolean {
+    return !this.isLagging(peer) && (this.#peers.get(peer)?.slowStrikes.length ?? 0) < this.#strikesMin / 2;
+  }
+
+  /** Whether two heartbeats in a row have timed out. */
+  isTimingOut(peer: NodeId, nowMs: number): boolean {
+    const { heartbeatMs, peerDownAfterMs } = this.#timing;
+    return nowMs - (this.#peers.get(peer)?.unansweredSinceMs ?? nowMs) >= peerDownAfterMs + heartbeatMs;
+  }
+
+  /** Whether the peer has reported a busy CPU so recently that load may explain its strikes. */
+  wasBusy(peer: NodeId, nowMs: number): boolean {
+    return nowMs - (this.#peers.get(peer)?.busyAtMs ?? -Infinity) < this.#windowMs;
+  }
+
+  #judgeHeartbeat(state: PeerState, sentAtMs: number, latencyMs: number): void {
+    const lateMs = lateAfterMs(state);
+    if (latencyMs > slowShare * lateMs) this.#addStrike(state.slowStrikes, sentAtMs);
+    if (latencyMs > lateMs) this.#addStrike(state.lateStrikes, sentAtMs);
+  }
+
+  #addStrike(strikes: number[], sentAtMs: number): void {
+    if (sentAtMs - (strikes.at(-1) ?? -Infinity) >= this.#timing.heartbeatMs) strikes.push(sentAtMs);
+  }
+}
+
+function lateAfterMs({ bestMs }: PeerState): number {
+  return Math.max(lateLimit.ms, lateLimit.timesBest * bestMs);
+}
+
+function createState(incarnation: number): PeerState {
+  return {
+    incarnation,
+    isConnected: true,
+    bestMs: Infinity,
+    lateStrikes: [],
+    slowStrikes: [],
+    unansweredSinceMs: undefined,
+    busyAtMs: -Infinity,
+  };
+}
