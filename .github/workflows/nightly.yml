@@ -76,6 +76,37 @@ jobs:
       - if: ${{ !cancelled() }}
         run: npx node benchmark/limits.ts
 
+  sick-nodes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        arguments:
+          - ''
+          - --nodes 5 frozen limping-cpu thin-link one-way-deaf slow-links saturated-master
+          - --workers 2 frozen limping-cpu thin-link saturated-master
+          - --regions frozen limping-cpu thin-link
+          # Release 0.6.0 neither votes against a limping master nor steps down, so these leave out the sicknesses that need that.
+          - --last-release n2 killed frozen one-way-deaf slow-links saturated-master
+          - --last-release n1 killed frozen slow-fsync slow-links
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The former releases come from the history.
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - run: sudo env "PATH=$PATH" node scripts/test/install-test-tools.mjs --nightly
+      - name: One sick node hurts no one else
+        run: npx node benchmark/sick-nodes/main.ts --out "$RUNNER_TEMP/sick-nodes" ${{ matrix.arguments }}
+      - if: ${{ !cancelled() }}
+        run: cat "$RUNNER_TEMP/sick-nodes/summary.md" >> "$GITHUB_STEP_SUMMARY"
+      - if: ${{ failure() }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: sick-nodes-${{ strategy.job-index }}
+          path: ${{ runner.temp }}/sick-nodes
+
   # The runner has Go, Java 17 and Maven.
   clients:
     runs-on: ubuntu-24.04

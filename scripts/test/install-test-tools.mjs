@@ -42,6 +42,12 @@ const packages = {
     bsdutils: () => hasProgram('script'),
     systemd: () => hasProgram('systemd-analyze'),
   }),
+  ...(isForNightly && {
+    gcc: () => hasProgram('cc'),
+    'libc6-dev': () => existsSync('/usr/include/dlfcn.h'),
+    'vde-switch': () => hasProgram('vde_switch'),
+    'vde-wirefilter': () => hasProgram('wirefilter'),
+  }),
   ...(isForApplications && {
     'default-jdk-headless': () => hasProgram('javac'),
     maven: () => hasProgram('mvn'),

@@ -1,0 +1,126 @@
+/**
+ * Measures whether one sick node hurts anyone else. Each sickness (sicknesses.ts) and control (controls.ts) gets a new cluster of real
+ * nodes under a light load (load.ts), for about 35 s. The last output is a Markdown table.
+ *
+ *   node benchmark/sick-nodes/main.ts [pattern...]    the sicknesses and controls whose names match a pattern; all by default
+ *
+ *   --nodes 5              three by default
+ *   --workers 2            the worker processes of each node
+ *   --regions              adds a follower region of three nodes, with a read and a write through it
+ *   --last-release n2      this node runs the last release. n1 is the sick node
+ *   --out FOLDER           keeps each trial's logs, samples and result, and the table
+ *
+ * It needs Linux, two idle cores, and the programs of `install-test-tools.mjs --nightly`. The exit code is 0 if the matrix passes, 1 if it
+ * fails (report.ts), and 2 if a trial could not run.
+ */
+
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+
+import { bundleCli } from '../../scripts/build/bundle-cli.mjs';
+import { checkNamespaceSupport, runInNetworkNamespace } from '../../test/e2e/faults/network-namespace.ts';
+import { extractPreviousProgram } from '../../test/support/releases/previous-release.ts';
+import { releases } from '../../test/support/releases/release-list.ts';
+import { controls } from './controls.ts';
+import { formatSummary, formatTrial, listFailures, type TrialResult } from './report.ts';
+import type { ClusterPlan } from './sick-cluster.ts';
+import { sicknesses } from './sicknesses.ts';
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    nodes: { type: 'string', default: '3' },
+    workers: { type: 'string', default: '1' },
+    regions: { type: 'boolean', default: false },
+    'last-release': { type: 'string' },
+    out: { type: 'string' },
+  },
+});
+const nodes = parseCount('nodes', 3);
+const workers = parseCount('workers', 1);
+const all = [...sicknesses, ...controls];
+const chosen = all.filter(({ name }) => new RegExp(positionals.join('|')).test(name));
+if (chosen.length === 0) giveUp(`the pattern matches none of ${all.map(({ name }) => name).join(', ')}`);
+const problem = checkNamespaceSupport();
+if (problem !== undefined) giveUp(problem);
+
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+  process.on(signal, () => giveUp(`stopped by ${signal}`));
+const scratch = removeOnExit(mkdtempSync(join(tmpdir(), 'mini-dynamo-sick-')));
+const outFolder = resolve(values.out ?? join(scratch, 'results'));
+const diskLibrary = join(scratch, 'sick-disk.so');
+execFileSync('cc', [
+  '-shared',
+  '-fPIC',
+  '-O1',
+  '-o',
+  diskLibrary,
+  join(import.meta.dirname, 'sick-disk.c'),
+  '-ldl',
+]);
+const earlier = await installLastRelease(values['last-release']);
+// Nodes and `status` start as fast from the bundle as they do from the package.
+process.env['NODE_OPTIONS'] = await bundleCli();
+
+const results: TrialResult[] = [];
+const unmeasured: string[] = [];
+for (const { name, description } of chosen) {
+  console.log(`${name}: ${description}`);
+  const result = await runTrial(name);
+  if (result === undefined) unmeasured.push(`${name}: the trial could not run`);
+  else results.push(result);
+  if (result !== undefined) console.log(formatTrial(result));
+}
+const failures = [...listFailures(results), ...unmeasured];
+const summary = formatSummary(results);
+writeFileSync(join(outFolder, 'summary.md'), `${summary}\n`);
+console.log(['', ...failures.map((failure) => `FAILED ${failure}`), '', summary].join('\n'));
+if (failures.length > 0) process.exitCode = unmeasured.length > 0 ? 2 : 1;
+
+async function runTrial(name: string): Promise<TrialResult | undefined> {
+  const [dataFolder, logFolder] = [join(scratch, 'data'), join(outFolder, name)];
+  for (const folder of [dataFolder, logFolder]) {
+    rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
+    mkdirSync(folder, { recursive: true });
+  }
+  const hasRegions = values.regions;
+  const plan: ClusterPlan = { nodes, workers, hasRegions, earlier, dataFolder, logFolder, diskLibrary };
+  const code = await runInNetworkNamespace([
+    join(import.meta.dirname, 'trial.ts'),
+    name,
+    JSON.stringify(plan),
+  ]);
+  if (code !== 0) return undefined;
+  return JSON.parse(readFileSync(join(logFolder, 'result.json'), 'utf8')) as TrialResult;
+}
+
+/** Runs outside the namespaces, which cannot reach a package registry. */
+async function installLastRelease(id: string | undefined): Promise<ClusterPlan['earlier']> {
+  const release = releases.at(-1);
+  if (id === undefined || release === undefined) return undefined;
+  if (!/^n[1-9]\d*$/.test(id) || Number(id.slice(1)) > nodes)
+    giveUp(`--last-release must be one of n1 to n${nodes}`);
+  const { main, folder } = await extractPreviousProgram(release);
+  removeOnExit(folder);
+  console.log(`${id} runs the release ${release.commit}`);
+  return { id, main };
+}
+
+function removeOnExit(folder: string): string {
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 10 }));
+  return folder;
+}
+
+function parseCount(option: 'nodes' | 'workers', min: number): number {
+  const count = Number(values[option]);
+  if (!Number.isInteger(count) || count < min) giveUp(`--${option} must be a whole number, at least ${min}`);
+  return count;
+}
+
+function giveUp(reason: string): never {
+  console.error(reason);
+  process.exit(2);
+}
