@@ -110,4 +110,20 @@ export const lineageMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/replica/partition-authority.test.ts'],
   },
+  {
+    name: 'lineage-reports-regions',
+    guarantee: 'founders lose no plain write to the rules of regions',
+    file,
+    find: '(regions?.others.length ?? 0) > 0',
+    replace: 'false',
+    tests,
+  },
+  {
+    name: 'lineage-unreported-regions',
+    guarantee: 'founders lose no plain write to the regions of a node that runs 0.6.0',
+    file,
+    find: 'report?.hasRegions ?? clusterId !== undefined',
+    replace: 'report?.hasRegions ?? false',
+    tests,
+  },
 ];

@@ -35,8 +35,10 @@ export interface Lineage {
 export interface LineageReport {
   /** Absent if the disk was first used by a release before 0.6.0, or was restored from or joined to an established cluster. */
   readonly lineage?: Lineage | undefined;
-  /** The highest tombstone floor. A merge would drop the founders' writes up to it. */
+  /** The highest tombstone floor. A merge would drop the founders' writes up to it. Unbounded with regions, for the founders of 0.6.0. */
   readonly floorMs: number;
+  /** True if the cluster may have regions, whose rules can discard any write of the founders. Absent in 0.6.0. */
+  readonly hasRegions?: boolean | undefined;
   /** A checksum of the prefixes of the key groups; 0 if there are none. A merge would hide plain writes under these prefixes. */
   readonly groupsChecksum: number;
   /** The sender's wall-clock time in ms, if it is a founder with writes and is ready to join the older lineage. */
@@ -96,12 +98,14 @@ export function isLineageReport(value: unknown): value is LineageReport {
   const {
     lineage,
     floorMs,
+    hasRegions = false,
     groupsChecksum,
     mergeRequestMs = 0,
     dropped = [],
     partitions = {},
   }: UnknownFields<LineageReport> = asObject(value);
   if ([floorMs, groupsChecksum, mergeRequestMs].some((field) => typeof field !== 'number')) return false;
+  if (typeof hasRegions !== 'boolean') return false;
   if (!Array.isArray(dropped) || !dropped.every(isDroppedNode) || !isPartitionReport(partitions))
     return false;
   return lineage === undefined || isLineage(lineage);

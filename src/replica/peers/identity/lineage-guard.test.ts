@@ -24,15 +24,19 @@ import {
   type Past,
 } from '../../../../test/support/replica/older-data.ts';
 import {
+  apiOf,
   bytes,
   kill,
+  readText,
   second,
   withSimCluster,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
+import { first, withTwoRegions } from '../../../../test/support/sim/two-regions.ts';
 import { sweep } from '../../../../test/support/sweeps.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
+import type { LineageReport } from '../../../core/ring/lineage.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import type { MemberIntroduction } from '../../../ports/transport.ts';
 import type { SimDisk } from '../../../sim/disk/sim-disk.ts';
@@ -124,15 +128,20 @@ async function continueAlone(
   await start(harness, returning);
 }
 
-/** Drops the report from the handshakes of some nodes, since 0.5.0 sends none. */
-function omitReport(t: TestContext, numbers: readonly number[] = [1]): void {
+/** Changes the report in every handshake. */
+function editReports(t: TestContext, edit: (member: MemberIntroduction) => LineageReport | undefined): void {
   t.mock.method(
     LineageGuard.prototype,
     'introduce',
     function (this: LineageGuard, member: MemberIntroduction) {
-      introduce.call(this, numbers.map(id).includes(member.id) ? { ...member, report: undefined } : member);
+      introduce.call(this, { ...member, report: edit(member) });
     },
   );
+}
+
+/** Drops the report from the handshakes of some nodes, since 0.5.0 sends none. */
+function omitReport(t: TestContext, numbers: readonly number[] = [1]): void {
+  editReports(t, (member) => (numbers.map(id).includes(member.id) ? undefined : member.report));
 }
 const { introduce } = LineageGuard.prototype;
 
@@ -466,5 +475,37 @@ for (const number of [1, 2]) {
       harness.machine(number).hardware.jump(-600_000);
       await start(harness, [1], 15);
       await assertMerged(harness, { session: 'new' });
+    }));
+}
+
+for (const { region, hasWrite, isReported } of sweep([
+  { region: 'us', hasWrite: true, isReported: true },
+  { region: 'us', hasWrite: true, isReported: false },
+  { region: 'eu', hasWrite: true, isReported: true },
+  { region: 'us', hasWrite: false, isReported: true },
+  { region: 'us', hasWrite: false, isReported: false },
+] as const)) {
+  const older = `a node that ${isReported ? 'reports' : 'does not report'} its regions`;
+  test(`founders in the ${region === 'eu' ? 'home' : 'follower'} region ${hasWrite ? 'with a plain write stay apart from' : 'without writes join'} ${older} [slow]`, (t) =>
+    withTwoRegions(asInProduction, async (regions) => {
+      const { world, eu, [region]: cluster } = regions;
+      if (!isReported)
+        editReports(t, ({ report }) => report && { ...report, floorMs: 0, hasRegions: undefined });
+      const key = bytes('claimed');
+      const mutation = { kind: 'put', value: bytes('earlier') } as const;
+      await regions.join();
+      await first(eu).update({ key, decide: () => ({ mutation, result: true }) });
+      await world.sleep(3 * second);
+      cluster.cutPower('lose');
+      const founders = cluster.nodes.slice(1);
+      for (const machine of founders) machine.replaceDisk();
+      await cluster.startAll(10 * second, founders);
+      await world.sleep(4 * second);
+      if (hasWrite)
+        assert.equal((await apiOf(founders[0]).put({ key, value: bytes('later') })).kind, 'stored');
+      await cluster.startAll(10 * second);
+      await world.sleep(20 * second);
+      assert.equal(readText(await apiOf(founders[0]).get({ key })), hasWrite ? 'later' : 'earlier');
+      assert.equal(apiOf(founders[0]).peers()[0]?.divergence, hasWrite ? 'older' : undefined);
     }));
 }

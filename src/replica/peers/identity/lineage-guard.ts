@@ -58,6 +58,8 @@ export class LineageGuard implements LineageAdmission {
   #peerIds: readonly NodeId[] = [];
   #owners: ClusterRecord['owners'] = [];
   #groupsChecksum = 0;
+  /** Undefined until the cluster record has an id. */
+  #hasRegions: boolean | undefined;
   /** The latest introduction of each member, whether or not it was admitted. */
   readonly #introductions = new Map<NodeId, MemberIntroduction>();
   /** The admitted members of this lineage, each with a founder that it has named. */
@@ -91,10 +93,13 @@ export class LineageGuard implements LineageAdmission {
     const [own, shared] = [this.#lineage, peerId && this.#admittedPeers.get(peerId)];
     const isOmitted = own !== undefined && shared !== undefined && !own.founders.includes(shared);
     const lineage = isOmitted ? { ...own, founders: [...own.founders, shared] } : own;
-    const { floorMaxMs: floorMs } = this.#options.store.status();
+    // A node that has joined represents the older side even before it has that side's cluster record.
+    const hasRegions =
+      this.#hasRegions ?? (this.#hasJoined && [...this.#introductions.values()].some(mayHaveRegions));
     return {
       lineage,
-      floorMs,
+      floorMs: hasRegions ? Number.MAX_SAFE_INTEGER : this.#options.store.status().floorMaxMs,
+      hasRegions,
       groupsChecksum: this.#groupsChecksum,
       mergeRequestMs: this.#isRequestingMerge ? this.#options.clock.wallNow() : undefined,
       hasRecordedMerge: peerId !== undefined && this.#options.unmergedFounders.has(peerId),
@@ -121,9 +126,10 @@ export class LineageGuard implements LineageAdmission {
     return listSave?.then(() => this.#pendingSave) ?? this.#pendingSave;
   }
 
-  applyRecord({ id, version, members, owners, settings }: ClusterRecord): void {
+  applyRecord({ id, version, members, owners, settings, regions }: ClusterRecord): void {
     const { config } = this.#options;
     this.#owners = owners;
+    this.#hasRegions = id === undefined ? undefined : (regions?.others.length ?? 0) > 0;
     this.#peerIds = members.map((member) => member.id).filter((peer) => peer !== config.id);
     // Until a new cluster has enabled the groups of its nodes file, it accepts no write to them.
     const groups =
@@ -343,7 +349,10 @@ export class LineageGuard implements LineageAdmission {
     // no peer, such as one with a replaced disk, must still be able to join it, unless it has a write that a floor can have reached.
     const { clock, config } = this.#options;
     const floorMs = isAlone(this.#lineage) ? clock.wallNow() - config.timing.floorLagMs : Infinity;
-    const { report = { floorMs, groupsChecksum: 0 }, clusterId, log } = member;
+    const { clusterId, log } = member;
+    const sent = member.report ?? { floorMs, groupsChecksum: 0 };
+    // compat(0.6.0): that release does not report its regions, so it gets the same treatment.
+    const report = mayHaveRegions(member) ? { ...sent, floorMs: Math.max(sent.floorMs, floorMs) } : sent;
     if (report.lineage !== undefined) return { ...report, lineage: report.lineage };
     const isEmpty = clusterId === undefined && log.entries === 0;
     // A founder that has lost its lineage may have adopted the id of the other side.
@@ -398,6 +407,11 @@ export class LineageGuard implements LineageAdmission {
 /** True for a node that started on an empty disk, and has met no peer. */
 function isAlone(lineage: Lineage | undefined): boolean {
   return lineage?.phase === 'empty' && lineage.founders.length === 1;
+}
+
+/** Only a cluster with an id can have regions. */
+function mayHaveRegions({ report, clusterId }: MemberIntroduction): boolean {
+  return report?.hasRegions ?? clusterId !== undefined;
 }
 
 async function removePromises(store: Store): Promise<void> {
