@@ -24,6 +24,12 @@ export const networkLimits = {
    * whether it is still a member of the cluster.
    */
   probeIntervalMs: 5_000,
+  /** A name look-up that takes this long is slow, and the name's last known addresses are dialled. A resolver's shortest timeout is 1 s. */
+  lookupSlowAfterMs: 500,
+  /** How long a connection attempt waits for a name without a known address. It is below the handshake timeout, so that the log names the cause. */
+  lookupWaitMsMax: 4_000,
+  /** Maximum number of host names whose addresses are remembered. It is far above the number of nodes in all regions. */
+  lookupNamesMax: 4_096,
   /** The reconnect backoff resets to its minimum once a connection has lasted this long. */
   connectionStableAfterMs: 5_000,
   /** Idle time after which the kernel sends TCP keepalive probes to a peer. */

@@ -9,10 +9,15 @@ import { test } from 'node:test';
 
 import { createInitialRecord } from '../core/ring/cluster-record.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
+import { HostResolver } from '../platform/network/host-resolver.ts';
+import { SystemClock } from '../platform/system-clock.ts';
+import { silentObserver } from '../ports/observer.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { toClusterMember } from '../config/record-nodes.ts';
 import { checkCluster } from './cluster-check.ts';
 import { resolveServeSettings, type ServeSettings } from './serve-settings.ts';
+
+const resolver = new HostResolver({ clock: new SystemClock(), observer: silentObserver });
 
 test('n may change only until the membership first changes', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'cluster-check-'));
@@ -32,15 +37,15 @@ test('n may change only until the membership first changes', async (t) => {
     );
   };
   const disk = new FileDisk({ root: folder });
-  await checkCluster(disk, await settingsFor(2));
+  await checkCluster(disk, await settingsFor(2), resolver);
   const { nodes } = await settingsFor(3, 4);
   const record = createInitialRecord(nodes.map(toClusterMember), { partitions: 16, replicas: 3 });
   await (await ClusterFile.open(disk)).update(() => ({ vouched: new Set(), record }));
-  await checkCluster(disk, await settingsFor(3));
+  await checkCluster(disk, await settingsFor(3), resolver);
   for (const n of [2, 4]) {
     const settings = await settingsFor(n, 4);
     await assert.rejects(
-      checkCluster(disk, settings),
+      checkCluster(disk, settings, resolver),
       /n is \d in .*nodes\.json, but this cluster keeps 3 copies/,
     );
   }
@@ -71,20 +76,20 @@ test('a removed node starts again only if a majority still counts it as a member
   const alone = { founding, epoch: 1_025, partitions_per_node: { n3: 16 } };
   rings.n3 = alone;
   rings.n2 = { founding, epoch: 1, partitions_per_node: { n1: 16, n2: 16, n3: 16 } };
-  await checkCluster(disk, settings);
+  await checkCluster(disk, settings, resolver);
   rings.n2 = { ...alone, partitions_per_node: { n2: 16, n3: 16 } };
-  await assert.rejects(checkCluster(disk, settings), /n1 is no longer a member of the cluster/);
+  await assert.rejects(checkCluster(disk, settings, resolver), /n1 is no longer a member of the cluster/);
 
   // An empty disk believes the cluster that answers at most addresses, and a used one only its own.
   const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
   rings.n2 = {};
   rings.n3 = { ...alone, cluster_id: staging };
-  await checkCluster(disk, settings);
+  await checkCluster(disk, settings, resolver);
   rings.n2 = rings.n3;
-  await assert.rejects(checkCluster(disk, settings), /n1 is no longer a member of the cluster/);
+  await assert.rejects(checkCluster(disk, settings, resolver), /n1 is no longer a member of the cluster/);
   const head = { version: 2, id: shop, level: 5 };
   await (await ClusterFile.open(disk)).update(() => ({ vouched: new Set(), head }));
-  await checkCluster(disk, settings);
+  await checkCluster(disk, settings, resolver);
   rings.n3 = { ...alone, cluster_id: shop };
-  await assert.rejects(checkCluster(disk, settings), /n1 is no longer a member of the cluster/);
+  await assert.rejects(checkCluster(disk, settings, resolver), /n1 is no longer a member of the cluster/);
 });

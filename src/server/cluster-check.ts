@@ -11,6 +11,7 @@
 
 import { StoreError } from '../core/errors.ts';
 import { hasVoterMajority, createInitialRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import type { HostResolver } from '../platform/network/host-resolver.ts';
 import type { Disk } from '../ports/disk.ts';
 import { FormerMemberError } from '../replica/node-process.ts';
 import { ClusterFile, getClusterId } from '../storage/node-files/cluster-file.ts';
@@ -24,7 +25,11 @@ import type { ServeSettings } from './serve-settings.ts';
 type RingReply = RouteReply<'GET /debug/ring'>;
 
 /** Throws `CONFIG_INVALID` if the node was removed or has the wrong `n` or partition count. The caller must hold the lock on the data directory. */
-export async function checkCluster(disk: Disk, settings: ServeSettings): Promise<void> {
+export async function checkCluster(
+  disk: Disk,
+  settings: ServeSettings,
+  resolver: HostResolver,
+): Promise<void> {
   const { config, nodes, joinRecord } = settings;
   const clusterFile = await ClusterFile.open(disk);
   // If the removal is already recorded on disk, `NodeProcess` refuses to start.
@@ -40,7 +45,11 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   if (!hasNodeState) checkPartitionCount({ file: partitions, cluster: record.owners.length });
   const peers = toClusterNodes(record.members, settings).filter(({ id }) => id !== config.id);
   const rings = await Promise.all(
-    peers.map(({ address }) => callRouteOrUndefined(address, 'GET /debug/ring').catch(() => undefined)),
+    peers.map(({ address }) =>
+      callRouteOrUndefined(address, 'GET /debug/ring', { agent: resolver.createAgent(address) }).catch(
+        () => undefined,
+      ),
+    ),
   );
   const clusterId =
     getClusterId(clusterFile.state) ?? joinRecord?.id ?? (hasNodeState ? null : majorityClusterId(rings));

@@ -7,6 +7,7 @@ import { StoreError } from '../core/errors.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { isTracingEnabled, startTracing } from '../platform/open-telemetry.ts';
 import { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
+import { HostResolver } from '../platform/network/host-resolver.ts';
 import { SystemClock } from '../platform/system-clock.ts';
 import { systemCpuMeter } from '../platform/system-cpu-meter.ts';
 import { SystemRandom } from '../platform/system-random.ts';
@@ -63,7 +64,17 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
   const backupSnapshots = new BackupSnapshots(dataDirectory);
   const disk = new FileDisk({ root: dataDirectory, onLockLost: onFatal });
   const caches = new StoreCaches({ disk, clock, observer });
-  const network = new NodeNetwork({ settings, clock, random, observer, tracing, backupSnapshots, caches });
+  const resolver = new HostResolver({ clock, observer });
+  const network = new NodeNetwork({
+    settings,
+    clock,
+    random,
+    observer,
+    resolver,
+    tracing,
+    backupSnapshots,
+    caches,
+  });
   const { partitions, partitioner, valueBytesMax } = config;
   const storeOptions = {
     disk,
@@ -94,7 +105,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     lockDisk: async (closers) => {
       closers.add(await disk.lock());
       await refuseNewerFormats(disk);
-      await checkCluster(disk, settings);
+      await checkCluster(disk, settings, resolver);
       // The addresses that workers share are not checked, because other workers may already be listening on them.
       const sentinelListen = settings.workerCount === 1 ? settings.sentinel?.listen : undefined;
       for (const address of [settings.listen, settings.peerListen, sentinelListen]) {

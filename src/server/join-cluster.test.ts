@@ -8,6 +8,9 @@ import { startHarness, type Harness } from '../../test/support/frontends/test-ha
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
+import { HostResolver } from '../platform/network/host-resolver.ts';
+import { SystemClock } from '../platform/system-clock.ts';
+import { silentObserver } from '../ports/observer.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { saveNodeState } from '../storage/node-files/node-state.ts';
 import { generateToken, hashToken } from '../frontends/access/password-hash.ts';
@@ -201,7 +204,11 @@ test('a restored node does not create its store with another partition count', a
   const settings = await serve({ listen });
   const config = { ...settings.config, partitions: 32 };
   await assert.rejects(
-    checkCluster(new FileDisk({ root: folder }), { ...settings, config }),
+    checkCluster(
+      new FileDisk({ root: folder }),
+      { ...settings, config },
+      new HostResolver({ clock: new SystemClock(), observer: silentObserver }),
+    ),
     /32 partitions.* set "partitions": 16/,
   );
 });

@@ -27,6 +27,7 @@ import { SentinelPort } from '../frontends/redis/sentinel/sentinel-port.ts';
 import { isMonitoringRequest } from '../frontends/sockets/monitoring-requests.ts';
 import { createCertificateRefusalHandlers, tlsRequiredHandlers } from '../frontends/sockets/tls-required.ts';
 import { containerGateway } from '../platform/network/container-gateway.ts';
+import type { HostResolver } from '../platform/network/host-resolver.ts';
 import {
   canReusePort,
   dropProtocol,
@@ -74,6 +75,7 @@ interface NodeNetworkOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly observer: Observer;
+  readonly resolver: HostResolver;
   readonly tracing: Tracing | undefined;
   readonly backupSnapshots: BackupSnapshots;
   readonly caches: StoreCaches;
@@ -152,7 +154,7 @@ export class NodeNetwork {
     record,
     peers,
   }: Parameters<NodeEnvironment['createNetwork']>[0]): IncarnationNetwork {
-    const { settings, clock, random } = this.#options;
+    const { settings, clock, random, resolver } = this.#options;
     const { config } = settings;
     this.#setRecordSource(() => record);
     const transport = new TcpTransport({
@@ -166,6 +168,7 @@ export class NodeNetwork {
       siblings: describeSiblings(config.siblings),
       partitioner: config.partitioner,
       ...(this.#peerTls === undefined ? {} : { tls: this.#peerTls }),
+      lookup: resolver.lookup,
       frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,
       // This limit ignores the configured `valueBytesMax`, because a frame may carry a larger value that was stored before the setting was
       // lowered. A cluster record may be larger too.
@@ -237,7 +240,7 @@ export class NodeNetwork {
           readProcessStats({ meter, backupSnapshots: this.#options.backupSnapshots }, version, openPorts),
         loopbackNames: loopbackNames(settings),
         access,
-        peerClient: createPeerHttpClient(getNodes, dataDirectory),
+        peerClient: createPeerHttpClient(getNodes, dataDirectory, this.#options.resolver),
         tracing: this.#options.tracing,
         backupSnapshots: this.#options.backupSnapshots,
         joinConfig: buildJoinConfig(settings),
@@ -411,7 +414,11 @@ function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['membe
 }
 
 /** Fetches the debug pages of the other members over HTTP, from their client addresses. */
-function createPeerHttpClient(getNodes: () => readonly ClusterNode[], dataDirectory: string): PeerHttpClient {
+function createPeerHttpClient(
+  getNodes: () => readonly ClusterNode[],
+  dataDirectory: string,
+  resolver: HostResolver,
+): PeerHttpClient {
   const addressOf = (id: NodeId): Address | undefined => getNodes().find((node) => node.id === id)?.address;
   const fetchJson: PeerHttpClient['fetchJson'] = async (
     id,
@@ -422,7 +429,8 @@ function createPeerHttpClient(getNodes: () => readonly ClusterNode[], dataDirect
     const address = addressOf(id);
     if (address === undefined) return undefined;
     const headers = { accept: 'application/json', authorization };
-    const reply = await requestNode(address, { method: 'GET', path, headers, timeoutMs });
+    const agent = resolver.createAgent(address);
+    const reply = await requestNode(address, { method: 'GET', path, headers, timeoutMs, agent });
     if (reply.kind !== 'answered' || reply.status !== 200) return undefined;
     return JSON.parse(String(reply.body)) as unknown;
   };

@@ -11,6 +11,7 @@ import { floorMutations } from './floor-mutations.ts';
 import { clientMutations } from './client-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
+import { hostResolverMutations } from './host-resolver-mutations.ts';
 import { hungDiskMutations } from './hung-disk-mutations.ts';
 import { repairMutations } from './repair-mutations.ts';
 import { interactionMutations } from './interaction-mutations.ts';
@@ -76,6 +77,7 @@ export const mutations: readonly Mutation[] = [
   ...logBoundMutations,
   ...edgeMutations,
   ...peerTlsMutations,
+  ...hostResolverMutations,
   ...accessMutations,
   ...redisMutations,
   ...pipelineMutations,

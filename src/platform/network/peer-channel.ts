@@ -3,7 +3,7 @@
  * a function that checks whether the other end may claim a given node id.
  */
 
-import { connect, type Socket } from 'node:net';
+import { connect, type LookupFunction, type Socket } from 'node:net';
 import type { NodeId } from '../../core/config.ts';
 import type { PeerEndpoint } from '../../ports/transport.ts';
 import { networkLimits } from '../network-limits.ts';
@@ -35,10 +35,11 @@ export interface PeerChannel {
 }
 
 /** Dials without encryption. */
-export function dialPlaintext({ host, port }: PeerAddress): PeerChannel {
+export function dialPlaintext({ host, port }: PeerAddress, lookup: LookupFunction): PeerChannel {
   const socket = connect({
     host,
     port,
+    lookup,
     noDelay: true,
     keepAlive: true,
     keepAliveInitialDelay: networkLimits.keepAliveProbeAfterMs,

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { lookup } from 'node:dns';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
@@ -41,6 +42,7 @@ function transportOf(
     clock: new SystemClock(),
     random: new SystemRandom(),
     observer: silentObserver,
+    lookup,
     ...changes,
   });
 }

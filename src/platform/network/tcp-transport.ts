@@ -6,7 +6,7 @@
  * earlier incarnations are refused. Frames queued within one event loop tick are sent at the end of the tick, in one write per peer.
  */
 
-import type { Socket } from 'node:net';
+import type { LookupFunction, Socket } from 'node:net';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import { networkLimits } from '../network-limits.ts';
@@ -79,6 +79,8 @@ export interface TcpTransportOptions {
   readonly record: TransportConfig;
   /** Encrypts connections and checks the certificates of peers; undefined for plain connections. */
   readonly tls?: PeerTls;
+  /** Resolves the host names of peers; see `HostResolver`. */
+  readonly lookup: LookupFunction;
   /** Maximum frame length: the largest value plus `limits.frameOverheadBytes`. */
   readonly frameBytesMax: number;
   /**
@@ -259,8 +261,8 @@ export class TcpTransport implements Transport {
   }
 
   #openChannel(peer: PeerAddress): PeerChannel {
-    const { tls } = this.#options;
-    return tls === undefined ? dialPlaintext(peer) : tls.dial(peer);
+    const { tls, lookup } = this.#options;
+    return tls === undefined ? dialPlaintext(peer, lookup) : tls.dial(peer, lookup);
   }
 
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean {

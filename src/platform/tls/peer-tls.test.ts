@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { lookup } from 'node:dns';
 import { EventEmitter, once } from 'node:events';
 import { copyFile, mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
@@ -319,6 +320,7 @@ function diallerOf(port: number, observer: Observer): TcpTransport {
     peers: [{ id: n2, host: '127.0.0.1', port }],
     record: { version: 1, level: 1 },
     tls: tlsOf(n1),
+    lookup,
     frameBytesMax: 1_000,
     clock: new SystemClock(),
     random: new SystemRandom(),
@@ -446,7 +448,7 @@ test('a peer can be judged twice, although Node 20 returns its certificate only 
   const server = createTlsServer(readSecureContext('n1'), (socket) => socket.on('error', () => {}).resume());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
-  const { socket, authorize } = tlsOf(n2).dial({ id: n1, host: '127.0.0.1', port });
+  const { socket, authorize } = tlsOf(n2).dial({ id: n1, host: '127.0.0.1', port }, lookup);
   context.after(() => [socket.destroy(), server.close()]);
   await once(socket, 'secureConnect');
   assert.equal(authorize(n1), undefined);

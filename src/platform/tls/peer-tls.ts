@@ -11,7 +11,7 @@
  */
 
 import type { X509Certificate } from 'node:crypto';
-import type { Socket } from 'node:net';
+import type { LookupFunction, Socket } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
 import type { NodeId } from '../../core/config.ts';
 import { networkLimits } from '../network-limits.ts';
@@ -96,11 +96,12 @@ export class PeerTls {
   }
 
   /** Dials a peer with TLS. Falls back to plaintext if TLS is optional and the peer did not speak TLS on the last attempt. */
-  dial(address: PeerAddress): PeerChannel {
-    if (this.#plaintextPeers.delete(address.id)) return dialPlaintext(address);
+  dial(address: PeerAddress, lookup: LookupFunction): PeerChannel {
+    if (this.#plaintextPeers.delete(address.id)) return dialPlaintext(address, lookup);
     const socket = connect({
       host: address.host,
       port: address.port,
+      lookup,
       servername: peerServerName,
       secureContext: this.#options.credentials.current().context,
       minVersion: 'TLSv1.3',

@@ -4,6 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
+import { lookup } from 'node:dns';
 import type { NodeId } from '../../../src/core/config.ts';
 import { createDeferred } from '../../../src/core/async/deferred.ts';
 import type { LogLevel, Observer } from '../../../src/ports/observer.ts';
@@ -72,6 +73,8 @@ export class RecordingObserver implements Observer {
 export interface MemberOptions extends Partial<Omit<TcpTransportOptions, 'self' | 'peers' | 'tls'>> {
   /** Returns each member's TLS configuration. If absent, connections are unencrypted. */
   readonly tlsOf?: (id: NodeId) => PeerTls | undefined;
+  /** Returns the host name by which a member is dialled; its IP address by default. */
+  readonly hostOf?: (id: NodeId) => string;
 }
 
 export class TcpMember implements TransportMember {
@@ -157,13 +160,14 @@ export class TcpMember implements TransportMember {
       clock: new SystemClock(),
       random: new SystemRandom(),
       observer: this.observer,
+      lookup,
       ...this.options,
       ...(tls === undefined ? {} : { tls }),
       admission: this.admission,
       self: { id: this.id, incarnation: this.incarnation, life: this.life, log: this.log },
       peers: [...this.#addresses]
         .filter(([id]) => id !== this.id)
-        .map(([id, { port }]) => ({ id, host: '127.0.0.1', port })),
+        .map(([id, { port }]) => ({ id, host: this.options.hostOf?.(id) ?? '127.0.0.1', port })),
     });
   }
 }
