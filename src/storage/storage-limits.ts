@@ -141,7 +141,7 @@ export const storageLimits = {
   diskProbeBytes: 256 * kibibyte,
   /** The disk space reserved for small files such as `node-state.json`. */
   reserveBytes: 64 * kibibyte,
-  /** The bytes of zeros written in one call when reserving disk space for the log. */
+  /** The bytes written in one call when reserving disk space for the log. */
   reserveWriteBytes: 256 * kibibyte,
   /** The log's reserved space grows with the log, in increments of this fraction of the segment size. */
   reserveStepFraction: 1 / 16,

@@ -62,4 +62,20 @@ export const fullDiskMutations: readonly Mutation[] = [
     replace: 'false',
     tests: ['src/storage/full-disk.test.ts'],
   },
+  {
+    name: 'reserve-is-incompressible',
+    guarantee: 'releasing the reserve frees space on a file system that compresses',
+    file: 'src/storage/log/log-reserve.ts',
+    find: 'createIncompressibleBytes({ offset, length })',
+    replace: 'new Uint8Array(length)',
+    tests: ['src/storage/log/log-reserve.test.ts'],
+  },
+  {
+    name: 'reserve-of-zeros-is-replaced',
+    guarantee: "an earlier release's reserve of zeros is replaced",
+    file: 'src/storage/log/log-reserve.ts',
+    find: '      await this.#discardZeros(file);\n',
+    replace: '',
+    tests: ['src/storage/log/log-reserve.test.ts'],
+  },
 ];

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { brotliCompressSync, constants } from 'node:zlib';
 
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
+import { replenishReserve } from '../node-files/reserve.ts';
+import { storageLimits } from '../storage-limits.ts';
 import { LogReserve } from './log-reserve.ts';
 
 const segmentBytesMax = 8_192;
@@ -36,4 +39,37 @@ test('when compaction finds no work, deletes get an eighth of the rest, and only
   for (let attempt = 0; attempt < 10; attempt++) reserve.shareWithDeletes();
   await deleteUntilRefused();
   assert.ok(reserve.bytes >= kept && reserve.bytes < kept + 100, `${reserve.bytes} bytes are left`);
+});
+
+/** The size that a file would have on a file system that compresses. */
+async function compressedBytes(disk: SimDisk, path: string): Promise<number> {
+  const file = await disk.open(path, 'read');
+  const content = new Uint8Array(await file.size());
+  await file.read(content, 0);
+  await file.close();
+  return brotliCompressSync(content, { params: { [constants.BROTLI_PARAM_QUALITY]: 4 } }).length;
+}
+
+test('a reserve that has grown in steps takes its whole size on a disk that compresses', async () => {
+  const disk = new SimDisk();
+  await disk.makeDirectory('log');
+  const reserve = new LogReserve({ disk, segmentBytesMax: 4 * storageLimits.reserveWriteBytes });
+  for (const bytes of [0, 1_001, 50_002, 1_000_003]) assert.equal(await reserve.replenish(bytes), true);
+  assert.ok((await compressedBytes(disk, 'log/reserve')) >= reserve.bytes);
+});
+
+test('the zeros of an earlier release are replaced in both reserves, also on a full disk', async () => {
+  const disk = new SimDisk();
+  await disk.makeDirectory('log');
+  const sizes = { 'log/reserve': 9_216, reserve: storageLimits.reserveBytes };
+  for (const [path, size] of Object.entries(sizes)) {
+    const file = await disk.open(path, 'create');
+    await file.write([new Uint8Array(size)], 0);
+    await file.close();
+  }
+  disk.capacityBytes = disk.usedBytes;
+  await replenishReserve(disk);
+  assert.equal(await new LogReserve({ disk, segmentBytesMax }).replenish(logBytes), true);
+  for (const [path, size] of Object.entries(sizes))
+    assert.ok((await compressedBytes(disk, path)) >= size, path);
 });

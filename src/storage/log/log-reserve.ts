@@ -1,7 +1,7 @@
 /**
- * The reserve, `log/reserve`, is a file of zeros. It sets disk space aside for writing deletes to the log, and for the compaction that then
- * reclaims the space. Clients can therefore recover from a full disk just by deleting keys. ZFS reserves its "slop space" for the same
- * reason.
+ * The reserve, `log/reserve`, is a file of incompressible bytes. It sets disk space aside for writing deletes to the log, and for the
+ * compaction that then reclaims the space. Clients can therefore recover from a full disk just by deleting keys. ZFS reserves its "slop
+ * space" for the same reason.
  *
  * Space is released by truncating the file. The file grows again as soon as the disk has free space. Until then, the store accepts only
  * those writes that lead to space being freed (`write/space-freeing-policy.ts`). One segment's worth of the reserve is set aside for compaction,
@@ -10,6 +10,7 @@
 
 import type { Disk, DiskFile } from '../../ports/disk.ts';
 import { storageLimits } from '../storage-limits.ts';
+import { createIncompressibleBytes, endsWithZeros } from './incompressible-bytes.ts';
 import { logDirectory } from './segment-name.ts';
 
 const fileName = 'reserve';
@@ -46,6 +47,7 @@ export class LogReserve {
   #bytes = 0;
   #compactionBytes = 0;
   #isInUse = false;
+  #isCheckedForZeros = false;
   /** The last queued operation on the file; never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -75,14 +77,13 @@ export class LogReserve {
     const deleteBytes = Math.max(smallLogBytes, logBytes * deleteFractionOfLog);
     const targetBytes = compactionBytes + Math.ceil(deleteBytes);
     return this.#withFile(async (file) => {
+      await this.#discardZeros(file);
       const currentBytes = this.#bytes;
       if (currentBytes > 2 * targetBytes) await file.truncate(targetBytes);
-      const zeros = new Uint8Array(
-        Math.min(storageLimits.reserveWriteBytes, Math.max(0, targetBytes - currentBytes)),
-      );
       try {
-        for (let offset = currentBytes; offset < targetBytes; offset += zeros.length) {
-          await file.write([zeros.subarray(0, targetBytes - offset)], offset);
+        for (let offset = currentBytes; offset < targetBytes; offset += storageLimits.reserveWriteBytes) {
+          const length = Math.min(storageLimits.reserveWriteBytes, targetBytes - offset);
+          await file.write([createIncompressibleBytes({ offset, length })], offset);
         }
       } catch (error) {
         // Recompute compaction's share only if the file is smaller than that share. Recomputing it after every failure would gradually
@@ -118,6 +119,18 @@ export class LogReserve {
   /** Releases the whole reserve for a compaction. Returns false if the reserve was empty. */
   releaseAll(): Promise<boolean> {
     return this.#withFile(async (file) => this.#bytes > 0 && (await this.#shrink(file, this.#bytes)));
+  }
+
+  /**
+   * Empties a reserve that an earlier release filled with zeros. Overwriting it instead could stop halfway on a full disk that compresses,
+   * and deletes would then be given the zeros at its end.
+   */
+  async #discardZeros(file: DiskFile): Promise<void> {
+    if (this.#isCheckedForZeros) return;
+    this.#isCheckedForZeros = true;
+    if (!(await endsWithZeros(file, this.#bytes))) return;
+    await file.truncate(0);
+    this.#bytes = 0;
   }
 
   async #shrink(file: DiskFile, bytes: number): Promise<boolean> {

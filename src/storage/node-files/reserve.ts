@@ -1,6 +1,6 @@
 /**
- * `reserve`: a file of zeros that reserves disk space for a node's small, essential files, such as `node-state.json`. It lets the node
- * start and serve reads even on a completely full disk.
+ * `reserve`: a file of incompressible bytes that reserves disk space for a node's small, essential files, such as `node-state.json`. It lets
+ * the node start and serve reads even on a completely full disk.
  *
  * If a write to an essential file fails because the disk is full, the reserve is deleted and the write is retried. Replacing a file frees
  * its old blocks, so the reserve can usually be re-created afterwards. But the log may use up that space first, for example if the node
@@ -9,6 +9,7 @@
 
 import { errorCodeOf } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
+import { createIncompressibleBytes, endsWithZeros } from '../log/incompressible-bytes.ts';
 import { shrinkLogReserve } from '../log/log-reserve.ts';
 import { storageLimits } from '../storage-limits.ts';
 
@@ -52,7 +53,9 @@ export async function replenishReserve(disk: Disk): Promise<void> {
     const exists = (await disk.list('')).some(({ name }) => name === reservePath);
     const file = await disk.open(reservePath, exists ? 'readwrite' : 'create');
     try {
-      if ((await file.size()) < reserveBytes) await file.write([new Uint8Array(reserveBytes)], 0);
+      const size = await file.size();
+      if (size < reserveBytes || (await endsWithZeros(file, size)))
+        await file.write([createIncompressibleBytes({ offset: 0, length: reserveBytes })], 0);
     } finally {
       await file.close();
     }
