@@ -1,6 +1,7 @@
 /** All mutations. Each disables a line that enforces a guarantee, and lists the tests or simulator seeds that must then fail. */
 
 import { accessMutations } from './access-mutations.ts';
+import { backupMutations } from './backup-mutations.ts';
 import { consensusMutations } from './consensus-mutations.ts';
 import { cacheMutations } from './cache-mutations.ts';
 import { clusterIdMutations } from './cluster-id-mutations.ts';
@@ -74,6 +75,7 @@ export const mutations: readonly Mutation[] = [
   ...spareFileMutations,
   ...doublewriteMutations,
   ...fullDiskMutations,
+  ...backupMutations,
   ...logBoundMutations,
   ...edgeMutations,
   ...peerTlsMutations,

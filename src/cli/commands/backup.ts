@@ -7,18 +7,23 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isNodeId } from '../../core/config.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { countCopies, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { HostResolver } from '../../platform/network/host-resolver.ts';
+import { SystemClock } from '../../platform/system-clock.ts';
+import { silentObserver } from '../../ports/observer.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
-import { ClusterAdminClient } from '../options/cluster-admin-client.ts';
 import { readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
+import { toReachableNodes } from '../../config/record-nodes.ts';
 import { callRoute } from '../../program/api-client/typed-request.ts';
-import { checkHealth, type InspectedNode } from '../../program/api-client/health-check.ts';
+import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { requestNode } from '../../program/api-client/node-client.ts';
 import { AuthFailure } from '../../program/api-client/reply-fields.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { formatBytes, printDiagnostic, printLine } from '../../program/terminal.ts';
 import { BackupSeries } from '../../tools/backup/backup-series.ts';
-import { PermanentFailure, takeBackup } from '../../tools/backup/take-backup.ts';
+import { CopyFailure, PermanentFailure, TooFewCopies } from '../../tools/backup/copy-failure.ts';
+import { SkippedNodes } from '../../tools/backup/skipped-nodes.ts';
+import { takeBackup } from '../../tools/backup/take-backup.ts';
 import { chooseTarget, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import {
   parseInteger,
@@ -40,6 +45,7 @@ interface BackupOptions extends ClientOptions {
 const backoffMsMin = 1_000;
 const backoffMsMax = 60_000;
 const retriesDefault = 4;
+const probeTimeoutMs = 5_000;
 const reportTimeoutMs = 30_000;
 
 export const backupCommand = withExamples(
@@ -75,7 +81,7 @@ async function backup(path: string, options: BackupOptions): Promise<void> {
   }
   const folder = keep === undefined ? resolve(path) : series.nextFolder(Date.now());
   try {
-    await withRetries(() => tryBackup(folder, options), options);
+    await backUpWithRetries(folder, options);
   } catch (error) {
     // Remove the folder only if it is empty. If a concurrent backup is using the same folder, `rmdir` fails harmlessly.
     if (keep !== undefined) await rmdir(folder).catch(() => undefined);
@@ -92,31 +98,95 @@ async function backup(path: string, options: BackupOptions): Promise<void> {
     );
 }
 
-async function withRetries(
-  work: () => Promise<void>,
-  options: Pick<BackupOptions, 'retries'>,
-): Promise<void> {
-  for (let retry = 0; ; retry++) {
+/** Starting again without a node takes neither a retry nor a backoff. It cannot go on for ever, since each time fewer nodes are left. */
+async function backUpWithRetries(folder: string, options: BackupOptions): Promise<void> {
+  const skipped = new SkippedNodes();
+  const resolver = new HostResolver({ clock: new SystemClock(), observer: silentObserver });
+  for (let retry = 0; ;) {
+    let plan: BackupPlan | undefined;
     try {
-      return await work();
+      plan = await planBackup(options, { skippedIds: skipped.names, resolver });
+      return await tryBackup(folder, plan);
     } catch (error) {
       const isPermanent = error instanceof PermanentFailure || error instanceof AuthFailure;
-      if (!(error instanceof CommandFailure) || isPermanent || retry === options.retries) throw error;
-      const backoffMs = Math.min(backoffMsMin * 2 ** retry, backoffMsMax);
+      if (!(error instanceof CommandFailure) || isPermanent) throw error;
+      if (error instanceof TooFewCopies) skipped.includeAll();
+      const addedIds =
+        error instanceof CopyFailure && plan !== undefined
+          ? skipped.recordFaults(error.faults, plan.canSpare)
+          : [];
+      if (addedIds.length > 0) {
+        printDiagnostic(`${error.message}\nStarting again without ${addedIds.join(' and ')}.`);
+        continue;
+      }
+      if (plan !== undefined && !plan.isSingleNode && options.addr !== undefined) {
+        // Suggest a single-node backup, since the other nodes may be unreachable from here, for example inside containers.
+        error.message += `\nTo back up only the node at ${formatAddress(options.addr)}, add --node ${plan.cluster.id}.`;
+        error.message +=
+          '\nIf the nodes have other addresses from here, as containers do, omit --addr and use a nodes file.';
+      }
+      if (retry === options.retries) throw error;
+      const backoffMs = Math.min(backoffMsMin * 2 ** retry++, backoffMsMax);
       printDiagnostic(
-        `${error.message}\nTrying again in ${backoffMs / 1_000} s (retry ${retry + 1} of ${options.retries}).`,
+        `${error.message}\nTrying again in ${backoffMs / 1_000} s (retry ${retry} of ${options.retries}).`,
       );
       await sleep(backoffMs);
     }
   }
 }
 
-async function tryBackup(folder: string, options: BackupOptions): Promise<void> {
+/** The nodes of one attempt. */
+interface BackupPlan {
+  readonly cluster: RouteReply<'GET /debug/cluster'>;
+  readonly isSingleNode: boolean;
+  readonly nodes: readonly InspectedNode[];
+  /** Whether the backup can do without these members, in addition to those that are down. */
+  readonly canSpare: (ids: readonly string[]) => boolean;
+}
+
+/**
+ * Chooses the members that are up and not skipped. Every acknowledged write is on W nodes, so if fewer than W nodes are left out, the others
+ * together have all acknowledged writes. Throws `TooFewCopies` otherwise.
+ */
+async function planBackup(
+  options: BackupOptions,
+  { skippedIds, resolver }: { readonly skippedIds: readonly string[]; readonly resolver: HostResolver },
+): Promise<BackupPlan> {
   const address = await chooseTarget(options);
   const seed = { name: options.node ?? formatAddress(address), address };
   const cluster = await callRoute(seed, 'GET /debug/cluster');
   const isSingleNode = options.node !== undefined && options.all !== true;
-  const nodes = isSingleNode ? [seed] : await findLiveMembers(seed, cluster, options);
+  if (isSingleNode || cluster.members.length === 1)
+    return { cluster, isSingleNode, nodes: [seed], canSpare: () => false };
+  const record = await fetchRecord(seed);
+  const members = await locateMembers(seed, cluster, { ...options, record, resolver });
+  const downIds = members.filter(({ isDown }) => isDown).map(({ id }) => id);
+  const canSpare = (ids: readonly string[]): boolean =>
+    countCopies(record, [...new Set([...downIds, ...ids])].filter(isNodeId), cluster.quorum.n) <
+    cluster.quorum.w;
+  if (!canSpare([])) {
+    throw new TooFewCopies(
+      `${downIds.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
+    );
+  }
+  if (!canSpare(skippedIds)) {
+    throw new TooFewCopies(
+      `The backup could lack acknowledged writes: it can do without ${skippedIds.join(' and ')} only while these nodes are up: ${downIds.join(', ')}.`,
+    );
+  }
+  if (downIds.length > 0) printDiagnostic(`Skipping nodes that are down: ${downIds.join(', ')}.`);
+  const nodes = members
+    .filter(({ id, isDown }) => !isDown && !skippedIds.includes(id))
+    .map(({ id, address: memberAddress }) => {
+      if (memberAddress !== undefined) return { name: id, address: memberAddress };
+      throw new PermanentFailure(
+        `The address of ${id} is unknown. Use --config to specify a nodes file that lists it.`,
+      );
+    });
+  return { cluster, isSingleNode, nodes, canSpare };
+}
+
+async function tryBackup(folder: string, { cluster, isSingleNode, nodes }: BackupPlan): Promise<void> {
   const {
     nodes: backedUpNodes,
     missing,
@@ -126,6 +196,7 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
     folder,
     nodes,
     writeQuorum: cluster.quorum.w,
+    mustBeComplete: !isSingleNode,
     onNode: ({ id, files }, linkedCount) => {
       const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
       const diskUsage =
@@ -134,14 +205,6 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
           : `${files.length - linkedCount} files copied`;
       printLine(`${id}: ${formatBytes(bytes)} (${diskUsage})`);
     },
-  }).catch((error: unknown) => {
-    if (error instanceof CommandFailure && !isSingleNode && options.addr !== undefined) {
-      // Suggest a single-node backup, since the other nodes may be unreachable from here, for example inside containers.
-      error.message += `\nTo back up only the node at ${seed.name}, add --node ${cluster.id}.`;
-      error.message +=
-        '\nIf the nodes have other addresses from here, as containers do, omit --addr and use a nodes file.';
-    }
-    throw error;
   });
   const partialScope =
     backedUpNodes.length === 1 ? `${backedUpNodes[0]?.id} only` : `${backedUpNodes.length} nodes`;
@@ -166,52 +229,42 @@ async function tryBackup(folder: string, options: BackupOptions): Promise<void> 
   await Promise.all(nodes.map((node) => requestNode(node.address, doneRequest)));
 }
 
-/**
- * Returns the members that are up. Every acknowledged write is on W nodes, so if fewer than W nodes are down, the others together have
- * all acknowledged writes. Throws if W or more nodes are down.
- */
-async function findLiveMembers(
+/** Finds the address of each member, and whether it is down. */
+async function locateMembers(
   seed: InspectedNode,
-  { id: seedId, members, quorum }: RouteReply<'GET /debug/cluster'>,
-  options: BackupOptions,
-): Promise<readonly InspectedNode[]> {
-  if (members.length === 1) return [seed];
+  { id: seedId, members }: RouteReply<'GET /debug/cluster'>,
+  options: BackupOptions & { readonly record: ClusterRecord; readonly resolver: HostResolver },
+): Promise<
+  readonly { readonly id: string; readonly address: Address | undefined; readonly isDown: boolean }[]
+> {
   const addresses = new Map<string, Address>();
   if (options.addr === undefined) {
     // Resolve addresses through the nodes file, so that they use its TLS certificates. The certificates also apply to members that joined
     // after the file was written.
     const file = await readNodesFileOrDefault(options.config);
-    const { nodes } = await new ClusterAdminClient([seed.address], file).fetchCluster();
-    for (const { id, address } of nodes) addresses.set(id, address);
+    for (const { id, address } of toReachableNodes(options.record.members, file)) addresses.set(id, address);
   }
-  const candidates = await Promise.all(
+  return await Promise.all(
     members.map(async ({ id, url, state }) => {
       const advertised = url === null ? undefined : parseNodeAddress(url);
       const address = addresses.get(id) ?? advertised ?? (id === seedId ? seed.address : undefined);
       // A busy node can miss heartbeats but still serve requests, so probe it before treating it as down.
       const isDown =
-        state === 'down' && (address === undefined || (await checkHealth(address)).kind === 'no-reply');
+        state === 'down' && (address === undefined || !(await isAnswering(address, options.resolver)));
       return { id, address, isDown };
     }),
   );
-  const downIds = candidates.filter(({ isDown }) => isDown).map(({ id }) => id);
-  if (
-    downIds.length >= quorum.w &&
-    countCopies(await fetchRecord(seed), downIds.filter(isNodeId), quorum.n) >= quorum.w
-  ) {
-    throw new CommandFailure(
-      `${downIds.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
-    );
-  }
-  if (downIds.length > 0) printDiagnostic(`Skipping nodes that are down: ${downIds.join(', ')}.`);
-  return candidates
-    .filter(({ isDown }) => !isDown)
-    .map(({ id, address }) => {
-      if (address !== undefined) return { name: id, address };
-      throw new PermanentFailure(
-        `The address of ${id} is unknown. Use --config to specify a nodes file that lists it.`,
-      );
-    });
+}
+
+/** The workers of a node share a host name. If it gets no answer, a look-up for each would hold up the requests to all other nodes. */
+async function isAnswering(address: Address, resolver: HostResolver): Promise<boolean> {
+  const probe = {
+    method: 'GET',
+    path: '/health',
+    timeoutMs: probeTimeoutMs,
+    agent: resolver.createAgent(address),
+  };
+  return (await requestNode(address, probe)).kind === 'answered';
 }
 
 async function fetchRecord(seed: InspectedNode): Promise<ClusterRecord> {

@@ -72,7 +72,9 @@ export function findPartitioner({ nodes }: Pick<BackupManifest, 'nodes'>): Parti
 export function findMissingMembers({
   record,
   nodes,
-}: Pick<BackupManifest, 'record' | 'nodes'>): readonly NodeId[] {
+}: Pick<BackupManifest, 'record'> & {
+  readonly nodes: readonly Pick<NodeBackup, 'id'>[];
+}): readonly NodeId[] {
   const ids = new Set(nodes.map(({ id }) => id));
   return record.members.map(({ id }) => id).filter((id) => !ids.has(id));
 }

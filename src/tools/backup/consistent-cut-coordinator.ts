@@ -11,16 +11,25 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { clientLimits } from '../../frontends/client-limits.ts';
 import type { CutRequest } from '../../frontends/http/admin/consistent-cut.ts';
-import { unwrapOutcome, tryCallRoute } from '../../program/api-client/typed-request.ts';
+import { tryCallRoute, type RouteOutcome } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { createKeepAliveAgent } from '../../program/api-client/node-client.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
+import { combineFailures, toCopyFailure } from './copy-failure.ts';
 
 const pollMs = 50;
 const attemptsMax = 8;
 
+type ConnectedNode = InspectedNode & { readonly agent: ReturnType<typeof createKeepAliveAgent> };
+
+interface StepReply {
+  readonly node: InspectedNode;
+  readonly result: RouteOutcome<{ readonly is: boolean }>;
+}
+
 export class ConsistentCutCoordinator implements Disposable {
-  readonly #nodes: readonly (InspectedNode & { readonly agent: ReturnType<typeof createKeepAliveAgent> })[];
+  readonly #nodes: readonly ConnectedNode[];
+  readonly #silentNames = new Set<string>();
 
   /**
    * Each of `nodes` must have started a copy for this backup. Other nodes are never contacted, since they may be copying for another
@@ -40,7 +49,7 @@ export class ConsistentCutCoordinator implements Disposable {
       // compat(0.1.0): a node that replies 404 predates this route. Its cluster has no multi-key transactions, so no common end point is
       // needed.
       if (replies.some(({ result }) => result.kind === 'refused' && result.status === 404)) return true;
-      areAllReady = replies.map(({ node, result }) => unwrapOutcome(node, result).is).every(Boolean);
+      areAllReady = areAllConfirmed(replies);
       if (!areAllReady && isAnyCopyFinished()) return false;
       if (!areAllReady) await sleep(pollMs);
     }
@@ -60,9 +69,19 @@ export class ConsistentCutCoordinator implements Disposable {
     );
   }
 
-  /** Lets the nodes finish their copies. If `markCut` has set an end point, the copies end there. */
+  /** Lets the nodes finish their copies. If `markCut` has set an end point, the copies end there. Does not wait for a silent node again. */
   async finish(): Promise<void> {
-    await Promise.all([this.#broadcast('release'), this.#broadcast('finish')]);
+    await Promise.all(
+      this.#nodes.map(async (node) => {
+        const replies = Promise.allSettled([this.#send(node, 'release'), this.#send(node, 'finish')]);
+        if (!this.isSilent(node)) await replies;
+      }),
+    );
+  }
+
+  /** Whether the node has left a step unanswered. */
+  isSilent({ name }: InspectedNode): boolean {
+    return this.#silentNames.has(name);
   }
 
   [Symbol.dispose](): void {
@@ -74,21 +93,29 @@ export class ConsistentCutCoordinator implements Disposable {
    * could still arrive after `release` and change the end point of that node's copy.
    */
   async #runStep(step: CutRequest, holdMs?: number): Promise<boolean> {
-    const replies = await this.#broadcast(step, holdMs);
-    return replies.map(({ node, result }) => unwrapOutcome(node, result).is).every(Boolean);
+    return areAllConfirmed(await this.#broadcast(step, holdMs));
   }
 
-  #broadcast(step: CutRequest, holdMs?: number) {
-    const query = holdMs === undefined ? {} : { hold_ms: String(holdMs) };
-    return Promise.all(
-      this.#nodes.map(async (node) => ({
-        node,
-        result: await tryCallRoute(node.address, 'POST /debug/backup/moment', {
-          body: { to: step },
-          query,
-          agent: node.agent,
-        }),
-      })),
-    );
+  #broadcast(step: CutRequest, holdMs?: number): Promise<readonly StepReply[]> {
+    return Promise.all(this.#nodes.map((node) => this.#send(node, step, holdMs)));
   }
+
+  async #send(node: ConnectedNode, step: CutRequest, holdMs?: number): Promise<StepReply> {
+    const result = await tryCallRoute(node.address, 'POST /debug/backup/moment', {
+      body: { to: step },
+      query: holdMs === undefined ? {} : { hold_ms: String(holdMs) },
+      agent: node.agent,
+    });
+    if (result.kind === 'unanswered') this.#silentNames.add(node.name);
+    return { node, result };
+  }
+}
+
+/** Throws a `CopyFailure` that names every node that returned an error or did not reply. */
+function areAllConfirmed(replies: readonly StepReply[]): boolean {
+  const failures = replies.flatMap(({ node, result }) =>
+    result.kind === 'ok' ? [] : toCopyFailure(node, result),
+  );
+  if (failures.length > 0) throw combineFailures(failures);
+  return replies.every(({ result }) => result.kind === 'ok' && result.value.is);
 }

@@ -8,19 +8,20 @@ import { link, mkdir, open, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 import type { NodeId } from '../../core/config.ts';
+import { errorMessageOf } from '../../core/errors.ts';
 import { countCopies } from '../../core/ring/cluster-record.ts';
 import { lockDirectory } from '../../platform/disk/directory-lock.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
 import { requestNode } from '../../program/api-client/node-client.ts';
-import { callRoute } from '../../program/api-client/typed-request.ts';
-import { throwIfAnyFailed, pollJob } from '../../program/api-client/node-job.ts';
+import { tryCallRoute } from '../../program/api-client/typed-request.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { describeCause } from '../../program/system-error.ts';
-import { formatErrorReply } from '../../program/api-client/reply-fields.ts';
+import { AuthFailure, formatErrorReply } from '../../program/api-client/reply-fields.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import type { JobReport } from '../../program/api-client/routes.ts';
+import { awaitCopy } from './await-copy.ts';
 import {
   beginManifest,
   computeSha256,
@@ -29,16 +30,22 @@ import {
   recordNodeFolder,
   writeManifest,
   type BackupFile,
+  type BackupManifest,
   type NodeBackup,
 } from './backup-manifest.ts';
 import { ConsistentCutCoordinator } from './consistent-cut-coordinator.ts';
+import {
+  combineFailures,
+  CopyFailure,
+  PermanentFailure,
+  toCopyFailure,
+  TooFewCopies,
+  type CopyFault,
+} from './copy-failure.ts';
 import { removeInterruptedBackup } from './interrupted-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
 
 const removalTimeoutMs = 60_000;
-
-/** A permanent failure, which a retry would not fix. */
-export class PermanentFailure extends CommandFailure {}
 
 export interface BackupResult {
   readonly nodes: readonly NodeBackup[];
@@ -55,44 +62,29 @@ export interface TakeBackupOptions {
   readonly nodes: readonly InspectedNode[];
   /** The write quorum W: each acknowledged write is on at least this many members. */
   readonly writeQuorum: number;
+  /** Whether to throw `TooFewCopies`, before any file is fetched, if the backup could lack acknowledged writes. */
+  readonly mustBeComplete?: boolean;
+  /** How long a node may be silent while it makes its copy; a minute by default. */
+  readonly silenceTimeoutMs?: number;
   readonly onNode: (node: NodeBackup, linkedCount: number) => void;
 }
 
-/** Takes a backup. On failure, removes the partial backup and throws a `CommandFailure` that names each failed node. */
-export async function takeBackup({
-  folder,
-  nodes,
-  writeQuorum,
-  onNode,
-}: TakeBackupOptions): Promise<BackupResult> {
+/** Takes a backup. On failure, removes the partial backup and throws a `CommandFailure`: a `CopyFailure` if nodes are at fault. */
+export async function takeBackup(options: TakeBackupOptions): Promise<BackupResult> {
+  const { folder, nodes } = options;
   const startedAt = new Date().toISOString();
   await reserveFolder(folder);
   let releaseLock: ReleaseLock | undefined;
   try {
     releaseLock = await lockDirectory(folder);
-    const copies = await copyNodes(nodes, { backupFolder: folder, onNode });
-    const [newest] = copies.toSorted((left, right) => right.copy.record.version - left.copy.record.version);
-    if (newest === undefined) throw new CommandFailure('There is no node to copy.');
-    const clusterIds = new Set(copies.flatMap(({ copy }) => copy.record.id ?? []));
-    if (clusterIds.size > 1) {
-      const ids = copies.map(({ copy }) => `${copy.id} to ${copy.record.id ?? 'none'}`).join(', ');
-      throw new PermanentFailure(`The nodes belong to different clusters (${ids}). Check their addresses.`);
-    }
-    const { replicas, level = newest.copy.record.level } = newest.copy;
-    const record = { ...newest.copy.record, level };
-    const placementJson = JSON.stringify(record.owners);
-    if (copies.some(({ copy }) => JSON.stringify(copy.record.owners) !== placementJson)) {
-      // A key may have moved from a node that was copied later to a node that was copied earlier, and so be in neither copy.
-      throw new CommandFailure(
-        'Partitions moved while the nodes were being copied, so some keys could be missing.',
-      );
-    }
-    const nodeBackups = copies.map(({ backup }) => backup);
-    const missing = findMissingMembers({ record, nodes: nodeBackups });
-    const rebuilding = copies.flatMap(({ copy }) => (copy.rebuilding === true ? copy.id : []));
-    const isComplete = countCopies(record, [...missing, ...rebuilding], replicas) < writeQuorum;
-    await writeManifest(folder, { made: startedAt, replicas, isComplete, record, nodes: nodeBackups });
-    return { nodes: nodeBackups, missing, rebuilding, isComplete };
+    return await withCopies(nodes, options, async (copies) => {
+      const { record, replicas, missing, rebuilding, isComplete } = judgeCopies(copies, options);
+      const results = await Promise.allSettled(copies.map((copy) => collectFiles(copy, options)));
+      throwIfAnyRejected(results);
+      const nodeBackups = fulfilledValues(results);
+      await writeManifest(folder, { made: startedAt, replicas, isComplete, record, nodes: nodeBackups });
+      return { nodes: nodeBackups, missing, rebuilding, isComplete };
+    });
   } catch (error) {
     for (const name of await readdir(folder)) await rm(join(folder, name), { recursive: true, force: true });
     throw error;
@@ -111,52 +103,69 @@ async function reserveFolder(folder: string): Promise<void> {
   throw new PermanentFailure(`${folder} is not empty. Choose a new folder for the backup.`);
 }
 
-interface CopiedNode {
+interface NodeCopy {
+  readonly node: InspectedNode;
   readonly copy: JobReport<'backup'>;
-  readonly backup: NodeBackup;
 }
 
-type Destination = Pick<TakeBackupOptions, 'onNode'> & { readonly backupFolder: string };
-
-/** Requests a copy from each node, makes all copies end at the same moment (consistent-cut-coordinator.ts), and collects their files. */
-async function copyNodes(
+/**
+ * Requests a copy from each node, makes all copies end at the same moment (consistent-cut-coordinator.ts), and passes them to `use`. The
+ * nodes then remove their copies.
+ */
+async function withCopies(
   nodes: readonly InspectedNode[],
-  destination: Destination,
-): Promise<readonly CopiedNode[]> {
-  const routeInput = nodes.length > 1 ? { query: { moment: 'common' } } : {};
+  { silenceTimeoutMs }: TakeBackupOptions,
+  use: (copies: readonly NodeCopy[]) => Promise<BackupResult>,
+): Promise<BackupResult> {
+  const isCoordinated = nodes.length > 1;
   const startResults = await Promise.allSettled(
-    nodes.map(async (node) => ({ node, job: await callRoute(node, 'POST /debug/backup', routeInput) })),
+    nodes.map(async (node) => {
+      const outcome = await tryCallRoute(
+        node.address,
+        'POST /debug/backup',
+        isCoordinated ? { query: { moment: 'common' } } : {},
+      );
+      if (outcome.kind !== 'ok') throw toCopyFailure(node, outcome);
+      return { node, jobNumber: outcome.value.number };
+    }),
   );
   const jobs = fulfilledValues(startResults);
+  using coordinator = new ConsistentCutCoordinator(isCoordinated ? jobs.map(({ node }) => node) : []);
   let isAnyCopyFinished = false;
   const copiesFinished = Promise.allSettled(
-    jobs.map(async ({ node, job }) => {
-      const copy = await pollJob(node, 'backup', job).finally(() => (isAnyCopyFinished = true));
+    jobs.map(async ({ node, jobNumber }) => {
+      const isKnownSilent = (): boolean => coordinator.isSilent(node);
+      const copy = await awaitCopy(node, {
+        jobNumber,
+        isCoordinated,
+        isKnownSilent,
+        silenceTimeoutMs,
+      }).finally(() => (isAnyCopyFinished = true));
       return { node, copy };
     }),
   );
-  using coordinator = new ConsistentCutCoordinator(nodes.length > 1 ? jobs.map(({ node }) => node) : []);
   const cutPromise =
     jobs.length < nodes.length ? Promise.resolve(false) : coordinator.markCut(() => isAnyCopyFinished);
   const [cutResult] = await Promise.allSettled([cutPromise]);
-  await Promise.allSettled([coordinator.finish()]);
+  await coordinator.finish();
   const copyResults = await copiesFinished;
+  let copies = fulfilledValues(copyResults);
   try {
-    throwIfAnyFailed([...startResults, ...copyResults, cutResult]);
+    throwIfAnyRejected([...startResults, ...copyResults, cutResult]);
     if (cutResult.status === 'fulfilled' && !cutResult.value) {
       throw new CommandFailure(
         'A node finished its copy before the others, so the backup could contain a partial transaction.',
       );
     }
-    const collectResults = await Promise.allSettled(
-      fulfilledValues(copyResults).map(({ node, copy }) => collectFiles(node, copy, destination)),
-    );
-    throwIfAnyFailed(collectResults);
-    return fulfilledValues(collectResults);
+    return await use(copies);
+  } catch (error) {
+    if (error instanceof CopyFailure)
+      copies = copies.filter(({ node }) => error.faults.get(node.name) !== 'silent');
+    throw error;
   } finally {
     await Promise.all(
-      // If this request fails, the node removes its copy automatically after a timeout.
-      fulfilledValues(copyResults).map(({ node, copy }) =>
+      // If this request fails or is not sent, the node removes its copy automatically after a timeout.
+      copies.map(({ node, copy }) =>
         requestNode(node.address, {
           method: 'DELETE',
           path: `/debug/backup?copy=${copy.copy}`,
@@ -167,19 +176,72 @@ async function copyNodes(
   }
 }
 
+/** Checks that the copies belong together, and finds out whether they hold every acknowledged write. */
+function judgeCopies(
+  nodeCopies: readonly NodeCopy[],
+  { writeQuorum, mustBeComplete = false }: TakeBackupOptions,
+): Omit<BackupResult, 'nodes'> & Pick<BackupManifest, 'record' | 'replicas'> {
+  const copies = nodeCopies.map(({ copy }) => copy);
+  const [newest] = copies.toSorted((left, right) => right.record.version - left.record.version);
+  if (newest === undefined) throw new CommandFailure('There is no node to copy.');
+  const clusterIds = new Set(copies.flatMap((copy) => copy.record.id ?? []));
+  if (clusterIds.size > 1) {
+    const ids = copies.map((copy) => `${copy.id} to ${copy.record.id ?? 'none'}`).join(', ');
+    throw new PermanentFailure(`The nodes belong to different clusters (${ids}). Check their addresses.`);
+  }
+  for (const [index, { node, copy }] of nodeCopies.entries()) {
+    if (copies.findIndex(({ id }) => id === copy.id) === index) continue;
+    throw new CommandFailure(
+      `${node.name}: this address and that of another node both reach ${copy.id}. Check the addresses.`,
+    );
+  }
+  const { replicas, level = newest.record.level } = newest;
+  const record = { ...newest.record, level };
+  const placementJson = JSON.stringify(record.owners);
+  if (copies.some((copy) => JSON.stringify(copy.record.owners) !== placementJson)) {
+    // A key may have moved from a node that was copied later to a node that was copied earlier, and so be in neither copy.
+    throw new CommandFailure(
+      'Partitions moved while the nodes were being copied, so some keys could be missing.',
+    );
+  }
+  const missing = findMissingMembers({ record, nodes: copies });
+  // A node that has lost its disk learns of the loss from its peers. Until it has met them, only its lack of the cluster id shows it.
+  const rebuilding = copies.flatMap((copy) =>
+    copy.rebuilding === true || (clusterIds.size > 0 && copy.record.id === undefined) ? copy.id : [],
+  );
+  const isComplete = countCopies(record, [...missing, ...rebuilding], replicas) < writeQuorum;
+  if (mustBeComplete && !isComplete) {
+    const causes = [
+      ...missing.map((id) => `${id} is not included`),
+      ...rebuilding.map((id) => `${id} is being rebuilt`),
+    ];
+    throw new TooFewCopies(
+      `The backup could lack acknowledged writes: ${causes.join(', ')}. To copy one node regardless, use --node.`,
+    );
+  }
+  return { record, replicas, missing, rebuilding, isComplete };
+}
+
 function fulfilledValues<Value>(results: readonly PromiseSettledResult<Value>[]): readonly Value[] {
   return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
 }
 
+function throwIfAnyRejected(results: readonly PromiseSettledResult<unknown>[]): void {
+  const errors = results.flatMap((result): unknown[] =>
+    result.status === 'rejected' ? [result.reason] : [],
+  );
+  if (errors.length > 0) throw combineFailures(errors);
+}
+
 /** Links or fetches the files of a node's copy. */
 async function collectFiles(
-  node: InspectedNode,
-  copy: JobReport<'backup'>,
-  { backupFolder, onNode }: Destination,
-): Promise<CopiedNode> {
+  { node, copy }: NodeCopy,
+  { folder: backupFolder, onNode }: TakeBackupOptions,
+): Promise<NodeBackup> {
   const folder = join(backupFolder, copy.id);
   await recordNodeFolder(backupFolder, copy.id);
-  await createNodeFolder(node, copy.id, folder);
+  // This fails if the folder exists. Its files could be hard links to a running node's files, which must not be overwritten.
+  await mkdir(folder);
   const linkedPaths = new Set<string>();
   // Link all files before computing any checksum. Checksums are slow, and the node removes its copy after a period without requests for it.
   for (const { path } of copy.files) {
@@ -191,11 +253,9 @@ async function collectFiles(
   for (const file of copy.files) {
     const targetPath = join(folder, file.path);
     if (!linkedPaths.has(file.path)) {
-      await fetchFile(client, { copy: copy.copy, ...file }, targetPath).catch((error: unknown) => {
-        const isDestinationFull = ['ENOSPC', 'EDQUOT'].includes(errnoOf(error) ?? '');
-        throw new CommandFailure(`${isDestinationFull ? backupFolder : node.name}: ${describeCause(error)}`, {
-          cause: error,
-        });
+      await fetchFile({ node, client }, { copy: copy.copy, ...file }, targetPath).catch((error: unknown) => {
+        if (error instanceof CommandFailure) throw error;
+        throw new CommandFailure(`${backupFolder}: ${describeCause(error)}`, { cause: error });
       });
     }
     files.push({ ...file, sha256: await computeSha256(targetPath) });
@@ -205,25 +265,7 @@ async function collectFiles(
   }
   const backup = { id: copy.id, files, ...(copy.lineage && { lineage: copy.lineage }) };
   onNode(backup, linkedPaths.size);
-  return { copy, backup };
-}
-
-/**
- * Creates the node's folder in the backup. Fails if the folder already exists: its files may be hard links to a running node's files, and
- * must not be overwritten.
- */
-async function createNodeFolder(node: InspectedNode, id: NodeId, folder: string): Promise<void> {
-  try {
-    await mkdir(folder);
-  } catch (error) {
-    if (errnoOf(error) !== 'EEXIST') throw error;
-    throw new CommandFailure(
-      `${node.name}: this address and that of another node both reach ${id}. Check the addresses.`,
-      {
-        cause: error,
-      },
-    );
-  }
+  return backup;
 }
 
 /**
@@ -240,18 +282,26 @@ async function tryLink(from: string, to: string): Promise<boolean> {
   }
 }
 
+/** Throws `CopyFailure` if the node does not deliver the file, and a system error if the destination does not take it. */
 async function fetchFile(
-  client: RetryingClient,
+  { node, client }: { readonly node: InspectedNode; readonly client: RetryingClient },
   file: { readonly copy: string; readonly path: string; readonly bytes: number },
   targetPath: string,
 ): Promise<void> {
+  const blame = (fault: CopyFault, reason: string): CopyFailure =>
+    new CopyFailure(`${node.name}: ${reason}`, [[node.name, fault]]);
   await using target = await open(targetPath, 'wx');
   for (let receivedBytes = 0; receivedBytes < file.bytes;) {
     const query = new URLSearchParams({ copy: file.copy, path: file.path, from: String(receivedBytes) });
-    const reply = await client.send({ method: 'GET', path: `/debug/backup/file?${query.toString()}` });
-    if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
+    const reply = await client
+      .send({ method: 'GET', path: `/debug/backup/file?${query.toString()}` })
+      .catch((error: unknown) => {
+        // The client has already retried for a minute.
+        throw error instanceof AuthFailure ? error : blame('silent', errorMessageOf(error));
+      });
+    if (reply.status !== 200) throw blame('failed', formatErrorReply(reply.status, reply.body));
     if (reply.body.length === 0)
-      throw new CommandFailure(`${file.path} is truncated: received ${receivedBytes} of ${file.bytes} bytes`);
+      throw blame('failed', `${file.path} is truncated: received ${receivedBytes} of ${file.bytes} bytes`);
     await target.writeFile(reply.body);
     receivedBytes += reply.body.length;
   }

@@ -10,6 +10,7 @@ import { readManifest, type BackupManifest } from '../../../src/tools/backup/bac
 import { takeBackup } from '../../../src/tools/backup/take-backup.ts';
 import { FileDisk } from '../../../src/platform/disk/file-disk.ts';
 import { BackupSnapshots } from '../../../src/platform/disk/backup-snapshots.ts';
+import type { Health } from '../../../src/replica/node-api.ts';
 import type { CoordinatedBackup } from '../../../src/replica/transactions/ledger-freeze.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { openTestStore } from '../storage/log-store-harness.ts';
@@ -58,6 +59,8 @@ export async function startStoredNode(
     readonly members?: readonly string[];
     /** Overrides the node's cluster record. */
     readonly record?: ClusterRecord;
+    /** What the node reports at `/health`. */
+    readonly health?: Health;
     /** Overrides the node's backup operations. */
     readonly operator?: Partial<CoordinatedBackup>;
   },
@@ -79,6 +82,7 @@ export async function startStoredNode(
   Object.assign(
     node,
     { id, storage: () => store.status() },
+    options.health && { currentHealth: options.health },
     options.members && { members: memoryMembers(options.members) },
   );
   if (options.record !== undefined)

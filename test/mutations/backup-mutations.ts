@@ -1,0 +1,40 @@
+/** Mutations of the rules by which a backup does without a node. */
+
+import type { Mutation } from './mutation.ts';
+
+const tests = ['src/tools/backup/copy-failure.test.ts'];
+
+export const backupMutations: readonly Mutation[] = [
+  {
+    name: 'backup-is-complete-or-fails',
+    guarantee: 'a backup of the cluster that could lack an acknowledged write fails',
+    file: 'src/tools/backup/take-backup.ts',
+    find: 'if (mustBeComplete && !isComplete) {',
+    replace: 'if (false) {',
+    tests,
+  },
+  {
+    name: 'backup-counts-rebuilding-nodes',
+    guarantee: 'a node that is being rebuilt does not count as a copy',
+    file: 'src/tools/backup/take-backup.ts',
+    find: 'countCopies(record, [...missing, ...rebuilding], replicas)',
+    replace: 'countCopies(record, missing, replicas)',
+    tests,
+  },
+  {
+    name: 'backup-distrusts-node-without-id',
+    guarantee: 'an empty node that has not met its cluster does not count as a copy',
+    file: 'src/tools/backup/take-backup.ts',
+    find: 'clusterIds.size > 0 && copy.record.id === undefined',
+    replace: 'false',
+    tests,
+  },
+  {
+    name: 'backup-skips-fewer-than-w',
+    guarantee: 'a backup never starts again without W nodes',
+    file: 'src/tools/backup/skipped-nodes.ts',
+    find: 'canSpare(names) ? names : []',
+    replace: 'names',
+    tests: ['src/tools/backup/skipped-nodes.test.ts'],
+  },
+];
