@@ -4,6 +4,7 @@
  */
 
 import type { ClusterStats, RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
+import { isFault } from '../src/frontends/http/console/finding-kinds.ts';
 import type { Finding, TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import type { Member, RecentRequest, Readiness, ClusterSnapshot } from './cluster-snapshot.ts';
 import { countFailed } from './failure-counts.ts';
@@ -105,10 +106,12 @@ function chooseCause(
   if (members.some(({ state }) => state === 'down'))
     return { cause: withFindings(describeDownNodes(cluster)), action: adviseRestart(cluster) };
   const faults = remarks.filter((remark) => !symptoms.includes(remark));
-  if (faults.length > 0)
+  // A sick node or a broken link explains the remarks, which may even say that a running node is down.
+  const finding = findings.find(isFault) ?? (faults.length === 0 ? findings[0] : undefined);
+  if (finding === undefined) {
+    if (faults.length === 0) return undefined;
     return { cause: withFindings(describeWarnings(faults)), action: adviseNextStep(faults) };
-  const [finding] = findings;
-  if (finding === undefined) return undefined;
+  }
   const [title, actionTitle] = chooseHeadings(finding);
   const text = [...new Set(findings.map(({ remedy }) => remedy))].join(' ');
   return {
@@ -134,7 +137,18 @@ function describeSymptoms(
   };
 }
 
-function chooseHeadings({ kind, node = 'A node' }: Finding): readonly [cause: string, action: string] {
+function chooseHeadings({
+  kind,
+  node = 'A node',
+  peer = 'another',
+}: Finding): readonly [cause: string, action: string] {
+  if (kind === 'crash-loop') return [`${node} keeps restarting`, `Read the log of ${node}`];
+  if (kind === 'no-descriptors')
+    return [`${node} has no file descriptors left`, `Raise the limit of ${node}`];
+  if (kind === 'flapping-node') return [`The link of ${node} is flapping`, `Check the network of ${node}`];
+  if (kind === 'limping-node') return [`${node} is limping`, `Check ${node}`];
+  if (kind === 'broken-link') return [`${node} and ${peer} cannot reach each other`, 'Repair their link'];
+  if (kind === 'slow-link') return [`The link between ${node} and ${peer} is slow`, 'Check their link'];
   if (kind === 'hot-key') return ['A key is hot', 'Take load off the key'];
   if (kind === 'contended-prefix')
     return ['Transactions conflict across nodes', 'Use one node, or add a key group'];

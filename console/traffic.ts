@@ -30,16 +30,29 @@ export function summariseLastMinute({ samples, every_ms: everyMs }: Samples): {
   };
 }
 
-/** The causes of slow requests, without nodes that are down: the faster poll of the members reports those. */
+/** The faults and the causes of slow requests, without nodes that are down: the faster poll of the members reports those. */
 export function listFindings(traffic: TrafficPage | undefined): readonly Finding[] {
   return traffic?.findings.filter(({ kind }) => kind !== 'unresponsive-node') ?? [];
 }
 
-/** Marks the members that a finding names as slow. Others that seem slow are victims of the culprit, so they count as up. */
+/** Marks the members that a finding names. Others that seem slow are victims of the culprit, so they count as up. */
 export function applyFindings(members: readonly Member[], findings: readonly Finding[]): Member[] {
-  return members.map((member) =>
-    findings.length === 0 || member.state === 'down'
-      ? member
-      : { ...member, state: findings.some(({ node }) => node === member.id) ? 'slow' : 'up' },
-  );
+  if (findings.length === 0) return [...members];
+  return members.map((member) => ({ ...member, state: chooseState(member, findings) }));
+}
+
+const statesByKind: Readonly<Record<string, string>> = {
+  'crash-loop': 'restarting',
+  'flapping-node': 'flapping',
+  'limping-node': 'limping',
+  'no-descriptors': 'silent',
+};
+
+function chooseState({ id, state }: Member, findings: readonly Finding[]): string {
+  const own = findings.find(({ node, peer }) => node === id && peer === undefined);
+  const isOnBadLink = findings.some(({ node, peer }) => peer !== undefined && [node, peer].includes(id));
+  const faultState = statesByKind[own?.kind ?? ''];
+  if (faultState !== undefined) return faultState;
+  if (state === 'down') return isOnBadLink ? 'unreachable' : 'down';
+  return own === undefined ? 'up' : 'slow';
 }

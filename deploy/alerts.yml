@@ -9,6 +9,23 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot reach every other member'
           help: docs/operations/troubleshooting.md#alerts
+      - alert: MiniDynamoNodeSick
+        # The findings of "mini-dynamo status". One alert for each, however many nodes report it. Other alerts cover down nodes and disks.
+        expr: >-
+          max by (job, namespace, kind, member)
+          (mini_dynamo_finding{kind=~"crash-loop|no-descriptors|flapping-node|limping-node|paused-node|slow-node"})
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.member }} is sick ({{ $labels.kind }}): run mini-dynamo status'
+          help: docs/operations/troubleshooting.md#alerts
+      - alert: MiniDynamoLinkBad
+        expr: max by (job, namespace, kind, member, peer) (mini_dynamo_finding{kind=~"broken-link|slow-link"})
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The link between {{ $labels.member }} and {{ $labels.peer }} is bad ({{ $labels.kind }}): run mini-dynamo status'
+          help: docs/operations/troubleshooting.md#alerts
       - alert: MiniDynamoAllDown
         expr: absent(mini_dynamo_members)
         for: 1m

@@ -106,3 +106,20 @@ test('a proposed key group comes with its command, also behind another finding',
   assert.equal(detect([proposal])?.cause.title, 'Transactions conflict across nodes');
   assert.equal(detect([hotKey, proposal])?.action.command, command);
 });
+
+test('a sick node or a broken link is not shown as a node to start', () => {
+  const cases = [
+    [{ kind: 'crash-loop', node: 'n3' }, 'n3 keeps restarting', 'restarting'],
+    [{ kind: 'flapping-node', node: 'n3' }, 'The link of n3 is flapping', 'flapping'],
+    [{ kind: 'broken-link', node: 'n1', peer: 'n3' }, 'n1 and n3 cannot reach each other', 'unreachable'],
+  ] as const;
+  for (const [fields, title, state] of cases) {
+    const findings = [{ ...fields, summary: 'It is bad.', remedy: 'Fix it.' }];
+    const shown = applyFindings(members, findings);
+    const incident = detect(findings, { members: shown, remarks: ['n3 is down. Next: start n3.'] });
+    assert.deepEqual(
+      [incident?.cause.title, incident?.action.text, shown.map((member) => member.state)],
+      [title, 'Fix it.', ['up', 'up', state]],
+    );
+  }
+});

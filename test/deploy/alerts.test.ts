@@ -26,6 +26,7 @@ const growing = (perMinute: number): string => `0+${perMinute}x120`;
 const healthy = {
   members: always(3),
   peers_up: always(2),
+  'finding{kind="hot-key"}': always(1),
   'ready{operation="write"}': always(1),
   'quorum_misses_total{operation="write"}': growing(1),
   healthy: always(1),
@@ -47,7 +48,7 @@ const healthy = {
 interface Fault {
   readonly alert: string;
   /** What n1 tells instead; undefined if nothing answers. */
-  readonly told: Partial<typeof healthy> | undefined;
+  readonly told: (Partial<typeof healthy> & Record<`finding{${string}}`, string>) | undefined;
   /** The labels of the alert besides its severity; `n1` as the instance unless told. */
   readonly labels?: Readonly<Record<string, string>>;
   readonly summary: string;
@@ -58,6 +59,18 @@ const faults: readonly Fault[] = [
     alert: 'MemberDown',
     told: { peers_up: always(1) },
     summary: 'n1 cannot reach every other member',
+  },
+  {
+    alert: 'NodeSick',
+    told: { 'finding{kind="crash-loop",member="n2"}': always(1) },
+    labels: { kind: 'crash-loop', member: 'n2' },
+    summary: 'n2 is sick (crash-loop): run mini-dynamo status',
+  },
+  {
+    alert: 'LinkBad',
+    told: { 'finding{kind="broken-link",member="n2",peer="n3"}': always(1) },
+    labels: { kind: 'broken-link', member: 'n2', peer: 'n3' },
+    summary: 'The link between n2 and n3 is bad (broken-link): run mini-dynamo status',
   },
   { alert: 'AllDown', told: undefined, labels: {}, summary: 'Prometheus cannot scrape any node' },
   {

@@ -20,6 +20,14 @@ export const operatorMutations: readonly Mutation[] = [
     tests: ['src/replica/operator/safe-to-stop.test.ts'],
   },
   {
+    name: 'spare-waits-for-limping-node',
+    guarantee: 'no other node is reported as safe to stop while one limps',
+    file: 'src/replica/operator/safe-to-stop.ts',
+    find: 'if (this.#limpingMembers.includes(id))',
+    replace: 'if (liveMembers.length < 0)',
+    tests: ['src/replica/operator/safe-to-stop.test.ts'],
+  },
+  {
     name: 'spare-needs-quick-disks',
     guarantee:
       'no node is reported as safe to stop while the disk of another one is slow, even if that disk is idle',

@@ -86,7 +86,7 @@ class RollingRestart {
     const onSignal = (): void => this.#interrupt();
     // The handlers run only once, so repeating the signal terminates this process immediately.
     process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
-    const remaining = await this.#sortDownFirst(nodes);
+    const remaining = await this.#sortSickFirst(nodes);
     try {
       for (let node = remaining[0]; node !== undefined; node = remaining[0]) {
         await this.#waitUntilSafeToStop(node);
@@ -107,11 +107,16 @@ class RollingRestart {
     }
   }
 
-  /** Sorts the nodes that are down to the front, because no running node can be stopped safely until they are back up. */
-  async #sortDownFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
-    const processes = await Promise.all(nodes.map((node) => findMainProcess(this.#cluster, node)));
-    const isDown = (_: ClusterNode, index: number): boolean => processes[index] === undefined;
-    return [...nodes.filter(isDown), ...nodes.filter((node, index) => !isDown(node, index))];
+  /** Sorts the nodes that are down to the front, and then a limping node, because no other node can be stopped safely before them. */
+  async #sortSickFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
+    const ranked = await Promise.all(
+      nodes.map(async (node) => {
+        if ((await findMainProcess(this.#cluster, node)) === undefined) return { node, rank: 0 };
+        const reply = await fetchSafeToStop(node.address);
+        return { node, rank: reply !== 'unknown' && reply?.limping === true ? 1 : 2 };
+      }),
+    );
+    return ranked.sort((left, right) => left.rank - right.rank).map(({ node }) => node);
   }
 
   async #waitUntilSafeToStop(node: ClusterNode): Promise<void> {

@@ -16,20 +16,15 @@ import {
   withoutInFlightWrites,
 } from '../../frontends/http/monitoring/status-summary.ts';
 import { requestWarnings } from '../../frontends/http/monitoring/recent-requests-json.ts';
+import { isLoopbackName } from '../../frontends/http/access/cross-origin-guard.ts';
+import { isFault } from '../../frontends/http/console/finding-kinds.ts';
 import type { Finding, TrafficPage } from '../../frontends/http/console/traffic-schemas.ts';
 import { formatHotKeys } from '../output/hot-keys-text.ts';
-import { statusAdvice, type MemberState } from '../output/status-advice.ts';
+import { judgeLiveness, statusAdvice, type Liveness, type MemberState } from '../output/status-advice.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
-import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
-import {
-  checkHealth,
-  checkReadiness,
-  type InspectedNode,
-  type ProbeResult,
-} from '../../program/api-client/health-check.ts';
-import type { RouteReply } from '../../program/api-client/routes.ts';
-import { fetchSafeToStop } from '../../program/api-client/safe-to-stop.ts';
+import { inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
+import { surveyCluster, type Survey } from '../status/survey.ts';
+import type { InspectedNode, ProbeResult } from '../../program/api-client/health-check.ts';
 import { formatBytes, formatTable, printLine } from '../../program/terminal.ts';
 
 export const statusCommand = withExamples(
@@ -70,13 +65,13 @@ export interface StatusReport {
 }
 
 async function status(options: InspectOptions & { readonly json?: boolean }): Promise<void> {
-  const nodes = await chooseNodes([], options);
-  const rows = await Promise.all(nodes.map(fetchRow));
-  const traffic = await fetchTraffic(rows);
+  const survey = await surveyCluster(options);
+  const { traffic } = survey;
+  const rows = toRows(survey, options);
   const findings = traffic?.findings ?? [];
   // This command has probed each node itself, so its own advice on an unresponsive node is more exact.
   const causes = findings.filter(({ kind }) => kind !== 'unresponsive-node');
-  const isCauseKnown = causes.length > 0 || rows.some(({ isHanging }) => isHanging === true);
+  const isCauseKnown = causes.length > 0 || rows.some(({ state }) => state === 'slow' || state === 'silent');
   const warnings = [...rows.flatMap((row) => nodeWarnings(row, { isCauseKnown })), ...clusterWarnings(rows)];
   const advice = statusAdvice(rows, (...args) => formatClusterCommand(options, ...args), Date.now(), causes);
   if (options.json === true) {
@@ -89,12 +84,15 @@ async function status(options: InspectOptions & { readonly json?: boolean }): Pr
     };
     printLine(JSON.stringify(report, undefined, 2));
   } else {
+    const summarise = (isListed: (finding: Finding) => boolean): readonly string[] =>
+      causes.filter(isListed).map(({ summary }) => summary);
     printLine(formatTable([columnTitles, ...rows.map(toCells)]));
     warnings.forEach(printLine);
     printList('Keys that stood out in the last minute:', traffic === undefined ? [] : formatHotKeys(traffic));
+    printList('What is wrong:', summarise(isFault));
     printList(
       'Why requests are slow:',
-      causes.map(({ summary }) => summary),
+      summarise((finding) => !isFault(finding)),
     );
     printList('What to do:', advice);
   }
@@ -105,87 +103,55 @@ function printList(title: string, lines: readonly string[]): void {
   if (lines.length > 0) printLine([title, ...lines.map((line) => `  - ${line}`)].join('\n'));
 }
 
-interface Row extends MemberState {
-  readonly inspected: InspectedNode;
-  readonly health: ProbeResult;
-  readonly readiness: ProbeResult;
-  readonly storage: RouteReply<'GET /debug/persist'> | undefined;
-  readonly ring: RouteReply<'GET /debug/ring'> | undefined;
-  readonly load: RouteReply<'GET /debug/load'> | undefined;
-  readonly requests: RouteReply<'GET /debug/requests'> | undefined;
-  /** The state of anti-entropy, including the differences that writes in flight cause. */
-  readonly exactSync: MemberState['antiEntropy'];
-}
-
-/** Asks the node that reaches the most peers for the diagnosis of the cluster. A node of an earlier release has none, so the next is asked. */
-async function fetchTraffic(rows: readonly Row[]): Promise<TrafficPage | undefined> {
-  const countPeers = ({ peers }: Row): number => peers?.peers.filter(({ up }) => up).length ?? 0;
-  const candidates = rows
-    .filter(({ isUp }) => isUp)
-    .sort((left, right) => countPeers(right) - countPeers(left));
-  for (const { inspected } of candidates) {
-    const page = await callRouteOrUndefined(inspected.address, 'GET /debug/traffic');
-    if (page !== undefined) return page;
-  }
-  return undefined;
-}
-
-async function fetchRow(node: InspectedNode): Promise<Row> {
-  const [
-    health,
-    readiness,
-    storage,
-    hints,
-    ring,
-    peers,
-    antiEntropy,
-    floor,
-    load,
-    requests,
-    regions,
-    safeToStop,
-  ] = await Promise.all([
-    checkHealth(node.address),
-    checkReadiness(node.address),
-    callRouteOrUndefined(node.address, 'GET /debug/persist'),
-    callRouteOrUndefined(node.address, 'GET /debug/hints'),
-    callRouteOrUndefined(node.address, 'GET /debug/ring'),
-    callRouteOrUndefined(node.address, 'GET /debug/peers'),
-    callRouteOrUndefined(node.address, 'GET /debug/ae'),
-    callRouteOrUndefined(node.address, 'GET /debug/floor'),
-    callRouteOrUndefined(node.address, 'GET /debug/load'),
-    callRouteOrUndefined(node.address, 'GET /debug/requests', { query: { of: 'node' } }),
-    callRouteOrUndefined(node.address, 'GET /cluster/regions'),
-    fetchSafeToStop(node.address),
-  ]);
-  const id = peers?.id ?? node.name;
-  return {
-    id,
-    node: node.node ?? id,
-    inspected: node,
-    isUp: health.kind !== 'no-reply',
-    isHanging: health.kind === 'no-reply' && health.isConnected,
-    healthCode: health.kind === 'failed' ? health.code : undefined,
-    safeToStop: safeToStop === 'unknown' ? undefined : safeToStop,
-    antiEntropy: antiEntropy && withoutInFlightWrites(antiEntropy),
-    exactSync: antiEntropy,
-    ...{ health, readiness, storage, ring, peers, floor, hints, load, requests, regions },
+type Row = MemberState &
+  Survey['members'][number] & {
+    readonly state: Liveness;
+    /** Whether the member has stepped down because it replies late. */
+    readonly isLimping: boolean;
   };
+
+function toRows({ members, traffic }: Survey, { addr }: InspectOptions): readonly Row[] {
+  const states = members.map((member) => {
+    const { inspected, health, sync, hasAnswered } = member;
+    const id = member.peers?.id ?? inspected.name;
+    const { host } = inspected.address;
+    return {
+      ...member,
+      id,
+      node: inspected.node ?? id,
+      isUp: hasAnswered,
+      isHanging: health.kind === 'no-reply' && health.isConnected && health.failure === 'timeout',
+      failure: health.kind === 'no-reply' ? health.failure : undefined,
+      isLocal: addr === undefined && isLoopbackName(host),
+      healthCode: health.kind === 'failed' ? health.code : undefined,
+      antiEntropy: sync && withoutInFlightWrites(sync),
+      isLimping: traffic?.nodes.find((node) => node.id === id)?.limping === true,
+    };
+  });
+  return states.map((row) => ({ ...row, state: judgeLiveness(row, states, traffic?.findings ?? []) }));
 }
+
+/** A limping node passes `/ready`, but takes no clients. */
+function isReady({ readiness, isLimping }: Row): boolean {
+  return readiness.kind === 'ok' && !isLimping;
+}
+
+const upCells: Readonly<Record<Liveness, string>> = { up: 'yes', slow: 'slow', silent: 'silent', down: 'no' };
 
 function toCells(row: Row): readonly string[] {
   const { id, storage, safeToStop } = row;
+  const isReadinessUnknown = row.state === 'slow' && row.readiness.kind === 'no-reply' && !row.isLimping;
   return [
     id,
     formatAddress(row.inspected.address),
-    row.isUp ? 'yes' : 'no',
-    row.readiness.kind === 'ok' ? 'yes' : 'no',
+    upCells[row.state],
+    isReadinessUnknown ? emptyCell : isReady(row) ? 'yes' : 'no',
     String(storage?.keys ?? emptyCell),
     storage === undefined ? emptyCell : formatBytes(storage.wal_bytes),
     String(row.hints?.count ?? emptyCell),
     String(row.ring?.partitions_per_node[id] ?? emptyCell),
     peerTlsCell(row.peers),
-    inSyncCell(row.exactSync),
+    inSyncCell(row.sync),
     floorCell(row.floor, Date.now()),
     authoritativeCell(row.antiEntropy),
     safeToStop === undefined ? emptyCell : safeToStop.spare ? 'yes' : 'no',
@@ -198,15 +164,17 @@ function toNodeJson(row: Row, traffic: TrafficPage | undefined) {
   return {
     id,
     address: formatAddress(row.inspected.address),
-    up: row.isUp,
+    up: row.state === 'up' || row.state === 'slow',
+    state: row.state,
+    limping: row.isLimping,
     healthy: row.health.kind === 'ok',
-    ready: row.readiness.kind === 'ok',
+    ready: isReady(row),
     keys: storage?.keys ?? null,
     log_bytes: storage?.wal_bytes ?? null,
     hints: row.hints?.count ?? null,
     partitions: row.ring?.partitions_per_node[id] ?? null,
     peer_tls: row.peers === undefined ? null : row.peers.tls !== null,
-    in_sync: row.exactSync?.level ?? null,
+    in_sync: row.sync?.level ?? null,
     floor_ms: floorsMs.length === 0 ? null : Math.min(...floorsMs),
     vouches: row.antiEntropy?.evidence.complete ?? null,
     spare: row.safeToStop?.spare ?? null,
@@ -218,7 +186,7 @@ function nodeWarnings(row: Row, diagnosis: { readonly isCauseKnown: boolean }): 
   const { id, inspected } = row;
   return [
     ...probeWarnings(inspected, row.health),
-    ...(row.isUp ? probeWarnings(inspected, row.readiness) : []),
+    ...(row.health.kind === 'no-reply' ? [] : probeWarnings(inspected, row.readiness)),
     ...loadWarnings(id, row.load),
     ...certificateWarnings(id, row.peers, Date.now()),
     ...repairWarnings(id, row.antiEntropy, row.floor),
@@ -238,7 +206,11 @@ function clusterWarnings(rows: readonly Row[]): readonly string[] {
     );
   }
   const blockers = new Set(rows.flatMap(({ safeToStop }) => safeToStop?.waiting_for ?? []));
-  if (blockers.size > 0) warnings.push(`no node should be restarted yet: ${[...blockers].join('; ')}`);
+  const limping = new Set(
+    rows.flatMap((row) => (row.isLimping && row.safeToStop?.spare !== false ? [row.node] : [])),
+  );
+  const subject = limping.size === 1 ? `no node but ${[...limping].join('')}` : 'no node';
+  if (blockers.size > 0) warnings.push(`${subject} should be restarted yet: ${[...blockers].join('; ')}`);
   return warnings;
 }
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { statusAdvice, type MemberState } from './status-advice.ts';
+import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
+import { judgeLiveness, statusAdvice, type MemberState } from './status-advice.ts';
 
 const ids = ['n1', 'n2', 'n3'];
 const inSync = {
@@ -108,4 +109,47 @@ test('a proposed key group ends with a command for the same cluster', () => {
     statusAdvice([member('n1')], (...words) => `${words.join(' ')} --config c`, 0, [proposal]),
     ['Add it. To add the group, run: settings --groups {},q: --config c'],
   );
+});
+
+test('the advice on a node that has exited points to its log', () => {
+  const advise = (changes: Partial<MemberState>): string =>
+    adviceFor(member('n1', {}, 'n3'), { ...silent, failure: 'refused', ...changes }, member('n2', {}, 'n3'));
+  assert.match(advise({ isLocal: true }), /^Start n3\. .*"mini-dynamo logs n3"/);
+  assert.match(advise({}), /^Start n3\. .*"journalctl --unit mini-dynamo" on the machine of n3/);
+  assert.match(advise({ failure: 'timeout' }), /^Start n3, or check its machine and network\./);
+});
+
+test('a running node that closes connections lacks descriptors, not certificates', () => {
+  const advice = adviceFor(member('n1'), member('n2'), { ...silent, failure: 'closed' });
+  assert.match(advice, /^n3 is running.*file descriptors[^\n]*$/);
+  assert.doesNotMatch(advice, /certificates/);
+});
+
+test('the peers of a node that is cut off are not blamed', () => {
+  const advice = adviceFor(member('n1', {}, 'n2 n3'), member('n2', {}, 'n1'), member('n3', {}, 'n1'));
+  assert.match(advice, /^n1 reaches no other node.*\nn1 is running, but is unreachable from n2, n3[^\n]*$/);
+});
+
+test('the finding on a sick node or a link replaces the advice on reaching it', () => {
+  const advise = (finding: Partial<Finding>, ...members: readonly MemberState[]): string =>
+    statusAdvice(members, (...words) => words.join(' '), 0, [
+      { kind: '', node: 'n3', summary: '', remedy: 'Fix it.', ...finding },
+    ]).join('\n');
+  const others = [member('n1', { antiEntropy: rebuilding }, 'n3'), member('n2', {}, 'n3')];
+  const exited = { ...silent, failure: 'refused', isLocal: true } as const;
+  assert.equal(advise({ kind: 'flapping-node' }, ...others, { ...silent, failure: 'timeout' }), 'Fix it.');
+  assert.match(advise({ kind: 'flapping-node' }, ...others, exited), /^Start n3/);
+  assert.equal(advise({ kind: 'crash-loop' }, ...others, exited), 'Fix it. See "logs n3".');
+  assert.equal(advise({ kind: 'broken-link', peer: 'n1' }, member('n1', {}, 'n3')), 'Fix it.');
+});
+
+test('a late reply is slow, never down', () => {
+  const judge = (changes: Partial<MemberState>, ...others: readonly MemberState[]): string =>
+    judgeLiveness({ ...silent, failure: 'timeout', ...changes }, others, []);
+  assert.equal(judge({}, member('n1')), 'slow');
+  assert.equal(judge({ isHanging: true }), 'slow');
+  assert.equal(judge({ isUp: true }, member('n1', {}, 'n3')), 'slow');
+  assert.equal(judge({ isHanging: true }, member('n1', {}, 'n3')), 'silent');
+  assert.equal(judge({}, member('n1', {}, 'n3')), 'down');
+  assert.equal(judge({ failure: 'refused' }), 'down');
 });

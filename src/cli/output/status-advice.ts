@@ -4,10 +4,13 @@
  * The advice depends only on structured fields of the `/debug` replies, never on the wording of their messages.
  */
 
+import { isFault } from '../../frontends/http/console/finding-kinds.ts';
 import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
 import { formatSlowDiskRemedy } from '../../frontends/http/monitoring/diagnosis.ts';
 import { formatKey } from '../../frontends/http/monitoring/quote-text.ts';
+import { describeExhaustedDescriptors } from '../../frontends/http/monitoring/sick-nodes.ts';
 import { certificateWarnings, type AntiEntropyPage } from '../../frontends/http/monitoring/status-summary.ts';
+import type { RequestFailure } from '../../program/api-client/node-client.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 import type { SafeToStopReply } from '../../program/api-client/safe-to-stop.ts';
 
@@ -16,9 +19,14 @@ export interface MemberState {
   readonly id: string;
   /** The id of the member's node. It differs from `id` only if the member is one of several workers of a node. */
   readonly node: string;
+  /** Whether the member has answered this command. */
   readonly isUp: boolean;
-  /** Whether the member's port accepted a connection, but gave no reply. */
+  /** Whether the member's port accepted a connection, but gave no reply in time. */
   readonly isHanging?: boolean;
+  /** Why `/health` got no reply. */
+  readonly failure?: RequestFailure | undefined;
+  /** Whether the member runs on this machine, where `mini-dynamo logs` finds its log. */
+  readonly isLocal?: boolean;
   /** The error code of `/health`; undefined for a healthy member. */
   readonly healthCode?: string | undefined;
   readonly ring?: Pick<RouteReply<'GET /debug/ring'>, 'removed'> | undefined;
@@ -31,6 +39,30 @@ export interface MemberState {
     | { readonly others: readonly { readonly name: string; readonly problem: string }[] }
     | undefined;
   readonly safeToStop?: SafeToStopReply | undefined;
+}
+
+/** `silent`: the member's port accepts connections, but this command gets no reply, and slowness does not explain that. */
+export type Liveness = 'up' | 'slow' | 'silent' | 'down';
+
+const slowKinds: ReadonlySet<string> = new Set(['limping-node', 'slow-node', 'paused-node']);
+
+/** A member that misses this command's deadline is only slow, unless its peers have lost it too. */
+export function judgeLiveness(
+  { id, isUp, isHanging = false, failure }: MemberState,
+  members: readonly MemberState[],
+  findings: readonly Finding[],
+): Liveness {
+  const isNamedSlow = findings.some(({ kind, node }) => node === id && slowKinds.has(kind));
+  if (isUp) return isNamedSlow || failure === 'timeout' ? 'slow' : 'up';
+  const views = listViews(id, members);
+  const isSeenByPeer = views.some(({ up }) => up);
+  if (failure === 'timeout' && (isSeenByPeer || isNamedSlow || (isHanging && views.length === 0)))
+    return 'slow';
+  return isHanging || (failure === 'closed' && isSeenByPeer) ? 'silent' : 'down';
+}
+
+function listViews(id: string, members: readonly MemberState[]): readonly { readonly up: boolean }[] {
+  return members.flatMap(({ peers }) => peers?.peers.filter((peer) => peer.id === id) ?? []);
 }
 
 /** Formats a `mini-dynamo` command line that addresses the same cluster as this `status` command. */
@@ -54,17 +86,19 @@ export function statusAdvice(
   ]);
   // Skip repair advice while members are unreachable, because replicas cannot converge until those members are back.
   const repair =
-    reachability.length > 0
+    reachability.length > 0 || causes.some(isFault)
       ? []
       : members.flatMap((member) => [
           ...blockingKeyAdvice(member, command),
           ...repairAdvice(member, command, causes),
         ]);
-  const remedies = causes.map(({ remedy, groups }) =>
-    groups === undefined
+  const remedies = causes.map(({ kind, node: id = '', remedy, groups }) => {
+    if (kind === 'crash-loop')
+      return `${remedy} See ${locateLog(members.find((member) => member.id === id) ?? { node: id }, command)}.`;
+    return groups === undefined
       ? remedy
-      : `${remedy} To add the group, run: ${command('settings', '--groups', groups)}`,
-  );
+      : `${remedy} To add the group, run: ${command('settings', '--groups', groups)}`;
+  });
   const advice = [...new Set([...reachability, ...remedies, ...perMember, ...repair])];
   if (advice.length > 0 || !members.some(hasBlockers)) return advice;
   return [
@@ -110,40 +144,44 @@ function reachabilityAdvice(
   command: CommandFormatter,
   causes: readonly Finding[],
 ): readonly string[] {
-  // A node that keeps pausing loses its links again and again, although the network is fine.
-  const pausedIds = new Set(causes.flatMap(({ kind, node }) => (kind === 'paused-node' ? [node] : [])));
+  const findMember = (id: string): MemberState | undefined => members.find((member) => member.id === id);
+  const nodeOf = (id: string): string => findMember(id)?.node ?? id;
+  // A sick node loses its links, and misses this command's deadline. Its finding says why, unless it has exited since.
+  const isExplained = (id: string): boolean =>
+    causes.some(
+      ({ kind, node, peer }) =>
+        node === id &&
+        peer === undefined &&
+        kind !== 'slow-disk' &&
+        (kind === 'crash-loop' || findMember(id)?.failure !== 'refused'),
+    );
+  const isNamedLink = (...ends: readonly string[]): boolean =>
+    causes.some(
+      ({ node = '', peer }) =>
+        peer !== undefined && ends.every((end) => [nodeOf(node), nodeOf(peer)].includes(nodeOf(end))),
+    );
   const removedIds = new Set(members.flatMap(({ ring }) => ring?.removed ?? []));
-  const brokenLinks = members.flatMap(({ id, peers }) =>
+  const allBrokenLinks = members.flatMap(({ id, peers }) =>
     (peers?.peers ?? [])
-      .filter((peer) => !peer.up && !removedIds.has(peer.id) && !pausedIds.has(peer.id) && !pausedIds.has(id))
+      .filter((peer) => !peer.up && !removedIds.has(peer.id) && !isNamedLink(id, peer.id))
+      .filter((peer) => !isExplained(peer.id) && !isExplained(id))
       .map((peer) => ({ from: id, id: peer.id })),
   );
-  const isSeenByPeer = (id: string): boolean =>
-    members.some(({ peers }) => peers?.peers.some((peer) => peer.id === id && peer.up) === true);
-  const findMember = (id: string): MemberState | undefined => members.find((member) => member.id === id);
-  const downIds = [...members.filter(({ id, isUp }) => !isUp && !pausedIds.has(id)), ...brokenLinks].map(
-    ({ id }) => id,
-  );
   const isolatedNodes = members.flatMap(({ id, node, peers }) => {
-    const others = (peers?.peers ?? []).filter((peer) => findMember(peer.id)?.node !== node);
-    const isAlone = !others.some(({ up }) => up) && others.some((peer) => downIds.includes(peer.id));
-    return isAlone && !pausedIds.has(id) ? [node] : [];
+    const others = (peers?.peers ?? []).filter((peer) => nodeOf(peer.id) !== node);
+    const hasLostPeer = allBrokenLinks.some((link) => link.from === id && nodeOf(link.id) !== node);
+    return hasLostPeer && !others.some(({ up }) => up) ? [node] : [];
   });
   const hasOnlyIsolatedViews = members.every(({ isUp, node }) => !isUp || isolatedNodes.includes(node));
-  const perMember = [...new Set(downIds)].map((id) => {
-    const { isUp = false, isHanging = false, node = id } = findMember(id) ?? {};
+  // That an isolated node misses its peers says nothing about them.
+  const brokenLinks = allBrokenLinks.filter(
+    ({ from }) => hasOnlyIsolatedViews || !isolatedNodes.includes(nodeOf(from)),
+  );
+  const missing = [...members.filter(({ id, isUp }) => !isUp && !isExplained(id)), ...brokenLinks];
+  const perMember = [...new Set(missing.map(({ id }) => id))].map((id) => {
+    const member = findMember(id) ?? { id, node: id, isUp: false };
     const unreachableFrom = brokenLinks.filter((entry) => entry.id === id).map(({ from }) => from);
-    if (unreachableFrom.length > 0 && (isUp || isSeenByPeer(id))) {
-      return `${id} is running, but is unreachable from ${unreachableFrom.join(', ')}: check the network and the certificates between them. See their logs for the cause.`;
-    }
-    if (isSeenByPeer(id))
-      return `Other nodes can reach ${id}, but this command cannot: check the network and the certificates between this machine and ${id}.`;
-    if (!members.some((member) => member.isUp))
-      return 'Start the nodes, or check the network and the certificates between this machine and the nodes.';
-    if (isHanging)
-      return `${id} accepts connections, but does not answer: its process is paused or hangs, or is down behind a proxy. Resume or restart ${node}.`;
-    const start = hasOnlyIsolatedViews ? `If ${node} has stopped, start it` : `Start ${node}`;
-    return `${start}. If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
+    return adviseOnMissingMember(member, { members, unreachableFrom, hasOnlyIsolatedViews }, command);
   });
   const isolation = isolatedNodes.map(
     (node) =>
@@ -152,10 +190,60 @@ function reachabilityAdvice(
   return [...isolation, ...perMember];
 }
 
+interface MissingMemberContext {
+  readonly members: readonly MemberState[];
+  /** The members that take it for down. */
+  readonly unreachableFrom: readonly string[];
+  readonly hasOnlyIsolatedViews: boolean;
+}
+
+/** Advice on a member that this command, or some of its peers, cannot reach. */
+function adviseOnMissingMember(
+  member: MemberState,
+  { members, unreachableFrom, hasOnlyIsolatedViews }: MissingMemberContext,
+  command: CommandFormatter,
+): string {
+  const { id, node, isUp, isHanging = false, failure } = member;
+  const isSeenByPeer = listViews(id, members).some(({ up }) => up);
+  if (!isUp && isSeenByPeer && failure === 'closed') {
+    const { summary, remedy } = describeExhaustedDescriptors(id, node);
+    return `${summary} ${remedy}`;
+  }
+  if (unreachableFrom.length > 0 && (isUp || isSeenByPeer)) {
+    const suspects = members.some(({ peers }) => peers?.tls) ? 'network and the certificates' : 'network';
+    return `${id} is running, but is unreachable from ${unreachableFrom.join(', ')}: check the ${suspects} between them. See their logs for the cause.`;
+  }
+  if (isSeenByPeer && failure === 'timeout')
+    return `Other nodes can reach ${id}, but it did not answer this command in time: check its network, and whether it is overloaded, paused or CPU-throttled.`;
+  if (isSeenByPeer) {
+    const suspects = failure === 'other' ? 'network and the certificates' : 'network';
+    return `Other nodes can reach ${id}, but this command cannot: check the ${suspects} between this machine and ${id}.`;
+  }
+  if (isHanging)
+    return `${id} accepts connections, but does not answer: its process is paused or hangs, is down behind a proxy, or its network loses packets. Resume or restart ${node}.`;
+  const log = `If it has exited, its log says why, such as a disk error or a lack of memory: see ${locateLog(member, command)}.`;
+  if (!members.some((each) => each.isUp))
+    return 'Start the nodes, or check the network and the certificates between this machine and the nodes. If they have exited, their logs say why.';
+  const start = hasOnlyIsolatedViews ? `If ${node} has stopped, start it` : `Start ${node}`;
+  const network = failure === 'timeout' || failure === 'no-route' ? ', or check its machine and network' : '';
+  return `${start}${network}. ${log} If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
+}
+
+function locateLog(
+  { node, isLocal = false }: Pick<MemberState, 'node' | 'isLocal'>,
+  command: CommandFormatter,
+): string {
+  return isLocal
+    ? `"${command('logs', node)}"`
+    : `"journalctl --unit mini-dynamo" on the machine of ${node}, or the log of its container`;
+}
+
 function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
   if (healthCode === undefined) return [];
   if (healthCode === 'DISK_FULL') return [`Add disk space on ${id}, or delete keys.`];
   if (healthCode === 'DISK_SLOW') return [formatSlowDiskRemedy(id)];
+  if (healthCode.startsWith('DISK_'))
+    return [`Check the disk of ${id}, which reports ${healthCode}. Its log has the error.`];
   if (healthCode.startsWith('CLOCK')) return [`Correct the clock of ${id} (NTP).`];
   return [`See the log of ${id} for the cause of ${healthCode}.`];
 }

@@ -10,6 +10,7 @@ import type { Permission } from '../access/permission.ts';
 import type { NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
+import type { NodeId } from '../../core/config.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import { backupRoutes, type BackupCopyStore } from './admin/backup-routes.ts';
 import { validateInput } from './validate-input.ts';
@@ -44,7 +45,7 @@ import type { ProcessStats } from './monitoring/metric-table.ts';
 import { openApiRoutes } from './openapi/openapi.ts';
 import { createAdviceLogger } from './monitoring/group-advice.ts';
 import { RecentLoad } from './monitoring/recent-load.ts';
-import { trafficRoutes } from './monitoring/traffic-routes.ts';
+import { fetchTraffic, trafficRoutes } from './monitoring/traffic-routes.ts';
 import { transactionRoute } from './keys/transaction-route.ts';
 import type { RouteResponse, Route } from './route.ts';
 import {
@@ -113,10 +114,18 @@ export class Router {
     ));
     const pubsubOptions = { ...options, streams, messages: node.messages };
     const pubsubStreams = new PubSubStreams(pubsubOptions);
+    // `getMaster` would tell the node that it has Sentinel clients.
+    let masterId: NodeId | undefined;
+    node.master.follow({ onMasterChange: (master) => (masterId = master) });
+    const monitoringOptions = { ...options, recentLoad, masterId: () => masterId };
     const routes = [
-      ...statusRoutes(options),
+      ...statusRoutes(
+        options,
+        async (user, authorization) =>
+          (await fetchTraffic(monitoringOptions, { user, authorization, hasSamples: false })).findings,
+      ),
       ...clusterRoutes({ ...options, recentLoad }),
-      ...trafficRoutes({ ...options, recentLoad }),
+      ...trafficRoutes(monitoringOptions),
       ...membersRoutes(options),
       ...regionsRoutes(node),
       ...consoleRoutes(),

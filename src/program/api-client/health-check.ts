@@ -1,7 +1,7 @@
 /** Health and readiness checks of a node. This module has few imports, because health checks are frequent and must start fast. */
 
 import type { Address } from '../address.ts';
-import { requestNode, type NodeRequest } from './node-client.ts';
+import { requestNode, type NodeRequest, type RequestFailure } from './node-client.ts';
 import { replyMessage } from './reply-fields.ts';
 
 /**
@@ -14,9 +14,14 @@ export type ProbeResult =
   | { readonly kind: 'ok' }
   | { readonly kind: 'failed'; readonly code?: string; readonly message: string }
   /** `isConnected` is true if the port accepted the connection, as that of a paused process does. */
-  | { readonly kind: 'no-reply'; readonly message: string; readonly isConnected: boolean };
+  | {
+      readonly kind: 'no-reply';
+      readonly message: string;
+      readonly isConnected: boolean;
+      readonly failure: RequestFailure;
+    };
 
-type ProbeOptions = Pick<NodeRequest, 'timeoutMs' | 'signal'>;
+type ProbeOptions = Pick<NodeRequest, 'timeoutMs' | 'signal' | 'agent'>;
 
 /** Whether the node at an address is healthy. */
 export function checkHealth(
@@ -27,8 +32,11 @@ export function checkHealth(
 }
 
 /** Whether the node at an address can meet the read and the write quorum. */
-export function checkReadiness(address: Address): Promise<ProbeResult> {
-  return probe(address, '/ready', { timeoutMs: replyTimeoutMs });
+export function checkReadiness(
+  address: Address,
+  options: ProbeOptions = { timeoutMs: replyTimeoutMs },
+): Promise<ProbeResult> {
+  return probe(address, '/ready', options);
 }
 
 async function probe(address: Address, path: string, options: ProbeOptions): Promise<ProbeResult> {
@@ -39,7 +47,12 @@ async function probe(address: Address, path: string, options: ProbeOptions): Pro
     ...options,
   });
   if (reply.kind !== 'answered')
-    return { kind: 'no-reply', message: reply.message, isConnected: reply.kind === 'unanswered' };
+    return {
+      kind: 'no-reply',
+      message: reply.message,
+      isConnected: reply.kind === 'unanswered',
+      failure: reply.failure,
+    };
   if (reply.status === 200) return { kind: 'ok' };
   const message = replyMessage(reply.body) || `status ${reply.status}`;
   // The plain-text error body of `/health` has the form `<code>: <message>`.

@@ -75,8 +75,23 @@ export type NodeReply =
       readonly headers: IncomingHttpHeaders;
       readonly body: Buffer;
     }
-  | { readonly kind: 'unreachable'; readonly message: string }
-  | { readonly kind: 'unanswered'; readonly message: string };
+  | { readonly kind: 'unreachable'; readonly message: string; readonly failure: RequestFailure }
+  | { readonly kind: 'unanswered'; readonly message: string; readonly failure: RequestFailure };
+
+/** Why a request got no reply: nothing listens on the port, the other end closed the connection, time ran out, or there is no route. */
+export type RequestFailure = 'refused' | 'closed' | 'timeout' | 'no-route' | 'other';
+
+const failuresByCode: Readonly<Record<string, RequestFailure>> = {
+  ECONNREFUSED: 'refused',
+  ECONNRESET: 'closed',
+  EPIPE: 'closed',
+  EHOSTUNREACH: 'no-route',
+  ENETUNREACH: 'no-route',
+};
+
+function classifyFailure({ code = '' }: NodeJS.ErrnoException): RequestFailure {
+  return failuresByCode[code] ?? 'other';
+}
 
 /** The URL path of a key. All bytes except letters, digits, `_`, `~` and `-` are percent-encoded. */
 export function keyPath(key: Uint8Array): string {
@@ -111,7 +126,7 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
       },
     });
     const timer = setTimeout(() => {
-      fail(`no answer within ${options.timeoutMs} ms`);
+      fail(`no answer within ${options.timeoutMs} ms`, 'timeout');
       outgoing.destroy();
     }, options.timeoutMs);
 
@@ -119,8 +134,8 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
       clearTimeout(timer);
       resolve(reply);
     }
-    function fail(message: string): void {
-      finish({ kind: isConnected ? 'unanswered' : 'unreachable', message });
+    function fail(message: string, failure: RequestFailure = 'other'): void {
+      finish({ kind: isConnected ? 'unanswered' : 'unreachable', message, failure });
     }
 
     outgoing.on('socket', (socket) => {
@@ -128,7 +143,7 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
       if (!socket.connecting) isConnected = true;
       else socket.once(connectEvent, () => (isConnected = true));
     });
-    outgoing.on('error', (error) => fail(error.message));
+    outgoing.on('error', (error) => fail(error.message, classifyFailure(error)));
     outgoing.on('response', (incoming) => {
       const chunks: Buffer[] = [];
       let length = 0;

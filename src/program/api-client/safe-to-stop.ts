@@ -4,7 +4,7 @@ import type * as z from 'zod';
 
 import { safeToStopSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import type { Address } from '../address.ts';
-import { requestNode } from './node-client.ts';
+import { requestNode, type NodeRequest } from './node-client.ts';
 import { parseReply } from './reply-fields.ts';
 
 /** The timeout for the reply. Before it replies, the node queries all other nodes, which can take as long as its request timeout. */
@@ -16,8 +16,11 @@ export type SafeToStopReply = z.infer<typeof safeToStopSchema>;
  * Queries `/spare`. Resolves to undefined if the node does not answer. compat(0.1.0): that release lacks the endpoint, so the result is
  * `unknown`.
  */
-export async function fetchSafeToStop(address: Address): Promise<SafeToStopReply | 'unknown' | undefined> {
-  const reply = await requestNode(address, { method: 'GET', path: '/spare', timeoutMs: replyTimeoutMs });
+export async function fetchSafeToStop(
+  address: Address,
+  options: Pick<NodeRequest, 'timeoutMs' | 'signal' | 'agent'> = { timeoutMs: replyTimeoutMs },
+): Promise<SafeToStopReply | 'unknown' | undefined> {
+  const reply = await requestNode(address, { method: 'GET', path: '/spare', ...options });
   if (reply.kind !== 'answered') return undefined;
   // A node that is not safe to stop answers 503.
   return reply.status === 200 || reply.status === 503 ? parseReply(reply.body, safeToStopSchema) : 'unknown';

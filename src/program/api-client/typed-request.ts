@@ -18,6 +18,9 @@ export interface RouteInput {
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly agent?: NodeRequest['agent'];
+  readonly signal?: NodeRequest['signal'];
+  /** Replaces the default timeout of the method. */
+  readonly timeoutMs?: number;
 }
 
 export type RouteOutcome<Body> =
@@ -31,7 +34,7 @@ export type RouteOutcome<Body> =
 export async function tryCallRoute<Name extends RouteName>(
   address: Address,
   route: Name,
-  { query = {}, body = {}, headers, agent }: RouteInput = {},
+  { query = {}, body = {}, headers, agent, signal, timeoutMs }: RouteInput = {},
 ): Promise<RouteOutcome<RouteReply<Name>>> {
   const [method = '', path = ''] = route.split(' ');
   const isPost = method === 'POST';
@@ -42,7 +45,8 @@ export async function tryCallRoute<Name extends RouteName>(
     headers: { accept: 'application/json', ...headers },
     ...(isPost && { body: Buffer.from(JSON.stringify(body)) }),
     agent,
-    timeoutMs: isPost ? postTimeoutMs : getTimeoutMs,
+    signal,
+    timeoutMs: timeoutMs ?? (isPost ? postTimeoutMs : getTimeoutMs),
   });
   throwIfAuthFailed(address, reply);
   if (reply.kind !== 'answered') return reply;

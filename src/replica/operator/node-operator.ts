@@ -4,6 +4,7 @@ import type { NodeId } from '../../core/config.ts';
 import type { ScrubReport, Store } from '../../storage/store.ts';
 import type { AntiEntropy } from '../repair/anti-entropy.ts';
 import type { RepairReport } from '../repair/anti-entropy-status.ts';
+import type { MasterApi } from '../advertised-node/master-tracker.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi } from '../node-api.ts';
@@ -15,6 +16,8 @@ import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessIfUp'> {
   readonly store: Store;
   /** Returns the current instances of the components that are recreated whenever the placement changes. */
+  readonly master: Pick<MasterApi, 'limpingMembers'>;
+  readonly statusOf: SafeToStopOptions['statusOf'];
   readonly epochState: () => {
     readonly nodeContext: NodeContext;
     readonly antiEntropy: AntiEntropy;
@@ -45,9 +48,16 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
   }
 
   checkSafeToStop(): Promise<SafeToStopStatus> {
-    const { store, readinessIfUp, epochState } = this.#options;
+    const { store, readinessIfUp, epochState, master, statusOf } = this.#options;
     const { nodeContext, isWritable } = epochState();
-    return new SafeToStopCheck({ store, readinessIfUp, nodeContext, isWritable }).run();
+    return new SafeToStopCheck({
+      store,
+      readinessIfUp,
+      nodeContext,
+      isWritable,
+      statusOf,
+      limpingMembers: master.limpingMembers,
+    }).run();
   }
 
   traceKey(key: Uint8Array): Promise<KeyTrace> {

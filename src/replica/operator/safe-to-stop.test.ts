@@ -204,3 +204,32 @@ test('a node may not stop while another of its workers has undelivered hints [sl
     await world.sleep(20 * second);
     assert.equal((await node(1).operator.checkSafeToStop()).isSafe, true);
   }));
+
+test('a limping node may stop, unless another is down, and no other node may', () =>
+  withSimCluster({}, async ({ cluster, machine, node, slowDown, world }) => {
+    await world.sleep(5 * second);
+    slowDown(3, 600);
+    assert.equal(await cluster.waitUntil(() => node(3).master.isCutOff, 20 * second), true);
+    assert.deepEqual(await node(3).operator.checkSafeToStop(), {
+      isSafe: true,
+      isPossible: true,
+      waitingFor: [],
+      isLimping: true,
+    });
+    assert.deepEqual((await node(1).operator.checkSafeToStop()).waitingFor, ['n3 is limping']);
+    machine(2).crash({ kind: 'killed', unsynced: 'lose' });
+    await world.sleep(3 * second);
+    assert.ok((await node(3).operator.checkSafeToStop()).waitingFor.includes('n2 is down'));
+  }));
+
+test('a limping node may not stop while the disk of another node is full', () =>
+  withSimCluster({}, async ({ cluster, machine, node, slowDown, world }) => {
+    const { disk } = machine(1);
+    disk.capacityBytes = disk.usedBytes;
+    for (let index = 0; node(1).health().ok; index++)
+      await node(1).put({ key: keyOf(index), value: new Uint8Array(90_000) });
+    await world.sleep(5 * second);
+    slowDown(3, 600);
+    assert.equal(await cluster.waitUntil(() => node(3).master.isCutOff, 20 * second), true);
+    assert.deepEqual((await node(3).operator.checkSafeToStop()).waitingFor, ['n1 cannot write to its disk']);
+  }));

@@ -9,6 +9,10 @@
  * - No node has a hint older than the longest time that a write can be in flight. Hints count towards W, so a hint may be the only copy of
  *   a write. Newer hints are ignored, so that a steady write load cannot keep the check from passing.
  *
+ * A node that has stepped down as limping may be stopped, since a restart may be the remedy, and no other node may. Its round trips say
+ * nothing about its peers, so it judges them by their heartbeats. Hints do not hold it up: those for it and those on it stay on disk, and
+ * get through no better while it limps.
+ *
  * Two nodes that check at the same time may both pass, so restart nodes one at a time.
  *
  * The check uses only the RPCs of heartbeats, anti-entropy and tombstone GC, so it also works with members that run other releases.
@@ -25,6 +29,8 @@ import { computeReadiness } from './readiness.ts';
 
 /** The latency above which a peer counts as slow. Clients would wait this long for every write whose quorum needs that peer. */
 const slowSyncMs = 500;
+/** How long a limping node waits to learn whom a peer reaches. */
+const limpingWaitMs = 1_000;
 
 export interface SafeToStopStatus {
   /** True if the node may be stopped now. */
@@ -33,6 +39,8 @@ export interface SafeToStopStatus {
   readonly isPossible: boolean;
   /** The reasons to wait, one sentence each; empty when the node may be stopped. */
   readonly waitingFor: readonly string[];
+  /** Set if this node has stepped down as limping, and so should be restarted before any other. */
+  readonly isLimping?: true;
 }
 
 export interface SafeToStopOptions {
@@ -42,6 +50,10 @@ export interface SafeToStopOptions {
   readonly isWritable: (node: NodeId) => boolean;
   /** Computes what readiness would be if only the nodes selected by `isUp` were up. */
   readonly readinessIfUp: (isUp: (node: NodeId) => boolean) => Readiness;
+  /** The members that have stepped down as limping. */
+  readonly limpingMembers: readonly NodeId[];
+  /** The status that a peer last reported. */
+  readonly statusOf: (node: NodeId) => NodeStatus | undefined;
 }
 
 export class SafeToStopCheck {
@@ -49,12 +61,16 @@ export class SafeToStopCheck {
   readonly #store: Store;
   readonly #isWritable: SafeToStopOptions['isWritable'];
   readonly #readinessIfUp: SafeToStopOptions['readinessIfUp'];
+  readonly #limpingMembers: readonly NodeId[];
+  readonly #statusOf: SafeToStopOptions['statusOf'];
 
   constructor(options: SafeToStopOptions) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
     this.#isWritable = options.isWritable;
     this.#readinessIfUp = options.readinessIfUp;
+    this.#limpingMembers = options.limpingMembers;
+    this.#statusOf = options.statusOf;
   }
 
   /** Runs the check, querying every other member. Never rejects. */
@@ -77,20 +93,24 @@ export class SafeToStopCheck {
       return { isSafe: false, isPossible: false, waitingFor: [`${operations} need every node`] };
     }
     const otherMembers = config.members.map(({ id }) => id).filter(isStaying);
+    const isLimping = this.#limpingMembers.some((id) => stoppingMembers.has(id));
+    const liveMembers = otherMembers.filter(isUp);
+    const checkPeer = async (id: NodeId): Promise<readonly string[]> => {
+      if (!isUp(id)) return [`${id} is down`];
+      if (this.#limpingMembers.includes(id)) return [`${id} is limping`];
+      return await (isLimping
+        ? this.#findReportedProblems(id, liveMembers)
+        : this.#findPeerProblems(id, liveMembers));
+    };
     const problems = await Promise.all([
-      this.#store.oldestHint().then((oldest) => this.#describeOldHints(config.id, oldest)),
-      ...[...stoppingMembers]
-        .filter((id) => id !== config.id && isUp(id))
-        .map((id) => this.#findWorkerHints(id)),
-      ...otherMembers.map((id) =>
-        isUp(id) ? this.#findPeerProblems(id, otherMembers.filter(isUp)) : [`${id} is down`],
-      ),
+      ...(isLimping ? [] : this.#findOwnHints(stoppingMembers)),
+      ...otherMembers.map(checkPeer),
     ]);
     const waitingFor = problems.flat();
     const readinessAfterStop = this.#readinessIfUp((node) => isStaying(node) && isUp(node));
     if (waitingFor.length === 0 && !readinessAfterStop.ready)
       waitingFor.push(`the cluster would not be ready without this node: ${readinessAfterStop.message}`);
-    return { isSafe: waitingFor.length === 0, isPossible: true, waitingFor };
+    return { isSafe: waitingFor.length === 0, isPossible: true, waitingFor, ...(isLimping && { isLimping }) };
   }
 
   /** The members that would stop together: this member, and any other workers that run as part of the same node. */
@@ -103,6 +123,29 @@ export class SafeToStopCheck {
         .filter(({ node }) => node !== undefined && node === localNodeName)
         .map((member) => member.id),
     ]);
+  }
+
+  #findOwnHints(stoppingMembers: ReadonlySet<NodeId>): readonly Promise<readonly string[]>[] {
+    const { config, isUp } = this.#nodeContext;
+    return [
+      this.#store.oldestHint().then((oldest) => this.#describeOldHints(config.id, oldest)),
+      ...[...stoppingMembers]
+        .filter((id) => id !== config.id && isUp(id))
+        .map((id) => this.#findWorkerHints(id)),
+    ];
+  }
+
+  /** Checks a peer of a limping node, without holding a late reply against the peer. */
+  async #findReportedProblems(peer: NodeId, otherMembers: readonly NodeId[]): Promise<readonly string[]> {
+    const request = { kind: 'record', step: 'ask', timeoutMs: limpingWaitMs } as const;
+    const reply = await this.#nodeContext.rpc.callOne(peer, request, limpingWaitMs);
+    const status = this.#statusOf(peer);
+    if (status === undefined) return [`${peer} is not responding`];
+    if (!status.isWritable) return [`${peer} cannot write to its disk`];
+    if (status.hasSlowDisk === true) return [`the disk of ${peer} is slow`];
+    if (!status.isAuthoritative || status.partitionsToFetch > 0) return [`${peer} is still syncing`];
+    const unreachable = reply.kind === 'record' ? listUnheard(peer, reply.hears, otherMembers) : [];
+    return unreachable.length === 0 ? [] : [`${peer} cannot reach ${unreachable.join(', ')}`];
   }
 
   /** Checks another worker of this node. If it does not reply, it can't deliver its hints either, and a restart may be the remedy. */
@@ -121,7 +164,7 @@ export class SafeToStopCheck {
     if (hasSlowDisk === true) return [`the disk of ${peer} is slow`];
     const recordReply = await rpc.callOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
     if (recordReply.kind !== 'record') return [`${peer} is not responding`];
-    const unreachable = otherMembers.filter((other) => other !== peer && !recordReply.hears.includes(other));
+    const unreachable = listUnheard(peer, recordReply.hears, otherMembers);
     if (unreachable.length > 0) return [`${peer} cannot reach ${unreachable.join(', ')}`];
     const sentAtMs = clock.monotonicNow();
     const pendingReport = rpc
@@ -165,4 +208,8 @@ export class SafeToStopCheck {
     if (oldest === undefined || oldest.wallMs > clock.wallNow() - inFlightMsMax) return [];
     return [`${nodeId} has undelivered hints for ${oldest.target}`];
   }
+}
+
+function listUnheard(peer: NodeId, heard: readonly NodeId[], members: readonly NodeId[]): readonly NodeId[] {
+  return members.filter((other) => other !== peer && !heard.includes(other));
 }

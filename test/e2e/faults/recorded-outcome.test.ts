@@ -29,7 +29,7 @@ test('a write counts as refused only if it is reported as not applied', () => {
   assert.ok(refused.kind === 'refused' && refused.code === 'CLOCK_AHEAD');
   assert.equal(toWriteOutcome(answer(503, {}, { code: 'CLOCK_AHEAD', message: 'set back' })).kind, 'lost');
   assert.equal(toWriteOutcome(answer(500, {}, 'oops')).kind, 'lost');
-  assert.equal(toWriteOutcome({ kind: 'unreachable', message: '' }).kind, 'not-sent');
+  assert.equal(toWriteOutcome({ kind: 'unreachable', message: '', failure: 'refused' }).kind, 'not-sent');
 });
 
 test('a write that may have been applied is unknown if it has a version, and lost otherwise', () => {
@@ -38,7 +38,7 @@ test('a write that may have been applied is unknown if it has a version, and los
   assert.ok(unknown.kind === 'unknown');
   assert.deepEqual(unknown.dot, dot);
   assert.equal(toWriteOutcome(answer(503, {}, body)).kind, 'lost');
-  assert.equal(toWriteOutcome({ kind: 'unanswered', message: '' }).kind, 'lost');
+  assert.equal(toWriteOutcome({ kind: 'unanswered', message: '', failure: 'timeout' }).kind, 'lost');
 });
 
 test('a read finds a value, a tombstone, nothing, or no quorum', () => {

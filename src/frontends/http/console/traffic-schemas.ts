@@ -9,9 +9,10 @@ const findingSchema = z.object({
   kind: z
     .string()
     .describe(
-      'unresponsive-node, paused-node, slow-disk, slow-node, slow-script, big-value, contended-prefix or hot-key',
+      'unresponsive-node, crash-loop, no-descriptors, flapping-node, limping-node, paused-node, slow-disk, slow-node, broken-link, slow-link, slow-script, big-value, contended-prefix or hot-key',
     ),
   node: z.string().exactOptional(),
+  peer: z.string().exactOptional().describe('the other end of a link'),
   script: z.string().exactOptional().describe("a script's SHA-1, or a function's name"),
   ...keyFields,
   prefixes: z.array(z.string()).exactOptional().describe('the key groups that are proposed'),
@@ -64,6 +65,10 @@ export const trafficSchema = z.object({
     z.object({
       id: z.string(),
       up: z.boolean(),
+      limping: z
+        .boolean()
+        .exactOptional()
+        .describe('whether the node has stepped down because it replies late'),
       resources: resourcesSchema
         .nullable()
         .describe('null if the node did not report; its traffic is then missing'),
@@ -74,7 +79,9 @@ export const trafficSchema = z.object({
     contended: createHotKeysSchema('the number of updates that conflicted or queued in the last minute'),
     largest: createHotKeysSchema('the bytes of the largest reply or write in the last minute'),
   }),
-  findings: z.array(findingSchema).describe('the causes of slow requests; empty if none is known'),
+  findings: z
+    .array(findingSchema)
+    .describe('sick nodes, broken links and the causes of slow requests; empty if none is known'),
 });
 export type TrafficPage = z.infer<typeof trafficSchema>;
 
@@ -84,6 +91,20 @@ export type KeyRanking = z.infer<typeof rankingSchema>;
 
 const prefixConflictsSchema = z.object({ prefix: z.string(), conflicts: z.number() });
 export type PrefixConflicts = z.infer<typeof prefixConflictsSchema>;
+
+const peerViewSchema = z.object({
+  id: z.string(),
+  up: z.boolean(),
+  since_ms: z.number().nullable().describe('how long the peer has been up, or down; null if it was never up'),
+  lagging: z.boolean().describe('whether round trips to the peer are persistently late'),
+  limping: z.boolean(),
+  restarts_1m: z.number().describe('in the last minute'),
+  restarts_10m: z.number().describe('in the last ten minutes'),
+  outages_1m: z.number().describe('how often the peer came back without a restart'),
+  reconnections_1m: z.number().describe('how often it connected again without a restart'),
+  sentinel_port: z.number().exactOptional(),
+});
+export type PeerView = z.infer<typeof peerViewSchema>;
 
 /** One node's measurements, in a form that can be added up. */
 export const nodeTrafficSchema = z.object({
@@ -99,6 +120,9 @@ export const nodeTrafficSchema = z.object({
   ),
   resources: resourcesSchema.nullable(),
   slow_disk: z.boolean(),
+  limping: z.boolean().exactOptional(),
+  master: z.string().exactOptional().describe('the node that this node names to Sentinel clients'),
+  peers: z.array(peerViewSchema).exactOptional().describe("this node's view of the other members"),
   keys: z.object({
     busiest: rankingSchema,
     contended: rankingSchema,

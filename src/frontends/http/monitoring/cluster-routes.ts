@@ -5,6 +5,7 @@
  * members. The status values and warnings have the same wording as in `mini-dynamo status`.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import type * as z from 'zod';
 import type { NodeId } from '../../../core/config.ts';
 import { formatDuration } from '../../../core/text/format-duration.ts';
@@ -46,6 +47,9 @@ export interface PeerHttpClient {
   /** Fetches any path from a member, without validating the response. */
   fetchJson(id: NodeId, path: string, authorization?: string, timeoutMs?: number): Promise<unknown>;
 }
+
+/** How long the console's polls wait for a peer. The console takes the serving node for unreachable after 5 s. */
+export const peerPageWaitMs = 2_000;
 
 export function clusterRoutes({
   node,
@@ -175,7 +179,11 @@ async function fetchMemberView(
 ): Promise<MemberView> {
   if (!up) return { id, state: 'down', stats: undefined, silentMs };
   // If the member exits during the request, its reply is missing or truncated.
-  const stats = await peerClient.getStats(id).catch(() => undefined);
+  const stats = await Promise.race([
+    peerClient.getStats(id).catch(() => undefined),
+    sleep(peerPageWaitMs, 'late' as const, { ref: false }),
+  ]);
+  if (stats === 'late') return { id, state: 'slow', stats: undefined, silentMs };
   return { id, state: stats === undefined ? 'silent' : suspect ? 'slow' : 'up', stats, silentMs };
 }
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { KeyRanking, NodeTraffic } from '../console/traffic-schemas.ts';
-import { diagnose, type MemberTraffic } from './diagnosis.ts';
+import { diagnose } from './diagnosis.ts';
+import type { MemberTraffic } from './sick-nodes.ts';
 
 function rank(sums: Readonly<Record<string, number>> = {}, max = 1): KeyRanking {
   const top = Object.entries(sums).map(([key, sum]) => ({ key, sum, count: sum / max, max }));

@@ -1,5 +1,6 @@
 /**
- * Finds the causes of slow requests in the members' reports of the last minute, for `mini-dynamo status` and the console.
+ * Finds sick nodes and the causes of slow requests in the members' reports of the last minute, for `mini-dynamo status`, the console and
+ * the alerts.
  *
  * Latency does not identify a cause, because one cause delays many keys and nodes. So a finding rests on a direct measurement: conflicts,
  * bytes, a script's CPU time, or time in which a process did not run. Signs that a victim shows too count only if there is no such finding.
@@ -15,15 +16,14 @@ import { mergeTally } from '../../recent/top-keys.ts';
 import type { KeyFields } from '../../values/json-key.ts';
 import type { Finding, KeyRanking, NodeTraffic, TrafficPage } from '../console/traffic-schemas.ts';
 import { formatKey, quoteText } from './quote-text.ts';
-
-export interface MemberTraffic {
-  readonly id: string;
-  /** The view of the serving node's failure detector. */
-  readonly isUp: boolean;
-  readonly isSuspect: boolean;
-  /** Undefined if the member did not reply, or runs a release without reports. */
-  readonly report: NodeTraffic | undefined;
-}
+import {
+  findBrokenLinks,
+  findLaggingNode,
+  findSickness,
+  findSlowLinks,
+  formatLostTimeRemedy,
+  type MemberTraffic,
+} from './sick-nodes.ts';
 
 type KeyTally = KeyRanking['top'][number];
 type Rankings = NodeTraffic['keys'];
@@ -82,8 +82,7 @@ export function diagnose(
     delayed: merge('delayed'),
   };
   const causes = [
-    ...members.flatMap(findNodeFault),
-    ...findLostTime(members, 'paused'),
+    ...findNodeFaults(members),
     ...findSlowScripts(reports),
     ...findBigValues(rankings),
     ...(groupAdvice === undefined ? [] : [groupAdvice]),
@@ -93,6 +92,7 @@ export function diagnose(
     causes,
     findLostTime(members, 'throttled'),
     findSlowNodes(members),
+    findSlowLinks(members),
     findBusyKey(rankings, groups),
   ];
   return {
@@ -134,9 +134,30 @@ function listHotKeys(
   };
 }
 
+/** A pause explains why a node limps or drops off the network, and a node's fault explains its links. */
+function findNodeFaults(members: readonly MemberTraffic[]): readonly Finding[] {
+  const pauses = findLostTime(members, 'paused');
+  const isExplained = ({ kind, node }: Finding): boolean =>
+    (kind === 'limping-node' || kind === 'flapping-node') && pauses.some((pause) => pause.node === node);
+  const sicknesses = members
+    .flatMap((member) => findSickness(member, members) ?? [])
+    .filter((finding) => !isExplained(finding));
+  const links = findBrokenLinks(
+    members,
+    new Set([...sicknesses, ...pauses].flatMap(({ node }) => node ?? [])),
+  );
+  const isAccountedFor = ({ id, node = id }: MemberTraffic): boolean =>
+    sicknesses.some((finding) => finding.node === id) ||
+    members.some(
+      (end) => (end.node ?? end.id) === node && links.some((link) => [link.node, link.peer].includes(end.id)),
+    );
+  const others = members.filter((member) => member.isUp || !isAccountedFor(member)).flatMap(findNodeFault);
+  return [...sicknesses, ...links, ...others, ...pauses];
+}
+
 function findNodeFault({ id: node, isUp, report }: MemberTraffic): readonly Finding[] {
   if (report === undefined) {
-    const remedy = `Start ${node}. If its process is running, check whether it is paused or cut off from the network.`;
+    const remedy = `Start ${node}, and read its log for why it exited. If its process is running, check whether it is paused or cut off from the network.`;
     return isUp ? [] : [{ kind: 'unresponsive-node', node, summary: `${node} does not respond.`, remedy }];
   }
   if (!report.slow_disk) return [];
@@ -163,20 +184,26 @@ function findLostTime(members: readonly MemberTraffic[], kind: 'paused' | 'throt
       kind: 'paused-node',
       node,
       summary: `${node} was paused or CPU-throttled for ${formatRoughDuration(lostMs)} in the last minute.`,
-      remedy: `Raise the CPU limit of ${node}, and check its machine for other busy processes, swapping and pauses of the virtual machine.`,
+      remedy: formatLostTimeRemedy(node),
     }));
 }
 
-/** Only for members without a report: one that reports no fault of its own is slow because of its load. */
+/** A suspect that reports no fault of its own is slow because of its load, unless most of its peers find it late while it is idle. */
 function findSlowNodes(members: readonly MemberTraffic[]): readonly Finding[] {
-  return members
-    .filter(({ isSuspect, report }) => isSuspect && report === undefined)
-    .map(({ id: node }) => ({
+  return members.flatMap((member) => {
+    const { id: node, isSuspect, report } = member;
+    const lagging = findLaggingNode(member, members);
+    if (lagging !== undefined || !isSuspect || report !== undefined) return lagging ?? [];
+    // A node that finds its other peers slow too is probably the slow one itself.
+    if (members.some((other) => other.isSuspect && (other.node ?? other.id) !== (member.node ?? node)))
+      return [];
+    return {
       kind: 'slow-node',
       node,
       summary: `${node} responds slowly, and does not report why.`,
       remedy: `Check the machine and the network of ${node}.`,
-    }));
+    };
+  });
 }
 
 function findSlowScripts(reports: readonly NodeTraffic[]): readonly Finding[] {

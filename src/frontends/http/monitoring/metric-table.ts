@@ -10,6 +10,7 @@ import type { RegionLag } from '../../../protocol/messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import type { OperationCounts, Traffic } from '../../recent/traffic.ts';
+import type { Finding } from '../console/traffic-schemas.ts';
 
 /** Statistics of the process and its machine. */
 export interface ProcessStats {
@@ -44,6 +45,8 @@ export interface MetricsSources {
   readonly clientCertificateExpiresMs: number | undefined;
   /** Process statistics; undefined if they are not collected. */
   readonly process: ProcessStats | undefined;
+  /** The diagnosis of the cluster; absent or empty if this node makes none. */
+  readonly findings?: readonly Finding[];
 }
 
 /** A value with its labels. */
@@ -216,6 +219,25 @@ const replicationMetrics: readonly Metric[] = [
     type: 'gauge',
     help: 'Other members that this node considers up.',
     read: ({ node }) => node.peers().filter(({ up }) => up).length,
+  },
+  {
+    name: 'mini_dynamo_limping',
+    type: 'gauge',
+    help: '1 if this node has stepped down because it replies late, else 0.',
+    read: ({ node }) => Number(node.master.limpingMembers.includes(node.id)),
+  },
+  {
+    name: 'mini_dynamo_finding',
+    type: 'gauge',
+    help: '1 for each finding of "mini-dynamo status", by kind, member at fault, and peer at the other end of a link.',
+    read: ({ findings = [] }) => {
+      // Keys never become labels, so the findings of one kind about several keys are one sample.
+      const labels = findings.map(({ kind, node = '', peer = '' }) => ({ kind, member: node, peer }));
+      return Array.from(new Map(labels.map((each) => [JSON.stringify(each), each])).values(), (each) => [
+        each,
+        1,
+      ]);
+    },
   },
   {
     name: 'mini_dynamo_hints',

@@ -9,7 +9,7 @@ import { badRequest, StoreError } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { RequestHistory } from '../../recent/request-history.ts';
 import { checkKeyLength, decodeBase64, encodeBase64 } from '../../values/json-key.ts';
-import type { PeerHttpClient } from './cluster-routes.ts';
+import { peerPageWaitMs, type PeerHttpClient } from './cluster-routes.ts';
 import {
   activitySchema,
   requestsSchema,
@@ -35,7 +35,9 @@ export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions)
   ): Promise<readonly z.infer<Schema>[]> {
     const livePeers = node.peers().filter((peer) => peer.up);
     const pages = await Promise.all(
-      livePeers.map(({ id }) => peerClient.fetchJson(id, path, authorization).catch(() => undefined)),
+      livePeers.map(({ id }) =>
+        peerClient.fetchJson(id, path, authorization, peerPageWaitMs).catch(() => undefined),
+      ),
     );
     return pages.flatMap((page) => schema.safeParse(page).data ?? []);
   }

@@ -2,7 +2,7 @@
  * Status routes for operators, load balancers and monitors: `/health`, `/ready`, `/metrics` and `/debug/*`.
  *
  * Routes inherited from this project's predecessor, a demo written in Go, keep their original names. Each route shows this node's own view
- * at the time of the request. Only `/debug/why` and `/spare` query other members too.
+ * at the time of the request. Only `/debug/why`, `/spare` and the findings in `/metrics` query other members too.
  */
 
 import type { NodeId } from '../../../core/config.ts';
@@ -24,6 +24,8 @@ import { metricsContentType, renderMetrics } from './metrics-text.ts';
 import { ringRoute } from '../admin/ring-route.ts';
 import { json, route, type RouteResponse, type Route } from '../route.ts';
 import { summarizeCollection } from '../../values/collection-summary.ts';
+import { ScrapedFindings } from './scraped-findings.ts';
+import type { Finding } from '../console/traffic-schemas.ts';
 import { whyJson } from './why-json.ts';
 
 /** The paths of this node's data files, for `/debug/persist` and `/debug/hints`. */
@@ -62,7 +64,11 @@ export interface StatusOptions {
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
 }
 
-export function statusRoutes(options: StatusOptions): readonly Route[] {
+export function statusRoutes(
+  options: StatusOptions,
+  diagnose: (user: User | undefined, authorization: string | undefined) => Promise<readonly Finding[]>,
+): readonly Route[] {
+  const scrapedFindings = new ScrapedFindings(options.node);
   const { node, paths, peerTls, clientTls, componentCounters, processStats } = options;
   return [
     route('GET /health', 'none', ({ exchange }) => healthResponse(node, exchange.requestHeaders.accept)),
@@ -73,11 +79,17 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     }),
     ringRoute(node),
     route('GET /spare', 'none', async () => {
-      const { isSafe, isPossible, waitingFor } = await node.operator.checkSafeToStop();
-      return json({ spare: isSafe, possible: isPossible, waiting_for: waitingFor }, isSafe ? 200 : 503);
+      const { isSafe, isPossible, waitingFor, isLimping } = await node.operator.checkSafeToStop();
+      return json(
+        { spare: isSafe, possible: isPossible, waiting_for: waitingFor, ...(isLimping && { limping: true }) },
+        isSafe ? 200 : 503,
+      );
     }),
-    route('GET /metrics', 'monitor', async () => {
-      const process = await processStats?.();
+    route('GET /metrics', 'monitor', async ({ exchange: { user, requestHeaders } }) => {
+      const [process, findings] = await Promise.all([
+        processStats?.(),
+        scrapedFindings.read(() => diagnose(user, requestHeaders.authorization)),
+      ]);
       const body = renderMetrics({
         node,
         traffic: options.history.traffic,
@@ -86,6 +98,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
         certificateExpiresMs: peerTls?.().certificateExpiresMs,
         clientCertificateExpiresMs: clientTls?.certificateExpiresMs,
         process,
+        findings,
       });
       return { type: metricsContentType, body };
     }),

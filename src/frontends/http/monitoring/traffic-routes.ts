@@ -4,6 +4,7 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
+import { badRequest } from '../../../core/errors.ts';
 import { latencyBucketsMs } from '../../../core/latency/latency-histogram.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
@@ -17,20 +18,25 @@ import {
   type Finding,
   type KeyRanking,
   type NodeTraffic,
+  type PeerView,
   type TrafficPage,
 } from '../console/traffic-schemas.ts';
 import { json, route, type Route } from '../route.ts';
+import { closesConnections } from './closing-probe.ts';
 import type { PeerHttpClient } from './cluster-routes.ts';
-import { diagnose, type MemberTraffic } from './diagnosis.ts';
+import { diagnose } from './diagnosis.ts';
 import { adviseGroups, candidatesMax, listCandidates } from './group-advice.ts';
 import type { ProcessStats } from './metric-table.ts';
 import { intervalsMax, roundToPrecision, sampleIntervalMs, toRate, type RecentLoad } from './recent-load.ts';
+import { isLimping, type MemberTraffic } from './sick-nodes.ts';
 
-interface TrafficRoutesOptions {
+export interface TrafficRoutesOptions {
   readonly node: NodeApi;
   readonly history: RequestHistory;
   readonly recentLoad: RecentLoad;
   readonly peerClient: PeerHttpClient;
+  /** The node that this node names to Sentinel clients. */
+  readonly masterId: () => NodeId | undefined;
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
 }
 
@@ -38,7 +44,7 @@ type PeerReports = readonly (readonly [NodeId, NodeTraffic | undefined])[];
 type ReportFetcher = (ids: readonly NodeId[], query: string, timeoutMs: number) => Promise<PeerReports>;
 
 const reportedKeysMax = 20;
-/** How long to wait for a member's report. It is below the timeout of `status`, which must get a reply even if a member hangs. */
+/** How long to wait for a member's report, unless `?wait_ms=` asks for less. The caller must get a reply even if a member hangs. */
 const reportTimeoutMs = 3_000;
 /** For a second request to the members that have just replied. */
 const followUpTimeoutMs = 1_500;
@@ -46,56 +52,116 @@ const followUpTimeoutMs = 1_500;
 const settleMs = 1_000;
 
 export function trafficRoutes(options: TrafficRoutesOptions): readonly Route[] {
-  const { node, peerClient } = options;
   return [
     route('GET /debug/traffic/node', 'monitor', async ({ query, exchange: { user } }) =>
-      json({ ...(await buildReport(options, user)), prefix_requests: reportPrefixes(options, query, user) }),
+      json({
+        ...(await buildReport(options, user)),
+        ...(!wantsSamples(query) && { intervals: [] }),
+        prefix_requests: reportPrefixes(options, query, user),
+      }),
     ),
-    route('GET /debug/traffic', 'monitor', async ({ exchange: { user, requestHeaders } }) => {
-      const untilMs = node.wallNow() - settleMs;
-      const fetchReports: ReportFetcher = (ids, query, timeoutMs) =>
-        Promise.all(
-          ids.map(async (id) => {
-            const page = peerClient.fetchJson(
-              id,
-              `/debug/traffic/node${query}`,
-              requestHeaders.authorization,
-              timeoutMs,
-            );
-            return [id, nodeTrafficSchema.safeParse(await page.catch(() => undefined)).data] as const;
-          }),
-        );
-      const peerIds = node.peers().flatMap(({ id, up }) => (up ? [id] : []));
-      const [report, peerReports] = await Promise.all([
-        buildReport(options, user),
-        fetchReports(peerIds, '', reportTimeoutMs),
-      ]);
-      const reports = new Map(peerReports);
-      const members: readonly MemberTraffic[] = [
-        { id: node.id, isUp: true, isSuspect: false, report },
-        ...node
-          .peers()
-          .map(({ id, up, suspect }) => ({ id, isUp: up, isSuspect: suspect, report: reports.get(id) })),
-      ].sort((left, right) => left.id.localeCompare(right.id, 'en', { numeric: true }));
-      return json({
-        every_ms: sampleIntervalMs,
-        samples: mergeIntervals(
-          members.flatMap((member) => member.report?.intervals ?? []),
-          untilMs,
-        ),
-        nodes: members.map((member) => ({
-          id: member.id,
-          up: member.isUp,
-          resources: member.report?.resources ?? null,
-        })),
-        ...diagnose(
-          members,
-          await fetchGroupAdvice(options, report, peerReports, fetchReports),
-          node.members.settings.groups,
-        ),
-      } satisfies TrafficPage);
-    }),
+    route('GET /debug/traffic', 'monitor', async ({ query, exchange: { user, requestHeaders } }) =>
+      json(
+        await fetchTraffic(options, {
+          user,
+          authorization: requestHeaders.authorization,
+          waitMs: parseWaitMs(query),
+          hasSamples: wantsSamples(query),
+        }),
+      ),
+    ),
   ];
+}
+
+/** The samples are most of a report, and may not get through a bad link in time. */
+function wantsSamples(query: string): boolean {
+  return new URLSearchParams(query).get('samples') !== 'none';
+}
+
+function parseWaitMs(query: string): number | undefined {
+  const text = new URLSearchParams(query).get('wait_ms');
+  if (text === null) return undefined;
+  if (!/^[1-9]\d*$/.test(text)) throw badRequest('query parameter "wait_ms" must be a positive integer');
+  return Number(text);
+}
+
+interface TrafficRequest {
+  readonly user: User | undefined;
+  readonly authorization: string | undefined;
+  /** How long to wait for the members in all. */
+  readonly waitMs?: number | undefined;
+  readonly hasSamples: boolean;
+}
+
+/** Collects the members' reports, and diagnoses the cluster. */
+export async function fetchTraffic(
+  options: TrafficRoutesOptions,
+  { user, authorization, waitMs = Infinity, hasSamples }: TrafficRequest,
+): Promise<TrafficPage> {
+  const { node, peerClient } = options;
+  const [untilMs, endMs] = [node.wallNow() - settleMs, performance.now() + waitMs];
+  const reportsEndMs = Math.min(endMs, performance.now() + reportTimeoutMs);
+  const fetchReports: ReportFetcher = (ids, query, timeoutMs) =>
+    Promise.all(
+      ids.map(async (id) => {
+        const leftMs = Math.max(1, Math.min(timeoutMs, endMs - performance.now()));
+        const page = peerClient.fetchJson(id, `/debug/traffic/node${query}`, authorization, leftMs);
+        return [id, nodeTrafficSchema.safeParse(await page.catch(() => undefined)).data] as const;
+      }),
+    );
+  const peerIds = node.peers().flatMap(({ id, up }) => (up ? [id] : []));
+  const [report, peerReports] = await Promise.all([
+    buildReport(options, user),
+    fetchReports(peerIds, hasSamples ? '' : '?samples=none', reportTimeoutMs),
+  ]);
+  const [members, groupAdvice] = await Promise.all([
+    listMembers(options, new Map([...peerReports, [node.id, report]]), reportsEndMs),
+    fetchGroupAdvice(options, report, peerReports, fetchReports),
+  ]);
+  const intervals = hasSamples ? members.flatMap((member) => member.report?.intervals ?? []) : [];
+  return {
+    every_ms: sampleIntervalMs,
+    samples: mergeIntervals(intervals, untilMs),
+    nodes: members.map((member) => ({
+      id: member.id,
+      up: member.isUp,
+      limping: isLimping(member, members),
+      resources: member.report?.resources ?? null,
+    })),
+    ...diagnose(members, groupAdvice, node.members.settings.groups),
+  };
+}
+
+/** Uses the time until `endMs` to find out why a live member has sent no report. */
+async function listMembers(
+  { node, peerClient }: TrafficRoutesOptions,
+  reports: ReadonlyMap<NodeId, NodeTraffic | undefined>,
+  endMs: number,
+): Promise<readonly MemberTraffic[]> {
+  const members = [{ id: node.id, up: true, suspect: false }, ...node.peers()].map(
+    async ({ id, up, suspect }): Promise<MemberTraffic> => {
+      const [report, address] = [reports.get(id), parseAddress(peerClient.urlOf(id))];
+      const leftMs = endMs - performance.now();
+      const shouldProbe = up && report === undefined && address !== undefined && leftMs > 0;
+      return {
+        id,
+        node: node.members.record.members.find((member) => member.id === id)?.node,
+        host: address?.host,
+        isUp: up,
+        isSuspect: suspect,
+        closesConnections: shouldProbe && (await closesConnections(address, leftMs)),
+        report,
+      };
+    },
+  );
+  return (await Promise.all(members)).sort((left, right) =>
+    left.id.localeCompare(right.id, 'en', { numeric: true }),
+  );
+}
+
+function parseAddress(url = ''): { readonly host: string; readonly port: number } | undefined {
+  const [, host, port] = /\/\/\[?(.*?)\]?:(\d+)$/.exec(url) ?? [];
+  return host === undefined ? undefined : { host, port: Number(port) };
 }
 
 /** Asks the peers for their requests under the contended prefixes: a node without conflicts may serve the plain ones. */
@@ -142,12 +208,12 @@ function reportPrefixes(
 }
 
 async function buildReport(
-  { node, history: { traffic }, recentLoad, processStats }: TrafficRoutesOptions,
+  { node, history: { traffic }, recentLoad, processStats, masterId }: TrafficRoutesOptions,
   user: User | undefined,
 ): Promise<NodeTraffic> {
   const process = await processStats?.();
   const { logBytes, snapshotBytes } = node.storage();
-  const health = node.health();
+  const [health, master] = [node.health(), masterId()];
   const sumLostMs = (kind: string): number =>
     Math.round(traffic.lostTime.list().find(({ name }) => name === kind)?.sum ?? 0);
   return {
@@ -165,6 +231,9 @@ async function buildReport(
             throttled_ms: sumLostMs('throttled'),
           },
     slow_disk: !health.ok && health.code === 'DISK_SLOW',
+    limping: node.master.limpingMembers.includes(node.id),
+    ...(master !== undefined && { master }),
+    peers: reportPeers(node),
     keys: {
       busiest: reportKeys(
         { total: traffic.keys.busiest.total, list: () => listBusiest(traffic, user) },
@@ -186,6 +255,25 @@ async function buildReport(
         ...(user === undefined && detail?.source && { source: detail.source }),
       })),
   };
+}
+
+function reportPeers(node: NodeApi): PeerView[] {
+  const { laggingPeers, limpingMembers } = node.master;
+  return node.peers().map(({ id, up, events }) => {
+    const sentinelPort = node.master.sentinelPortOf(id);
+    return {
+      id,
+      up,
+      since_ms: events?.sinceMs === undefined ? null : Math.round(events.sinceMs),
+      lagging: laggingPeers.includes(id),
+      limping: limpingMembers.includes(id),
+      restarts_1m: events?.restartsLastMinute ?? 0,
+      restarts_10m: events?.restartsLastTenMinutes ?? 0,
+      outages_1m: events?.outagesLastMinute ?? 0,
+      reconnections_1m: events?.reconnectionsLastMinute ?? 0,
+      ...(sentinelPort !== undefined && { sentinel_port: sentinelPort }),
+    };
+  });
 }
 
 /** Ranks hash tags among the keys. A tag is left out if one key has all of its requests, or if it came from a key that the user may not read. */

@@ -136,6 +136,8 @@ export const safeToStopSchema = z.object({
   /** False if waiting will not make it safe to stop the node. */
   possible: z.boolean(),
   waiting_for: z.array(z.string()),
+  /** Present if the node has stepped down as limping. No other node is safe to stop before it. */
+  limping: z.boolean().optional(),
 });
 
 /** A long-running maintenance task. */

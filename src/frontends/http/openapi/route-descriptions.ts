@@ -314,11 +314,16 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'GET /debug/cluster': { summary: 'Statistics of all nodes for the console.' },
   'GET /debug/traffic': {
     summary: "The cluster's recent traffic, its hot keys, and the causes of slow requests.",
+    query: z.object({
+      wait_ms: z.string().optional().describe('the longest wait for the other nodes, in milliseconds'),
+      samples: z.literal('none').optional().describe('leaves out the samples'),
+    }),
   },
   'GET /debug/traffic/node': {
     summary: "This node's part of /debug/traffic.",
     query: z.object({
       prefixes: z.string().optional().describe('key prefixes in base64url, separated by commas'),
+      samples: z.literal('none').optional().describe('leaves out the intervals'),
     }),
   },
   'GET /debug/requests': { summary: 'Recent failed and slow requests.', query: z.object(nodeScopeParameter) },

@@ -1,0 +1,164 @@
+/**
+ * Collects what `status` shows, within a deadline. One sick node must not delay the report on it, so no request waits for another: the
+ * listed nodes are queried while the current members are being looked up, and what has not arrived by the deadline is left out.
+ */
+
+import { setMaxListeners } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
+import { toReachableNodes, type FileNodes } from '../../config/record-nodes.ts';
+import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import type { TrafficPage } from '../../frontends/http/console/traffic-schemas.ts';
+import { formatAddress, type Address } from '../../program/address.ts';
+import { checkHealth, checkReadiness, type InspectedNode } from '../../program/api-client/health-check.ts';
+import type { NodeRequest } from '../../program/api-client/node-client.ts';
+import { fetchSafeToStop } from '../../program/api-client/safe-to-stop.ts';
+import { callRouteOrUndefined, toInspectedNode } from '../../program/api-client/typed-request.ts';
+import type { InspectOptions } from '../options/inspect-command.ts';
+
+/** The time from the start of the process at which all requests end. The rest of 4 s is for printing and exiting. */
+const deadlineMs = 3_500;
+/** If the process was slow to start, the nodes still get this long. */
+const waitMsMin = 2_000;
+/** The nodes are asked for the members in the order of the nodes file for this long. After that, any reply will do. */
+const inOrderWaitMs = 1_000;
+/** This many nodes are asked for a diagnosis at once: one of them may be sick, or both ends of a broken link. */
+const diagnosingNodeCount = 3;
+/** The share of the time for which a diagnosing node waits for its peers. The rest is for the way to that node and back. */
+const reportWaitShare = 0.65;
+
+type MemberPages = Awaited<ReturnType<typeof fetchPages>>;
+
+export interface Survey {
+  readonly members: readonly (MemberPages & { readonly inspected: InspectedNode })[];
+  /** The best-informed node's diagnosis; undefined if none arrived. */
+  readonly traffic: TrafficPage | undefined;
+}
+
+/** Returns the limits of a request that starts now. */
+type Deadline = () => Pick<NodeRequest, 'timeoutMs' | 'signal'>;
+
+/** Throws `CONFIG_INVALID` if the nodes file is invalid, and `AuthFailure` if a node rejects the credentials. */
+export async function surveyCluster({ addr, config, dataDir }: InspectOptions): Promise<Survey> {
+  const file = addr === undefined ? await readNodesFileOrDefault(config, dataDir) : undefined;
+  const listed = addr === undefined ? (file?.nodes.map(toInspected) ?? []) : [toInspectedNode(addr)];
+  const endMs = Math.max(deadlineMs, performance.now() + waitMsMin);
+  const controller = new AbortController();
+  const { signal } = controller;
+  setMaxListeners(0, signal);
+  const deadline: Deadline = () => ({
+    timeoutMs: Math.max(1, Math.round(endMs - performance.now())),
+    signal,
+  });
+  const pages = new Map<string, Promise<MemberPages>>();
+  const fetchOnce = ({ address }: InspectedNode): Promise<MemberPages> => {
+    const pending = pages.get(formatAddress(address)) ?? fetchPages(address, deadline);
+    pages.set(formatAddress(address), pending);
+    return pending;
+  };
+  const fetchMembers = async (): Promise<Survey['members']> => {
+    const current = (file && (await fetchCurrentMembers(file, deadline))) ?? listed;
+    return await Promise.all(
+      current.map(async (inspected) => ({ ...(await fetchOnce(inspected)), inspected })),
+    );
+  };
+  try {
+    const [pendingMembers, pendingTraffic] = [fetchMembers(), fetchDiagnosis(listed, deadline)];
+    // A listed node may no longer be a member. The failures of those that are reach `pendingMembers`.
+    void Promise.allSettled(listed.map(fetchOnce));
+    const [members, traffic] = await Promise.all([pendingMembers, pendingTraffic]);
+    const unlisted = members
+      .map(({ inspected }) => inspected)
+      .filter(({ name }) => !listed.some((node) => node.name === name));
+    return { members, traffic: traffic ?? (await fetchDiagnosis(unlisted, deadline)) };
+  } finally {
+    controller.abort();
+  }
+}
+
+function toInspected({ id, address, worker }: ClusterNode): InspectedNode {
+  return { name: id, address, node: worker?.node };
+}
+
+/** The current members, as a listed node reports them; undefined if none does. */
+async function fetchCurrentMembers(
+  file: FileNodes,
+  deadline: Deadline,
+): Promise<readonly InspectedNode[] | undefined> {
+  const replies = file.nodes.map(async ({ address }) => {
+    const page = await callRouteOrUndefined(address, 'GET /cluster', deadline());
+    if (page === undefined) throw new Error(`${formatAddress(address)} did not list the members`);
+    return page;
+  });
+  const earliest = Promise.any(replies).catch(() => undefined);
+  const late = sleep(inOrderWaitMs, undefined, { ref: false }).then(() => earliest);
+  for (const reply of replies) {
+    const page = await Promise.race([reply.catch(() => undefined), late]);
+    if (page !== undefined)
+      return toReachableNodes(parseClusterRecord(JSON.stringify(page.record)).members, file).map(toInspected);
+  }
+  return undefined;
+}
+
+async function fetchPages(address: Address, deadline: Deadline) {
+  const limits = deadline();
+  const [health, readiness, storage, hints, ring, peers, sync, floor, load, requests, regions, safeToStop] =
+    await Promise.all([
+      checkHealth(address, limits),
+      checkReadiness(address, limits),
+      callRouteOrUndefined(address, 'GET /debug/persist', limits),
+      callRouteOrUndefined(address, 'GET /debug/hints', limits),
+      callRouteOrUndefined(address, 'GET /debug/ring', limits),
+      callRouteOrUndefined(address, 'GET /debug/peers', limits),
+      callRouteOrUndefined(address, 'GET /debug/ae', limits),
+      callRouteOrUndefined(address, 'GET /debug/floor', limits),
+      callRouteOrUndefined(address, 'GET /debug/load', limits),
+      callRouteOrUndefined(address, 'GET /debug/requests', { ...limits, query: { of: 'node' } }),
+      callRouteOrUndefined(address, 'GET /cluster/regions', limits),
+      fetchSafeToStop(address, limits),
+    ]);
+  const pages = { storage, hints, ring, peers, sync, floor, load, requests, regions };
+  return {
+    ...pages,
+    health,
+    readiness,
+    safeToStop: safeToStop === 'unknown' ? undefined : safeToStop,
+    /** Whether any of the requests got a reply. */
+    hasAnswered:
+      [health, readiness].some(({ kind }) => kind !== 'no-reply') ||
+      Object.values(pages).some((page) => page !== undefined),
+  };
+}
+
+/** Asks a few nodes at a time, until one has a diagnosis. A node of an early release has none. */
+async function fetchDiagnosis(
+  members: readonly InspectedNode[],
+  deadline: Deadline,
+): Promise<TrafficPage | undefined> {
+  const isFirstWorker = ({ name, node = name }: InspectedNode): boolean => node === name;
+  const candidates = [...members.filter(isFirstWorker), ...members.filter((each) => !isFirstWorker(each))];
+  for (let start = 0; start < candidates.length; start += diagnosingNodeCount) {
+    const limits = deadline();
+    const query = { wait_ms: String(Math.ceil(reportWaitShare * limits.timeoutMs)), samples: 'none' };
+    const pages = await Promise.all(
+      candidates
+        .slice(start, start + diagnosingNodeCount)
+        .map(({ address }) => callRouteOrUndefined(address, 'GET /debug/traffic', { ...limits, query })),
+    );
+    const best = chooseDiagnosis(pages.filter((page) => page !== undefined));
+    if (best !== undefined) return best;
+  }
+  return undefined;
+}
+
+/** Prefers the diagnosis of a release that knows sick nodes, if it had most reports; then the one with the most reports. */
+function chooseDiagnosis(pages: readonly TrafficPage[]): TrafficPage | undefined {
+  const rate = ({ nodes }: TrafficPage): number => {
+    const reportCount = nodes.filter(({ resources }) => resources !== null).length;
+    const isCurrent = nodes.some(({ limping }) => limping !== undefined);
+    return reportCount + (isCurrent && reportCount > nodes.length / 2 ? nodes.length : 0);
+  };
+  return pages.toSorted((left, right) => rate(right) - rate(left))[0];
+}

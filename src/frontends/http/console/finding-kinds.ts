@@ -1,0 +1,16 @@
+/** Classifies findings for `status` and the console, so this file must not import anything that requires Node. */
+
+import type { Finding } from './traffic-schemas.ts';
+
+const faultKinds: ReadonlySet<string> = new Set([
+  'crash-loop',
+  'no-descriptors',
+  'flapping-node',
+  'limping-node',
+  'broken-link',
+]);
+
+/** Whether a finding is a fault that needs an operator even if no request is slow. It also explains why a node seems down. */
+export function isFault({ kind }: Finding): boolean {
+  return faultKinds.has(kind);
+}

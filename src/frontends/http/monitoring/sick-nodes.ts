@@ -1,0 +1,278 @@
+/**
+ * Finds half-dead nodes and broken links in what the members report of each other, for `diagnosis.ts`.
+ *
+ * A sick node often sends no report, and its own view blames its peers. So a node is named on the word of most of the other nodes, and a
+ * node that finds fault with every peer is not believed. A link is named if a third node has no trouble with either of its ends.
+ */
+
+import { formatRoughDuration } from '../../../core/text/format-duration.ts';
+import type { Finding, NodeTraffic, PeerView } from '../console/traffic-schemas.ts';
+
+export interface MemberTraffic {
+  readonly id: string;
+  /** The id of the member's node, if the member is a worker. */
+  readonly node?: string | undefined;
+  /** The host at which clients reach the member. */
+  readonly host?: string | undefined;
+  /** The view of the serving node's failure detector. */
+  readonly isUp: boolean;
+  readonly isSuspect: boolean;
+  /** Whether the member's port closes each new connection at once. */
+  readonly closesConnections?: boolean;
+  /** Undefined if the member did not reply, or runs a release without reports. */
+  readonly report: NodeTraffic | undefined;
+}
+
+type Members = readonly MemberTraffic[];
+type Symptom = (view: PeerView) => boolean;
+
+/** What makes a finding. docs/operations/troubleshooting.md lists these. */
+const thresholds = {
+  /** An operator may well restart a node twice in a row. */
+  exitsPerMinute: 3,
+  restartsPerTenMinutes: 5,
+  /** A slow crash loop has ended once the node has been up, or down, for this long. */
+  crashLoopEndMs: 180_000,
+  outages: 2,
+  reconnections: 5,
+  /** A node that has been away for this long is down, even if its link flapped before. */
+  flappingDownMs: 15_000,
+  /** Peers notice a node's failure, and connect to a node that has started, at slightly different times. */
+  linkDownMs: 2_000,
+  witnessUpMs: 5_000,
+  /** From this share of a core, late replies are put down to load. It is low, because a loaded process may have to share its core. */
+  busyCpu: 0.2,
+  /** A limping node that has lost this much time lacks CPU. */
+  lostMs: 1_500,
+} as const;
+
+const hadOutage: Symptom = (view) => view.outages_1m > 0 || view.reconnections_1m >= thresholds.reconnections;
+const isFlapping: Symptom = (view) =>
+  (view.outages_1m >= thresholds.outages || view.reconnections_1m >= thresholds.reconnections) &&
+  (view.up || (view.since_ms ?? Infinity) < thresholds.flappingDownMs);
+const isLagging: Symptom = (view) => view.up && view.lagging;
+const isCut: Symptom = (view) => !view.up && (view.since_ms ?? Infinity) >= thresholds.linkDownMs;
+
+/** The most specific fault of a member that its peers can see; undefined if they see none. */
+export function findSickness(member: MemberTraffic, members: Members): Finding | undefined {
+  return (
+    findCrashLoop(member, members) ??
+    findExhaustedDescriptors(member) ??
+    findFlapping(member, members) ??
+    findLimping(member, members)
+  );
+}
+
+/** Whether a member has stepped down as limping. Its own report is the most recent. */
+export function isLimping({ id, report }: MemberTraffic, members: Members): boolean {
+  return report?.limping ?? listViews(id, members).some(({ up, limping }) => up && limping);
+}
+
+function findCrashLoop(member: MemberTraffic, members: Members): Finding | undefined {
+  const { id, isUp } = member;
+  const views = listViews(id, members);
+  const countExits = ({ restarts_1m: restarts, since_ms: sinceMs }: PeerView): number =>
+    restarts + Number(!isUp && (sinceMs ?? Infinity) < 60_000);
+  const exits = Math.max(0, ...views.map(countExits));
+  const restarts = Math.max(
+    0,
+    ...views.map((view) => ((view.since_ms ?? Infinity) < thresholds.crashLoopEndMs ? view.restarts_10m : 0)),
+  );
+  if (exits < thresholds.exitsPerMinute && restarts < thresholds.restartsPerTenMinutes) return undefined;
+  const evidence =
+    exits >= thresholds.exitsPerMinute
+      ? `exited ${exits} times in the last minute`
+      : `restarted ${restarts} times in the last 10 minutes`;
+  return {
+    kind: 'crash-loop',
+    node: id,
+    summary: `${id} keeps restarting: it has ${evidence}.`,
+    remedy: `Read the log of ${nodeOf(member)} for the cause of its restarts. If it gives none, the process is being killed: check its memory limit and its liveness probe.`,
+  };
+}
+
+/** Such a node cannot report its fault, since a report needs a new connection. Its established peer connections work on. */
+function findExhaustedDescriptors(member: MemberTraffic): Finding | undefined {
+  const { id, isUp, closesConnections = false } = member;
+  return isUp && closesConnections ? describeExhaustedDescriptors(id, nodeOf(member)) : undefined;
+}
+
+export function describeExhaustedDescriptors(id: string, node: string): Finding {
+  return {
+    kind: 'no-descriptors',
+    node: id,
+    summary: `${id} is running, but closes each new connection at once, as a process does that has no file descriptors left.`,
+    remedy: `Raise the limit on open files of ${node} (ulimit -n, or LimitNOFILE under systemd), and restart it. Then look for a connection leak with CLIENT LIST.`,
+  };
+}
+
+function findFlapping(member: MemberTraffic, members: Members): Finding | undefined {
+  const { id, report } = member;
+  const views = listViews(id, members);
+  if (!views.some(isFlapping) || listAccusers(member, members, hadOutage).length === 0) return undefined;
+  // Both ends notice an outage of the network. A process that was paused or blocked has seen none.
+  if (report?.peers?.some(hadOutage) === false) return undefined;
+  const count = Math.max(...views.map((view) => Math.max(view.outages_1m, view.reconnections_1m)));
+  return {
+    kind: 'flapping-node',
+    node: id,
+    summary: `${id} keeps dropping off the network: its peers lost it ${count} times in the last minute, although it did not restart.`,
+    remedy:
+      `Check the network of ${nodeOf(member)}: its interface, cable, switch port and firewall.` +
+      (report === undefined ? ' If those are sound, check whether its process is being paused.' : ''),
+  };
+}
+
+function findLimping(member: MemberTraffic, members: Members): Finding | undefined {
+  if (!isLimping(member, members)) return undefined;
+  const { id, report } = member;
+  const finding = { kind: 'limping-node', node: id };
+  const isStillLate =
+    listViews(id, members).some((view) => view.lagging || !view.up) ||
+    report?.peers?.some(isLagging) === true;
+  if (!isStillLate && report !== undefined) {
+    return {
+      ...finding,
+      summary: `${id} has stepped down as limping, but replies promptly again.`,
+      remedy: `Wait: ${nodeOf(member)} takes clients again by itself. If it relapses, check its network and its CPU.`,
+    };
+  }
+  const { evidence, remedy } = explainLateReplies(member);
+  return {
+    ...finding,
+    summary: `${id} replies late, so it has stepped down and takes no clients. ${evidence}`,
+    remedy: `${remedy} It takes clients again by itself once it replies promptly.`,
+  };
+}
+
+/** Finds a member that most peers find late, but that has not stepped down. A busy member is slow because of its load. */
+export function findLaggingNode(member: MemberTraffic, members: Members): Finding | undefined {
+  const accusers = listAccusers(member, members, isLagging);
+  if (accusers.length === 0 || isBusy(member)) return undefined;
+  const { evidence, remedy } = explainLateReplies(member);
+  const summary = `${member.id} replies late to ${accusers.join(', ')}. ${evidence}`;
+  return { kind: 'slow-node', node: member.id, summary, remedy };
+}
+
+function explainLateReplies(member: MemberTraffic): { readonly evidence: string; readonly remedy: string } {
+  const [node, resources] = [nodeOf(member), member.report?.resources];
+  const networkCheck = `Check the network of ${node} for packet loss, a saturated link or a wrong MTU.`;
+  if (!resources) {
+    return {
+      evidence: 'Its report did not arrive in time.',
+      remedy: `${networkCheck} If that is sound, check whether its process is paused or CPU-throttled.`,
+    };
+  }
+  const lostMs = resources.paused_ms + resources.throttled_ms;
+  return lostMs < thresholds.lostMs
+    ? { evidence: 'Its process runs normally, so the delay is in its network.', remedy: networkCheck }
+    : {
+        evidence: `It was paused or CPU-throttled for ${formatRoughDuration(lostMs)} in the last minute.`,
+        remedy: `${formatLostTimeRemedy(node)} If those are sound, check its network.`,
+      };
+}
+
+export function formatLostTimeRemedy(node: string): string {
+  return `Raise the CPU limit of ${node}, and check its machine for other busy processes, swapping and pauses of the virtual machine.`;
+}
+
+/** Finds the links that are down or flapping, one for each pair of nodes. `sickIds` are the members whose own fault explains their links. */
+export function findBrokenLinks(members: Members, sickIds: ReadonlySet<string>): readonly Finding[] {
+  return findLinks(members, sickIds, (view) => isCut(view) || isFlapping(view)).map(([left, right, view]) => {
+    const state = isFlapping(view) ? 'keeps failing' : 'is broken';
+    const [leftNode, rightNode] = [nodeOf(left), nodeOf(right)];
+    return {
+      kind: 'broken-link',
+      node: left.id,
+      peer: right.id,
+      summary: `The network link between ${leftNode} and ${rightNode} ${state}, although other nodes reach both.`,
+      remedy:
+        `Check the network and the firewall between ${leftNode} and ${rightNode}; their logs say why the connection fails.` +
+        // While a flapping link is up, the master's sentinel may choose its other end.
+        (isFlapping(view) ? '' : adviseFailover([left, right], members)),
+    };
+  });
+}
+
+/** Finds the links whose round trips are late, although neither end is busy. */
+export function findSlowLinks(members: Members): readonly Finding[] {
+  const excusedIds = members.flatMap((member) => (!member.report || isBusy(member) ? [member.id] : []));
+  return findLinks(members, new Set(excusedIds), isLagging).map(([left, right]) => ({
+    kind: 'slow-link',
+    node: left.id,
+    peer: right.id,
+    summary: `The network link between ${nodeOf(left)} and ${nodeOf(right)} is slow, although other nodes reach both promptly.`,
+    remedy: `Check the network between ${nodeOf(left)} and ${nodeOf(right)} for packet loss, a saturated link or a wrong MTU.`,
+  }));
+}
+
+type Link = readonly [left: MemberTraffic, right: MemberTraffic, view: PeerView];
+
+function findLinks(members: Members, excusedIds: ReadonlySet<string>, symptom: Symptom): readonly Link[] {
+  const candidates = new Map(members.flatMap((each) => (excusedIds.has(each.id) ? [] : [[each.id, each]])));
+  const isSound = (view: PeerView | undefined): boolean =>
+    view?.up === true && (view.since_ms ?? 0) >= thresholds.witnessUpMs && !hadOutage(view) && !symptom(view);
+  const links = new Map<string, Link>();
+  for (const observer of candidates.values()) {
+    for (const view of observer.report?.peers?.filter(symptom) ?? []) {
+      const peer = candidates.get(view.id);
+      if (peer === undefined || nodeOf(peer) === nodeOf(observer)) continue;
+      const [left, right] = nodeOf(observer) < nodeOf(peer) ? [observer, peer] : [peer, observer];
+      const name = `${nodeOf(left)} ${nodeOf(right)}`;
+      const isWitness = (other: MemberTraffic): boolean =>
+        [left, right].every((end) => nodeOf(end) !== nodeOf(other) && isSound(findView(other, end.id)));
+      if (!links.has(name) && members.some(isWitness)) links.set(name, [left, right, view]);
+    }
+  }
+  return [...links.values()];
+}
+
+/**
+ * A broken link moves no client. But a master at one of its ends misses the messages that are published through the other end, and has
+ * one replica fewer. A sentinel chooses the successor among the nodes that it reaches, so only the master's own is sure to avoid both ends.
+ */
+function adviseFailover(ends: Members, members: Members): string {
+  const masterId = members.map(({ report }) => report?.master).find((id) => id !== undefined);
+  if (masterId === undefined) return '';
+  const master = ends.find((end) => nodeOf(end) === masterId);
+  if (master === undefined)
+    return ` Sentinel clients use ${masterId}, which is not on this link, so they need no failover.`;
+  const port = listViews(master.id, members).find((view) => view.sentinel_port !== undefined)?.sentinel_port;
+  const action = ` Until then, move Sentinel clients off ${masterId}: send SENTINEL FAILOVER to the Sentinel port of ${masterId} itself, since another sentinel may choose the other end of the link`;
+  return port === undefined
+    ? `${action}. That port is off at present; see docs/operations/high-availability.md#sentinel-port.`
+    : `${action}: redis-cli -h ${master.host ?? masterId} -p ${port} SENTINEL FAILOVER mymaster`;
+}
+
+/** The other nodes that see a symptom in a member, if they are most of those that can judge; otherwise none. */
+function listAccusers(member: MemberTraffic, members: Members, symptom: Symptom): readonly string[] {
+  if (!listViews(member.id, members).some(symptom)) return [];
+  const nodes = new Map(members.map((each) => [each.id, nodeOf(each)]));
+  const [judges, accusers] = [new Set<string>(), new Set<string>()];
+  for (const observer of members) {
+    const view = findView(observer, member.id);
+    const isThirdAndFine = (other: PeerView): boolean =>
+      ![nodeOf(observer), nodeOf(member)].includes(nodes.get(other.id) ?? other.id) && !symptom(other);
+    if (view === undefined || nodeOf(observer) === nodeOf(member)) continue;
+    if (observer.report?.peers?.some(isThirdAndFine) !== true) continue;
+    judges.add(nodeOf(observer));
+    if (symptom(view)) accusers.add(nodeOf(observer));
+  }
+  return accusers.size > judges.size / 2 ? [...accusers] : [];
+}
+
+function listViews(id: string, members: Members): readonly PeerView[] {
+  return members.flatMap((observer) => findView(observer, id) ?? []);
+}
+
+function findView({ report }: MemberTraffic, id: string): PeerView | undefined {
+  return report?.peers?.find((view) => view.id === id);
+}
+
+function isBusy({ report }: MemberTraffic): boolean {
+  return (report?.resources?.cpu ?? 0) >= thresholds.busyCpu;
+}
+
+function nodeOf({ id, node = id }: MemberTraffic): string {
+  return node;
+}
