@@ -12,7 +12,7 @@
  *
  *   npm run bench:beside -- 5ecfe3e                       a commit, which is installed in a temporary folder
  *   npm run bench:beside -- ../other --only http-put      a folder with an installed checkout; one kind of load
- *   npm run bench:beside -- db3acec4 --changes            counters, collections, transactions and jobs, beside `SET`
+ *   npm run bench:beside -- db3acec4 --changes            counters, collections, transactions, scans and jobs, beside `SET`
  *   npm run bench:beside -- c19ced35 --regions            `SET` and `EXPIRE` of active-active keys, in two regions
  *   npm run compare                                       the bare server: the least that Node.js does for a request
  */
@@ -95,6 +95,8 @@ const ofRedis = { connections: 64, pipeline: 1, protocol: storeRedis };
 const changeLoads: readonly Load[] = [
   { ...ofRedis, name: 'SET', mix: puts },
   { ...ofRedis, name: 'GET', mix: gets },
+  // The writes in flight make the replicas' hashes differ, so that a scan has to compare their lists.
+  { ...ofRedis, name: 'SCAN under writes', mix: { ...puts, shares: { scan: 0.2, update: 0.8 } } },
   ...Object.entries({
     INCR: ['INCR n#'],
     'INCR, new keys': ['INCR n#-#'],
