@@ -166,8 +166,8 @@ export const transactionMutations: readonly Mutation[] = [
     guarantee:
       'an update that its own node has refused meanwhile does not wait for a replica that is cut off',
     file: 'src/replica/consensus/accept-batch.ts',
-    find: 'if (!isAccepted) this.#startRefusalGrace(index);',
-    replace: '',
+    find: 'this.#startRefusalGrace(indexes[refusal.index] ?? -1, refusal);',
+    replace: ';',
     tests: [steps],
   },
   {

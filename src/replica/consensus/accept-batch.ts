@@ -22,7 +22,12 @@ import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { withSpan, type NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
-import { computeRefusalGraceMs, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
+import {
+  classifyRefusal,
+  computeRefusalGraceMs,
+  type QuorumSizes,
+  type AcceptResult,
+} from './quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
 const fastPathQuorumMax = 2;
@@ -158,7 +163,7 @@ export class AcceptBatch {
     }
     if (indexesToStore.length > 0) this.#storeLocally(indexesToStore);
     for (let index = 0; index < proposals.length; index++) this.#settle(index);
-    for (const index of refusedIndexes ?? []) this.#startRefusalGrace(index);
+    if (isStored) for (const refusal of result.refusals) this.#startRefusalGrace(refusal.index, refusal);
     this.#onOperationDone();
   }
 
@@ -181,8 +186,8 @@ export class AcceptBatch {
         this.#releasePromise(index, isAccepted);
         if (weight !== 0) this.#tallies.add(weight, isAccepted, index);
         this.#settle(index);
-        if (!isAccepted) this.#startRefusalGrace(index);
       }
+      for (const refusal of refusals) this.#startRefusalGrace(indexes[refusal.index] ?? -1, refusal);
       this.#onOperationDone();
     });
   }
@@ -209,11 +214,12 @@ export class AcceptBatch {
   }
 
   /** Shortens the wait for the other replicas after a refusal: the key is contended, and silent replicas may be stalled. */
-  #startRefusalGrace(index: number): void {
+  #startRefusalGrace(index: number, refusal: RefusedRecord): void {
     if (this.#isSettled[index] !== false) return;
     const { nodeContext } = this.#options;
-    nodeContext.clock.startTimer(computeRefusalGraceMs(nodeContext, this.#pendingReplicas), () =>
-      this.#fail(index),
+    nodeContext.clock.startTimer(
+      computeRefusalGraceMs(nodeContext, this.#pendingReplicas, classifyRefusal(refusal)),
+      () => this.#fail(index),
     );
   }
 

@@ -1,6 +1,7 @@
 /**
- * Advisory leases on contended records, which prevent duelling Paxos proposers. A record's lease is granted by its first live replica, the
- * "keeper" (consensus/lease-keeper.ts). Leases are only an optimisation: a Paxos round is safe without a lease.
+ * Advisory leases on contended records, which prevent duelling Paxos proposers. A record's lease is granted by its first live replica that
+ * is not suspect, the "keeper" (consensus/lease-keeper.ts). Leases are only an optimisation: a Paxos round is safe without a lease. So nodes
+ * may disagree on the keeper, which costs them retries while it lasts.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -15,7 +16,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
 /** The leases that this node holds, by record name. Neither method waits for the keeper. */
-export type HeldLeases = Map<string, { extend(): void; release(): void }>;
+export type HeldLeases = Map<string, { readonly keeperId: NodeId; extend(): void; release(): void }>;
 
 export class KeyLeases {
   readonly #getNodeContext: () => NodeContext;
@@ -52,14 +53,12 @@ export class KeyLeases {
   ): Promise<void> {
     for (const key of recordKeys.filter(this.isContended).slice(0, replicaLimits.leasesPerBatch)) {
       const nodeContext = this.#getNodeContext();
-      const { rpc, config, isUp, clock } = nodeContext;
-      const nowMs = clock.monotonicNow();
-      const isSkipped = (replicaId: NodeId): boolean =>
-        (nodeContext.leases.skippedKeepers.get(replicaId) ?? 0) > nowMs;
-      const keeperId = this.#replicaSetOf(key.token).replicaIds.find(
-        (replicaId) => isUp(replicaId) && !isSkipped(replicaId),
-      );
+      const { rpc, config } = nodeContext;
+      const { replicaIds } = this.#replicaSetOf(key.token);
+      const keeperId = chooseKeeper(nodeContext, replicaIds);
       if (keeperId === undefined) continue;
+      const held = heldLeases.get(key.name);
+      if (held !== undefined && held.keeperId !== keeperId) held.release();
       const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
       let result: LeaseResult;
       while ((result = await requestLease(nodeContext, { keeperId, key, timeoutMs })) === 'retry')
@@ -69,6 +68,7 @@ export class KeyLeases {
         this.#awaited.add(key);
       }
       heldLeases.set(key.name, {
+        keeperId,
         extend: () => void requestLease(nodeContext, { keeperId, key, timeoutMs }),
         release: () => {
           if (keeperId === config.id) nodeContext.leases.release(key, config.id);
@@ -77,6 +77,28 @@ export class KeyLeases {
       });
     }
   }
+}
+
+/**
+ * A suspect is passed over only if a majority of the replicas is prompt. Otherwise the fault is more likely this node's, or all nodes are
+ * overloaded, and each would make itself the keeper just when duels cost most.
+ */
+export function chooseKeeper(
+  {
+    isUp,
+    suspicion,
+    leases,
+    clock,
+  }: Pick<NodeContext, 'isUp' | 'leases' | 'clock'> & {
+    readonly suspicion: Pick<NodeContext['suspicion'], 'isSuspect'>;
+  },
+  replicaIds: readonly NodeId[],
+): NodeId | undefined {
+  const nowMs = clock.monotonicNow();
+  const liveIds = replicaIds.filter((replicaId) => isUp(replicaId));
+  const promptIds = liveIds.filter((replicaId) => !suspicion.isSuspect(replicaId));
+  const candidates = 2 * promptIds.length > replicaIds.length ? promptIds : liveIds;
+  return candidates.find((replicaId) => (leases.skippedKeepers.get(replicaId) ?? 0) <= nowMs);
 }
 
 async function requestLease(

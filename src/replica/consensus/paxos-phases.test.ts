@@ -53,7 +53,7 @@ async function write(
     hintAdmission: { admit: () => true },
     isUp: (node: NodeId) => answerOf(node) !== 'is down',
     silentMs: () => 0,
-    suspicion: { hasHungDisk: () => false },
+    suspicion: { hasHungDisk: () => false, isSuspect: () => false },
     replica: { store, arrivals: { encodeOrigin: () => 0 } },
   } as unknown as NodeContext;
   let result = '';

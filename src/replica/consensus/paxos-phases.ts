@@ -9,7 +9,7 @@
 import { countFitting } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { isGroupRecord } from '../../core/groups/group-record.ts';
-import { voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
+import { countJointly, voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
@@ -18,11 +18,18 @@ import { reconcileRecords, toSingleValueRecord } from '../../core/siblings/sibli
 import type { Span } from '../../ports/tracing.ts';
 import type { PromiseReply, ReplicaRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
+import { gatherReplies } from '../requests/coordinator/hedged-calls.ts';
 import { withSpan, type NodeContext } from '../node-context.ts';
 import { RouteBatches } from '../requests/coordinator/request-routes.ts';
 import { isIntact } from '../requests/coordinator/reconcile-read.ts';
 import { AcceptBatch, type AcceptBatchOptions, type ProposedVersion } from './accept-batch.ts';
-import { quorumSizes, computeRefusalGraceMs, type QuorumSizes } from './quorum-sizes.ts';
+import {
+  quorumSizes,
+  classifyRefusal,
+  computeRefusalGraceMs,
+  type QuorumSizes,
+  type Refusal,
+} from './quorum-sizes.ts';
 
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
 export interface PrepareResult {
@@ -55,7 +62,7 @@ interface PendingPrepare {
   readonly span: Span | undefined;
   readonly replicaIds: readonly NodeId[];
   /** Called once for each replica. `prepareResult` is undefined if the replica did not promise. */
-  readonly onReply: (replicaId: NodeId, prepareResult: PrepareResult | undefined, isRefused: boolean) => void;
+  readonly onReply: (replicaId: NodeId, prepareResult: PrepareResult | undefined, refusal?: Refusal) => void;
 }
 
 export interface AcceptRequest extends ProposedVersion {
@@ -96,7 +103,7 @@ export class PaxosPhases {
     const { checksum, siblingKeys, clock } = this.nodeContext;
     if (siblingKeys.has(ballotRecord)) return Promise.resolve(undefined);
     const pendingReplicas = new Set(replicaSet.replicaIds);
-    let wasRefused = false;
+    let firstRefusal: Refusal | undefined;
     const promiseTally = new AckTallies(replicaSet, this.quorums.prepare);
     const readableTally = new AckTallies(replicaSet, this.quorums.prepare);
     let newest: StoredRecord | undefined;
@@ -105,12 +112,12 @@ export class PaxosPhases {
     let floorMs = 0;
     let cutoffMs = 0;
     return new Promise((resolve) => {
-      const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, isRefused: boolean): void => {
+      const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, refusal?: Refusal): void => {
         if (readableTally.isDecided() && promiseTally.isDecided()) return;
         pendingReplicas.delete(replicaId);
-        wasRefused ||= isRefused;
-        if (wasRefused)
-          clock.startTimer(computeRefusalGraceMs(this.nodeContext, pendingReplicas), () =>
+        firstRefusal ??= refusal;
+        if (firstRefusal !== undefined)
+          clock.startTimer(computeRefusalGraceMs(this.nodeContext, pendingReplicas, firstRefusal), () =>
             resolve(undefined),
           );
         if (promise?.newest !== undefined) {
@@ -203,25 +210,30 @@ export class PaxosPhases {
   }
 
   /**
-   * Sends B+tree pages before the accept, until the remaining pages fit in one RPC. Returns the remaining pages. If a replica misses any
-   * pages, it fetches them from other replicas.
+   * Sends B+tree pages before the accept, until the remaining pages fit in one RPC. Returns the remaining pages. Only this node and an
+   * accept quorum are waited for. If a replica misses any pages, it fetches them from other replicas.
    */
-  async presendPages(pages: readonly RunPage[], { replicaIds }: ReplicaSet): Promise<readonly RunPage[]> {
+  async presendPages(pages: readonly RunPage[], replicaSet: ReplicaSet): Promise<readonly RunPage[]> {
     const { config, isUp, suspicion } = this.nodeContext;
-    const liveReplicas = replicaIds.filter(
+    const liveReplicas = replicaSet.replicaIds.filter(
       (id) => id === config.id || (isUp(id) && !suspicion.hasHungDisk(id)),
     );
+    const isEnough = (stored: ReadonlyMap<NodeId, true>): boolean =>
+      (stored.has(config.id) || !liveReplicas.includes(config.id)) &&
+      countJointly(replicaSet, (id) => stored.has(id)) >= this.quorums.accept;
     let remainingPages = pages;
     while (totalPageBytes(remainingPages) > config.valueBytesMax) {
       const count = countFitting(remainingPages, config.valueBytesMax, ({ record }) => record.length);
       const run = buildRun([], this.nodeContext.checksum, remainingPages.slice(0, count));
-      await Promise.all(liveReplicas.map((replicaId) => this.#sendPages(replicaId, run)));
+      const ask = (replicaId: NodeId): Promise<true | undefined> => this.#sendPages(replicaId, run);
+      await gatherReplies(this.nodeContext, { nodeIds: liveReplicas, ask, isEnough });
       remainingPages = remainingPages.slice(count);
     }
     return remainingPages;
   }
 
-  async #sendPages(replicaId: NodeId, run: EntryRun): Promise<void> {
+  /** Resolves to undefined if a peer did not store the pages. */
+  async #sendPages(replicaId: NodeId, run: EntryRun): Promise<true | undefined> {
     const { config, rpc, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const ageMsMax = 2 * timeoutMs;
@@ -231,10 +243,11 @@ export class PaxosPhases {
         ageMsMax,
         path: 'write',
       });
-    } else {
-      const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax, run } as const;
-      await rpc.callOne(replicaId, put, timeoutMs);
+      return true;
     }
+    const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax, run } as const;
+    const reply = await rpc.callOne(replicaId, put, timeoutMs);
+    return reply.kind === 'stored' ? true : undefined;
   }
 
   #sendPrepares(): void {
@@ -257,10 +270,10 @@ export class PaxosPhases {
     const onResult = (replicaId: NodeId, result: CallResult | PromiseReply): void => {
       const reply =
         result.kind === 'claimed' && result.records.length === prepares.length ? result : undefined;
-      const refusedIndexes = new Set(reply?.refusals.map(({ index }) => index));
+      const refusals = new Map(reply?.refusals.map((refusal) => [refusal.index, classifyRefusal(refusal)]));
       for (const [index, prepare] of prepares.entries()) {
-        if (reply === undefined || refusedIndexes.has(index))
-          prepare.onReply(replicaId, undefined, refusedIndexes.has(index));
+        if (reply === undefined || refusals.has(index))
+          prepare.onReply(replicaId, undefined, refusals.get(index));
         else this.#onPromise(replicaId, prepare, reply, index);
       }
     };
@@ -285,7 +298,7 @@ export class PaxosPhases {
     const { rpc, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const onRecords = (fetched: ReplicaRecords | undefined): void => {
-      if (fetched?.records.length !== 1) prepare.onReply(replicaId, undefined, false);
+      if (fetched?.records.length !== 1) prepare.onReply(replicaId, undefined);
       else
         this.#reportPromise(replicaId, prepare, {
           newest: fetched.records[0],
@@ -316,6 +329,6 @@ export class PaxosPhases {
     const isValid =
       newest === undefined ||
       (isIntact(this.nodeContext, newest, ballotRecord) && compareDots(newest, ballotRecord) < 0);
-    onReply(replicaId, isValid ? promise : undefined, !isValid);
+    onReply(replicaId, isValid ? promise : undefined, isValid ? undefined : 'error');
   }
 }

@@ -1,6 +1,7 @@
 /** The Paxos quorum sizes (see the table in docs/internals/consensus.md), and how long a proposer waits for replies. */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
+import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { RequestOptions } from '../requests/api/request-outcomes.ts';
@@ -59,6 +60,13 @@ export function majorityRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'qu
  */
 export type AcceptResult = 'chosen' | 'refused' | 'missed';
 
+/** Why a replica refused: for a rival's ballot or version (`nack`), or for a reason that may last, such as a full disk. */
+export type Refusal = 'nack' | 'error';
+
+export function classifyRefusal({ code }: Pick<RefusedRecord, 'code'>): Refusal {
+  return code === 'CLAIMED' ? 'nack' : 'error';
+}
+
 /**
  * How long to wait for the remaining replicas after one replica has refused. The wait is short because the key is contended and those
  * replicas may be stalled. The next round finds out whether this round's proposal was accepted.
@@ -67,16 +75,19 @@ const refusalGraceMsMax = replicaLimits.keyLeaseMsMax;
 
 /**
  * Returns how long to wait for the `pendingReplicas` replicas after another replica has refused: `refusalGraceMsMax`, minus the time for which they have all
- * been silent already. A replica with a hung disk counts as silent.
+ * been silent already. A replica with a hung disk counts as silent. After a nack, so does a suspect: the next round can succeed without it.
  */
 export function computeRefusalGraceMs(
   { silentMs, suspicion }: Pick<NodeContext, 'silentMs' | 'suspicion'>,
   pendingReplicas: Iterable<NodeId>,
+  refusal: Refusal,
 ): number {
+  const countsAsSilent = (id: NodeId): boolean =>
+    suspicion.hasHungDisk(id) || (refusal === 'nack' && suspicion.isSuspect(id));
   return Math.max(
     replicaLimits.silentPeerTimeoutMs,
     refusalGraceMsMax -
-      Math.min(...Array.from(pendingReplicas, (id) => (suspicion.hasHungDisk(id) ? Infinity : silentMs(id)))),
+      Math.min(...Array.from(pendingReplicas, (id) => (countsAsSilent(id) ? Infinity : silentMs(id)))),
   );
 }
 
