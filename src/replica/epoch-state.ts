@@ -156,7 +156,7 @@ export class EpochState {
 
   constructor(services: NodeServices, epochConfig: EpochConfig, previous?: EpochState) {
     const { config, placement, removed, isRemoved, hasRegions } = epochConfig;
-    const { store, clock, nodeClock, observer, health, checksum, crossEpoch } = services;
+    const { store, clock, nodeClock, health, checksum, crossEpoch } = services;
     const regions = (this.#regions = hasRegions ? services.regions : undefined);
     if (previous !== undefined) assertEpochChange(previous, placement);
     this.config = config;
@@ -185,12 +185,10 @@ export class EpochState {
     });
     const rpc = new BatchedCalls(this.#rpc, { checksum, level: placement.level });
     const pages = (this.#pageExchange = new PageExchange({
+      ...services,
       config,
       placement,
       rpc,
-      isUp: services.isUp,
-      checksum,
-      observer,
       pageStore: store.pages,
       removed,
       remoteRegions: regions,

@@ -27,6 +27,7 @@ import { namingMutations } from './naming-mutations.ts';
 import { operatorMutations } from './operator-mutations.ts';
 import { overloadMutations } from './overload-mutations.ts';
 import { pageMutations } from './page-mutations.ts';
+import { slowReplicaMutations } from './slow-replica-mutations.ts';
 import { peerTlsMutations } from './peer-tls-mutations.ts';
 import { pipelineMutations } from './pipeline-mutations.ts';
 import { quorumWriteMutations } from './quorum-write-mutations.ts';
@@ -51,6 +52,7 @@ export const mutations: readonly Mutation[] = [
   ...consensusMutations,
   ...lateWriteMutations,
   ...pageMutations,
+  ...slowReplicaMutations,
   ...groupMutations,
   ...clientMutations,
   ...transactionMutations,

@@ -16,6 +16,7 @@ import { pagesPerRequest, type GetPagesRequest, type PagesReply } from '../../pr
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { NodeContext } from '../node-context.ts';
 import { LargeFetchLimiter } from '../requests/admission/large-fetch-limiter.ts';
+import { hedge } from '../requests/coordinator/hedged-calls.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
 import { openTreePages, type PageSources, type TreePages } from './tree-pages.ts';
@@ -25,7 +26,7 @@ const replyBytesMax = 1024 * 1024;
 
 export interface PageExchangeOptions extends Pick<
   NodeContext,
-  'config' | 'placement' | 'rpc' | 'isUp' | 'checksum' | 'observer'
+  'config' | 'placement' | 'rpc' | 'isUp' | 'checksum' | 'observer' | 'clock' | 'suspicion'
 > {
   readonly pageStore: PageStore;
   /** Former members. One of them may come back online with pages that no other node has. */
@@ -73,7 +74,7 @@ export class PageExchange implements PageSources {
 
   /**
    * Fetches pages until all are found or all nodes have been tried. Tries the key's replicas first, then all other members, and finally the
-   * key's replicas in other regions. Returns the pages that were found. Never rejects.
+   * key's replicas in other regions. If a node is overdue, the next is asked too. Returns the pages that were found. Never rejects.
    */
   async fetch(tree: TreeName, ids: readonly PageId[], valueBytes = 0): Promise<readonly StoredRecord[]> {
     if (valueBytes === 0) return await this.#fetch(tree, ids);
@@ -84,21 +85,21 @@ export class PageExchange implements PageSources {
   async #fetch(tree: TreeName, ids: readonly PageId[]): Promise<readonly StoredRecord[]> {
     const foundPages = new PageMap<StoredRecord>();
     let missingIds = ids;
-    for (const { peer, rpc } of this.#listSources(tree)) {
-      while (missingIds.length > 0) {
-        const requestedIds = missingIds.slice(0, pagesPerRequest);
-        const receivedPages = new PageMap<StoredRecord>();
-        for (const record of await this.#requestPages(peer, rpc, tree, requestedIds))
-          receivedPages.set(record.key, record);
-        const stillMissing = requestedIds.filter((id) => {
-          const record = receivedPages.get(id);
-          if (record !== undefined) foundPages.set(id, record);
-          return record === undefined;
-        });
-        if (stillMissing.length === requestedIds.length) break;
-        missingIds = [...stillMissing, ...missingIds.slice(requestedIds.length)];
-      }
-      if (missingIds.length === 0) break;
+    let sources = this.#listSources(tree);
+    while (missingIds.length > 0) {
+      const requestedIds = missingIds.slice(0, pagesPerRequest);
+      const attempts = sources.map((source) => async () => {
+        const records = await this.#requestPages(source.peer, source.rpc, tree, requestedIds);
+        if (records.length > 0) return { source, records };
+        sources = sources.filter((other) => other !== source);
+        return undefined;
+      });
+      const reply = await hedge(this.#options, attempts);
+      if (reply === undefined) break;
+      sources = [reply.source, ...sources.filter((other) => other !== reply.source)];
+      for (const record of reply.records) foundPages.set(record.key, record);
+      const stillMissing = requestedIds.filter((id) => foundPages.get(id) === undefined);
+      missingIds = [...stillMissing, ...missingIds.slice(requestedIds.length)];
     }
     this.#options.observer.count('pages.fetched', foundPages.size);
     if (missingIds.length > 0) this.#options.observer.count('pages.not-found', missingIds.length);
@@ -106,13 +107,16 @@ export class PageExchange implements PageSources {
   }
 
   #listSources(tree: TreeName): readonly PeerSource[] {
-    const { config, placement, isUp, removed, rpc, remoteRegions } = this.#options;
+    const { config, placement, isUp, removed, rpc, remoteRegions, suspicion } = this.#options;
     const partition = partitionOf(parseTreeToken(tree), placement.partitions);
     const replicaIds = placement.replicaIds(partition);
     const otherMembers = [...config.members.map(({ id }) => id), ...removed].filter(
       (id) => !replicaIds.includes(id),
     );
-    const localPeers = [...replicaIds, ...otherMembers].filter((id) => id !== config.id && isUp(id));
+    const byRank = (left: NodeId, right: NodeId): number => suspicion.rank(left) - suspicion.rank(right);
+    const localPeers = [...replicaIds.toSorted(byRank), ...otherMembers.toSorted(byRank)].filter(
+      (id) => id !== config.id && isUp(id),
+    );
     const remoteSources = (remoteRegions?.activeRegions ?? []).flatMap((region) =>
       region
         .replicasOf(partition)

@@ -12,12 +12,17 @@ import { countJointly } from '../../../core/ring/quorum.ts';
 import { partitionOf } from '../../../core/ring/token.ts';
 import { majorityRead } from '../../consensus/quorum-sizes.ts';
 import type { NodeContext } from '../../node-context.ts';
+import { gatherReplies } from './hedged-calls.ts';
 
 /** Resolves to the confirmed records. Only `nodeIds` are asked. A write intent is never confirmed, since its value is undecided. */
 export async function confirmVersions(
   nodeContext: NodeContext,
   records: readonly StoredRecord[],
-  { nodeIds, timeoutMs }: { readonly nodeIds: readonly NodeId[]; readonly timeoutMs: number },
+  {
+    nodeIds,
+    lateNodes,
+    timeoutMs,
+  }: { readonly nodeIds: readonly NodeId[]; readonly lateNodes: Set<NodeId>; readonly timeoutMs: number },
 ): Promise<ReadonlySet<StoredRecord>> {
   const { config, placement, replica, rpc } = nodeContext;
   const checks = records
@@ -27,6 +32,7 @@ export async function confirmVersions(
       replicaSet: getReplicaSet(placement, partitionOf(record.token, placement.partitions)),
       holders: new Array<NodeId>(),
     }));
+  if (checks.length === 0) return new Set();
   const fetchFingerprints = async (
     nodeId: NodeId,
     tokens: readonly number[],
@@ -44,13 +50,21 @@ export async function confirmVersions(
       if (held.isAuthoritative(index) && held.equalsAt(index, fetched)) holders.push(nodeId);
     }
   };
-  const batches: Promise<void>[] = [];
-  for (const nodeId of nodeIds) {
+  const checkNode = async (nodeId: NodeId): Promise<true> => {
     const owned = checks.filter(({ replicaSet }) => replicaSet.replicaIds.includes(nodeId));
+    const batches: Promise<void>[] = [];
     while (owned.length > 0) batches.push(checkBatch(nodeId, owned.splice(0, limits.keysPerMessageMax)));
-  }
-  await Promise.all(batches);
+    await Promise.all(batches);
+    return true;
+  };
   const { replicaCount } = majorityRead(config);
+  await gatherReplies(nodeContext, {
+    nodeIds,
+    ask: checkNode,
+    isEnough: (replies) =>
+      checks.every(({ replicaSet }) => countJointly(replicaSet, (id) => replies.has(id)) >= replicaCount),
+    lateNodes,
+  });
   const confirmed = checks.filter(
     ({ replicaSet, holders }) => countJointly(replicaSet, (id) => holders.includes(id)) >= replicaCount,
   );

@@ -1,20 +1,23 @@
 /**
- * Lists the top-level key prefixes ("branches", such as `user:`) in the cluster, with their key counts (core/keys/key-branch.ts). Every live
- * member reports the prefixes from its in-memory index, so nothing is read from disk. The counts are estimates: the members' counts are
+ * Lists the top-level key prefixes ("branches", such as `user:`) in the cluster, with their key counts (core/keys/key-branch.ts). The live
+ * members report the prefixes from their in-memory indexes, so nothing is read from disk. The counts are estimates: the members' counts are
  * added up and divided by the expected number of copies of a key.
  */
 
+import type { NodeId } from '../../../core/config.ts';
 import type { BranchList } from '../../../core/keys/key-branch.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { NodeContext } from '../../node-context.ts';
+import { gatherReplies } from './hedged-calls.ts';
 
-/** Collects the key prefixes from all live members. Never rejects. */
+/** Collects the key prefixes from the live members, without waiting for a slow one that is not needed. Never rejects. */
 export async function coordinateBranches(
-  { config, placement, rpc, clock, isUp }: NodeContext,
+  nodeContext: NodeContext,
   store: Pick<Store, 'branches'>,
 ): Promise<BranchList> {
+  const { config, placement, rpc, clock, isUp } = nodeContext;
   const { id: selfId, members, quorum, timing } = config;
   const request = {
     kind: 'list-branches',
@@ -23,8 +26,18 @@ export async function coordinateBranches(
   } as const;
   const peers =
     placement.level < featureLevels.keyFilters ? [] : members.filter(({ id }) => id !== selfId && isUp(id));
-  const replies = await Promise.all(peers.map(({ id }) => rpc.callOne(id, request, request.timeoutMs)));
-  const lists = [store.branches(request.atMs), ...replies.filter((reply) => reply.kind === 'branches')];
+  // An acknowledged write is on W members, so no key is missed if fewer than W members failed to reply.
+  const isEnough = (peerReplies: ReadonlyMap<NodeId, BranchList>): boolean =>
+    members.length - 1 - peerReplies.size < quorum.w;
+  const replies = await gatherReplies<BranchList>(nodeContext, {
+    nodeIds: peers.map(({ id }) => id),
+    ask: async (id) => {
+      const reply = await rpc.callOne(id, request, request.timeoutMs);
+      return reply.kind === 'branches' ? reply : undefined;
+    },
+    isEnough,
+  });
+  const lists = [store.branches(request.atMs), ...replies.values()];
   const copiesPerKey = (Math.min(quorum.n, members.length) * lists.length) / members.length;
   const { branches, isComplete } = mergeBranches(lists);
   return {
@@ -32,8 +45,7 @@ export async function coordinateBranches(
       name,
       keys: Math.max(1, Math.round(keys / copiesPerKey)),
     })),
-    // An acknowledged write is on W members, so no key is missed if fewer than W members failed to reply.
-    isComplete: isComplete && members.length - lists.length < quorum.w,
+    isComplete: isComplete && isEnough(replies),
   };
 }
 

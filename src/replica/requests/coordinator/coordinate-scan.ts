@@ -3,11 +3,13 @@
  *
  * 1. Replicas return the Merkle root hashes of many partitions in one reply. If R replicas return the same hash as this node, they
  *    hold the same versions, so this node lists the partition from its own store.
- * 2. For the other partitions, all replicas list their versions, and the page ends at the lowest token at which a list was cut off. Up to
+ * 2. For the other partitions, the replicas list their versions, and the page ends at the lowest token at which a list was cut off. Up to
  *    that token, every key whose write was acknowledged before the scan is in some list. The exception is a write that still has to reach
  *    the responding replicas through hinted handoff.
  * 3. A key's record is read from one replica if all replicas list the same version, and otherwise from every replica that lists the key.
  * 4. Replicas confirm the versions of the page's key groups, so that a group needs no quorum read of its own (confirm-versions.ts).
+ *
+ * No step waits for a slow replica if R other authoritative replicas can take its place (hedged-calls.ts).
  *
  * With a filter, the replicas list only the matching tokens, so the other keys are neither read nor sent.
  *
@@ -41,6 +43,7 @@ import type { KeyEntry, ScanOutcome } from '../api/request-outcomes.ts';
 import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import type { MerkleRequest, MerkleResponder } from '../../repair/merkle-responder.ts';
 import { confirmVersions } from './confirm-versions.ts';
+import { gatherReplies, hedge } from './hedged-calls.ts';
 
 export interface ScanPageRequest {
   readonly from: Token;
@@ -84,7 +87,17 @@ interface FetchedRecords {
   readonly next: Token | undefined;
 }
 
-type ReplicaStates = ReadonlyMap<NodeId, ReadonlyMap<number, PartitionState>>;
+type PartitionStates = ReadonlyMap<number, PartitionState>;
+type ReplicaStates = ReadonlyMap<NodeId, PartitionStates>;
+
+/** The replicas of the partitions that one pass reads. */
+interface PassReplicas {
+  /** The replicas that were live when the pass began. */
+  readonly replicaIds: readonly NodeId[];
+  /** Requests a replica's states, once in a pass. Resolves to undefined if the replica does not reply. */
+  readonly fetchStates: (replicaId: NodeId) => Promise<PartitionStates | undefined>;
+}
+
 /** Serves the scan requests that are addressed to this node, without an RPC. */
 export type LocalResponder = Pick<MerkleResponder, 'handle' | 'listLiveTokens'>;
 
@@ -126,8 +139,10 @@ class PageScan {
   readonly #filter: KeyFilter | undefined;
   readonly #r: number;
   readonly #timeoutMs: number;
-  /** Replicas that failed while this page was being read. Their earlier replies are ignored. */
+  /** Replicas that failed while this page was being read. Later passes leave them out. */
   readonly #failedReplicas = new Set<NodeId>();
+  /** Replicas that were late while this page was being read. Later steps ask them only if the others are not enough. */
+  readonly #lateReplicas = new Set<NodeId>();
 
   constructor(nodeContext: NodeContext, localResponder: LocalResponder, request: ScanPageRequest) {
     this.#nodeContext = nodeContext;
@@ -148,10 +163,19 @@ class PageScan {
     const firstPartition = partitionOf(from, placement.partitions);
     const endPartition = Math.min(firstPartition + request.partitionCount, placement.partitions);
     const limit = Math.min(request.limit, limits.merkleTokensPerRequest);
-    const states = await this.#fetchPartitionStates(firstPartition, endPartition);
+    const partitions = Array.from({ length: endPartition - firstPartition }, (_, at) => firstPartition + at);
+    const replicas = this.#beginPass(partitions);
+    const states = await gatherReplies(this.#nodeContext, {
+      nodeIds: replicas.replicaIds,
+      ask: replicas.fetchStates,
+      isEnough: (replies) => this.#hasQuorums(partitions, replies),
+      isComplete: (replies) =>
+        partitions.every((each) => this.#findInSyncReplicas(each, replies) !== undefined),
+      lateNodes: this.#lateReplicas,
+    });
     const quoratePartitions: QuoratePartition[] = [];
     let next = nextToken(this.#rangeOf(endPartition - 1).last);
-    for (let partition = firstPartition; partition < endPartition; partition++) {
+    for (const partition of partitions) {
       const authoritativeReplicas = this.#authoritativeReplicas(partition, states);
       if (authoritativeReplicas.length < this.#r) {
         if (partition === firstPartition)
@@ -159,28 +183,28 @@ class PageScan {
         next = this.#rangeOf(partition).first;
         break;
       }
-      quoratePartitions.push({
-        partition,
-        inSyncReplicas: this.#findInSyncReplicas(partition, authoritativeReplicas, states),
-      });
+      quoratePartitions.push({ partition, inSyncReplicas: this.#findInSyncReplicas(partition, states) });
     }
-    const previousFailedCount = this.#failedReplicas.size;
+    // A step fails only if a replica has failed, so each retry of the pass has fewer replicas.
     const local = await this.#listLocal(from, quoratePartitions, limit);
+    if (local === undefined) return await this.read(request);
     next = minToken(next, local.next);
-    const remote = await this.#listDivergent(from, quoratePartitions, next);
+    const remote = await this.#listDivergent(replicas, quoratePartitions, { from, endToken: next });
+    if (remote === undefined) return await this.read(request);
     next = minToken(next, remote.next);
     let listedTokens = [...local.tokens, ...remote.tokens]
       .sort((left, right) => compareTokens(left.token, right.token))
       .filter(({ token }) => next === undefined || compareTokens(token, next) < 0);
     next = listedTokens[limit]?.token ?? next;
     listedTokens = listedTokens.slice(0, limit);
-    const fetched = await this.#fetchRecords(listedTokens);
-    if (this.#failedReplicas.size > previousFailedCount) return await this.read(request);
+    const fetched = await this.#fetchRecords(replicas, listedTokens);
+    if (fetched === undefined) return await this.read(request);
     next = minToken(next, fetched.next);
     const newest = newestPerKey(fetched.records, next);
     const groups = newest.filter((record) => groupKeys.isGroupRecordKey(record));
     const confirmed = await confirmVersions(this.#nodeContext, groups, {
-      nodeIds: [...states.keys()],
+      nodeIds: replicas.replicaIds,
+      lateNodes: this.#lateReplicas,
       timeoutMs: this.#timeoutMs,
     });
     const entries = (await this.#resolveIntents(newest)).map((record) =>
@@ -248,32 +272,68 @@ class PageScan {
     return partitionsByReplica;
   }
 
-  /**
-   * Requests the Merkle root hashes of the partitions from `first` (inclusive) to `end` (exclusive). Omits replicas that don't reply.
-   */
-  async #fetchPartitionStates(first: number, end: number): Promise<ReplicaStates> {
-    const timeoutMs = this.#timeoutMs;
-    const partitions = Array.from({ length: end - first }, (_, index) => first + index);
-    const states = new Map<NodeId, ReadonlyMap<number, PartitionState>>();
-    const queryReplica = async ([replicaId, ownedPartitions]: readonly [
-      NodeId,
-      readonly number[],
-    ]): Promise<void> => {
-      const floors = ownedPartitions.map((partition) => ({ partition, floorMs: 0 }));
-      const reply = await this.#call(replicaId, {
-        kind: 'partition-sums',
-        timeoutMs,
-        upToMs: undefined,
-        partitions: floors,
-      });
-      if (reply.kind !== 'partition-sums' || reply.states.length !== ownedPartitions.length) return;
-      states.set(
-        replicaId,
-        new Map(reply.states.map((state, index) => [ownedPartitions[index] ?? -1, state])),
-      );
+  #beginPass(partitions: readonly number[]): PassReplicas {
+    const partitionsByReplica = this.#groupByReplica(partitions);
+    const requests = new Map<NodeId, Promise<PartitionStates | undefined>>();
+    const fetchStates = (replicaId: NodeId): Promise<PartitionStates | undefined> => {
+      const states =
+        requests.get(replicaId) ??
+        this.#fetchPartitionStates(replicaId, partitionsByReplica.get(replicaId) ?? []);
+      requests.set(replicaId, states);
+      return states;
     };
-    await Promise.all([...this.#groupByReplica(partitions)].map(queryReplica));
-    return states;
+    return { replicaIds: [...partitionsByReplica.keys()], fetchStates };
+  }
+
+  /** Requests the Merkle root hashes of a replica's partitions, and whether it is authoritative for them. */
+  async #fetchPartitionStates(
+    replicaId: NodeId,
+    partitions: readonly number[],
+  ): Promise<PartitionStates | undefined> {
+    const reply = await this.#call(replicaId, {
+      kind: 'partition-sums',
+      timeoutMs: this.#timeoutMs,
+      upToMs: undefined,
+      partitions: partitions.map((partition) => ({ partition, floorMs: 0 })),
+    });
+    if (reply.kind !== 'partition-sums' || reply.states.length !== partitions.length) return undefined;
+    return new Map(reply.states.map((state, index) => [partitions[index] ?? -1, state]));
+  }
+
+  /**
+   * Queries the replicas of `partitions`, each about those that it owns. Resolves to the replies in order of arrival, or to undefined unless
+   * R authoritative replicas of every partition have replied.
+   */
+  async #queryQuorums<Reply>(
+    { replicaIds, fetchStates }: PassReplicas,
+    partitions: readonly number[],
+    query: (replicaId: NodeId, ownedPartitions: readonly number[]) => Promise<Reply | undefined>,
+  ): Promise<readonly Reply[] | undefined> {
+    const { placement } = this.#nodeContext;
+    const ownedBy = (replicaId: NodeId): readonly number[] =>
+      partitions.filter((partition) => currentReplicas(placement, partition).includes(replicaId));
+    const owners = new Set(partitions.flatMap((partition) => currentReplicas(placement, partition)));
+    type StatesAndReply = readonly [PartitionStates, Reply];
+    const isEnough = (replies: ReadonlyMap<NodeId, StatesAndReply>): boolean =>
+      this.#hasQuorums(partitions, new Map(Array.from(replies, ([id, [states]]) => [id, states])));
+    const replies = await gatherReplies<StatesAndReply>(this.#nodeContext, {
+      nodeIds: replicaIds.filter((replicaId) => owners.has(replicaId)),
+      ask: async (replicaId) => {
+        // The states come first: a reply counts only if the replica was already authoritative when it gave it.
+        const states = await fetchStates(replicaId);
+        const reply = states && (await query(replicaId, ownedBy(replicaId)));
+        if (states !== undefined && reply !== undefined) return [states, reply];
+        this.#failedReplicas.add(replicaId);
+        return undefined;
+      },
+      isEnough,
+      lateNodes: this.#lateReplicas,
+    });
+    return isEnough(replies) ? Array.from(replies.values(), ([, reply]) => reply) : undefined;
+  }
+
+  #hasQuorums(partitions: readonly number[], states: ReplicaStates): boolean {
+    return partitions.every((partition) => this.#authoritativeReplicas(partition, states).length >= this.#r);
   }
 
   #authoritativeReplicas(partition: number, states: ReplicaStates): readonly NodeId[] {
@@ -281,25 +341,21 @@ class PageScan {
     return replicaIds.filter((replicaId) => states.get(replicaId)?.get(partition)?.authority === 'yes');
   }
 
-  #findInSyncReplicas(
-    partition: number,
-    authoritativeReplicas: readonly NodeId[],
-    states: ReplicaStates,
-  ): readonly NodeId[] | undefined {
+  #findInSyncReplicas(partition: number, states: ReplicaStates): readonly NodeId[] | undefined {
     const localHash = states.get(this.#nodeContext.config.id)?.get(partition)?.hash;
     if (localHash === undefined) return undefined;
-    const inSyncReplicas = authoritativeReplicas.filter((replicaId) =>
+    const inSyncReplicas = this.#authoritativeReplicas(partition, states).filter((replicaId) =>
       equalHashes(states.get(replicaId)?.get(partition)?.hash ?? emptyRangeHash, localHash),
     );
     return inSyncReplicas.length >= this.#r ? inSyncReplicas : undefined;
   }
 
-  /** Lists this node's tokens in the partitions where R replicas hold the same versions as this node. */
+  /** Lists this node's tokens in the partitions where R replicas hold the same versions as this node; undefined if its store fails. */
   async #listLocal(
     from: Token,
     quoratePartitions: readonly QuoratePartition[],
     limit: number,
-  ): Promise<TokenPage> {
+  ): Promise<TokenPage | undefined> {
     const { placement } = this.#nodeContext;
     const inSyncReplicas = new Map(
       quoratePartitions.map(({ partition, inSyncReplicas: replicaIds }) => [partition, replicaIds]),
@@ -307,12 +363,14 @@ class PageScan {
     const ranges = quoratePartitions
       .filter(({ inSyncReplicas: replicaIds }) => replicaIds !== undefined)
       .map(({ partition }) => this.#remainingRange(partition, from));
-    const { tokens, next } = await this.#localResponder
+    const page = await this.#localResponder
       .listLiveTokens(ranges, limit, this.#filter)
-      .catch(() => {
-        this.#failedReplicas.add(this.#nodeContext.config.id);
-        return { tokens: [], next: undefined };
-      });
+      .catch(() => undefined);
+    if (page === undefined) {
+      this.#failedReplicas.add(this.#nodeContext.config.id);
+      return undefined;
+    }
+    const { tokens, next } = page;
     const listedTokens = tokens.map((token) => ({
       token,
       replicaIds: inSyncReplicas.get(partitionOf(token, placement.partitions)) ?? [],
@@ -321,12 +379,12 @@ class PageScan {
     return { tokens: listedTokens, next };
   }
 
-  /** Lists the tokens below `endToken` in the partitions whose replicas differ, by querying every live replica. */
+  /** Lists the tokens below `endToken` in the partitions whose replicas differ; undefined if too few replicas reply. */
   async #listDivergent(
-    from: Token,
+    replicas: PassReplicas,
     quoratePartitions: readonly QuoratePartition[],
-    endToken: Token | undefined,
-  ): Promise<TokenPage> {
+    { from, endToken }: { readonly from: Token; readonly endToken: Token | undefined },
+  ): Promise<TokenPage | undefined> {
     const partitions = quoratePartitions
       .filter(({ inSyncReplicas }) => inSyncReplicas === undefined)
       .map(({ partition }) => partition)
@@ -334,12 +392,13 @@ class PageScan {
         (partition) =>
           endToken === undefined || compareTokens(this.#remainingRange(partition, from).first, endToken) < 0,
       );
+    if (partitions.length === 0) return { tokens: [], next: undefined };
     const timeoutMs = this.#timeoutMs;
     const filter = this.#nodeContext.placement.level >= featureLevels.keyFilters ? this.#filter : undefined;
-    const queryReplica = async ([replicaId, ownedPartitions]: readonly [
-      NodeId,
-      readonly number[],
-    ]): Promise<ReplicaListing> => {
+    const listVersions = async (
+      replicaId: NodeId,
+      ownedPartitions: readonly number[],
+    ): Promise<ReplicaListing | undefined> => {
       const ranges = ownedPartitions.map((partition) => this.#remainingRange(partition, from));
       const reply = await this.#call(
         replicaId,
@@ -347,22 +406,27 @@ class PageScan {
           ? { kind: 'list-versions', timeoutMs, ranges }
           : { kind: 'list-filtered', timeoutMs, filter, ranges },
       );
-      if (reply.kind === 'versions') return { replicaId, versions: reply.versions, next: reply.next };
-      this.#failedReplicas.add(replicaId);
-      return { replicaId, versions: [], next: undefined };
+      return reply.kind === 'versions'
+        ? { replicaId, versions: reply.versions, next: reply.next }
+        : undefined;
     };
-    const listings = await Promise.all([...this.#groupByReplica(partitions)].map(queryReplica));
+    const listings = await this.#queryQuorums(replicas, partitions, listVersions);
+    if (listings === undefined) return undefined;
     const next = listings.map((listing) => listing.next).reduce(minToken, undefined);
     return { tokens: [...mergeListings(listings)], next };
   }
 
-  /** Fetches the records for the listed tokens. */
-  async #fetchRecords(listedTokens: readonly ListedToken[]): Promise<FetchedRecords> {
+  /** Fetches the records for the listed tokens; undefined if too few replicas reply. */
+  async #fetchRecords(
+    replicas: PassReplicas,
+    listedTokens: readonly ListedToken[],
+  ): Promise<FetchedRecords | undefined> {
     const selfId = this.#nodeContext.config.id;
-    const firstPass = await this.#readFrom(listedTokens, ({ replicaIds, hasSameVersion }) => {
+    const firstPass = await this.#readFrom(replicas, listedTokens, ({ replicaIds, hasSameVersion }) => {
       if (!hasSameVersion) return replicaIds;
       return replicaIds.includes(selfId) ? [selfId] : replicaIds.slice(0, 1);
     });
+    if (firstPass === undefined) return undefined;
     // If no record was returned for a token, ask every replica that listed the token. The first replica may have failed to read its copy.
     const foundTokens = firstPass.records.map(({ token }) => token).sort(compareTokens);
     let position = 0;
@@ -374,17 +438,15 @@ class PageScan {
       return !isFound;
     });
     if (missingTokens.length === 0) return firstPass;
-    const secondPass = await this.#readFrom(missingTokens, ({ replicaIds }) => replicaIds);
-    return {
-      records: [...firstPass.records, ...secondPass.records],
-      next: minToken(firstPass.next, secondPass.next),
-    };
+    const secondPass = await this.#readFrom(replicas, missingTokens, ({ replicaIds }) => replicaIds);
+    return secondPass && joinFetched([firstPass, secondPass]);
   }
 
   async #readFrom(
+    replicas: PassReplicas,
     listedTokens: readonly ListedToken[],
     chooseReplicas: (token: ListedToken) => readonly NodeId[],
-  ): Promise<FetchedRecords> {
+  ): Promise<FetchedRecords | undefined> {
     const tokensByReplica = new Map<NodeId, Token[]>();
     for (const token of listedTokens) {
       for (const replicaId of chooseReplicas(token)) {
@@ -393,22 +455,49 @@ class PageScan {
         else tokens.push(token.token);
       }
     }
-    const records: StoredRecord[] = [];
-    let next: Token | undefined;
-    const timeoutMs = this.#timeoutMs;
-    const queryReplica = async ([replicaId, tokens]: readonly [NodeId, readonly Token[]]): Promise<void> => {
-      const reply = await this.#call(replicaId, { kind: 'fetch-tokens', timeoutMs, tokens });
-      if (reply.kind !== 'records') {
-        this.#failedReplicas.add(replicaId);
-        return;
-      }
-      next = minToken(next, reply.next);
-      for (const record of reply.records) {
-        if (verifyRecord(record, this.#nodeContext.checksum)) records.push(record);
-      }
+    const replies = await Promise.all(
+      Array.from(tokensByReplica, ([replicaId, tokens]) => {
+        const fetchListed = (): Promise<FetchedRecords | undefined> => this.#fetchTokens(replicaId, tokens);
+        if (replicaId === this.#nodeContext.config.id) return fetchListed();
+        return hedge(this.#nodeContext, [fetchListed, () => this.#fetchWithout(replicaId, replicas, tokens)]);
+      }),
+    );
+    return replies.every((reply) => reply !== undefined) ? joinFetched(replies) : undefined;
+  }
+
+  /** Fetches tokens from R other replicas. One would not do: the late replica may be the only one that listed the newest version. */
+  async #fetchWithout(
+    lateId: NodeId,
+    replicas: PassReplicas,
+    tokens: readonly Token[],
+  ): Promise<FetchedRecords | undefined> {
+    this.#lateReplicas.add(lateId);
+    const partitionOfToken = (token: Token): number =>
+      partitionOf(token, this.#nodeContext.placement.partitions);
+    const others = {
+      ...replicas,
+      replicaIds: replicas.replicaIds.filter((replicaId) => replicaId !== lateId),
     };
-    await Promise.all([...tokensByReplica].map(queryReplica));
-    return { records, next };
+    const replies = await this.#queryQuorums(
+      others,
+      [...new Set(tokens.map(partitionOfToken))],
+      (replicaId, owned) =>
+        this.#fetchTokens(
+          replicaId,
+          tokens.filter((token) => owned.includes(partitionOfToken(token))),
+        ),
+    );
+    return replies && joinFetched(replies);
+  }
+
+  async #fetchTokens(replicaId: NodeId, tokens: readonly Token[]): Promise<FetchedRecords | undefined> {
+    const reply = await this.#call(replicaId, { kind: 'fetch-tokens', timeoutMs: this.#timeoutMs, tokens });
+    if (reply.kind !== 'records') {
+      this.#failedReplicas.add(replicaId);
+      return undefined;
+    }
+    const records = reply.records.filter((record) => verifyRecord(record, this.#nodeContext.checksum));
+    return { records, next: reply.next };
   }
 
   #call(replicaId: NodeId, request: MerkleRequest): Promise<CallResult> {
@@ -419,6 +508,13 @@ class PageScan {
     }
     return rpc.callOne(replicaId, request, request.timeoutMs);
   }
+}
+
+/** Joins several replies. Together they are complete only up to where the shortest ends. */
+function joinFetched(replies: readonly FetchedRecords[]): FetchedRecords {
+  const records: StoredRecord[] = [];
+  for (const reply of replies) appendAll(records, reply.records);
+  return { records, next: replies.map(({ next }) => next).reduce(minToken, undefined) };
 }
 
 /** Merges the replicas' version lists into one sequence of tokens, in token order. */

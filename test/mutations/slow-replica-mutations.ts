@@ -1,0 +1,49 @@
+/** Mutations of the rules by which a request goes on without a slow replica. */
+
+import type { Mutation } from './mutation.ts';
+
+const scan = 'src/replica/requests/coordinator/coordinate-scan.ts';
+const tests = ['src/replica/requests/coordinator/hedged-calls.test.ts'];
+
+export const slowReplicaMutations: readonly Mutation[] = [
+  {
+    name: 'scan-leaves-a-straggler',
+    guarantee: 'a scan does not wait for a replica that it does not need',
+    file: 'src/replica/requests/coordinator/hedged-calls.ts',
+    find: 'cancelTimer = clock.startTimer(stragglerWaitMs, leaveStragglers);',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'scan-lists-from-a-quorum',
+    guarantee: 'a scan goes on without a replica only once R authoritative replicas have replied',
+    file: scan,
+    find: 'this.#hasQuorums(partitions, new Map(Array.from(replies, ([id, [states]]) => [id, states])))',
+    replace: 'replies.size > 0',
+    tests,
+  },
+  {
+    name: 'scan-hedges-a-fetch',
+    guarantee: 'a scan does not wait for a replica that stalls after listing its versions',
+    file: scan,
+    find: ', () => this.#fetchWithout(replicaId, replicas, tokens)',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'suspect-keeps-no-lease',
+    guarantee: 'contended updates do not ask a suspect for leases',
+    file: 'src/replica/consensus/key-leases.ts',
+    find: '? promptIds : liveIds',
+    replace: '? liveIds : liveIds',
+    tests,
+  },
+  {
+    name: 'suspect-breaks-no-tie',
+    guarantee: 'a preempted round starts again instead of waiting for a suspect',
+    file: 'src/replica/consensus/quorum-sizes.ts',
+    find: "refusal === 'nack' && suspicion.isSuspect(id)",
+    replace: 'false',
+    tests,
+  },
+];
