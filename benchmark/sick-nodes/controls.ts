@@ -11,7 +11,7 @@ const addedRoundTripMs = 300;
 const scriptConnections = 50;
 /** It runs for several time slices, so the node serves other requests in between. */
 const busyScript =
-  "local sum = 0 for i = 1, 3000000 do sum = sum + i % 7 end return redis.call('INCR', KEYS[1])";
+  "local sum = 0 for i = 1, 1000000 do sum = sum + i % 7 end return redis.call('INCR', KEYS[1])";
 /** A saturated node runs, or waits for a core, for at least this share of the time. */
 const busyShareMin = 0.8;
 

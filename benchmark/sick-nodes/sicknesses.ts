@@ -204,7 +204,7 @@ async function setDiskFlag(flag: string, cluster: SickCluster, healed: AbortSign
 
 async function keepDiskFull(cluster: SickCluster, healed: AbortSignal): Promise<string> {
   const filler = join(cluster.folderOf(sickId), 'filler');
-  const block = Buffer.alloc(1 << 20);
+  const block = Buffer.alloc(16 << 20);
   const evidence = await repeat('times filled', healed, async () => {
     try {
       for (;;) await appendFile(filler, block);
