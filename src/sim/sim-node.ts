@@ -202,6 +202,11 @@ export class SimNode {
     return this.#incarnation !== undefined;
   }
 
+  /** The configuration of the next incarnation. */
+  get config(): NodeConfig {
+    return this.#config;
+  }
+
   /** Sets the configuration of the next incarnation. */
   configure(config: NodeConfig): void {
     this.#config = config;

@@ -287,4 +287,28 @@ export const droppedNodeMutations: readonly Mutation[] = [
     replace: '',
     tests: lowerWTests,
   },
+  {
+    name: 'dropped-only-updates-since-edit',
+    guarantee: 'atomic updates from before an edit keep no node apart',
+    file: check,
+    find: 'version.wallMs >= sinceMs && ',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'dropped-updates-allow-for-skew',
+    guarantee: 'an update just after an edit counts, whichever clock gave it its timestamp',
+    file: guard,
+    find: 'editMs - config.timing.clockSkewMsMax',
+    replace: 'editMs',
+    tests,
+  },
+  {
+    name: 'dropped-reports-after-return',
+    guarantee: 'the return of the first node keeps no other node apart',
+    file: guard,
+    find: 'return (isPeer || entry.id === config.id) &&',
+    replace: 'return false &&',
+    tests,
+  },
 ];

@@ -10,6 +10,7 @@ import {
   includesHash,
   includesPartition,
   mergeDroppedNodes,
+  unitePartitionSets,
   type DroppedNode,
   type NodeListEdit,
 } from './dropped-nodes.ts';
@@ -88,4 +89,11 @@ test('hashes and partition sets read back as they were written', () => {
     }
   });
   fc.assert(property, { seed: 1 });
+});
+
+test('a union of partition sets has the partitions of both, and is unknown if either is', () => {
+  const [left, right] = [formatPartitionSet(8, new Set([0, 5])), formatPartitionSet(8, new Set([1, 5]))];
+  assert.equal(unitePartitionSets(left, right), formatPartitionSet(8, new Set([0, 1, 5])));
+  assert.equal(unitePartitionSets('', right), right);
+  assert.equal(unitePartitionSets(left, undefined), undefined);
 });

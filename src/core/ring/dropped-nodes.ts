@@ -40,9 +40,11 @@ export interface DataSummary {
   readonly hashes: string;
   /** The partitions for which the node was authoritative, by `formatPartitionSet`. */
   readonly authoritative: string;
+  /** The time of this node's own edit, which a peer's `droppedAtMs` does not replace. Absent in 0.6.0. */
+  readonly atMs?: number;
 }
 
-/** What a remaining member tells of its partitions while a dropped node is listed again, but is not back yet. */
+/** What a remaining member tells of its partitions once a dropped node is listed again. */
 export interface PartitionReport {
   readonly atDrop?: DataSummary | undefined;
   /** The partitions for which it is authoritative now; absent while it rebuilds its disk. */
@@ -172,6 +174,14 @@ export function includesHash(hashes: string, partition: number, hash: RangeHash)
 export function formatPartitionSet(partitions: number, set: ReadonlySet<number>): string {
   return Array.from({ length: Math.ceil(partitions / 4) }, (_, digit) =>
     [0, 1, 2, 3].reduce((bits, bit) => bits | (Number(set.has(4 * digit + bit)) << bit), 0).toString(16),
+  ).join('');
+}
+
+/** The union of two results of `formatPartitionSet`; undefined if either set is unknown. */
+export function unitePartitionSets(left: string | undefined, right: string | undefined): string | undefined {
+  if (left === undefined || right === undefined) return undefined;
+  return Array.from({ length: Math.max(left.length, right.length) }, (_, digit) =>
+    (Number.parseInt(left.charAt(digit), 16) | Number.parseInt(right.charAt(digit), 16)).toString(16),
   ).join('');
 }
 

@@ -1,11 +1,21 @@
 /** Simulated clusters whose nodes file is edited to drop nodes, and later lists them again. */
 
 import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
 import type { QuorumSettings } from '../../../src/core/config.ts';
 import { allTokens } from '../../../src/core/ring/token.ts';
+import type { Endpoint } from '../../../src/sim/network/sim-connection.ts';
+import { SimTransport } from '../../../src/sim/network/sim-transport.ts';
 import { id, until } from './membership-helpers.ts';
 import { asInProduction, isMerged, numbersTo, put, read, start } from './older-data.ts';
-import { bytes, second, withSimCluster, type SimHarness, type SimHarnessOptions } from './sim-harness.ts';
+import {
+  bytes,
+  kill,
+  second,
+  withSimCluster,
+  type SimHarness,
+  type SimHarnessOptions,
+} from './sim-harness.ts';
 
 export const floorLagMs = 3_040;
 /** Long enough for the remaining nodes to raise their floors past the edit. */
@@ -27,12 +37,34 @@ export function withFastFloors(
 
 /** Cuts the power, and lists the nodes n1 to n`size`. */
 export function relist({ cluster }: SimHarness, size: number, quorum?: QuorumSettings): void {
-  const n = Math.min(size, 3);
   cluster.cutPower('lose');
   cluster.changeMembers(
     numbersTo(size).map((number) => ({ id: id(number), weight: 1, zone: '' })),
-    { quorum: quorum ?? { n, r: Math.min(n, 2), w: Math.min(n, 2) } },
+    { quorum: quorum ?? defaultQuorum(size) },
   );
+}
+
+function defaultQuorum(size: number): QuorumSettings {
+  return { n: Math.min(size, 3), r: Math.min(size, 2), w: Math.min(size, 2) };
+}
+
+/** Kills one node, and gives it a nodes file of its own that lists `numbers`. The test must have called `refuseOtherNodeLists`. */
+export function editOwnFile(harness: SimHarness, number: number, numbers: readonly number[]): void {
+  const machine = harness.machine(number);
+  const members = numbers.map((each) => ({ id: id(each), weight: 1, zone: '' }));
+  kill(machine);
+  machine.configure({ ...machine.config, members, quorum: defaultQuorum(numbers.length) });
+}
+
+/** As in the real handshake, members with different node lists introduce themselves, and are then refused. */
+export function refuseOtherNodeLists(t: TestContext): void {
+  const { lineageFor } = SimTransport.prototype;
+  t.mock.method(SimTransport.prototype, 'lineageFor', function (this: SimTransport, peer: Endpoint) {
+    return lineageFor.call(this, { id: peer.id, record: this.record } as Endpoint);
+  });
+  t.mock.method(SimTransport.prototype, 'isCompatibleWith', function (this: SimTransport, peer: Endpoint) {
+    return peer.record.founding === this.record.founding;
+  });
 }
 
 /** Restarts the cluster with the nodes n1 to n`size`. */

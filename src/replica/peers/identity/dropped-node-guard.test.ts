@@ -11,6 +11,9 @@ import {
   assertRejoined,
   storedText,
   churn,
+  editOwnFile,
+  manyKeys,
+  refuseOtherNodeLists,
   runOnly,
   listApart,
   longSeconds,
@@ -25,6 +28,10 @@ import {
   second,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
+import { seedSweep } from '../../../../test/support/sweeps.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
+import { encodeRecord } from '../../../core/record/record.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
 import type { MemberIntroduction } from '../../../ports/transport.ts';
 import { IncarnationCheck } from './incarnation-check.ts';
 import { LineageGuard } from './lineage-guard.ts';
@@ -325,3 +332,58 @@ for (const order of [
       assert.deepEqual([await storedText(harness, 2), await storedText(harness, 3)], ['a', 'a']);
     }));
 }
+
+const lists = manyKeys.slice(0, 40);
+
+/** Appends an item to each of `lists`, and resolves to the keys for which that was acknowledged. */
+async function appendToAll(harness: SimHarness, through: number, item: string): Promise<string[]> {
+  const results = await Promise.all(lists.map((key) => append(harness, through, { key, item })));
+  return lists.filter((_, index) => results[index]);
+}
+
+/** Restarts some nodes one after the other, with a nodes file that lists n1 to n`size`. */
+async function rollOut(harness: SimHarness, numbers: readonly number[], size: number): Promise<void> {
+  for (const number of numbers) {
+    editOwnFile(harness, number, numbersTo(size));
+    await start(harness, [number], 1);
+  }
+}
+
+for (const seed of seedSweep(3)) {
+  for (const late of [undefined, 3]) {
+    test(`a rolling edit that is undone keeps no node apart${late === undefined ? '' : ', not even one that returns after the dropped node'}, seed ${seed} [slow]`, (t) =>
+      withFastFloors({ nodes: 5, timing: {}, seed }, async (harness) => {
+        refuseOtherNodeLists(t);
+        await appendToAll(harness, 3, 'a');
+        await harness.world.sleep(2 * second);
+        await rollOut(harness, [1, 2], 4);
+        const updatedKeys = await appendToAll(harness, 3, 'b');
+        assert.ok(updatedKeys.length > 0);
+        await harness.world.sleep(4 * second);
+        if (late !== undefined) kill(harness.machine(late));
+        await rollOut(harness, [1, 2], 5);
+        await harness.world.sleep(5 * second);
+        await start(harness, numbersTo(5));
+        await assertRejoined(harness, Object.fromEntries(updatedKeys.map((key) => [key, 'ab'])));
+      }));
+  }
+}
+
+test('an update just after an edit counts, although the clock of the node was ahead at the edit', () =>
+  withFastFloors({ timing: {} }, async (harness) => {
+    kill(harness.machine(1));
+    await appendItem(harness, 2, 'dropped');
+    relist(harness, 1);
+    harness.machine(1).hardware.jump(400);
+    harness.cluster.start(harness.machine(1));
+    await until(harness, () => harness.machine(1).isServing);
+    const dot = { wallMs: harness.node(1).wallNow() - 400, counter: 0, actor: 'n4.behind' };
+    const history = { ancestors: [], isComplete: true, isRewrite: false };
+    await harness
+      .machine(1)
+      .store?.merge(
+        encodeRecord({ key: bytes(list), dot, value: bytes('remaining'), history }, crc32, murmur3),
+      );
+    await runWith(harness, 3);
+    assert.deepEqual([await storedText(harness, 1), await storedText(harness, 2)], ['remaining', 'dropped']);
+  }));

@@ -16,6 +16,7 @@ import {
   formatPartitionSet,
   isAway,
   mergeDroppedNodes,
+  unitePartitionSets,
   type DroppedNode,
 } from '../../../core/ring/dropped-nodes.ts';
 import { latestLevel } from '../../../core/ring/cluster-level.ts';
@@ -73,16 +74,17 @@ export async function recordEdit(
   if (dropped.length === 0 && state.dropped === undefined) return;
   const { floorMinMs, floorMaxMs } = store.status();
   const hashes = formatHashes(config.partitions, (partition) => store.partitionHash(partition));
+  const nowMs = clock.wallNow();
   const entries = applyEdit(state.dropped ?? [], {
     memberIds: config.members.map(({ id }) => id),
     dropped,
     // compat(0.5.0): that release does not save its write quorum.
     formerW: (state.lowerWUpToMs ?? 0) > floorMinMs ? 1 : (state.w ?? 1),
     formerMachines: new Map(state.machines),
-    nowMs: clock.wallNow(),
+    nowMs,
     floorMinMs,
     floorMaxMs,
-    data: { hashes, authoritative: formatAuthority(options) ?? '' },
+    data: { hashes, authoritative: formatAuthority(options) ?? '', atMs: nowMs },
   });
   await clusterFile.update((current) => ({ ...current, dropped: entries }));
 }
@@ -105,6 +107,8 @@ export class DroppedNodeGuard {
   readonly lowerWWrites: LowerWWrites;
   readonly #options: DroppedNodeGuardOptions;
   readonly #floorsHeldUntilMs: number;
+  /** The list when this process started. It still has the `atDrop` of the nodes that have come back since. */
+  readonly #entriesAtStart: readonly DroppedNode[];
   #entries: readonly DroppedNode[];
   /** The `RemainingSide` against which the last check failed, as JSON. The check is repeated only once that changes. */
   #failedAgainst: string | undefined;
@@ -118,7 +122,7 @@ export class DroppedNodeGuard {
     const { config, clusterFile, store, clock } = options;
     this.#options = options;
     this.lowerWWrites = new LowerWWrites(options);
-    this.#entries = clusterFile.state?.dropped ?? [];
+    this.#entries = this.#entriesAtStart = clusterFile.state?.dropped ?? [];
     const { floorMaxMs } = store.status();
     const isEditRecent = this.#entries.some(
       ({ id, hasOnlyCopies, floorAtDropMs }) =>
@@ -130,9 +134,15 @@ export class DroppedNodeGuard {
   /** Must be called, and its result awaited, before the node first connects. Rejects with a disk error. */
   async start(): Promise<void> {
     const { config } = this.#options;
-    if (config.members.some(({ id }) => isAway(id, this.#entries)))
-      this.#updated = formatPartitionSet(config.partitions, await findUpdatedPartitions(this.#options));
-    else if (this.#entries.every(({ status }) => status !== 'dropped')) this.#updated = '';
+    const away = this.#entries.filter(({ status }) => status === 'dropped');
+    if (away.length === 0) this.#updated = '';
+    if (!config.members.some(({ id }) => isAway(id, away))) return;
+    // An earlier update had a quorum of the former node list, so every later update on the dropped side has seen it.
+    const editMs = Math.min(
+      ...away.flatMap(({ droppedAtMs, atDrop }) => [droppedAtMs, atDrop?.atMs ?? Infinity]),
+    );
+    const updated = await findUpdatedPartitions(this.#options, editMs - config.timing.clockSkewMsMax);
+    this.#updated = formatPartitionSet(config.partitions, updated);
   }
 
   /** How much longer this node must not raise a floor. An edit that is undone by then loses no plain write, so the sides can merge. */
@@ -147,7 +157,7 @@ export class DroppedNodeGuard {
 
   reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'partitions'> {
     if (this.#entries.length === 0) return {};
-    const { store, peerIds } = this.#options;
+    const { store } = this.#options;
     const { floorMaxMs } = store.status();
     const dropped = this.#entries
       .filter(({ status }) => status !== 'undone')
@@ -156,13 +166,14 @@ export class DroppedNodeGuard {
         floorMs: Math.max(entry.floorMs, floorMaxMs),
         atDrop: undefined,
       }));
-    const listed = this.#entries.filter(
-      (entry) => entry.status === 'dropped' && peerIds().includes(entry.id),
-    );
-    const entry = listed.find(({ id }) => id === peerId) ?? listed.at(-1);
+    const returning = this.#listReturning();
+    const entry =
+      returning.find(({ id }) => id === peerId) ??
+      returning.findLast(({ status }) => status === 'dropped') ??
+      returning.at(-1);
     if (entry === undefined) return { dropped };
     const partitions = {
-      atDrop: entry.atDrop,
+      atDrop: entry.atDrop ?? this.#entriesAtStart.find((initial) => isSameDrop(initial, entry))?.atDrop,
       authoritative: formatAuthority(this.#options),
       updated: this.#updated,
     };
@@ -184,6 +195,10 @@ export class DroppedNodeGuard {
     if (isAway(peerId, findUnknownDrops({ known: reported, reported: this.#entries })))
       return this.#explain({ dropped: peerId, remaining: config.id });
     this.#update(mergeDroppedNodes({ known: this.#entries, reported }));
+    // This node will get the peer's updates, and may pass them on. A peer that is still away has none from the remaining side.
+    const relayed = reported.filter(({ id, status }) => id !== peerId || status === 'back');
+    if (this.#listReturning().some((entry) => relayed.some((other) => isSameDrop(entry, other))))
+      this.#updated = unitePartitionSets(this.#updated, report.partitions?.updated);
     return this.#abandonDiscard();
   }
 
@@ -220,6 +235,20 @@ export class DroppedNodeGuard {
       return `${config.id} was stopped while it discarded its old data, and waits for ${silentIds.join(', ')}. See ${runbook}`;
     this.#save((state) => ({ ...state, discarding: undefined }));
     return undefined;
+  }
+
+  /**
+   * The entries of the members that are away, or have come back since this process started. Other nodes of the dropped side may still have
+   * to check their disks then.
+   */
+  #listReturning(): readonly DroppedNode[] {
+    const { config, peerIds } = this.#options;
+    const settled = this.#entriesAtStart.filter(({ status }) => status === 'back');
+    return this.#entries.filter((entry) => {
+      const isPeer = peerIds().includes(entry.id);
+      if (entry.status !== 'back') return entry.status === 'dropped' && isPeer;
+      return (isPeer || entry.id === config.id) && !settled.some((other) => isSameDrop(entry, other));
+    });
   }
 
   /** The entry of a peer that this node's own nodes file has dropped, and that is not back. */
@@ -310,6 +339,8 @@ export class DroppedNodeGuard {
       await discardStaleVersions(this.#options, discarding);
       await clusterFile.update((state) => ({ ...state, discarding: undefined }));
       this.#update(mergeDroppedNodes({ known: this.#entries, reported: entries }));
+      // Another node may pass its check on this node's report alone.
+      for (const { updated = '' } of side.reports) this.#updated = unitePartitionSets(this.#updated, updated);
       const message = `the disk has passed the check for a dropped node. It has discarded its old data in ${stalePartitions.length} partitions, and will resync`;
       observer.log('info', 'dropped-node.rejoining', message);
     });
@@ -326,8 +357,19 @@ export class DroppedNodeGuard {
     const { config, introductions, peerIds, observer } = this.#options;
     if (this.#hasLoggedFailure) return;
     if (!peerIds().every((id) => introductions.has(id) || isAway(id, entries))) return;
-    this.#hasLoggedFailure = true;
     const remaining = peerIds().filter((id) => this.#mustCheckFor(id));
+    // A member that still runs with the edited file has yet to report its partitions.
+    const isStillEdited = (id: NodeId): boolean => {
+      const { partitions, dropped = [] } = introductions.get(id)?.report ?? {};
+      return (
+        partitions === undefined &&
+        dropped.some(
+          (entry) => entry.status === 'dropped' && config.members.some((member) => member.id === entry.id),
+        )
+      );
+    };
+    if (remaining.some(isStillEdited)) return;
+    this.#hasLoggedFailure = true;
     const message = `the nodes file of ${remaining.join(', ')} has dropped nodes, and ${config.id} has data from that side. A merge could lose writes, so the two sides stay apart and keep their data. See ${runbook}`;
     observer.log('error', 'dropped-node.diverged', message);
   }
@@ -358,6 +400,10 @@ export class DroppedNodeGuard {
       });
     this.#pendingSave = save;
   }
+}
+
+function isSameDrop(left: DroppedNode, right: DroppedNode): boolean {
+  return left.id === right.id && left.incarnation === right.incarnation;
 }
 
 /** The partitions for which this node is authoritative, as far as it has saved that; undefined while it rebuilds its disk. */

@@ -60,12 +60,16 @@ export async function hasUnmergeableWrite(dependencies: Dependencies, lostUpToMs
   return await hasVersion(dependencies, allTokens, (version) => isUnmergeable(store, version, lostUpToMs));
 }
 
-/** The partitions that have a version that consensus wrote. */
-export async function findUpdatedPartitions(dependencies: Dependencies): Promise<ReadonlySet<number>> {
+/** The partitions that have a version that consensus wrote at `sinceMs` or later. */
+export async function findUpdatedPartitions(
+  dependencies: Dependencies,
+  sinceMs: number,
+): Promise<ReadonlySet<number>> {
   const updated = new Set<number>();
+  const isUpdate = (version: HashedVersion): boolean =>
+    version.wallMs >= sinceMs && isUnmergeable(dependencies.store, version, 0);
   for (const { partition, range } of listFilledPartitions(dependencies)) {
-    if (await hasVersion(dependencies, range, (version) => isUnmergeable(dependencies.store, version, 0)))
-      updated.add(partition);
+    if (await hasVersion(dependencies, range, isUpdate)) updated.add(partition);
   }
   return updated;
 }
