@@ -2,6 +2,7 @@
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { GroupKeys } from '../core/groups/group-keys.ts';
+import { countMachines } from '../core/ring/placement-machines.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodeStatus } from '../protocol/messages.ts';
 import { ArrivalLog } from './arrival-log.ts';
@@ -138,7 +139,11 @@ function createServingGate({
   return new ServingGate({
     config: () => epochState().config,
     clock,
-    liveMemberCount: () => epochState().config.members.filter((member) => liveness.isUp(member.id)).length,
+    liveMemberCount: () => {
+      const { config, placement } = epochState();
+      const liveIds = config.members.map(({ id }) => id).filter((id) => liveness.isUp(id));
+      return countMachines(liveIds, placement.machines);
+    },
     hasVoterReading: () => nodeClock.hasVoterReading,
     isEpochStale: () => listPeers(epochState().config).some((peer) => liveness.hasNewerEpoch(peer)),
     isAwaitingGroups: () => pipeline().groups.isAwaitingGroups,

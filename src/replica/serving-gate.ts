@@ -25,7 +25,7 @@ interface ServingGateOptions {
   /** Returns the current configuration, whose members may change over time. */
   readonly config: () => Pick<NodeConfig, 'id' | 'members' | 'quorum'>;
   readonly clock: Clock;
-  /** The number of members that are up, this node included. */
+  /** The number of members that are up, this node included. Workers that hold only one copy of a key count as one. */
   readonly liveMemberCount: () => number;
   /**
    * True once this node knows the cluster's latest timestamp. A partition owner reads it from its own disk; any other node learns it from
