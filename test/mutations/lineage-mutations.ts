@@ -126,4 +126,12 @@ export const lineageMutations: readonly Mutation[] = [
     replace: 'report?.hasRegions ?? false',
     tests,
   },
+  {
+    name: 'lineage-fenced-founders-resume',
+    guarantee: 'fenced founders serve again once no member has older data',
+    file,
+    find: 'this.#isOlderDataGone(own)',
+    replace: 'false',
+    tests,
+  },
 ];

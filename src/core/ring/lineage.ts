@@ -14,6 +14,7 @@
  *
  * Fencing is the first phase of a two-phase commit among the founders, whose votes travel in handshakes. A fenced node is authoritative for
  * nothing and connects to no peer, so it gains no write. The older side can change, though, so each founder checks again before it joins.
+ * If no member has older data any more, a fenced founder returns to `founded`.
  * A founder with writes also waits until the older side has recorded its merge request, after which that side refuses to run without it.
  */
 
@@ -122,7 +123,8 @@ export function isLineage(value: unknown): value is Lineage {
   );
 }
 
-function isYounger(own: Lineage, peer: Lineage): boolean {
+/** Whether `own` must yield to `peer`, which is another lineage. */
+export function isYounger(own: Lineage, peer: Lineage): boolean {
   if (own.phase === 'established') return false;
   if (peer.phase === 'established') return true;
   return own.foundedAtMs === peer.foundedAtMs

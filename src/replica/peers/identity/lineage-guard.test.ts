@@ -509,3 +509,33 @@ for (const { region, hasWrite, isReported } of sweep([
       assert.equal(apiOf(founders[0]).peers()[0]?.divergence, hasWrite ? 'older' : undefined);
     }));
 }
+
+for (const past of [grownToThree, grownToFive]) {
+  test(`${past.name}: fenced founders resume once every member is up and none has older data [slow]`, () =>
+    withOlderData(past, async (harness) => {
+      const founders = numbersTo(past.size).slice(1);
+      await start(harness, founders);
+      await put(harness, 2, { session: 'new' });
+      for (const number of founders) {
+        harness.cluster.cutPower('lose');
+        await start(harness, [1, number]);
+      }
+      harness.cluster.cutPower('lose');
+      await start(harness, founders);
+      assert.equal(harness.node(2).provisionalLineage?.phase, 'fenced');
+      harness.machine(1).replaceDisk();
+      await start(harness, [1]);
+      await assertMerged(harness, { invoice: 'missing', 'jobs:1': 'missing', session: 'new' });
+    }));
+}
+
+test('a lone founder with workers stores no write that it cannot acknowledge', () =>
+  withSimCluster({ ...asInProduction, nodes: 6, workers: 2, started: 2 }, async (harness) => {
+    await harness.world.sleep(10 * second);
+    for (const number of numbersTo(20))
+      assert.equal(
+        (await harness.node(1).put({ key: bytes(`key${number}`), value: bytes('new') })).kind,
+        'refused',
+      );
+    for (const number of [1, 2]) assert.equal(harness.machine(number).store?.status().keys, 0);
+  }));

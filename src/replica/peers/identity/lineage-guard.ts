@@ -10,7 +10,13 @@ import { crc32 } from '../../../core/bytes/crc32.ts';
 import { errorMessageOf } from '../../../core/errors.ts';
 import { firstLevel } from '../../../core/ring/cluster-level.ts';
 import { initialVersion, type ClusterRecord } from '../../../core/ring/cluster-record.ts';
-import { isSameLineage, judgeLineage, type Lineage, type LineageReport } from '../../../core/ring/lineage.ts';
+import {
+  isSameLineage,
+  isYounger,
+  judgeLineage,
+  type Lineage,
+  type LineageReport,
+} from '../../../core/ring/lineage.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import type { LineageAdmission, MemberIntroduction } from '../../../ports/transport.ts';
@@ -204,6 +210,10 @@ export class LineageGuard implements LineageAdmission {
   #admit(peerId: NodeId, direction: 'inbound' | 'outbound'): boolean {
     const [own, peer] = [this.#lineage, this.#reportOf(peerId)];
     if (this.#isChanging) return false;
+    if (own?.phase === 'fenced' && this.#isOlderDataGone(own)) {
+      this.#change(() => this.#options.restart(() => this.#commit({ ...own, phase: 'founded' })));
+      return false;
+    }
     if (own === undefined || peer === undefined) return !this.isFenced;
     const verdict = judgeLineage({ own, peer: peer.lineage }, direction);
     switch (verdict.kind) {
@@ -284,6 +294,18 @@ export class LineageGuard implements LineageAdmission {
     const own = this.provisional;
     if (own !== undefined) await this.#commit({ ...this.#asFounded(own), phase: 'diverged' });
     return true;
+  }
+
+  /** True once every member has been heard, and none has older data or the outcome of the founders' vote. */
+  #isOlderDataGone(own: Lineage): boolean {
+    return this.#peerIds.every((id) => {
+      const [member, peer] = [this.#introductions.get(id), this.#reportOf(id)?.lineage];
+      if (member === undefined || member.clusterId !== undefined) return false;
+      if (peer === undefined || peer.phase === 'empty') return true;
+      return isSameLineage(own, peer)
+        ? peer.phase === 'fenced' || peer.phase === 'founded'
+        : !isYounger(own, peer);
+    });
   }
 
   /** True once every member is known to be fenced, or not to belong to this lineage. */
