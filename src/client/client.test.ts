@@ -40,6 +40,8 @@ function scripted(
       fetch: async (url, { method, headers, body, signal }) => {
         // Nodes of earlier releases have no watch or lease streams.
         if (/\/keys\/(?:watch|turn)$/.test(url)) return new Response('not found', { status: 404 });
+        // A probe of a silent node is not part of the script.
+        if (url.endsWith('/ready?keys=most')) return new Response('{}');
         seen.push({ url, method, headers: new Headers(headers), body });
         const answer = answers.shift() ?? new Error('nothing more is written down');
         if (answer instanceof Response) return answer;
@@ -338,7 +340,7 @@ describe('failover', () => {
         const db = connect(['http://a', 'http://b'], {
           environment: {
             fetch: async (url, { signal }) => {
-              asked += url.charAt(7);
+              if (!url.includes('/ready')) asked += url.charAt(7);
               if (url.startsWith('http://b')) return written();
               if (answerOf !== undefined) return answerOf();
               return await new Promise((_, reject) => {
@@ -680,6 +682,7 @@ test('behind a single address, a stream outwaits the five seconds after which a 
   for (const nodes of [['http://a'], ['http://a', 'http://b']]) {
     const db = connect(nodes, { environment: { fetch, after, now: () => 0, random: () => 0 } });
     await assert.rejects(db.subscribe('news', () => undefined));
-    assert.equal(delaysMs.splice(0)[0], nodes.length === 1 ? 6_000 : 3_000);
+    // With several nodes, the first timer is the one that marks the attempt as overdue.
+    assert.equal(delaysMs.splice(0)[nodes.length - 1], nodes.length === 1 ? 6_000 : 3_000);
   }
 });

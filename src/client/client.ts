@@ -602,7 +602,14 @@ export class Client {
     const { signal, timeoutMs } = options;
     const path = `/messages?channel=${encodeKey(channel)}`;
     const { body } = encodeValue(message);
-    const response = await this.#session.send({ method: 'POST', path, body, signal, timeoutMs });
+    const response = await this.#session.send({
+      method: 'POST',
+      path,
+      body,
+      signal,
+      timeoutMs,
+      isPublish: true,
+    });
     return (decodeValue(response, 'json') as { readonly delivered: number }).delivered;
   }
 

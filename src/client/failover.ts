@@ -8,13 +8,17 @@
  *   A write with a causal context fails over too, because it replaces only the siblings in that context. Any other failed write rejects
  *   with `outcome: 'unknown'`.
  * - A node that may be down is probed before a write is sent to it (`node-liveness.ts`).
+ * - A node that is frozen or slow is tried last (`slow-nodes.ts`), except by pub/sub messages that follow others (`publisher-affinity.ts`).
  * - After every node has failed, the client backs off and starts again, until the call times out.
  */
 
+import { formatError, wasNeverSent } from './fetch-errors.ts';
 import { parseNode } from './node-address.ts';
 import { NodeLiveness } from './node-liveness.ts';
+import { PublisherAffinity } from './publisher-affinity.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
 import { isolatesRequests, reportsConnectionRefused, resendsPost } from './runtime.ts';
+import { overdueMs, probeTimeoutMs, SlowNodes } from './slow-nodes.ts';
 import { StoreError, withKey, withUnknownOutcome, withOutcome } from './store-error.ts';
 import { UpdateQueues } from './update-queues.ts';
 import { parseKeyFields } from './value-encoding.ts';
@@ -48,6 +52,8 @@ export interface ClientRequest {
   readonly finishesAttempt?: boolean;
   /** Whether the response is a stream, which stays open until its reader closes it. */
   readonly isStream?: boolean;
+  /** Whether the request publishes a pub/sub message, which must not overtake the client's earlier messages. */
+  readonly isPublish?: boolean;
   /** Whether the request is read-only. Defaults to true for GET and HEAD. */
   readonly isRead?: boolean;
   /** Extracts an error from the body of a response with a success status. */
@@ -121,6 +127,7 @@ interface Attempt {
   readonly redirectUrl?: string | undefined;
 }
 
+const readinessRequest: ClientRequest = { method: 'GET', path: '/ready?keys=most' };
 const placeholderNode: Node = { baseUrl: '', headers: {} };
 
 /** The per-key update queues, shared by all clients with the same environment: normally, all clients of this process. */
@@ -128,6 +135,8 @@ const queuesByEnvironment = new WeakMap<ClientEnvironment, UpdateQueues>();
 
 export class ClientSession {
   readonly #liveness: NodeLiveness;
+  readonly #slowNodes: SlowNodes;
+  readonly #publisher: PublisherAffinity;
   readonly #nodes: readonly Node[];
   readonly #routing: ReplicaRouting | undefined;
   readonly #environment: ClientEnvironment;
@@ -168,6 +177,8 @@ export class ClientSession {
     this.#headers = options.headers ?? {};
     const { now, wallNow } = this.#environment;
     this.#monotonicOffsetMs = wallNow === undefined ? undefined : wallNow() - now();
+    this.#slowNodes = new SlowNodes({ now, probe: (node) => this.#canServe(node) });
+    this.#publisher = new PublisherAffinity(now);
     // Start at a random node, so that clients with the same node list spread their load.
     this.#currentIndex = Math.floor(this.#environment.random() * nodes.length);
     // Routing to replicas is off by default in runtimes whose `fetch` does not report why it failed. In those runtimes most writes need a
@@ -186,7 +197,7 @@ export class ClientSession {
       now,
       currentNode: () => this.#nodes[this.#currentIndex] ?? placeholderNode,
       fetchRing: (node) => get(node, '/ring'),
-      isReady: async (node) => (await get(node, '/ready?keys=most')) !== undefined,
+      isReady: async (node) => (await get(node, readinessRequest.path)) !== undefined,
     });
   }
 
@@ -210,15 +221,17 @@ export class ClientSession {
     /** The error to report. An error returned by a node is preferred, since it is more informative than a network error. */
     let bestError: StoreError | undefined;
     const replicas = this.#listPreferredNodes(request);
+    /** The configured nodes that have failed since the last backoff. */
+    const failedNodes: Node[] = [];
     // The replicas are tried first, while `failureCount` is zero or negative. Only failures of configured nodes count towards the backoff.
     for (let failureCount = 1 - replicas.length; ; failureCount++) {
       request.signal?.throwIfAborted();
       const node =
-        replicas[failureCount - 1 + replicas.length] ?? this.#nodes[this.#currentIndex] ?? placeholderNode;
+        replicas[failureCount - 1 + replicas.length] ?? this.#chooseConfiguredNode(request, failedNodes);
       const responseCountBefore = this.#responseCount;
       const round = Math.floor(Math.max(0, failureCount - 1) / this.#nodes.length);
       const remainingMs = deadline - now();
-      const sending = this.#probeAndSend(node, request, { remainingMs, round, retryOf, context });
+      const sending = this.#attempt(node, request, { remainingMs, round, retryOf, context });
       const response = await sending.catch((reason: unknown) => {
         // The caller aborted the call. If no node has responded since this attempt began, this node may be hung, so switch to the next one.
         if (this.#responseCount === responseCountBefore) this.#switchFrom(node);
@@ -244,7 +257,9 @@ export class ClientSession {
       retryOf = response.retryOf ?? retryOf;
       context = response.context ?? context;
       hasUntrackedAttempt ||= response.error.outcome === 'unknown' && response.retryOf === undefined;
+      if (failureCount > 0) failedNodes.push(node);
       if (failureCount <= 0 || failureCount % this.#nodes.length > 0) continue;
+      failedNodes.length = 0;
       if (now() + backoffMs >= deadline) throw error;
       await this.sleep(backoffMs, request.signal);
       backoffMs = Math.min(2 * backoffMs, backoffMsMax);
@@ -252,25 +267,34 @@ export class ClientSession {
   }
 
   #listPreferredNodes({ key, node }: ClientRequest): readonly Node[] {
-    const replicas = key === undefined ? [] : (this.#routing?.getReplicas(key) ?? []);
+    const replicas =
+      key === undefined ? [] : this.#slowNodes.selectUsable(this.#routing?.getReplicas(key) ?? []);
     return node === undefined
       ? replicas
       : [node, ...replicas.filter(({ baseUrl }) => baseUrl !== node.baseUrl)];
   }
 
+  /** Returns the current node, after moving on from one that is avoided. An avoided node is used only if all others have failed. */
+  #chooseConfiguredNode({ isPublish }: ClientRequest, failedNodes: readonly Node[]): Node {
+    const publisherNode = isPublish === true ? this.#publisher.node : undefined;
+    this.#currentIndex = this.#slowNodes.chooseIndex(this.#nodes, this.#currentIndex, failedNodes);
+    return publisherNode ?? this.#nodes[this.#currentIndex] ?? placeholderNode;
+  }
+
   /**
-   * Requests a stream from the node whose URL sorts first, so that all clients with the same node list choose the same node. Does not fail
-   * over. Returns undefined if the request fails or times out.
+   * Requests a stream from the usable node whose URL sorts first, so that all clients with the same node list choose the same node. Does not
+   * fail over. Returns undefined if the request fails or times out.
    */
   async openStreamOnFirstNode(
     request: Pick<ClientRequest, 'method' | 'path' | 'headers' | 'body' | 'signal'>,
   ): Promise<ClientResponse | undefined> {
-    const [first = placeholderNode] = this.#nodes.toSorted((left, right) =>
-      left.baseUrl < right.baseUrl ? -1 : 1,
-    );
+    const sorted = this.#nodes.toSorted((left, right) => (left.baseUrl < right.baseUrl ? -1 : 1));
+    const first = this.#slowNodes.selectUsable(sorted)[0] ?? sorted[0] ?? placeholderNode;
     const attempt = { remainingMs: firstNodeTimeoutMs, round: 0 };
     const response = await this.#sendOnce(first, { ...request, isStream: true }, attempt);
-    return 'error' in response ? undefined : response;
+    if (!('error' in response)) return response;
+    if (response.error.code === 'TIMEOUT' && this.#nodes.length > 1) this.#slowNodes.onOverdue(first);
+    return undefined;
   }
 
   /** Avoids the node of a stream that has fallen silent. */
@@ -288,23 +312,34 @@ export class ClientSession {
     this.#readyNodeSearch = undefined;
     if (readyNode === undefined) return false;
     this.#routing?.markUnreachable(node);
+    this.#publisher.onFailure(node);
     this.#currentIndex = this.#nodes.indexOf(readyNode);
     return true;
   }
 
   #findReadyNode(): Promise<Node | undefined> {
-    const request = { method: 'GET', path: '/ready?keys=most' };
     const probes = this.#nodes.map(async (node) => {
-      const response = await this.#sendOnce(node, request, { remainingMs: routingTimeoutMs, round: 0 });
+      const response = await this.#sendOnce(node, readinessRequest, {
+        remainingMs: routingTimeoutMs,
+        round: 0,
+      });
       if ('error' in response) throw response.error;
       return node;
     });
     return Promise.any(probes).catch(() => undefined);
   }
 
+  /** Probes a node. A 4xx counts as a prompt reply, since it may mean only that a proxy does not forward `/ready`. */
+  async #canServe(node: Node): Promise<boolean> {
+    const response = await this.#sendOnce(node, readinessRequest, { remainingMs: probeTimeoutMs, round: 0 });
+    return !('error' in response && response.isRetryable);
+  }
+
   /** Switches to the next node, unless another call has already done so. */
   #switchFrom(node: Node): void {
     this.#routing?.markUnreachable(node);
+    this.#publisher.onFailure(node);
+    this.#slowNodes.onFailure(node);
     if (this.#nodes[this.#currentIndex]?.baseUrl === node.baseUrl)
       this.#currentIndex = (this.#currentIndex + 1) % this.#nodes.length;
   }
@@ -353,7 +388,22 @@ export class ClientSession {
     await this.sleep(this.#environment.random() * delayMsMax, signal);
   }
 
-  /** Makes one attempt. Before a write to a node that may be down, probes the node with `GET /health`. */
+  /** Makes one attempt. If it becomes overdue and the client has another node, has the node probed; the attempt goes on. */
+  async #attempt(node: Node, request: ClientRequest, attempt: Attempt): Promise<ClientResponse | Failure> {
+    const hasOtherNode = this.#nodes.length > 1 || this.#routing?.hasSeveralNodes === true;
+    const cancelTimer = hasOtherNode
+      ? this.#environment.after(overdueMs, () => this.#slowNodes.onOverdue(node))
+      : undefined;
+    if (request.isPublish === true) this.#publisher.onSent(node);
+    try {
+      return await this.#probeAndSend(node, request, attempt);
+    } finally {
+      cancelTimer?.();
+      if (request.isPublish === true) this.#publisher.onSettled();
+    }
+  }
+
+  /** Sends the request. Before a write to a node that may be down, probes the node with `GET /health`. */
   async #probeAndSend(
     node: Node,
     request: ClientRequest,
@@ -642,25 +692,4 @@ function parseFields(text: string): Readonly<Record<string, unknown>> {
   } catch {
     return {};
   }
-}
-
-/** Matches the errors with which Node, Deno and Bun report a failure to connect. Browsers and workerd do not report the cause. */
-const connectErrorPattern =
-  /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|tcp connect error/;
-/** Matches the errors of an established connection. It also fails with `EHOSTUNREACH` or `ENETUNREACH` if its route is lost. */
-const transferErrorPattern = /\b(?:read|write) E[A-Z]+/;
-
-function wasNeverSent(error: unknown): boolean {
-  const text = formatError(error);
-  return connectErrorPattern.test(text) && !transferErrorPattern.test(text);
-}
-
-/** Joins the messages of an error and its causes, since `fetch failed` alone is not informative. */
-function formatError(error: unknown): string {
-  // `instanceof Error` would fail under Jest, where the errors of `fetch` come from another JavaScript realm.
-  if (typeof error !== 'object' || error === null || !('message' in error)) return String(error);
-  const { code, cause, message } = error as { code?: unknown; cause?: unknown; message: unknown };
-  const text = String(message);
-  const description = typeof code === 'string' && !text.includes(code) ? `${code} ${text}` : text;
-  return cause === undefined ? description : `${description}: ${formatError(cause)}`;
 }

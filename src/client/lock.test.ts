@@ -24,8 +24,10 @@ class LockStore {
     return connect(['http://a', 'http://b'], {
       environment: {
         fetch: async (url, init) => {
-          this.asked = new URL(url).host;
+          const { host, pathname } = new URL(url);
           const ended = neverReply(init);
+          if (pathname === '/ready') return host === this.hanging ? await ended : new Response('{}');
+          this.asked = host;
           return await (this.asked === this.hanging ? ended : Promise.race([this.#answer(init), ended]));
         },
         now: () => this.nowMs,

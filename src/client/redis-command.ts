@@ -86,6 +86,7 @@ export async function runCommand(
     isRead,
     extractFailure,
     finishesAttempt,
+    isPublish: name === 'publish' || name === 'spublish',
   };
   return decodeReply(parseReply(await session.send({ ...request, node, signal, timeoutMs })) ?? null, as);
 }

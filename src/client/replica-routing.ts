@@ -58,6 +58,10 @@ export class ReplicaRouting {
     return findReplicas(this.#ring, bytes).flatMap((address) => this.#reachableNodes.get(address) ?? []);
   }
 
+  get hasSeveralNodes(): boolean {
+    return this.#reachableNodes.size > 1;
+  }
+
   /** Stops routing to a node until a later refresh finds it ready. */
   markUnreachable({ baseUrl }: RoutedNode): void {
     for (const [address, node] of this.#reachableNodes) {

@@ -179,4 +179,20 @@ export const clientMutations: readonly Mutation[] = [
     replace: 'false',
     tests: ['src/replica/members/moved-member.test.ts'],
   },
+  {
+    name: 'client-returns-after-a-series',
+    guarantee: 'one lucky probe does not bring the client back to a sick node',
+    file: 'src/client/slow-nodes.ts',
+    find: 'startSeries(state, probesBeforeReturn);',
+    replace: 'startSeries(state, 1);',
+    tests: ['src/client/slow-nodes.test.ts'],
+  },
+  {
+    name: 'client-publisher-keeps-its-node',
+    guarantee: "avoiding a slow node does not reorder one publisher's messages",
+    file: 'src/client/failover.ts',
+    find: 'return publisherNode ?? ',
+    replace: 'return ',
+    tests: ['src/client/slow-nodes.test.ts'],
+  },
 ];
