@@ -6,6 +6,8 @@ export interface CpuReading {
   readonly cpuMs: number;
   /** The time for which the event loop was not waiting for events. Includes the time for which it waited for a CPU. */
   readonly activeMs: number;
+  /** The total length of the gaps of about 200 ms or more in which the event loop handled no event, whatever their cause. */
+  readonly blockedMs: number;
 }
 
 export interface CpuMeter {

@@ -81,7 +81,7 @@ test('a start that the store refuses changes neither the identity nor what is kn
   const before = content();
   const refusal = new StoreError('FORMAT_UNSUPPORTED', 'a newer version has written there');
   const start = NodeProcess.start({
-    cpuMeter: { read: () => ({ cpuMs: 0, activeMs: 0 }) },
+    cpuMeter: { read: () => ({ cpuMs: 0, activeMs: 0, blockedMs: 0 }) },
     config,
     disk: disk.session(),
     clock: new ManualClock(),

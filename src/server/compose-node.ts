@@ -9,7 +9,7 @@ import { isTracingEnabled, startTracing } from '../platform/open-telemetry.ts';
 import { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
 import { HostResolver } from '../platform/network/host-resolver.ts';
 import { SystemClock } from '../platform/system-clock.ts';
-import { systemCpuMeter } from '../platform/system-cpu-meter.ts';
+import { SystemCpuMeter } from '../platform/system-cpu-meter.ts';
 import { SystemRandom } from '../platform/system-random.ts';
 import { zlibChecksum } from '../platform/zlib-checksum.ts';
 import type { Observer } from '../ports/observer.ts';
@@ -89,11 +89,12 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     onFailed: onFatal,
     caches,
   };
+  const cpuMeter = new SystemCpuMeter();
   const nodeProcess = await NodeProcess.start({
     config,
     disk,
     clock,
-    cpuMeter: systemCpuMeter,
+    cpuMeter,
     random,
     observer,
     checksum,
@@ -103,6 +104,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     softwareVersion: packageVersion(),
     joinRecord: settings.joinRecord,
     lockDisk: async (closers) => {
+      closers.add(() => Promise.resolve(cpuMeter.stop()));
       closers.add(await disk.lock());
       await refuseNewerFormats(disk);
       await checkCluster(disk, settings, resolver);

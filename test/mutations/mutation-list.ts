@@ -14,6 +14,7 @@ import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
 import { hostResolverMutations } from './host-resolver-mutations.ts';
 import { hungDiskMutations } from './hung-disk-mutations.ts';
+import { limpingMutations } from './limping-mutations.ts';
 import { repairMutations } from './repair-mutations.ts';
 import { interactionMutations } from './interaction-mutations.ts';
 import { joinedKeyMutations } from './joined-key-mutations.ts';
@@ -71,6 +72,7 @@ export const mutations: readonly Mutation[] = [
   ...floorMutations,
   ...namingMutations,
   ...hungDiskMutations,
+  ...limpingMutations,
   ...operatorMutations,
   ...storageMutations,
   ...logTailMutations,

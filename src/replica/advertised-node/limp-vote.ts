@@ -9,17 +9,18 @@
 import type { NodeId } from '../../core/config.ts';
 import type { LagReport } from '../../protocol/messages.ts';
 
-/** What a member knows of a member that is up, which may be itself. */
+/** What a member knows of a member, which may be itself. */
 export interface MemberLag {
   readonly id: NodeId;
   /** The member's node. It differs from `id` only for a worker. */
   readonly node: NodeId;
+  readonly isUp: boolean;
   /** The next four fields are those of `PeerLag`. */
   readonly isLagging: boolean;
   readonly isPrompt: boolean;
   readonly isTimingOut: boolean;
   readonly wasBusy: boolean;
-  /** Whether the member can serve clients, and has no stalled disk. */
+  /** Whether the member has last reported that it can serve clients, and has no stalled disk. */
   readonly isFit: boolean;
   /** The member's latest report; undefined for a release before 0.7.0, which can neither report load nor step down. */
   readonly report: LagReport | undefined;
@@ -28,34 +29,35 @@ export interface MemberLag {
 /** Whether these members are a quorum for most partitions. */
 export type IsQuorum = (members: readonly MemberLag[]) => boolean;
 
-/** The node that a member of `ownNode` names as lagging, if any. */
+/**
+ * The node that a member of `ownNode` names as lagging, if any. A bad link can make a node seem down to one voter and up to the next, so a
+ * node that lagged until it went down can be named too. But a dead node must not protect one that limps.
+ */
 export function castVote(
   ownNode: NodeId,
   members: readonly MemberLag[],
   isQuorum: IsQuorum,
 ): NodeId | undefined {
-  const lagging = members.filter(({ node, isLagging }) => isLagging && node !== ownNode);
+  const allLagging = members.filter(({ node, isLagging }) => isLagging && node !== ownNode);
+  const lagging = allLagging.some(({ isUp }) => isUp) ? allLagging.filter(({ isUp }) => isUp) : allLagging;
   const candidate = lagging[0]?.node;
   const isSick = ({ node, wasBusy, report }: MemberLag): boolean =>
     node === candidate && !wasBusy && report !== undefined;
   if (candidate === undefined || !lagging.every(isSick)) return undefined;
-  return isQuorum(members.filter(({ node, isPrompt }) => isPrompt && node !== candidate))
+  return isQuorum(members.filter(({ node, isUp, isPrompt }) => isUp && isPrompt && node !== candidate))
     ? candidate
     : undefined;
 }
 
-/** The node that a majority of all `nodeCount` nodes name. A node names what most of its workers name. */
-export function countVotes(members: readonly MemberLag[], nodeCount: number): NodeId | undefined {
+/** The node that a majority of all nodes name. A node names what most of its workers that are up name. */
+export function countVotes(members: readonly MemberLag[]): NodeId | undefined {
   if (members.every(({ report }) => report?.laggingNode === undefined)) return undefined;
   const nodes = new Set(members.map(({ node }) => node));
   const votes = [...nodes].map((voter) => {
-    const workers = members.filter(({ node }) => node === voter);
-    return findMajority(
-      workers.map(({ report }) => report?.laggingNode),
-      workers.length,
-    );
+    const workers = members.filter(({ node, isUp }) => isUp && node === voter);
+    return findMajority(workers.map(({ report }) => report?.laggingNode));
   });
-  return findMajority(votes, nodeCount);
+  return findMajority(votes);
 }
 
 /**
@@ -70,8 +72,8 @@ export function canSpare(limpingNode: NodeId, members: readonly MemberLag[], isQ
   );
 }
 
-function findMajority(votes: readonly (NodeId | undefined)[], voterCount: number): NodeId | undefined {
+function findMajority(votes: readonly (NodeId | undefined)[]): NodeId | undefined {
   return votes.find(
-    (vote) => vote !== undefined && 2 * votes.filter((other) => other === vote).length > voterCount,
+    (vote) => vote !== undefined && 2 * votes.filter((other) => other === vote).length > votes.length,
   );
 }

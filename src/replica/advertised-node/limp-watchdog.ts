@@ -2,7 +2,7 @@
  * Decides whether this member steps down because it limps, and when it returns. It does no I/O, and takes `nowMs` as an argument.
  *
  * - It steps down if a majority names its node (`limp-vote.ts`). That verdict may never arrive over a bad link, so it also steps down if its
- *   heartbeats to a quorum time out, unless a busy CPU on either side explains that.
+ *   heartbeats to a quorum time out, unless a busy CPU on either side explains that. A peer that names it does not count toward that quorum.
  * - It returns after a spell without such signs and with a prompt quorum. The spell doubles with each relapse, because a node without clients
  *   may only seem to have recovered.
  * - It does not step down, and returns at once, if the other nodes cannot spare it.
@@ -19,25 +19,23 @@ const spellMs = { min: 3_000, max: 300_000 };
 /** A step-down this long after the last return is no relapse. */
 const relapseWindowMs = 600_000;
 /**
- * A process is busy in a heartbeat interval if it reaches both shares. An event loop must be active for 200 of 500 ms to make a reply late.
- * A process that is kept from running is active too, but uses little CPU time. The second share is low, because a loaded process may have to
- * share its core.
+ * A process is busy in a heartbeat interval if its event loop is blocked or saturated, and it uses CPU time. A process that is kept from
+ * running is blocked too, but uses little. The share of CPU time is low, because a loaded process may have to share its core.
  */
-const busyShare = { active: 0.4, cpu: 0.2 };
+const busyShare = { active: 0.9, cpu: 0.2 };
 /** A busy interval is reported for this many heartbeats, so that the probes of every peer see it. */
 const busyHeartbeats = 2;
 
 const reasons = {
   named: 'this node is limping: most of its peers get late replies from it, but not from each other',
-  timingOut: 'this node is limping: its heartbeats time out, although its peers are up',
+  outOfTouch:
+    'this node is limping: its heartbeats to a quorum are late or time out, although its peers are up',
 } as const;
 
 export interface LimpView {
   readonly self: Pick<MemberLag, 'id' | 'node' | 'isFit'>;
-  /** The peers that are up. */
+  /** All other members. */
   readonly peers: readonly MemberLag[];
-  /** The number of nodes in the cluster, including those that are down. */
-  readonly nodeCount: number;
   readonly isQuorum: IsQuorum;
 }
 
@@ -79,30 +77,43 @@ export class LimpWatchdog {
     this.#lastCpu = { ...now, atMs: nowMs };
     const isBusy =
       last !== undefined &&
-      now.activeMs - last.activeMs > busyShare.active * (nowMs - last.atMs) &&
+      (now.blockedMs > last.blockedMs ||
+        now.activeMs - last.activeMs > busyShare.active * (nowMs - last.atMs)) &&
       now.cpuMs - last.cpuMs > busyShare.cpu * (nowMs - last.atMs);
     this.#heartbeatsSinceBusy = isBusy ? 0 : this.#heartbeatsSinceBusy + 1;
   }
 
   /** Called at each heartbeat, and whenever a peer has replied or gone down. */
-  judge({ self, peers, nodeCount, isQuorum }: LimpView, nowMs: number): void {
+  judge({ self, peers, isQuorum }: LimpView, nowMs: number): void {
     const isBusy = this.#heartbeatsSinceBusy < busyHeartbeats;
-    const own = { ...self, isLagging: false, isPrompt: true, isTimingOut: false, wasBusy: isBusy };
+    const own = {
+      ...self,
+      isUp: true,
+      isLagging: false,
+      isPrompt: true,
+      isTimingOut: false,
+      wasBusy: isBusy,
+    };
     const observed = [{ ...own, report: undefined }, ...peers];
     const laggingNode = castVote(self.node, observed, isQuorum);
-    const hasPromptQuorum = isQuorum(observed.filter(({ isPrompt }) => isPrompt));
+    const hasPromptQuorum = isQuorum(observed.filter(({ isUp, isPrompt }) => isUp && isPrompt));
     const report = { isBusy, hasPromptQuorum, isLimping: false, ...(laggingNode && { laggingNode }) };
 
     const members = [{ ...own, report }, ...peers];
-    const named = countVotes(members, nodeCount);
-    this.#namedNode = named !== undefined && canSpare(named, members, isQuorum) ? named : undefined;
-    const isTimingOut = !isBusy && !isQuorum(members.filter((peer) => !peer.isTimingOut || peer.wasBusy));
-    const sign = named === self.node ? reasons.named : isTimingOut ? reasons.timingOut : undefined;
+    const liveMembers = members.filter(({ isUp }) => isUp);
+    const named = countVotes(members);
+    this.#namedNode = named !== undefined && canSpare(named, liveMembers, isQuorum) ? named : undefined;
+    const isInTouch = (peer: MemberLag): boolean =>
+      (!peer.isTimingOut || peer.wasBusy) && peer.report?.laggingNode !== self.node;
+    const isOutOfTouch = !isBusy && !isQuorum(liveMembers.filter(isInTouch));
+    const sign = named === self.node ? reasons.named : isOutOfTouch ? reasons.outOfTouch : undefined;
     if (sign !== undefined || !(hasPromptQuorum || isBusy)) this.#spellStartMs = nowMs;
 
     // A member without a quorum is unhealthy anyway, and knows nothing of the others.
-    if ((sign ?? this.#reason) !== undefined && isQuorum(members)) {
-      if (!canSpare(self.node, members, isQuorum)) this.#return('the other nodes cannot spare it', nowMs);
+    if ((sign ?? this.#reason) !== undefined && isQuorum(liveMembers)) {
+      // Over a bad link, a healthy peer may seem down. Then its last report counts.
+      const isSpare = canSpare(self.node, hasPromptQuorum ? liveMembers : members, isQuorum);
+      if (!isSpare) this.#return('the other nodes cannot spare it', nowMs);
       else if (sign !== undefined) this.#stepDown(sign, nowMs);
       else if (nowMs - this.#spellStartMs >= this.#spellMs) this.#return('it responds promptly', nowMs);
     }

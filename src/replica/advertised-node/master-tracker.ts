@@ -30,7 +30,7 @@ import {
   type ClusterView,
 } from './choose-master.ts';
 import type { DiskWatchdog } from './disk-watchdog.ts';
-import type { MemberLag } from './limp-vote.ts';
+import type { IsQuorum, MemberLag } from './limp-vote.ts';
 import type { LimpWatchdog } from './limp-watchdog.ts';
 
 /** Why a node sends its clients away. If an operator has `planned` it, the node can still run their requests. */
@@ -109,6 +109,7 @@ const cachedQuorumsMax = 16;
 
 const noQuorumReason = 'for most keys, this node does not reach a majority of the replicas';
 const hungDiskReason = 'the disk of this node does not respond';
+const limpingWorkerReason = 'this node is limping, as another of its workers has found';
 const homeUnreachableReason = 'this node cannot reach the home region, although its peers can';
 
 export class MasterTracker implements MasterApi {
@@ -193,7 +194,7 @@ export class MasterTracker implements MasterApi {
   }
 
   get isCutOff(): boolean {
-    const isLimping = this.#localView.lag?.isLimping === true;
+    const isLimping = this.#limpingReason !== undefined;
     return (
       isLimping || this.#unhealthyReason === noQuorumReason || this.#unhealthyReason === homeUnreachableReason
     );
@@ -209,7 +210,9 @@ export class MasterTracker implements MasterApi {
     const viewOf = (id: NodeId): MasterView | undefined =>
       id === epoch.config.id ? this.#localView : this.#liveViews.get(id);
     return epoch.config.members.flatMap(({ id, node = id }) =>
-      node === limpWatchdog.namedNode || viewOf(id)?.lag?.isLimping === true ? [id] : [],
+      this.#liveViews.has(id) && (node === limpWatchdog.namedNode || viewOf(id)?.lag?.isLimping === true)
+        ? [id]
+        : [],
     );
   }
 
@@ -256,8 +259,7 @@ export class MasterTracker implements MasterApi {
     // A client that is disconnected too early may ask a peer that still advertises this node.
     const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
     if (shouldStepDown) this.#wasDeposed = false;
-    if (shouldShed || shouldStepDown)
-      for (const listener of this.#listeners) listener.onStepDown?.(shouldShed ? 'unhealthy' : 'planned');
+    if (shouldShed || shouldStepDown) this.#stepDown(shouldShed ? 'unhealthy' : 'planned');
     for (const listener of this.#listeners) listener.onHeartbeat?.();
     // This comes last, so that the requests that wait for a hung disk get their replies before their connections are closed.
     this.#checkDisk();
@@ -271,9 +273,10 @@ export class MasterTracker implements MasterApi {
     const nowMs = services.clock.monotonicNow();
     const liveViews = this.#collectViews(nowMs);
     const hasQuorum = liveViews.has(self) && this.#reachesQuorum([...liveViews.keys()]);
-    const reason = hasQuorum ? (this.#findLocalProblem(nowMs) ?? limpWatchdog.reason) : noQuorumReason;
+    const limpingReason = this.#limpingReason;
+    const reason = hasQuorum ? (this.#findLocalProblem(nowMs) ?? limpingReason) : noQuorumReason;
     // What a limping member knows of its peers may be old. It starts no term, and does not trust a peer that still sees it as healthy.
-    const isLimping = limpWatchdog.reason !== undefined;
+    const isLimping = limpingReason !== undefined;
     const canServe = reason === undefined;
     const isEligible = canServe && this.#stage === 'serving';
     this.#unhealthyReason = isEligible ? undefined : (reason ?? 'this node is stopping');
@@ -304,6 +307,8 @@ export class MasterTracker implements MasterApi {
       this.#wasDeposed = choice.isForced === true;
     if (previousView.isEligible && !canServe) {
       this.#shedClientsUntilMs = nowMs + replicaLimits.sentinelDisconnectFactor * timing.peerDownAfterMs;
+      // The peers of a limping node have named its successor by now, and the disconnects need time to cross a bad link.
+      if (isLimping && isQueried) services.clock.setImmediate(() => this.#stepDown('unhealthy'));
     }
     const hasChanged = (field: keyof MasterView): boolean => previousView[field] !== this.#localView[field];
     const isDiskStalled = [previousView, this.#localView, ...peerChoices].some(hasStalledDisk);
@@ -358,6 +363,15 @@ export class MasterTracker implements MasterApi {
     return members.find(({ id }) => id === self)?.node ?? self;
   }
 
+  /** Set while this node has stepped down because it limps. As with a hung disk, the first worker to notice speaks for all. */
+  get #limpingReason(): string | undefined {
+    const { epoch, limpWatchdog } = this.#dependencies();
+    const isWorkerLimping = epoch.config.members.some(
+      ({ id, node }) => this.#liveViews.get(id)?.lag?.isLimping === true && node === this.#localNodeId,
+    );
+    return limpWatchdog.reason ?? (isWorkerLimping ? limpingWorkerReason : undefined);
+  }
+
   /** Updates and returns `#liveViews`, and takes the vote on a limping node. */
   #collectViews(nowMs: number): ReadonlyMap<NodeId, MasterView | undefined> {
     const { services, epoch, limpWatchdog } = this.#dependencies();
@@ -379,31 +393,29 @@ export class MasterTracker implements MasterApi {
   }
 
   #judgeLimping(nowMs: number): void {
-    const { epoch, lag, limpWatchdog } = this.#dependencies();
+    const { services, epoch, lag, limpWatchdog } = this.#dependencies();
     const { id: self, members } = epoch.config;
     const isFit = (view: MasterView | undefined): boolean =>
       view?.isEligible === true && !hasStalledDisk(view);
     const peers = members
-      .filter(({ id }) => id !== self && this.#liveViews.has(id))
-      .map(({ id, node = id }): MemberLag => ({
-        id,
-        node,
-        isLagging: lag.isLagging(id),
-        isPrompt: lag.isPrompt(id),
-        isTimingOut: lag.isTimingOut(id, nowMs),
-        wasBusy: lag.wasBusy(id, nowMs),
-        isFit: isFit(this.#liveViews.get(id)),
-        report: this.#liveViews.get(id)?.lag,
-      }));
-    limpWatchdog.judge(
-      {
-        self: { id: self, node: this.#localNodeId, isFit: isFit(this.#localView) },
-        peers,
-        nodeCount: new Set(members.map(({ id, node = id }) => node)).size,
-        isQuorum: (quorum) => this.#reachesQuorum(quorum.map(({ id }) => id)),
-      },
-      nowMs,
-    );
+      .filter(({ id }) => id !== self)
+      .map(({ id, node = id }): MemberLag => {
+        const view = services.health.statusOf(id)?.masterView;
+        return {
+          id,
+          node,
+          isUp: this.#liveViews.has(id),
+          isLagging: lag.isLagging(id),
+          isPrompt: lag.isPrompt(id),
+          isTimingOut: lag.isTimingOut(id, nowMs),
+          wasBusy: lag.wasBusy(id, nowMs),
+          isFit: isFit(view),
+          report: view?.lag,
+        };
+      });
+    const isQuorum: IsQuorum = (quorum) => this.#reachesQuorum(quorum.map(({ id }) => id));
+    const own = { id: self, node: this.#localNodeId, isFit: isFit(this.#localView) };
+    limpWatchdog.judge({ self: own, peers, isQuorum }, nowMs);
   }
 
   /** Whether this node, or any peer that is up, names this node. */
@@ -492,6 +504,10 @@ export class MasterTracker implements MasterApi {
       this.#cancelAnnouncement = undefined;
       heartbeat.announce();
     });
+  }
+
+  #stepDown(cause: StepDownCause): void {
+    for (const listener of this.#listeners) listener.onStepDown?.(cause);
   }
 
   #setMaster(master: NodeId | undefined): void {

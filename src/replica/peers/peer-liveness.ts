@@ -119,7 +119,7 @@ export class PeerLiveness {
     this.#tickDueMs = nowMs + periodMs;
     // Between epochs, no heartbeat is sent.
     if (this.health.wasStalled(nowMs) || this.#dependencies.epochState().nodeContext.rpc.isStopped)
-      this.lag.forgetAllProbes();
+      this.lag.forgetProbes();
     for (const peer of this.lag.tick(nowMs)) this.heartbeat.probeNext(peer);
   }
 
@@ -147,7 +147,7 @@ export class PeerLiveness {
   /** Starts hinted handoff and anti-entropy immediately when a peer comes back. */
   onPeerUp(peer: NodeId): void {
     const { handoff, antiEntropy } = this.#dependencies.epochState();
-    this.lag.forgetProbes(peer);
+    this.lag.onPeerUp(peer, this.#dependencies.clock.monotonicNow());
     handoff.onPeerUp();
     antiEntropy.onPeerUp(peer);
   }
@@ -167,7 +167,10 @@ export class PeerLiveness {
     this.health.onConnected(peer, this.#dependencies.clock.monotonicNow());
     this.history.onConnected(peer, this.#dependencies.clock.monotonicNow());
     this.suspicion.onConnected(peer.id);
-    this.lag.onConnected(peer);
+    const wasLagging = this.lag.isLagging(peer.id);
+    this.lag.onConnected(peer, this.#dependencies.clock.monotonicNow());
+    // A vote from before a restart or a long outage must not reach the peer.
+    if (wasLagging) this.#dependencies.master.recompute();
     this.#dependencies.services().messages.onConnected(peer);
     this.heartbeat.probe(peer.id);
     this.onPeerUp(peer.id);

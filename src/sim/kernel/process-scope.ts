@@ -63,7 +63,7 @@ export class ProcessScope implements CpuMeter {
   }
 
   read(): CpuReading {
-    return { cpuMs: this.#cpuMs, activeMs: this.#cpuMs };
+    return { cpuMs: this.#cpuMs, activeMs: this.#cpuMs, blockedMs: this.#cpuMs };
   }
 
   #runNextQueued(): void {

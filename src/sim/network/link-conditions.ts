@@ -8,6 +8,10 @@ export interface LinkConditions {
   readonly reorderPerMillion: number;
   /** The share of sends that the transport refuses as if its queue were full. */
   readonly refusePerMillion: number;
+  /** The share of transmissions that TCP has to repeat. Such a frame is not lost, but is late, and holds up the frames behind it. */
+  readonly retransmitPerMillion?: number;
+  /** The bandwidth; unlimited by default. Frames queue for it. */
+  readonly bytesPerSecond?: number;
 }
 
 export const healthyLink: LinkConditions = {

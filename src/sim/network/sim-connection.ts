@@ -74,12 +74,18 @@ export interface ConnectionEnd {
   opensAtMicros: number;
   /** Arrival time of the latest frame sent to this end. Later frames are scheduled after it, to preserve their order. */
   lastArrivalMicros: number;
+  /** When a link of limited bandwidth will have carried all frames that were sent to this end. */
+  queuedUntilMicros: number;
   /** Frames for this end that are held until a network partition heals. */
   heldFrames: Uint8Array[];
 }
 
 /** A reordered frame is late by up to this multiple of its normal delay. */
 const reorderDelayFactorMax = 10;
+/** The transport's queue counts as full if a link of limited bandwidth needs this long to carry it. */
+const queueMicrosMax = 5_000_000;
+/** TCP's first retransmission timeout, which doubles each time, and the number of times after which a frame is taken to get through. */
+const retransmission = { timeoutMicros: 200_000, countMax: 4 };
 
 export class SimConnection {
   readonly ends: readonly [dialer: ConnectionEnd, acceptor: ConnectionEnd];
@@ -208,6 +214,7 @@ export class SimConnection {
     const to = this.#otherEnd(from);
     const link = network.getLinkConditions(from.endpoint.id, to.endpoint.id);
     if (link.refusePerMillion > 0 && network.random.chance(link.refusePerMillion)) return false;
+    if (to.queuedUntilMicros - network.scheduler.nowMicros > queueMicrosMax) return false;
     network.framesSent += 1;
     if (this.#cutsNextFrame) {
       this.#cutsNextFrame = false;
@@ -274,7 +281,8 @@ export class SimConnection {
     const { scheduler, random } = network;
     const link = network.getLinkConditions(from.endpoint.id, to.endpoint.id);
     const delay = network.drawDelayMicros(from.endpoint.id, to.endpoint.id);
-    let arrivalMicros = Math.max(scheduler.nowMicros + delay, to.opensAtMicros + 1);
+    const waitMicros = this.#queueForBandwidth(link, to, frame) + this.#drawRetransmissionMicros(link);
+    let arrivalMicros = Math.max(scheduler.nowMicros + waitMicros + delay, to.opensAtMicros + 1);
     if (link.reorderPerMillion > 0 && random.chance(link.reorderPerMillion)) {
       arrivalMicros += random.below(reorderDelayFactorMax * delay + 1);
     } else {
@@ -290,6 +298,22 @@ export class SimConnection {
         to.endpoint.onFrame(from.endpoint, frame.slice());
       });
     });
+  }
+
+  /** Returns the time until the link has carried this frame, and those before it. */
+  #queueForBandwidth({ bytesPerSecond }: LinkConditions, to: ConnectionEnd, frame: Uint8Array): number {
+    if (bytesPerSecond === undefined) return 0;
+    const { nowMicros } = this.#network.scheduler;
+    to.queuedUntilMicros =
+      Math.max(nowMicros, to.queuedUntilMicros) + Math.ceil((frame.length * 1_000_000) / bytesPerSecond);
+    return to.queuedUntilMicros - nowMicros;
+  }
+
+  #drawRetransmissionMicros({ retransmitPerMillion = 0 }: LinkConditions): number {
+    if (retransmitPerMillion === 0) return 0;
+    let count = 0;
+    while (count < retransmission.countMax && this.#network.random.chance(retransmitPerMillion)) count++;
+    return retransmission.timeoutMicros * (2 ** count - 1);
   }
 
   /** Aborts a failed handshake; has no effect on an open connection. */
@@ -313,5 +337,12 @@ export class SimConnection {
 }
 
 function createEnd(endpoint: Endpoint): ConnectionEnd {
-  return { endpoint, isOpen: false, opensAtMicros: 0, lastArrivalMicros: 0, heldFrames: [] };
+  return {
+    endpoint,
+    isOpen: false,
+    opensAtMicros: 0,
+    lastArrivalMicros: 0,
+    queuedUntilMicros: 0,
+    heldFrames: [],
+  };
 }

@@ -26,6 +26,8 @@ interface PeerState {
   readonly slowStrikes: number[];
   /** When the first heartbeat since the last timely reply was sent. */
   unansweredSinceMs: number | undefined;
+  /** When the peer first came back from being down since then. */
+  backUpAtMs: number | undefined;
   /** When the peer last reported a busy CPU. */
   busyAtMs: number;
 }
@@ -35,13 +37,13 @@ export class PeerLag {
   readonly #timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs'>;
   /** The number of strikes from which a peer lags: 4 by default. */
   readonly #strikesMin: number;
-  /** How long a strike counts. A peer lags if it is late for half of this time. */
+  /** How long a strike counts. A peer lags if it is late for a third of this time, so two short outages add up. */
   readonly #windowMs: number;
 
   constructor(timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs'>) {
     const { heartbeatMs, peerDownAfterMs } = (this.#timing = timing);
     this.#strikesMin = Math.max(4, Math.floor((peerDownAfterMs - lateLimit.ms) / heartbeatMs) + 2);
-    this.#windowMs = 2 * this.#strikesMin * heartbeatMs;
+    this.#windowMs = 3 * this.#strikesMin * heartbeatMs;
   }
 
   /** Forgets the nodes that are not in this list. */
@@ -49,28 +51,30 @@ export class PeerLag {
     for (const id of [...this.#peers.keys()]) if (!peers.includes(id)) this.#peers.delete(id);
   }
 
-  onConnected({ id, incarnation }: PeerIdentity): void {
+  onConnected({ id, incarnation }: PeerIdentity, nowMs: number): void {
     const known = this.#peers.get(id);
-    if (known?.incarnation === incarnation) known.isConnected = true;
-    else this.#peers.set(id, createState(incarnation));
+    const state = known?.incarnation === incarnation ? known : createState(incarnation);
+    this.#peers.set(id, state);
+    state.isConnected = true;
+    this.#expireStrikes(state, nowMs);
   }
 
   onDisconnected({ id, incarnation }: PeerIdentity): void {
     const state = this.#peers.get(id);
     if (state?.incarnation !== incarnation) return;
     state.isConnected = false;
-    state.unansweredSinceMs = undefined;
+    stopWaiting(state);
   }
 
-  /** Stops waiting for the heartbeats that were sent while the peer was down. */
-  forgetProbes(peer: NodeId): void {
+  /** Called when a peer that was down has sent a frame. On a thin link, that happens again and again. */
+  onPeerUp(peer: NodeId, nowMs: number): void {
     const state = this.#peers.get(peer);
-    if (state !== undefined) state.unansweredSinceMs = undefined;
+    if (state?.unansweredSinceMs !== undefined) state.backUpAtMs ??= nowMs;
   }
 
   /** Called when this node itself may be why heartbeats have gone unanswered. */
-  forgetAllProbes(): void {
-    for (const peer of this.#peers.keys()) this.forgetProbes(peer);
+  forgetProbes(): void {
+    for (const state of this.#peers.values()) stopWaiting(state);
   }
 
   onProbeSent(peer: NodeId, nowMs: number): void {
@@ -84,7 +88,7 @@ export class PeerLag {
     if (state === undefined) return;
     const latencyMs = times.nowMs - times.sentAtMs;
     state.bestMs = Math.min(state.bestMs, latencyMs);
-    state.unansweredSinceMs = undefined;
+    stopWaiting(state);
     if (isBusy) state.busyAtMs = times.nowMs;
     this.#judgeHeartbeat(state, times.sentAtMs, latencyMs);
   }
@@ -100,11 +104,12 @@ export class PeerLag {
   tick(nowMs: number): readonly NodeId[] {
     const slowPeers: NodeId[] = [];
     for (const [peer, state] of this.#peers) {
+      // A peer that lagged until its connection broke lags until it connects again.
+      if (!state.isConnected && this.isLagging(peer)) continue;
       const { unansweredSinceMs: sinceMs, lateStrikes, slowStrikes } = state;
       if (sinceMs !== undefined)
         this.#judgeHeartbeat(state, Math.max(sinceMs, nowMs - this.#timing.heartbeatMs), nowMs - sinceMs);
-      for (const strikes of [lateStrikes, slowStrikes])
-        while ((strikes[0] ?? Infinity) < nowMs - this.#windowMs) strikes.shift();
+      this.#expireStrikes(state, nowMs);
       if (lateStrikes.length + slowStrikes.length > 0) slowPeers.push(peer);
     }
     return slowPeers;
@@ -119,10 +124,13 @@ export class PeerLag {
     return !this.isLagging(peer) && (this.#peers.get(peer)?.slowStrikes.length ?? 0) < this.#strikesMin / 2;
   }
 
-  /** Whether two heartbeats in a row have timed out. */
+  /** Whether two heartbeats in a row have timed out. A peer that comes back from an outage first gets two heartbeats to answer. */
   isTimingOut(peer: NodeId, nowMs: number): boolean {
     const { heartbeatMs, peerDownAfterMs } = this.#timing;
-    return nowMs - (this.#peers.get(peer)?.unansweredSinceMs ?? nowMs) >= peerDownAfterMs + heartbeatMs;
+    const { unansweredSinceMs = nowMs, backUpAtMs = -Infinity } = this.#peers.get(peer) ?? {};
+    return (
+      nowMs - unansweredSinceMs >= peerDownAfterMs + heartbeatMs && nowMs - backUpAtMs >= 2 * heartbeatMs
+    );
   }
 
   /** Whether the peer has reported a busy CPU so recently that load may explain its strikes. */
@@ -136,9 +144,18 @@ export class PeerLag {
     if (latencyMs > lateMs) this.#addStrike(state.lateStrikes, sentAtMs);
   }
 
+  #expireStrikes({ lateStrikes, slowStrikes }: PeerState, nowMs: number): void {
+    for (const strikes of [lateStrikes, slowStrikes])
+      while ((strikes[0] ?? Infinity) < nowMs - this.#windowMs) strikes.shift();
+  }
+
   #addStrike(strikes: number[], sentAtMs: number): void {
     if (sentAtMs - (strikes.at(-1) ?? -Infinity) >= this.#timing.heartbeatMs) strikes.push(sentAtMs);
   }
+}
+
+function stopWaiting(state: PeerState): void {
+  state.unansweredSinceMs = state.backUpAtMs = undefined;
 }
 
 function lateAfterMs({ bestMs }: PeerState): number {
@@ -153,6 +170,7 @@ function createState(incarnation: number): PeerState {
     lateStrikes: [],
     slowStrikes: [],
     unansweredSinceMs: undefined,
+    backUpAtMs: undefined,
     busyAtMs: -Infinity,
   };
 }

@@ -1,0 +1,80 @@
+/** Mutations of the vote on a limping node. */
+
+import type { Mutation } from './mutation.ts';
+
+const tests = ['test/simulation/limping-node.test.ts'];
+
+export const limpingMutations: readonly Mutation[] = [
+  {
+    name: 'limping-steps-down-by-itself',
+    guarantee: 'a node whose heartbeats time out steps down without a verdict',
+    file: 'src/replica/advertised-node/limp-watchdog.ts',
+    find: '!isBusy && !isQuorum(liveMembers.filter(isInTouch))',
+    replace: 'false',
+    tests,
+  },
+  {
+    name: 'limping-spell-doubles',
+    guarantee: 'each relapse doubles the prompt spell',
+    file: 'src/replica/advertised-node/limp-watchdog.ts',
+    find: '2 * this.#spellMs',
+    replace: 'this.#spellMs',
+    tests,
+  },
+  {
+    name: 'limping-returns-if-needed',
+    guarantee: 'a node that cannot be spared keeps its clients',
+    file: 'src/replica/advertised-node/limp-watchdog.ts',
+    find: 'if (!isSpare)',
+    replace: 'if (false)',
+    tests,
+  },
+  {
+    name: 'limping-load-is-no-sickness',
+    guarantee: 'overload moves no client',
+    file: 'src/replica/advertised-node/limp-vote.ts',
+    find: ' && !wasBusy',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'limping-needs-a-majority',
+    guarantee: 'one slow link moves no client',
+    file: 'src/replica/advertised-node/limp-vote.ts',
+    find: '.length > votes.length',
+    replace: '.length > 0',
+    tests,
+  },
+  {
+    name: 'limping-outlasts-a-pause',
+    guarantee: 'one short pause moves no client',
+    file: 'src/replica/peers/liveness/peer-lag.ts',
+    find: '>= this.#strikesMin;',
+    replace: '>= 2;',
+    tests,
+  },
+  {
+    name: 'limping-allows-for-distance',
+    guarantee: 'a node in a farther zone does not limp',
+    file: 'src/replica/peers/liveness/peer-lag.ts',
+    find: 'Math.max(lateLimit.ms, lateLimit.timesBest * bestMs)',
+    replace: 'lateLimit.ms',
+    tests,
+  },
+  {
+    name: 'limping-ignores-old-reports',
+    guarantee: 'peers do not believe the last report of a limping node',
+    file: 'src/replica/advertised-node/master-tracker.ts',
+    find: 'node === limpWatchdog.namedNode ? liveViews.get(id) : undefined',
+    replace: 'undefined',
+    tests,
+  },
+  {
+    name: 'limping-names-not-itself',
+    guarantee: 'a limping node does not send Sentinel clients back to itself',
+    file: 'src/replica/advertised-node/master-tracker.ts',
+    find: ' && !hasSteppedDown',
+    replace: '',
+    tests,
+  },
+];

@@ -1,0 +1,232 @@
+/** The rules of the vote on a limping node, in simulated clusters. The scenario `sick-nodes` adds Redis clients and random timing. */
+
+import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
+import { test } from 'node:test';
+import type { NodeId } from '../../src/core/config.ts';
+import { controls, sicknesses, type Trouble } from '../../src/sim/scenarios/sicknesses.ts';
+import type { SimNode } from '../../src/sim/sim-node.ts';
+import { loadPreviousRelease, withoutRelease } from '../support/releases/previous-release.ts';
+import { kill, second, withSimCluster, type SimHarness } from '../support/replica/sim-harness.ts';
+import { withTwoRegions } from '../support/sim/two-regions.ts';
+
+function afflict(
+  { world, cluster }: SimHarness,
+  node: SimNode,
+  trouble: Trouble,
+  seconds: number,
+): Promise<void> {
+  return trouble({ world, cluster, sick: [node] }, seconds * second);
+}
+
+const listMasters = (nodes: readonly SimNode[]): readonly (NodeId | undefined)[] => [
+  ...new Set(nodes.map(({ api }) => api?.master.getMaster())),
+];
+const countStepDowns = ({ world }: SimHarness): number => world.coverage.read('node.limping');
+
+async function makeN1Master(harness: SimHarness): Promise<void> {
+  while (listMasters(harness.nodes).join() !== 'n1') {
+    harness.node(2).master.failOver();
+    await harness.world.sleep(0.2 * second);
+  }
+}
+
+const withMasterN1: typeof withSimCluster = (options, run) =>
+  withSimCluster(options, (harness) => makeN1Master(harness).then(() => run(harness)));
+
+/** The seconds until a node is healthy again. */
+async function timeReturn(harness: SimHarness, node: SimNode): Promise<number> {
+  const isHealthy = (): boolean => node.api?.master.unhealthyReason() === undefined;
+  const ms = await harness.timeMs(async () =>
+    assert.ok(await harness.cluster.waitUntil(isHealthy, 60 * second, 100_000)),
+  );
+  return ms / 1_000;
+}
+
+test('a limping master gives up its roles, names its successor, and stays a replica that is up', () =>
+  withMasterN1({}, async (harness) => {
+    const { node, nodes, world } = harness;
+    harness.slowDown(1, 600);
+    await world.sleep(4 * second);
+    assert.deepEqual(listMasters(nodes), ['n2']);
+    assert.match(node(1).master.unhealthyReason() ?? '', /limping: most of its peers/);
+    assert.ok(node(1).master.isCutOff);
+    assert.ok(node(1).readiness().ready);
+    for (const { api } of nodes) {
+      assert.deepEqual(api?.master.limpingMembers, ['n1']);
+      assert.ok(api.master.isWithdrawn('n1'));
+      assert.ok(api.peers().every(({ up }) => up));
+    }
+  }));
+
+test('a master whose heartbeats time out steps down without the verdict of its peers, and they without its word', () =>
+  withMasterN1({}, async (harness) => {
+    const { node, nodes, world } = harness;
+    harness.slowDown(1, 2_400);
+    await world.sleep(5 * second);
+    assert.match(node(1).master.unhealthyReason() ?? '', /limping: its heartbeats/);
+    assert.equal(node(1).master.getMaster(), undefined);
+    assert.deepEqual(listMasters(nodes.slice(1)), ['n2']);
+    assert.ok(node(2).master.isWithdrawn('n1'));
+  }));
+
+test('the prompt spell doubles with each relapse, and a restart ends it', () =>
+  withMasterN1({}, async (harness) => {
+    const [sick] = harness.nodes;
+    const waits: number[] = [];
+    for (let count = 0; count < 3; count++) {
+      await afflict(harness, sick, sicknesses['slow-outbound-link'], 5);
+      waits.push(await timeReturn(harness, sick));
+    }
+    const [first = 0] = waits;
+    assert.deepEqual(
+      waits.map((wait) => Math.round((wait - first) / 3) * 3),
+      [0, 3, 9],
+    );
+    await afflict(harness, sick, sicknesses['slow-outbound-link'], 5);
+    kill(sick);
+    await harness.cluster.startAll(10 * second);
+    assert.ok((await timeReturn(harness, sick)) < 1);
+    assert.equal(countStepDowns(harness), 4);
+  }));
+
+for (const peerDownAfterMs of [1_600, 5_000]) {
+  test(`a single pause of less than a \`peerDownAfterMs\` of ${peerDownAfterMs} moves nothing, whenever it begins`, () =>
+    withMasterN1({ timing: { peerDownAfterMs } }, async (harness) => {
+      const { nodes, world } = harness;
+      for (let count = 0; count < 5; count++) {
+        nodes[0].scope?.pause();
+        await world.sleep((peerDownAfterMs - 10) * 1_000);
+        nodes[0].scope?.resume();
+        await world.sleep(4 * peerDownAfterMs * 1_000 + 110_000);
+      }
+      assert.equal(countStepDowns(harness), 0);
+    }));
+}
+
+test('a node that has been far away from its start does not limp', () =>
+  withSimCluster({ started: 0 }, async (harness) => {
+    harness.slowDown(3, 400);
+    assert.ok(await harness.cluster.startAll(30 * second));
+    await harness.world.sleep(10 * second);
+    assert.deepEqual(harness.node(1).master.laggingPeers, []);
+    assert.equal(countStepDowns(harness), 0);
+  }));
+
+for (const [name, trouble] of Object.entries(controls)) {
+  test(`${name} makes no node step down, also when it ends`, () =>
+    withMasterN1({}, async (harness) => {
+      await afflict(harness, harness.nodes[0], trouble, 8);
+      await harness.world.sleep(8 * second);
+      assert.equal(countStepDowns(harness), 0);
+      assert.deepEqual(listMasters(harness.nodes), ['n1']);
+    }));
+}
+
+test('a load that delays every heartbeat is told from a limp by the CPU time alone', async () => {
+  for (const usesCpu of [true, false]) {
+    await withMasterN1({}, async (harness) => {
+      const { nodes, world } = harness;
+      for (let count = 0; count < 8; count++) {
+        if (usesCpu) nodes[0].scope?.compute(950_000);
+        else nodes[0].scope?.pause();
+        await world.sleep(950_000);
+        nodes[0].scope?.resume();
+        await world.sleep(20_000);
+      }
+      assert.deepEqual(listMasters(nodes.slice(1)), [usesCpu ? 'n1' : 'n2']);
+    });
+  }
+});
+
+test('an outage of the whole network makes no node step down when it ends', async () => {
+  for (const seconds of [1.8, 2.2, 3, 8]) {
+    await withMasterN1({}, async ({ cluster, nodes, world }) => {
+      for (const from of nodes)
+        for (const to of nodes) if (from !== to) cluster.network.block(from.id, to.id, 'hold');
+      await world.sleep(seconds * second);
+      cluster.network.heal();
+      await world.sleep(8 * second);
+      assert.equal(world.coverage.read('node.limping'), 0, `after ${seconds} s`);
+    });
+  }
+});
+
+test('a limping node returns at once if the others cannot spare it', () =>
+  withMasterN1({}, async (harness) => {
+    const { node, nodes, world } = harness;
+    harness.slowDown(1, 600);
+    await world.sleep(4 * second);
+    assert.ok(node(1).master.isCutOff);
+    kill(nodes[2]);
+    await world.sleep(1.5 * second);
+    assert.equal(node(1).master.unhealthyReason(), undefined);
+  }));
+
+test('of five nodes, a dead one does not protect one that limps, and two that limp both keep their roles', async () => {
+  await withMasterN1({ nodes: 5 }, async (harness) => {
+    harness.machine(5).scope?.pause();
+    await harness.world.sleep(3 * second);
+    harness.slowDown(1, 600);
+    await harness.world.sleep(4 * second);
+    assert.deepEqual(harness.node(1).master.limpingMembers, ['n1']);
+  });
+  await withMasterN1({ nodes: 5 }, async (harness) => {
+    for (const number of [1, 2]) harness.slowDown(number, 600);
+    await harness.world.sleep(8 * second);
+    assert.equal(countStepDowns(harness), 0);
+  });
+});
+
+test('a limping node is found among more nodes than one heartbeat probes [slow]', () =>
+  withMasterN1({ nodes: 15 }, async (harness) => {
+    harness.slowDown(1, 300);
+    await harness.world.sleep(5 * second);
+    assert.deepEqual(listMasters(harness.nodes), ['n10']);
+  }));
+
+test('each region votes on its own nodes, and a slow link between regions moves nothing [slow]', () =>
+  withTwoRegions({}, async (regions) => {
+    const { world, eu, us } = regions;
+    await regions.join();
+    const [homeMaster] = listMasters(eu.nodes);
+    const sick = us.nodes.filter(({ id }) => listMasters(us.nodes).includes(id));
+    const trouble = sicknesses['slow-outbound-link']({ world, cluster: us, sick }, 6 * second);
+    await world.sleep(5 * second);
+    for (const { api } of us.nodes) assert.deepEqual(api?.master.limpingMembers, [sick[0]?.id]);
+    await trouble;
+    const { network } = eu;
+    const slow = { ...network.conditions, delayMicrosMin: 400_000, delayMicrosMax: 450_000 };
+    for (const from of eu.nodes) for (const to of us.nodes) network.setLink(from.id, to.id, slow);
+    await world.sleep(10 * second);
+    assert.deepEqual(listMasters(eu.nodes), [homeMaster]);
+    assert.equal(world.coverage.read('node.limping'), 1);
+  }));
+
+const lastRelease = { commit: '3243355c', level: 6 };
+test(
+  'a node of 0.6.0 is never named, and follows the vote of a majority',
+  { skip: withoutRelease(lastRelease) },
+  async (t) => {
+    const { nodes: earlierRelease, folder } = await loadPreviousRelease(lastRelease);
+    t.after(() => rm(folder, { recursive: true, force: true }));
+    for (const [oldNumber, master] of [
+      [1, 'n1'],
+      [5, 'n2'],
+    ] as const) {
+      await withSimCluster({ nodes: 5, earlierRelease }, async (harness) => {
+        const { cluster, nodes, world } = harness;
+        for (const machine of nodes) {
+          while (machine.runsEarlierRelease !== (machine === harness.machine(oldNumber))) {
+            kill(machine);
+            await cluster.startAll(10 * second, [machine]);
+          }
+        }
+        await makeN1Master(harness);
+        harness.slowDown(1, 600);
+        await world.sleep(5 * second);
+        assert.deepEqual(listMasters(nodes), [master]);
+      });
+    }
+  },
+);
