@@ -18,6 +18,7 @@ import { mixedWrites } from '../../src/sim/scenarios/mixed-writes.ts';
 import { partialFailover } from '../../src/sim/scenarios/partial-failover.ts';
 import { healthyPipelines, pipelines } from '../../src/sim/scenarios/pipelines.ts';
 import { regions } from '../../src/sim/scenarios/regions.ts';
+import { sickNodes } from '../../src/sim/scenarios/sick-nodes.ts';
 
 const { values } = parseArgs({
   options: {
@@ -31,6 +32,7 @@ const names = [
   pipelines,
   healthyPipelines,
   hungDisks,
+  sickNodes,
   jobQueues,
   healthyJobQueues,
   mixedWrites,

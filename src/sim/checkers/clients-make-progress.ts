@@ -6,10 +6,10 @@ import type { Violation } from './violation.ts';
 /** How long a node may keep its clients after its disk has stopped responding. */
 export const stepDownMsMax = 5_000;
 
-/** Times are in milliseconds since the start of the hang. */
+/** Times are in milliseconds since the start of the fault. */
 export interface TimedRequest {
   /** How the client chooses its node. */
-  readonly route: 'sentinel' | 'hung node' | 'other node';
+  readonly route: 'sentinel' | 'faulty node' | 'other node';
   readonly name: string;
   readonly startMs: number;
   readonly endMs: number;
@@ -24,7 +24,7 @@ export interface Routing {
   readonly readyNodes: readonly string[];
 }
 
-const roles = ['masters', 'slotOwners', 'readyNodes'] as const;
+export const roles = ['masters', 'slotOwners', 'readyNodes'] as const;
 
 export function checkClientsMakeProgress(input: {
   /** The members of the node whose disk hangs, or `all` if every disk does. */
@@ -40,7 +40,7 @@ export function checkClientsMakeProgress(input: {
   for (const { route, name, startMs, endMs, error } of requests) {
     const subject = `${name} through the ${route} at ${startMs} ms`;
     if (endMs - startMs > replyMsMax) problems.push(`${subject} waited ${endMs - startMs} ms`);
-    const mustSucceed = hung !== 'all' && route !== 'hung node' && startMs >= stepDownMsMax;
+    const mustSucceed = hung !== 'all' && route !== 'faulty node' && startMs >= stepDownMsMax;
     if (mustSucceed && error !== undefined) problems.push(`${subject} failed: ${error}`);
   }
   for (const role of roles) {

@@ -57,7 +57,9 @@ const byScenario = groupBy(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
   test(`seeds draw ${name} with every kind of cluster and workload that it supports`, () => {
-    const expected = /pipelines|job-queues|hung-disks/.test(name) ? pipelineExpectations : expectations;
+    const expected = /pipelines|job-queues|hung-disks|sick-nodes/.test(name)
+      ? pipelineExpectations
+      : expectations;
     const missing = expected
       .filter(([what]) => !name.endsWith('job-queues') || what !== '5 nodes of 2 workers')
       .filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);

@@ -6,19 +6,13 @@
  * After the hang, clients that resend push jobs through the hung node, and no job may be queued twice.
  */
 
-import {
-  checkClientsMakeProgress,
-  stepDownMsMax,
-  type Routing,
-  type TimedRequest,
-} from '../checkers/clients-make-progress.ts';
+import { checkClientsMakeProgress, stepDownMsMax, type Routing } from '../checkers/clients-make-progress.ts';
 import { JobProducers } from '../clients/job-producers.ts';
-import { findErrorText, type RedisCommand, type SimRedisClient } from '../clients/sim-redis-client.ts';
-import { SimRedis } from '../clients/sim-redis.ts';
+import { RoutedClients, sharedKeyCommands } from '../clients/routed-clients.ts';
 import { hangScopes } from '../disk/disk-hang.ts';
 import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
-import { toViolations, type ScenarioContext } from './fault-phase.ts';
+import { toViolations } from './fault-phase.ts';
 import { healthyPipelines, startCluster } from './pipelines.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
@@ -29,20 +23,6 @@ const routingPollMicros = 500_000;
 const afterHangMicros = 1_500_000;
 /** An atomic update gets half a timeout more to learn its outcome, and may first wait that long for another client's update of its key. */
 const replyTimeoutsMax = 3;
-
-const commands: readonly RedisCommand[] = [
-  ['INCR', 'counter'],
-  ['GET', 'counter'],
-  ['SET', 'plain', 'x'],
-  ['GET', 'plain'],
-  ['MSET', 'left', 'x', 'right', 'y'],
-  ['MGET', 'left', 'right'],
-  ['DEL', 'left'],
-  ['SET', 'lock', 'x', 'NX', 'PX', '500'],
-  ['RPUSH', '{jobs}waiting', 'x'.repeat(200)],
-  ['LMOVE', '{jobs}waiting', 'done', 'LEFT', 'RIGHT'],
-  ['LRANGE', '{jobs}waiting', '0', '-1'],
-];
 
 export const hungDisks: Scenario = {
   name: 'hung-disks',
@@ -60,7 +40,11 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
   const random = world.random.fork('hang');
   const errors = (await startCluster(context)) ? [] : ['the cluster did not become ready'];
   const warmUpMicros = random.between(2_000_000, 4_000_000);
-  const clients = new Clients(context, world.scheduler.nowMicros + warmUpMicros);
+  const clients = new RoutedClients(world, cluster, {
+    commands: sharedKeyCommands,
+    pauseMicrosMax,
+    onsetMicros: world.scheduler.nowMicros + warmUpMicros,
+  });
   const master = (await clients.findMaster()) ?? random.pick(cluster.nodes);
   const machineOf = (node: SimNode): number => Math.floor(cluster.nodes.indexOf(node) / plan.workers);
   const victim = random.pick([master, random.pick(cluster.nodes)]);
@@ -68,7 +52,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
   const other = random.pick(cluster.nodes.filter((node) => !workers.includes(node)));
   const work = Promise.all([
     clients.run('sentinel'),
-    clients.run('hung node', random.pick(workers)),
+    clients.run('faulty node', random.pick(workers)),
     clients.run('other node', other),
   ]);
   await world.sleep(warmUpMicros);
@@ -108,88 +92,4 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     acknowledged: requests.filter(({ error }) => error === undefined).length,
     faults: 1,
   };
-}
-
-class Clients {
-  readonly requests: TimedRequest[] = [];
-  readonly #context: ScenarioContext;
-  readonly #redis: SimRedis;
-  readonly #hangAtMicros: number;
-  #isStopped = false;
-
-  constructor(context: ScenarioContext, hangAtMicros: number) {
-    this.#context = context;
-    this.#hangAtMicros = hangAtMicros;
-    this.#redis = new SimRedis(context.world);
-    this.#redis.startAll(context.cluster.nodes);
-  }
-
-  /** The time since the start of the hang. */
-  get nowMs(): number {
-    return Math.round((this.#context.world.scheduler.nowMicros - this.#hangAtMicros) / 1_000);
-  }
-
-  /** Sends one command after another. Without `fixedNode`, asks for the master, and like most libraries only after a disconnect. */
-  async run(route: TimedRequest['route'], fixedNode?: SimNode): Promise<void> {
-    const { world } = this.#context;
-    const random = world.random.fork(route);
-    let client: SimRedisClient | undefined;
-    for (; !this.#isStopped; await world.sleep(random.between(1, pauseMicrosMax))) {
-      if (client?.isClosed !== false) {
-        const node = fixedNode ?? (await this.findMaster());
-        client = node && this.#redis.connect(node);
-      }
-      const [command, startMs] = [random.pick(commands), this.nowMs];
-      const error = client === undefined ? 'no master' : findErrorText(await client.call(command));
-      this.requests.push({ route, name: command.slice(0, 2).join(' '), startMs, endMs: this.nowMs, error });
-    }
-    client?.close();
-  }
-
-  connect(node: SimNode): SimRedisClient | undefined {
-    return this.#redis.connect(node);
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-  }
-
-  async findMaster(sentinel = this.#context.cluster.nodes[0]): Promise<SimNode | undefined> {
-    const reply =
-      sentinel && (await this.#callOnce(sentinel, ['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster']));
-    return this.#context.cluster.nodes.find(({ id }) => Array.isArray(reply) && reply[0] === id);
-  }
-
-  async readRouting(): Promise<Routing> {
-    const { nodes } = this.#context.cluster;
-    const atMs = this.nowMs;
-    const listIds = (isListed: (node: SimNode) => boolean): string[] =>
-      nodes.filter(isListed).map(({ id }) => id);
-    const masters = await Promise.all(nodes.map((node) => this.findMaster(node)));
-    const slotMaps = await Promise.all(nodes.map((node) => this.#callOnce(node, ['CLUSTER', 'SLOTS'])));
-    const hosts = new Set(slotMaps.flat(3));
-    return {
-      atMs,
-      masters: listIds((node) => masters.includes(node)),
-      slotOwners: listIds(({ id }) => hosts.has(id)),
-      readyNodes: listIds(({ api }) => api?.master.unhealthyReason() === undefined),
-    };
-  }
-
-  async checkCounter(node: SimNode): Promise<string[]> {
-    const increments = this.requests.filter(({ name }) => name === 'INCR counter');
-    const countMin = increments.filter(({ error }) => error === undefined).length;
-    const countMax = countMin + increments.filter(({ error }) => error?.startsWith('UNKNOWN')).length;
-    const count = Number(await this.#callOnce(node, ['INCRBY', 'counter', '0']));
-    return count >= countMin && count <= countMax
-      ? []
-      : [`the counter is ${count}, not ${countMin} to ${countMax}`];
-  }
-
-  async #callOnce(node: SimNode, command: RedisCommand): Promise<unknown> {
-    const client = this.#redis.connect(node);
-    const reply = await client?.call(command);
-    client?.close();
-    return reply;
-  }
 }

@@ -20,6 +20,7 @@ import { regions } from './regions.ts';
 import type { Scenario } from './scenario.ts';
 import { settingsChange } from './settings-change.ts';
 import { siblings } from './siblings.ts';
+import { sickNodes } from './sick-nodes.ts';
 import { smallDisks } from './small-disks.ts';
 
 /**
@@ -34,6 +35,7 @@ const choices: readonly {
   { scenario: pipelines, oneIn: 10, randomLabel: 'pipelines' },
   { scenario: healthyPipelines, oneIn: 10, randomLabel: 'healthy pipelines' },
   { scenario: hungDisks, oneIn: 32, randomLabel: 'hung disks' },
+  { scenario: sickNodes, oneIn: 32, randomLabel: 'sick nodes' },
   { scenario: jobQueues, oneIn: 32, randomLabel: 'job queues' },
   { scenario: healthyJobQueues, oneIn: 32, randomLabel: 'healthy job queues' },
   { scenario: longOutage, oneIn: 12, randomLabel: 'long outage' },
