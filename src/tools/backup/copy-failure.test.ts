@@ -50,11 +50,12 @@ async function failBackup(
     onNode: () => undefined,
     ...options,
   }).then(
-    () => assert.fail('the backup succeeded'),
+    () => undefined,
     (cause: unknown) => cause,
   );
-  assert.deepEqual(await readdir(folder), []);
   for (const { store } of nodes) await store.close();
+  assert.ok(error !== undefined, 'the backup succeeded');
+  assert.deepEqual(await readdir(folder), []);
   return error;
 }
 
