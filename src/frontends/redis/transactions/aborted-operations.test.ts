@@ -261,11 +261,17 @@ test('an update can fetch pages of the value that an earlier update of its batch
     // n1 now has the pages at the head of the list. So the push succeeds in the first round, and later rounds reuse its result.
     await connect(1).call(`LPUSH ${key} second`);
     pages.areUnavailable = true;
-    const replies = Promise.all([
-      transact(connect(1), `LPUSH ${key} first`, `LLEN ${key}`),
-      transact(connect(1), `LINDEX ${key} 1002`, `LSET ${key} 1002 middle`),
-    ]);
+    const [pusher, setter] = [connect(1), connect(1)];
+    for (const command of ['MULTI', `LPUSH ${key} first`, `LLEN ${key}`]) await pusher.call(command);
+    for (const command of ['MULTI', `LINDEX ${key} 1002`, `LSET ${key} 1002 middle`])
+      await setter.call(command);
+    let isPushed = false;
+    const pushing = pusher.call('EXEC').finally(() => (isPushed = true));
+    // Events of the same microsecond run in random order.
+    await harness.world.sleep(1);
+    const replies = Promise.all([pushing, setter.call('EXEC')]);
     await waitForMissedPages(harness);
+    assert.ok(!isPushed, 'both transactions are in one batch');
     pages.areUnavailable = false;
     assert.deepEqual(await replies, [
       [2_002, 2_002],
