@@ -163,6 +163,48 @@ test('a limping node returns at once if the others cannot spare it', () =>
     assert.equal(node(1).master.unhealthyReason(), undefined);
   }));
 
+test('one long computation makes no node step down, whenever it ends', () =>
+  withMasterN1({}, async (harness) => {
+    for (let count = 0; count < 10; count++) {
+      harness.nodes[2].scope?.compute(3 * second + count * 53_000);
+      await harness.world.sleep(12 * second + count * 110_000);
+    }
+    assert.equal(countStepDowns(harness), 0);
+  }));
+
+test('a slow link moves no client when the third node dies', () =>
+  withMasterN1({}, async (harness) => {
+    const { nodes, world } = harness;
+    const trouble = afflict(harness, nodes[0], controls['one-slow-link'], 10);
+    await world.sleep(5 * second);
+    kill(nodes[2]);
+    await trouble;
+    assert.equal(countStepDowns(harness), 0);
+    assert.deepEqual(listMasters(nodes.slice(0, 2)), ['n1']);
+  }));
+
+for (const [fate, stop] of Object.entries({ dead: kill, frozen: (node: SimNode) => node.scope?.pause() })) {
+  test(`the last two nodes do not leave their clients to a ${fate} one when their heartbeats time out`, () =>
+    withMasterN1({}, async (harness) => {
+      const { nodes, world } = harness;
+      stop(nodes[2]);
+      await world.sleep(3 * second);
+      harness.slowDown(1, 2_400);
+      await world.sleep(8 * second);
+      assert.equal(countStepDowns(harness), 0);
+      assert.deepEqual(listMasters(nodes.slice(0, 2)), ['n1']);
+    }));
+}
+
+test('the successor of a limping master keeps its role when the third node dies', () =>
+  withMasterN1({}, async (harness) => {
+    harness.slowDown(1, 2_400);
+    await harness.world.sleep(6 * second);
+    kill(harness.nodes[2]);
+    await harness.world.sleep(5 * second);
+    assert.equal(harness.node(2).master.getMaster(), 'n2');
+  }));
+
 test('of five nodes, a dead one does not protect one that limps, and two that limp both keep their roles', async () => {
   await withMasterN1({ nodes: 5 }, async (harness) => {
     harness.machine(5).scope?.pause();

@@ -45,6 +45,8 @@ export class LimpWatchdog {
   #lastCpu: (CpuReading & { readonly atMs: number }) | undefined;
   #heartbeatsSinceBusy = Infinity;
   #report: LagReport = { isBusy: false, hasPromptQuorum: true, isLimping: false };
+  /** The peers that are down, and were so while this member had a prompt quorum. So its own link is not the cause. */
+  #deadPeers: readonly NodeId[] = [];
   #namedNode: NodeId | undefined;
   #reason: string | undefined;
   #spellMs = spellMs.min;
@@ -98,6 +100,11 @@ export class LimpWatchdog {
     const laggingNode = castVote(self.node, observed, isQuorum);
     const hasPromptQuorum = isQuorum(observed.filter(({ isUp, isPrompt }) => isUp && isPrompt));
     const report = { isBusy, hasPromptQuorum, isLimping: false, ...(laggingNode && { laggingNode }) };
+    // A peer's death may be what has just ended the prompt quorum.
+    const isLinkSound = hasPromptQuorum || this.#report.hasPromptQuorum;
+    this.#deadPeers = peers.flatMap(({ id, isUp }) =>
+      !isUp && (isLinkSound || this.#deadPeers.includes(id)) ? [id] : [],
+    );
 
     const members = [{ ...own, report }, ...peers];
     const liveMembers = members.filter(({ isUp }) => isUp);
@@ -106,13 +113,16 @@ export class LimpWatchdog {
     const isInTouch = (peer: MemberLag): boolean =>
       (!peer.isTimingOut || peer.wasBusy) && peer.report?.laggingNode !== self.node;
     const isOutOfTouch = !isBusy && !isQuorum(liveMembers.filter(isInTouch));
-    const sign = named === self.node ? reasons.named : isOutOfTouch ? reasons.outOfTouch : undefined;
+    // A peer cannot learn of a long computation until it has ended, and may have voted by then.
+    const isNamed = !isBusy && named === self.node;
+    const sign = isNamed ? reasons.named : isOutOfTouch ? reasons.outOfTouch : undefined;
     if (sign !== undefined || !(hasPromptQuorum || isBusy)) this.#spellStartMs = nowMs;
 
     // A member without a quorum is unhealthy anyway, and knows nothing of the others.
     if ((sign ?? this.#reason) !== undefined && isQuorum(liveMembers)) {
       // Over a bad link, a healthy peer may seem down. Then its last report counts.
-      const isSpare = canSpare(self.node, hasPromptQuorum ? liveMembers : members, isQuorum);
+      const maybeLive = members.filter(({ id }) => !this.#deadPeers.includes(id));
+      const isSpare = canSpare(self.node, maybeLive, isQuorum);
       if (!isSpare) this.#return('the other nodes cannot spare it', nowMs);
       else if (sign !== undefined) this.#stepDown(sign, nowMs);
       else if (nowMs - this.#spellStartMs >= this.#spellMs) this.#return('it responds promptly', nowMs);
