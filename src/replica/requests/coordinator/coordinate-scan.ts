@@ -363,6 +363,8 @@ class PageScan {
     const ranges = quoratePartitions
       .filter(({ inSyncReplicas: replicaIds }) => replicaIds !== undefined)
       .map(({ partition }) => this.#remainingRange(partition, from));
+    // A store that has failed is not asked again, or the pass would be retried for ever.
+    if (ranges.length === 0) return { tokens: [], next: undefined };
     const page = await this.#localResponder
       .listLiveTokens(ranges, limit, this.#filter)
       .catch(() => undefined);

@@ -235,3 +235,24 @@ test('an update waits for a suspect if the prompt replica has a full disk', () =
     harness.machine(2).disk.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
     for (const count of [1, 2, 3]) assert.equal(await client.call('INCR hits'), count);
   }));
+
+test('a filtered scan goes on without its own store if that fails, and does not retry for ever', () => {
+  let failingStore: Store | undefined;
+  let failureCount = 0;
+  const wrapStore = (store: Store): Store => {
+    const wrapped: Store = withOverrides(store, {
+      // The store recovers in the end, so that endless retries fail this test instead of hanging it.
+      listFiltered: (ranges, filter, limit) =>
+        wrapped === failingStore && ++failureCount < 20
+          ? Promise.reject(new Error('the store is closed'))
+          : store.listFiltered(ranges, filter, limit),
+    });
+    return wrapped;
+  };
+  return withSimCluster({ wrapStore, partitions: 16 }, async ({ node, machine }) => {
+    await write(node(1), [bytes('cart/1'), bytes('cart/2')]);
+    failingStore = machine(1).store;
+    const page = await node(1).scan({ from: allTokens.first, limit: 1_000, prefix: bytes('cart/') });
+    assert.deepEqual([page.kind === 'page' && page.entries.length, failureCount], [2, 1]);
+  });
+});
