@@ -220,16 +220,15 @@ export class ClientSession {
     let context: string | undefined;
     /** The error to report. An error returned by a node is preferred, since it is more informative than a network error. */
     let bestError: StoreError | undefined;
-    const replicas = this.#listPreferredNodes(request);
+    const { replicas, lastResorts } = this.#listReplicas(request);
     /** The configured nodes that have failed since the last backoff. */
     const failedNodes: Node[] = [];
-    // The replicas are tried first, while `failureCount` is zero or negative. Only failures of configured nodes count towards the backoff.
-    for (let failureCount = 1 - replicas.length; ; failureCount++) {
+    // Each replica is tried once. Only failures of configured nodes count towards the backoff.
+    for (let round = 0; ;) {
       request.signal?.throwIfAborted();
-      const node =
-        replicas[failureCount - 1 + replicas.length] ?? this.#chooseConfiguredNode(request, failedNodes);
+      const replica = (failedNodes.length < this.#nodes.length ? replicas : lastResorts).shift();
+      const node = replica ?? this.#chooseConfiguredNode(request, failedNodes);
       const responseCountBefore = this.#responseCount;
-      const round = Math.floor(Math.max(0, failureCount - 1) / this.#nodes.length);
       const remainingMs = deadline - now();
       const sending = this.#attempt(node, request, { remainingMs, round, retryOf, context });
       const response = await sending.catch((reason: unknown) => {
@@ -257,21 +256,26 @@ export class ClientSession {
       retryOf = response.retryOf ?? retryOf;
       context = response.context ?? context;
       hasUntrackedAttempt ||= response.error.outcome === 'unknown' && response.retryOf === undefined;
-      if (failureCount > 0) failedNodes.push(node);
-      if (failureCount <= 0 || failureCount % this.#nodes.length > 0) continue;
+      if (replica === undefined) failedNodes.push(node);
+      if (failedNodes.length < this.#nodes.length || lastResorts.length > 0) continue;
       failedNodes.length = 0;
+      round++;
       if (now() + backoffMs >= deadline) throw error;
       await this.sleep(backoffMs, request.signal);
       backoffMs = Math.min(2 * backoffMs, backoffMsMax);
     }
   }
 
-  #listPreferredNodes({ key, node }: ClientRequest): readonly Node[] {
-    const replicas =
-      key === undefined ? [] : this.#slowNodes.selectUsable(this.#routing?.getReplicas(key) ?? []);
-    return node === undefined
-      ? replicas
-      : [node, ...replicas.filter(({ baseUrl }) => baseUrl !== node.baseUrl)];
+  /** Lists the nodes to try before the configured nodes, and the avoided replicas to try after them. */
+  #listReplicas({ key, node }: ClientRequest): { readonly replicas: Node[]; readonly lastResorts: Node[] } {
+    const known = key === undefined ? [] : (this.#routing?.getReplicas(key) ?? []);
+    const others = node === undefined ? known : known.filter(({ baseUrl }) => baseUrl !== node.baseUrl);
+    const replicas = [...(node === undefined ? [] : [node]), ...this.#slowNodes.selectUsable(others)];
+    const avoided = this.#slowNodes.listAvoided(others);
+    if (avoided.length > 0 && this.#slowNodes.listAvoided(this.#nodes).length === this.#nodes.length)
+      return { replicas: [...replicas, ...avoided], lastResorts: [] };
+    const isConfigured = ({ baseUrl }: Node): boolean => this.#nodes.some((each) => each.baseUrl === baseUrl);
+    return { replicas, lastResorts: avoided.filter((each) => !isConfigured(each)) };
   }
 
   /** Returns the current node, after moving on from one that is avoided. An avoided node is used only if all others have failed. */

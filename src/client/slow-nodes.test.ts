@@ -210,3 +210,27 @@ test('calls with a short timeout go back to an avoided node if the last node fre
   await nodes.run(3_000, () => nodes.db.put('k', 1, { timeoutMs: 200 }));
   assert.ok(nodes.timesOf('b').every((atMs) => atMs < 21_500));
 });
+
+test('an avoided replica that is not configured is tried after the configured node has failed', async () => {
+  const nodes = new Nodes(['c'], { routeToReplicas: true });
+  await nodes.run(1_000);
+  nodes.behaviours.set('a', () => 800).set('b', () => 800);
+  await nodes.run(4_000);
+  nodes.behaviours.set('c', () => 'dead');
+  const write = nodes.db.put('k', 1);
+  await nodes.idle(10_000);
+  assert.equal((await write).version, '7-0-n1.a');
+});
+
+test('a routing client that avoids every node keeps to the last one, not to a frozen configured node', async () => {
+  for (const configured of [['a'], hosts]) {
+    const nodes = new Nodes(configured, { routeToReplicas: true });
+    await nodes.run(1_000);
+    nodes.behaviours
+      .set('a', frozen)
+      .set('b', () => 800)
+      .set('c', () => 800);
+    await nodes.run(9_000);
+    assert.equal(nodes.timesOf('c').filter((atMs) => atMs >= 5_000).length, 50);
+  }
+});

@@ -37,6 +37,7 @@ interface NodeState {
   nextProbeAtMs: number;
   /** The last time of avoidance; 0 if there was none. */
   avoidMs: number;
+  leftAtMs: number;
   returnedAtMs: number;
 }
 
@@ -93,6 +94,14 @@ export class SlowNodes {
     });
   }
 
+  /** Returns the nodes that are avoided, beginning with the one that was left last. */
+  listAvoided(nodes: readonly Node[]): readonly Node[] {
+    const leftAtMs = ({ baseUrl }: Node): number => this.#states.get(baseUrl)?.leftAtMs ?? 0;
+    return nodes
+      .filter(({ baseUrl }) => this.#states.get(baseUrl)?.isAvoided === true)
+      .sort((left, right) => leftAtMs(right) - leftAtMs(left));
+  }
+
   #probeIfDue(node: Node, state: NodeState): void {
     const { now, probe } = this.#options;
     const sentAtMs = now();
@@ -111,6 +120,7 @@ function createState(): NodeState {
     fastestProbeMs: Infinity,
     nextProbeAtMs: -Infinity,
     avoidMs: 0,
+    leftAtMs: -Infinity,
     returnedAtMs: -Infinity,
   };
 }
@@ -141,6 +151,7 @@ function recordProbe(
   }
   const isRelapse = state.isAvoided || nowMs - state.returnedAtMs < relapseWindowMs;
   state.avoidMs = isRelapse ? Math.min(2 * state.avoidMs, avoidMsMax) : avoidMsMin;
+  if (!state.isAvoided) state.leftAtMs = nowMs;
   state.isAvoided = true;
   state.nextProbeAtMs = nowMs + state.avoidMs;
   startSeries(state, probesBeforeReturn);
