@@ -105,6 +105,8 @@ export interface PeerStatus {
   readonly divergence?: Divergence;
   /** The peer's recent restarts and outages. */
   readonly events?: PeerEvents;
+  /** Whether the peer's recent heartbeats have reported a busy CPU. */
+  readonly wasBusy?: boolean;
 }
 
 export type Health =

@@ -214,7 +214,7 @@ function adviseOnMissingMember(
     return `${id} is running, but is unreachable from ${unreachableFrom.join(', ')}: check the ${suspects} between them. See their logs for the cause.`;
   }
   if (isSeenByPeer && failure === 'timeout')
-    return `Other nodes can reach ${id}, but it did not answer this command in time: check its network, and whether it is overloaded, paused or CPU-throttled.`;
+    return `Other nodes can reach ${id}, but it did not answer this command in time: check ${isHanging ? 'whether it is overloaded, paused or CPU-throttled, and then its network' : 'its name and its network'}.`;
   if (isSeenByPeer) {
     const suspects = failure === 'other' ? 'network and the certificates' : 'network';
     return `Other nodes can reach ${id}, but this command cannot: check the ${suspects} between this machine and ${id}.`;

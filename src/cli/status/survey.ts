@@ -11,6 +11,8 @@ import { readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
 import { toReachableNodes, type FileNodes } from '../../config/record-nodes.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { TrafficPage } from '../../frontends/http/console/traffic-schemas.ts';
+import { HostResolver } from '../../platform/network/host-resolver.ts';
+import { SystemClock } from '../../platform/system-clock.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { checkHealth, checkReadiness, type InspectedNode } from '../../program/api-client/health-check.ts';
 import type { NodeRequest } from '../../program/api-client/node-client.ts';
@@ -18,10 +20,10 @@ import { fetchSafeToStop } from '../../program/api-client/safe-to-stop.ts';
 import { callRouteOrUndefined, toInspectedNode } from '../../program/api-client/typed-request.ts';
 import type { InspectOptions } from '../options/inspect-command.ts';
 
-/** The time from the start of the process at which all requests end. The rest of 4 s is for printing and exiting. */
-const deadlineMs = 3_500;
+/** The time from the start of the process at which all requests end. The rest of 4 s is for the launcher, and for printing and exiting. */
+const deadlineMs = 3_000;
 /** If the process was slow to start, the nodes still get this long. */
-const waitMsMin = 2_000;
+const waitMsMin = 1_500;
 /** The nodes are asked for the members in the order of the nodes file for this long. After that, any reply will do. */
 const inOrderWaitMs = 1_000;
 /** This many nodes are asked for a diagnosis at once: one of them may be sick, or both ends of a broken link. */
@@ -37,8 +39,8 @@ export interface Survey {
   readonly traffic: TrafficPage | undefined;
 }
 
-/** Returns the limits of a request that starts now. */
-type Deadline = () => Pick<NodeRequest, 'timeoutMs' | 'signal'>;
+/** Returns the options of a request to `address` that starts now. */
+type Deadline = (address: Address) => Pick<NodeRequest, 'timeoutMs' | 'signal' | 'agent'>;
 
 /** Throws `CONFIG_INVALID` if the nodes file is invalid, and `AuthFailure` if a node rejects the credentials. */
 export async function surveyCluster({ addr, config, dataDir }: InspectOptions): Promise<Survey> {
@@ -48,9 +50,12 @@ export async function surveyCluster({ addr, config, dataDir }: InspectOptions): 
   const controller = new AbortController();
   const { signal } = controller;
   setMaxListeners(0, signal);
-  const deadline: Deadline = () => ({
+  // With a look-up for each request, those of one silent name would keep the other names waiting.
+  const resolver = new HostResolver({ clock: new SystemClock(), observer: { log: () => undefined } });
+  const deadline: Deadline = (address) => ({
     timeoutMs: Math.max(1, Math.round(endMs - performance.now())),
     signal,
+    agent: resolver.createAgent(address),
   });
   const pages = new Map<string, Promise<MemberPages>>();
   const fetchOnce = ({ address }: InspectedNode): Promise<MemberPages> => {
@@ -88,7 +93,7 @@ async function fetchCurrentMembers(
   deadline: Deadline,
 ): Promise<readonly InspectedNode[] | undefined> {
   const replies = file.nodes.map(async ({ address }) => {
-    const page = await callRouteOrUndefined(address, 'GET /cluster', deadline());
+    const page = await callRouteOrUndefined(address, 'GET /cluster', deadline(address));
     if (page === undefined) throw new Error(`${formatAddress(address)} did not list the members`);
     return page;
   });
@@ -103,7 +108,7 @@ async function fetchCurrentMembers(
 }
 
 async function fetchPages(address: Address, deadline: Deadline) {
-  const limits = deadline();
+  const limits = deadline(address);
   const [health, readiness, storage, hints, ring, peers, sync, floor, load, requests, regions, safeToStop] =
     await Promise.all([
       checkHealth(address, limits),
@@ -140,12 +145,12 @@ async function fetchDiagnosis(
   const isFirstWorker = ({ name, node = name }: InspectedNode): boolean => node === name;
   const candidates = [...members.filter(isFirstWorker), ...members.filter((each) => !isFirstWorker(each))];
   for (let start = 0; start < candidates.length; start += diagnosingNodeCount) {
-    const limits = deadline();
-    const query = { wait_ms: String(Math.ceil(reportWaitShare * limits.timeoutMs)), samples: 'none' };
     const pages = await Promise.all(
-      candidates
-        .slice(start, start + diagnosingNodeCount)
-        .map(({ address }) => callRouteOrUndefined(address, 'GET /debug/traffic', { ...limits, query })),
+      candidates.slice(start, start + diagnosingNodeCount).map(({ address }) => {
+        const limits = deadline(address);
+        const query = { wait_ms: String(Math.ceil(reportWaitShare * limits.timeoutMs)), samples: 'none' };
+        return callRouteOrUndefined(address, 'GET /debug/traffic', { ...limits, query });
+      }),
     );
     const best = chooseDiagnosis(pages.filter((page) => page !== undefined));
     if (best !== undefined) return best;

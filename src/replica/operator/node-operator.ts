@@ -15,9 +15,9 @@ import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 
 export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessIfUp'> {
   readonly store: Store;
-  /** Returns the current instances of the components that are recreated whenever the placement changes. */
   readonly master: Pick<MasterApi, 'limpingMembers'>;
   readonly statusOf: SafeToStopOptions['statusOf'];
+  /** Returns the current instances of the components that are recreated whenever the placement changes. */
   readonly epochState: () => {
     readonly nodeContext: NodeContext;
     readonly antiEntropy: AntiEntropy;

@@ -128,8 +128,9 @@ export class StatusReporter implements StatusApi {
     const { clock, health, suspicion, store, lineage } = this.#services;
     const sources = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
     return listPeers(this.#epochState().config).map((id) => {
-      const events = this.#dependencies.liveness.history.eventsOf(id, sources.nowMs);
-      const status = { ...buildPeerStatus(id, sources), events };
+      const { history, lag } = this.#dependencies.liveness;
+      const [events, wasBusy] = [history.eventsOf(id, sources.nowMs), lag.wasBusy(id, sources.nowMs)];
+      const status = { ...buildPeerStatus(id, sources), events, wasBusy };
       const divergence = status.up ? undefined : lineage.divergenceOf(id);
       return divergence === undefined ? status : { ...status, divergence };
     });

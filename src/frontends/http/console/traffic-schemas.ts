@@ -98,6 +98,7 @@ const peerViewSchema = z.object({
   since_ms: z.number().nullable().describe('how long the peer has been up, or down; null if it was never up'),
   lagging: z.boolean().describe('whether round trips to the peer are persistently late'),
   limping: z.boolean(),
+  busy: z.boolean().describe("whether the peer's recent heartbeats have reported a busy CPU"),
   restarts_1m: z.number().describe('in the last minute'),
   restarts_10m: z.number().describe('in the last ten minutes'),
   outages_1m: z.number().describe('how often the peer came back without a restart'),

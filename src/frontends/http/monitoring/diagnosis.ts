@@ -17,6 +17,7 @@ import type { KeyFields } from '../../values/json-key.ts';
 import type { Finding, KeyRanking, NodeTraffic, TrafficPage } from '../console/traffic-schemas.ts';
 import { formatKey, quoteText } from './quote-text.ts';
 import {
+  explainLateReplies,
   findBrokenLinks,
   findLaggingNode,
   findSickness,
@@ -138,7 +139,8 @@ function listHotKeys(
 function findNodeFaults(members: readonly MemberTraffic[]): readonly Finding[] {
   const pauses = findLostTime(members, 'paused');
   const isExplained = ({ kind, node }: Finding): boolean =>
-    (kind === 'limping-node' || kind === 'flapping-node') && pauses.some((pause) => pause.node === node);
+    ['limping-node', 'flapping-node', 'slow-node'].includes(kind) &&
+    pauses.some((pause) => pause.node === node);
   const sicknesses = members
     .flatMap((member) => findSickness(member, members) ?? [])
     .filter((finding) => !isExplained(finding));
@@ -197,12 +199,8 @@ function findSlowNodes(members: readonly MemberTraffic[]): readonly Finding[] {
     // A node that finds its other peers slow too is probably the slow one itself.
     if (members.some((other) => other.isSuspect && (other.node ?? other.id) !== (member.node ?? node)))
       return [];
-    return {
-      kind: 'slow-node',
-      node,
-      summary: `${node} responds slowly, and does not report why.`,
-      remedy: `Check the machine and the network of ${node}.`,
-    };
+    const { evidence, remedy } = explainLateReplies(member, members);
+    return { kind: 'slow-node', node, summary: `${node} responds slowly. ${evidence}`, remedy };
   });
 }
 

@@ -18,7 +18,7 @@ interface Scene {
 }
 
 const soundView = {
-  ...{ up: true, since_ms: 100_000, lagging: false, sentinel_port: 26_379 },
+  ...{ up: true, since_ms: 100_000, lagging: false, busy: false, sentinel_port: 26_379 },
   ...{ restarts_1m: 0, restarts_10m: 0, outages_1m: 0, reconnections_1m: 0 },
 };
 const idle = {
@@ -111,6 +111,32 @@ const cases: readonly (readonly [title: string, scene: Scene, findings: string])
   ['one that has ended is not', { views: { '.*>n1': { restarts_10m: 5, since_ms: 200_000 } } }, ''],
   ['two rolling restarts are no crash loop', { views: { '.*': restarted(2) } }, ''],
   ['a node without descriptors is named', { closing: 'n1', mute: ['n1'] }, 'no-descriptors n1'],
+  [
+    'the links of a node that a majority names are not reported, although it has not heard the verdict',
+    { ids: ['n3', 'n1', 'n2'], views: { [n1n2Link]: flapping, '.*>n1': { limping: true } } },
+    'limping-node n1',
+  ],
+  [
+    'nor those of a node that one peer keeps losing, and the other finds late',
+    { views: { [n1n2Link]: flapping, 'n3>n1': late } },
+    'slow-node n1',
+  ],
+  ['nor if the first has lost it for now', { views: { [n1n2Link]: down, 'n3>n1': late } }, 'slow-node n1'],
+  [
+    'nor those of a node that keeps losing the third node too',
+    { views: { [n1n2Link]: flapping, 'n1>n3': flapping } },
+    '',
+  ],
+  [
+    'nor those of the other workers of a limping node',
+    { ids: workers, views: { 'n1-2>n2|n2>n1-2': flapping }, limping: ['n1'] },
+    'limping-node n1',
+  ],
+  [
+    'load does not hide a broken link',
+    { views: { [n1n2Link]: down, 'n3>n1': { ...late, busy: true } } },
+    'broken-link n1 n2',
+  ],
   ['one end names a broken link', { views: { [n1n2Link]: down } }, 'broken-link n1 n2'],
   ['so does a third node', { ids: ['n3', 'n1', 'n2'], views: { [n1n2Link]: down } }, 'broken-link n1 n2'],
   ['a link that keeps failing is broken', { views: { [n1n2Link]: flapping } }, 'broken-link n1 n2'],
@@ -156,6 +182,15 @@ test('a limping node is put down to its network only if its process runs normall
   assert.match(describe({}), /the delay is in its network/);
   assert.match(describe({ resources: { n1: { throttled_ms: 3_000 } } }), /Raise the CPU limit of n1/);
   assert.match(describe({ views: {} }), /replies promptly again/);
+});
+
+test('without its report, the first advice on a late node follows what its peers have seen', () => {
+  const advise = (view: Partial<PeerView>, limping: readonly string[] = []): string =>
+    find({ views: { '.*>n1': { ...late, ...view } }, mute: ['n1'], limping })[0]?.remedy ?? '';
+  assert.match(advise({ busy: true }), /^Reduce the load on n1/);
+  assert.doesNotMatch(advise({ busy: true }), /network/);
+  assert.match(advise({}, ['n1']), /^Check whether the process of n1 is paused or CPU-throttled/);
+  assert.match(advise({ outages_1m: 1 }, ['n1']), /^Check the network of n1/);
 });
 
 test('a failover is advised only off a broken link, and at the sentinel that avoids its other end', () => {

@@ -52,6 +52,9 @@ const isFlapping: Symptom = (view) =>
   (view.up || (view.since_ms ?? Infinity) < thresholds.flappingDownMs);
 const isLagging: Symptom = (view) => view.up && view.lagging;
 const isCut: Symptom = (view) => !view.up && (view.since_ms ?? Infinity) >= thresholds.linkDownMs;
+const isFailing: Symptom = (view) => isCut(view) || isFlapping(view);
+/** Over a lossy link, one peer may lose a node that the next only finds late. */
+const isTroubled: Symptom = (view) => isLagging(view) || isFailing(view);
 
 /** The most specific fault of a member that its peers can see; undefined if they see none. */
 export function findSickness(member: MemberTraffic, members: Members): Finding | undefined {
@@ -59,13 +62,14 @@ export function findSickness(member: MemberTraffic, members: Members): Finding |
     findCrashLoop(member, members) ??
     findExhaustedDescriptors(member) ??
     findFlapping(member, members) ??
-    findLimping(member, members)
+    findLimping(member, members) ??
+    findLossyNode(member, members)
   );
 }
 
-/** Whether a member has stepped down as limping. Its own report is the most recent. */
+/** Whether a member has stepped down as limping, or a majority names it. Over a bad link, it may not know that itself. */
 export function isLimping({ id, report }: MemberTraffic, members: Members): boolean {
-  return report?.limping ?? listViews(id, members).some(({ up, limping }) => up && limping);
+  return report?.limping === true || listViews(id, members).some(({ up, limping }) => up && limping);
 }
 
 function findCrashLoop(member: MemberTraffic, members: Members): Finding | undefined {
@@ -137,7 +141,7 @@ function findLimping(member: MemberTraffic, members: Members): Finding | undefin
       remedy: `Wait: ${nodeOf(member)} takes clients again by itself. If it relapses, check its network and its CPU.`,
     };
   }
-  const { evidence, remedy } = explainLateReplies(member);
+  const { evidence, remedy } = explainLateReplies(member, members);
   return {
     ...finding,
     summary: `${id} replies late, so it has stepped down and takes no clients. ${evidence}`,
@@ -145,22 +149,52 @@ function findLimping(member: MemberTraffic, members: Members): Finding | undefin
   };
 }
 
-/** Finds a member that most peers find late, but that has not stepped down. A busy member is slow because of its load. */
+/** Finds a member that some peers lose and others find late. The fault is its own, and not that of the links that happen to fail. */
+function findLossyNode(member: MemberTraffic, members: Members): Finding | undefined {
+  const views = listViews(member.id, members);
+  const isLossy = views.some(isFailing) && views.some(isLagging) && !views.some(({ busy }) => busy);
+  return isLossy ? describeLateNode(member, members, listAccusers(member, members, isTroubled)) : undefined;
+}
+
+/** Finds a member that most peers find late, but that has not stepped down. If it is busy, its report tells more about its load. */
 export function findLaggingNode(member: MemberTraffic, members: Members): Finding | undefined {
-  const accusers = listAccusers(member, members, isLagging);
-  if (accusers.length === 0 || isBusy(member)) return undefined;
-  const { evidence, remedy } = explainLateReplies(member);
+  return isBusy(member)
+    ? undefined
+    : describeLateNode(member, members, listAccusers(member, members, isLagging));
+}
+
+function describeLateNode(
+  member: MemberTraffic,
+  members: Members,
+  accusers: readonly string[],
+): Finding | undefined {
+  if (accusers.length === 0) return undefined;
+  const { evidence, remedy } = explainLateReplies(member, members);
   const summary = `${member.id} replies late to ${accusers.join(', ')}. ${evidence}`;
   return { kind: 'slow-node', node: member.id, summary, remedy };
 }
 
-function explainLateReplies(member: MemberTraffic): { readonly evidence: string; readonly remedy: string } {
+export function explainLateReplies(
+  member: MemberTraffic,
+  members: Members,
+): { readonly evidence: string; readonly remedy: string } {
   const [node, resources] = [nodeOf(member), member.report?.resources];
   const networkCheck = `Check the network of ${node} for packet loss, a saturated link or a wrong MTU.`;
   if (!resources) {
+    const views = listViews(member.id, members);
+    // A bad network soon costs a peer its connection. A process that still runs now and then keeps it.
+    const wasLost = views.some((view) => !view.up || hadOutage(view));
+    if (views.some(({ busy }) => busy)) {
+      const loadCheck = `Reduce the load on ${node}, or add workers or nodes. SLOWLOG GET on ${node} shows any slow scripts and commands.`;
+      return {
+        evidence: 'Its heartbeats report a busy CPU.',
+        remedy: wasLost ? `${loadCheck} ${networkCheck}` : loadCheck,
+      };
+    }
+    const processCheck = `Check whether the process of ${node} is paused or CPU-throttled.`;
     return {
       evidence: 'Its report did not arrive in time.',
-      remedy: `${networkCheck} If that is sound, check whether its process is paused or CPU-throttled.`,
+      remedy: wasLost ? `${networkCheck} ${processCheck}` : `${processCheck} ${networkCheck}`,
     };
   }
   const lostMs = resources.paused_ms + resources.throttled_ms;
@@ -178,7 +212,7 @@ export function formatLostTimeRemedy(node: string): string {
 
 /** Finds the links that are down or flapping, one for each pair of nodes. `sickIds` are the members whose own fault explains their links. */
 export function findBrokenLinks(members: Members, sickIds: ReadonlySet<string>): readonly Finding[] {
-  return findLinks(members, sickIds, (view) => isCut(view) || isFlapping(view)).map(([left, right, view]) => {
+  return findLinks(members, sickIds, isFailing).map(([left, right, view]) => {
     const state = isFlapping(view) ? 'keeps failing' : 'is broken';
     const [leftNode, rightNode] = [nodeOf(left), nodeOf(right)];
     return {
@@ -209,7 +243,11 @@ export function findSlowLinks(members: Members): readonly Finding[] {
 type Link = readonly [left: MemberTraffic, right: MemberTraffic, view: PeerView];
 
 function findLinks(members: Members, excusedIds: ReadonlySet<string>, symptom: Symptom): readonly Link[] {
-  const candidates = new Map(members.flatMap((each) => (excusedIds.has(each.id) ? [] : [[each.id, each]])));
+  // The workers of a node share its network.
+  const excusedNodes = new Set(members.filter(({ id }) => excusedIds.has(id)).map(nodeOf));
+  const candidates = new Map(
+    members.flatMap((each) => (excusedNodes.has(nodeOf(each)) ? [] : [[each.id, each]])),
+  );
   const isSound = (view: PeerView | undefined): boolean =>
     view?.up === true && (view.since_ms ?? 0) >= thresholds.witnessUpMs && !hadOutage(view) && !symptom(view);
   const links = new Map<string, Link>();
@@ -220,7 +258,11 @@ function findLinks(members: Members, excusedIds: ReadonlySet<string>, symptom: S
       const [left, right] = nodeOf(observer) < nodeOf(peer) ? [observer, peer] : [peer, observer];
       const name = `${nodeOf(left)} ${nodeOf(right)}`;
       const isWitness = (other: MemberTraffic): boolean =>
-        [left, right].every((end) => nodeOf(end) !== nodeOf(other) && isSound(findView(other, end.id)));
+        [left, right].every((end) => {
+          const reverseView = findView(end, other.id);
+          const isMutual = reverseView === undefined || !isFailing(reverseView);
+          return nodeOf(end) !== nodeOf(other) && isSound(findView(other, end.id)) && isMutual;
+        });
       if (!links.has(name) && members.some(isWitness)) links.set(name, [left, right, view]);
     }
   }

@@ -259,7 +259,7 @@ async function buildReport(
 
 function reportPeers(node: NodeApi): PeerView[] {
   const { laggingPeers, limpingMembers } = node.master;
-  return node.peers().map(({ id, up, events }) => {
+  return node.peers().map(({ id, up, events, wasBusy = false }) => {
     const sentinelPort = node.master.sentinelPortOf(id);
     return {
       id,
@@ -267,6 +267,7 @@ function reportPeers(node: NodeApi): PeerView[] {
       since_ms: events?.sinceMs === undefined ? null : Math.round(events.sinceMs),
       lagging: laggingPeers.includes(id),
       limping: limpingMembers.includes(id),
+      busy: wasBusy,
       restarts_1m: events?.restartsLastMinute ?? 0,
       restarts_10m: events?.restartsLastTenMinutes ?? 0,
       outages_1m: events?.outagesLastMinute ?? 0,
