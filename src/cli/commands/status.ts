@@ -187,6 +187,9 @@ function nodeWarnings(row: Row, diagnosis: { readonly isCauseKnown: boolean }): 
   return [
     ...probeWarnings(inspected, row.health),
     ...(row.health.kind === 'no-reply' ? [] : probeWarnings(inspected, row.readiness)),
+    ...(row.health.kind !== 'no-reply' && row.storage === undefined
+      ? [`${id}: did not report its statistics in time`]
+      : []),
     ...loadWarnings(id, row.load),
     ...certificateWarnings(id, row.peers, Date.now()),
     ...repairWarnings(id, row.antiEntropy, row.floor),

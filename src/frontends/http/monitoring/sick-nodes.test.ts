@@ -137,6 +137,7 @@ const cases: readonly (readonly [title: string, scene: Scene, findings: string])
     { views: { [n1n2Link]: down, 'n3>n1': { ...late, busy: true } } },
     'broken-link n1 n2',
   ],
+  ['but it explains a link that flaps', { views: { [n1n2Link]: flapping, '.*>n1': { busy: true } } }, ''],
   ['one end names a broken link', { views: { [n1n2Link]: down } }, 'broken-link n1 n2'],
   ['so does a third node', { ids: ['n3', 'n1', 'n2'], views: { [n1n2Link]: down } }, 'broken-link n1 n2'],
   ['a link that keeps failing is broken', { views: { [n1n2Link]: flapping } }, 'broken-link n1 n2'],
@@ -189,6 +190,7 @@ test('without its report, the first advice on a late node follows what its peers
     find({ views: { '.*>n1': { ...late, ...view } }, mute: ['n1'], limping })[0]?.remedy ?? '';
   assert.match(advise({ busy: true }), /^Reduce the load on n1/);
   assert.doesNotMatch(advise({ busy: true }), /network/);
+  assert.match(advise({ ...flapping, busy: true }), /^Reduce the load on n1/);
   assert.match(advise({}, ['n1']), /^Check whether the process of n1 is paused or CPU-throttled/);
   assert.match(advise({ outages_1m: 1 }, ['n1']), /^Check the network of n1/);
 });

@@ -116,6 +116,8 @@ function findFlapping(member: MemberTraffic, members: Members): Finding | undefi
   if (!views.some(isFlapping) || listAccusers(member, members, hadOutage).length === 0) return undefined;
   // Both ends notice an outage of the network. A process that was paused or blocked has seen none.
   if (report?.peers?.some(hadOutage) === false) return undefined;
+  if (report === undefined && wasSeenBusy(member, members))
+    return describeLateNode(member, members, listAccusers(member, members, hadOutage));
   const count = Math.max(...views.map((view) => Math.max(view.outages_1m, view.reconnections_1m)));
   return {
     kind: 'flapping-node',
@@ -152,7 +154,7 @@ function findLimping(member: MemberTraffic, members: Members): Finding | undefin
 /** Finds a member that some peers lose and others find late. The fault is its own, and not that of the links that happen to fail. */
 function findLossyNode(member: MemberTraffic, members: Members): Finding | undefined {
   const views = listViews(member.id, members);
-  const isLossy = views.some(isFailing) && views.some(isLagging) && !views.some(({ busy }) => busy);
+  const isLossy = views.some(isFailing) && views.some(isLagging) && !wasSeenBusy(member, members);
   return isLossy ? describeLateNode(member, members, listAccusers(member, members, isTroubled)) : undefined;
 }
 
@@ -184,7 +186,7 @@ export function explainLateReplies(
     const views = listViews(member.id, members);
     // A bad network soon costs a peer its connection. A process that still runs now and then keeps it.
     const wasLost = views.some((view) => !view.up || hadOutage(view));
-    if (views.some(({ busy }) => busy)) {
+    if (wasSeenBusy(member, members)) {
       const loadCheck = `Reduce the load on ${node}, or add workers or nodes. SLOWLOG GET on ${node} shows any slow scripts and commands.`;
       return {
         evidence: 'Its heartbeats report a busy CPU.',
@@ -212,20 +214,25 @@ export function formatLostTimeRemedy(node: string): string {
 
 /** Finds the links that are down or flapping, one for each pair of nodes. `sickIds` are the members whose own fault explains their links. */
 export function findBrokenLinks(members: Members, sickIds: ReadonlySet<string>): readonly Finding[] {
-  return findLinks(members, sickIds, isFailing).map(([left, right, view]) => {
-    const state = isFlapping(view) ? 'keeps failing' : 'is broken';
-    const [leftNode, rightNode] = [nodeOf(left), nodeOf(right)];
-    return {
-      kind: 'broken-link',
-      node: left.id,
-      peer: right.id,
-      summary: `The network link between ${leftNode} and ${rightNode} ${state}, although other nodes reach both.`,
-      remedy:
-        `Check the network and the firewall between ${leftNode} and ${rightNode}; their logs say why the connection fails.` +
-        // While a flapping link is up, the master's sentinel may choose its other end.
-        (isFlapping(view) ? '' : adviseFailover([left, right], members)),
-    };
-  });
+  // A saturated node misses heartbeats now and then, so load explains a link that flaps, but not one that stays down.
+  const isUnexplained = ([left, right, view]: Link): boolean =>
+    isCut(view) || ![left, right].some((end) => wasSeenBusy(end, members));
+  return findLinks(members, sickIds, isFailing)
+    .filter(isUnexplained)
+    .map(([left, right, view]) => {
+      const state = isFlapping(view) ? 'keeps failing' : 'is broken';
+      const [leftNode, rightNode] = [nodeOf(left), nodeOf(right)];
+      return {
+        kind: 'broken-link',
+        node: left.id,
+        peer: right.id,
+        summary: `The network link between ${leftNode} and ${rightNode} ${state}, although other nodes reach both.`,
+        remedy:
+          `Check the network and the firewall between ${leftNode} and ${rightNode}; their logs say why the connection fails.` +
+          // While a flapping link is up, the master's sentinel may choose its other end.
+          (isFlapping(view) ? '' : adviseFailover([left, right], members)),
+      };
+    });
 }
 
 /** Finds the links whose round trips are late, although neither end is busy. */
@@ -313,6 +320,10 @@ function findView({ report }: MemberTraffic, id: string): PeerView | undefined {
 
 function isBusy({ report }: MemberTraffic): boolean {
   return (report?.resources?.cpu ?? 0) >= thresholds.busyCpu;
+}
+
+function wasSeenBusy({ id }: MemberTraffic, members: Members): boolean {
+  return listViews(id, members).some(({ busy }) => busy);
 }
 
 function nodeOf({ id, node = id }: MemberTraffic): string {
