@@ -105,7 +105,7 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'step-down-refuses-the-rest',
     guarantee: 'a step-down answers the requests that it has not accepted',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'if (this.#refusedCount > 0) this.#writeRefusals();',
+    find: 'if (this.#owesRefusals && this.#refusedCount > 0) this.#writeRefusals();',
     replace: '',
     tests: ['test/simulation/step-down.test.ts'],
   },

@@ -90,6 +90,19 @@ test('an unfinished read may be retried', async (context) => {
   assert.deepEqual(await readCodes(), ['-TRYAGAIN']);
 });
 
+test('unconfirmed subscriptions get no error, unless a later request needs its reply', async (context) => {
+  for (const [last, codes] of [
+    ['PSUBSCRIBE b*', []],
+    ['PING', ['-UNKNOWN', '-TRYAGAIN']],
+  ] as const) {
+    const { node, send, stepDown, readCodes } = await start(context, 1);
+    node.messages.whenSubscribed = () => new Promise(() => {});
+    await send('SUBSCRIBE a', last);
+    stepDown();
+    assert.deepEqual(await readCodes(), codes);
+  }
+});
+
 test('suppressed replies stay suppressed', async (context) => {
   const { send, stepDown, readCodes } = await start(context, 1);
   await send('CLIENT REPLY OFF', 'SET a 1', 'PING');

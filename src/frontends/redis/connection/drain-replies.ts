@@ -15,6 +15,24 @@ export const drainUnblockedReply: ErrorReply = errorReply(`UNBLOCKED ${cause}`);
 const unknownReply = errorReply(`UNKNOWN outcome unknown: ${cause}`);
 
 /**
+ * Whether a request subscribes. A connection that waits for nothing else is closed without a reply. Its client then subscribes again
+ * elsewhere, whereas an error would crash an ioredis application: the library does not handle the failure of its own resubscription.
+ */
+export function isSubscription({ command }: PendingRequest): boolean {
+  return /^[ps]?subscribe$/.test(command?.name ?? '');
+}
+
+/** Empties the queue if it holds only subscriptions. */
+export function dropSubscriptions(queue: PendingQueue): void {
+  for (let pending = queue.head; pending !== undefined; pending = pending.next)
+    if (!isSubscription(pending)) return;
+  while (queue.head !== undefined) {
+    queue.head.argumentMemory?.release();
+    queue.shift();
+  }
+}
+
+/**
  * Replaces each unfinished request in the queue with an error reply. The caller must start none of them afterwards. The requests themselves
  * stay intact, because the store may still read their keys and values.
  */
