@@ -177,7 +177,7 @@ export class HintedHandoff {
       if (!isStuck || !record.isConsensus || refusal.startsWith('DISK_')) return;
     }
     blockingKeys?.onSettled(transfer, record);
-    await this.#store.removeHint(target, record);
+    await this.#nodeContext.replica.removeHint(target, record);
     if (refusal !== undefined) {
       observer.count(refusal === 'STALE_VERSION' ? 'hints.stale' : 'hints.abandoned');
       return;

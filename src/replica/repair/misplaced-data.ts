@@ -119,7 +119,9 @@ export class MisplacedDataMover {
       let strandedCount = 0;
       for (const batch of this.#splitIntoBatches(hints)) {
         const deliveredRecords = await this.#redeliverHints(partition, batch, signal);
-        await Promise.all(deliveredRecords.map((record) => this.#store.removeHint(target, record)));
+        await Promise.all(
+          deliveredRecords.map((record) => this.#nodeContext.replica.removeHint(target, record)),
+        );
         this.#countHandedOver(deliveredRecords.length);
         strandedCount += batch.length - deliveredRecords.length;
       }

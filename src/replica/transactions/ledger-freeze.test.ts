@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { bytes, withSimCluster, second, readText } from '../../../test/support/replica/sim-harness.ts';
+import { bytes, kill, withSimCluster, second, readText } from '../../../test/support/replica/sim-harness.ts';
 import type { MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import { supportsCoordinatedBackup } from './ledger-freeze.ts';
 
@@ -48,3 +48,19 @@ for (const quorum of [
       assert.equal((await node(2).updateKeys(request('3'))).kind, 'done');
       assert.equal(late?.(), false);
     }));
+
+test('a delivered hint stays until the freeze ends, since the copy of its target may lack the write', () =>
+  withSimCluster({}, async ({ cluster, machine, node, world }) => {
+    kill(machine(3));
+    await node(1).put({ key: bytes('a'), value: bytes('1') });
+    await world.sleep(second);
+    const { operator } = node(1);
+    assert.ok(supportsCoordinatedBackup(operator));
+    const release = await operator.freezeLedgers(20_000);
+    await cluster.startAll(10 * second);
+    await world.sleep(5 * second);
+    assert.equal(machine(1).store?.hints().length, 1);
+    assert.ok(release());
+    await world.sleep(second);
+    assert.equal(machine(1).store?.hints().length, 0);
+  }));

@@ -1,7 +1,7 @@
 /**
  * Briefly blocks writes to this node's replicas of the ledgers, the internal keys that store transaction records. While the ledgers are
  * frozen on all nodes, no transaction commits and no transaction record is removed. So if every node finishes its backup during the freeze,
- * all the backups contain the same transactions.
+ * all the backups contain the same transactions. The removal of hints waits too (`Replica.removeHint`).
  */
 
 import type { Clock } from '../../ports/clock.ts';
