@@ -77,4 +77,12 @@ export const limpingMutations: readonly Mutation[] = [
     replace: '',
     tests,
   },
+  {
+    name: 'limping-counts-no-dead-spare',
+    guarantee: 'the last two nodes do not both step down',
+    file: 'src/replica/advertised-node/limp-watchdog.ts',
+    find: 'canSpare(self.node, maybeLive, isQuorum)',
+    replace: 'canSpare(self.node, members, isQuorum)',
+    tests,
+  },
 ];

@@ -74,7 +74,8 @@ describe('a key under strict quorums', () => {
 
   test('has monotonic reads only if read quorums intersect: at R = 1 an old version comes back [slow]', async () => {
     const wentBack: number[] = [];
-    for (let seed = 1; seed <= seeds / 2; seed++) {
+    // Which seeds show it depends on the simulator's timing.
+    for (let seed = 1; seed <= (wentBack.length > 0 ? seeds / 2 : 10 * seeds); seed++) {
       const plan = strictPlan(seed);
       const { n } = plan.quorum;
       const history = await historyOf(seed, { ...plan, quorum: { n, r: 1, w: n } }, 'hand-on');

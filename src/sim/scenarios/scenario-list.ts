@@ -35,7 +35,7 @@ const choices: readonly {
   { scenario: pipelines, oneIn: 10, randomLabel: 'pipelines' },
   { scenario: healthyPipelines, oneIn: 10, randomLabel: 'healthy pipelines' },
   { scenario: hungDisks, oneIn: 32, randomLabel: 'hung disks' },
-  { scenario: sickNodes, oneIn: 32, randomLabel: 'sick nodes' },
+  { scenario: sickNodes, oneIn: 32, randomLabel: 'sick' },
   { scenario: jobQueues, oneIn: 32, randomLabel: 'job queues' },
   { scenario: healthyJobQueues, oneIn: 32, randomLabel: 'healthy job queues' },
   { scenario: longOutage, oneIn: 12, randomLabel: 'long outage' },
