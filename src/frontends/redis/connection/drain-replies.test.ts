@@ -95,9 +95,11 @@ test('unconfirmed subscriptions get no error, unless a later request needs its r
     ['PSUBSCRIBE b*', []],
     ['PING', ['-UNKNOWN', '-TRYAGAIN']],
   ] as const) {
-    const { node, send, stepDown, readCodes } = await start(context, 1);
+    const harness = await start(context, 1);
+    const { node, send, stepDown, readCodes } = harness;
     node.messages.whenSubscribed = () => new Promise(() => {});
     await send('SUBSCRIBE a', last);
+    if (codes.length === 0) await harness.call('PUBLISH', 'a', 'queued behind the confirmation');
     stepDown();
     assert.deepEqual(await readCodes(), codes);
   }

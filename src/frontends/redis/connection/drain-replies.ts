@@ -22,10 +22,11 @@ export function isSubscription({ command }: PendingRequest): boolean {
   return /^[ps]?subscribe$/.test(command?.name ?? '');
 }
 
-/** Empties the queue if it holds only subscriptions. */
+/** Empties the queue if it waits for a subscription, and for nothing else. The messages that are queued behind it go too. */
 export function dropSubscriptions(queue: PendingQueue): void {
+  if (queue.head === undefined || !isSubscription(queue.head)) return;
   for (let pending = queue.head; pending !== undefined; pending = pending.next)
-    if (!isSubscription(pending)) return;
+    if (pending.isRunning && !isSubscription(pending)) return;
   while (queue.head !== undefined) {
     queue.head.argumentMemory?.release();
     queue.shift();
