@@ -85,6 +85,8 @@ class CoordinatedReads {
   /** The fingerprints from the first reply, and the number of nodes that have replied. */
   #firstFingerprints: Fingerprints | undefined;
   #replyCount = 0;
+  /** A node that has sent fingerprints, and is asked for the records too if those are overdue. */
+  #standbyNode: NodeId | undefined;
   /** The records of all keys in the batch, kept for read repair of replicas that turn out to be stale. */
   #records: ReplicaRecords['records'] | undefined;
   /** The batch indexes of the reads that have left the batch, to be reconciled or read again. */
@@ -202,7 +204,12 @@ class CoordinatedReads {
         this.#reconcile(index);
       }
     }
-    this.#replyCount++;
+    if (from !== this.#standbyNode) this.#replyCount++;
+    // The node that was asked for the records may never reply, and all others may have been asked already, for fingerprints.
+    if (this.#records === undefined && this.#replyCount >= r && this.#standbyNode === undefined) {
+      this.#standbyNode = from;
+      this.#fanOut.allowAnotherQuery(from);
+    }
     if (!this.#isDone && this.#records !== undefined && this.#replyCount >= r) {
       this.#complete(expected, this.#records);
     }

@@ -105,6 +105,11 @@ export class ReadFanOut {
     this.#send(next, this.#options.nextKind());
   }
 
+  /** Lets a node that has replied be queried again, after all others. */
+  allowAnotherQuery(node: NodeId): void {
+    this.#unqueriedNodes = [...this.#unqueriedNodes, node];
+  }
+
   /** Stops checking for overdue replies. Call it once the reads have finished. */
   stop(): void {
     this.#cancelTimer();
