@@ -25,7 +25,7 @@ export function isSubscription({ command }: PendingRequest): boolean {
 /** Empties the queue if it waits for a subscription, and for nothing else. The messages that are queued behind it go too. */
 export function dropSubscriptions(queue: PendingQueue): void {
   if (queue.head === undefined || !isSubscription(queue.head)) return;
-  for (let pending = queue.head; pending !== undefined; pending = pending.next)
+  for (let pending: PendingRequest | undefined = queue.head; pending !== undefined; pending = pending.next)
     if (pending.isRunning && !isSubscription(pending)) return;
   while (queue.head !== undefined) {
     queue.head.argumentMemory?.release();
