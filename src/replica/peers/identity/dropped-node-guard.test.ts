@@ -387,39 +387,3 @@ test('an update just after an edit counts, although the clock of the node was ah
     await runWith(harness, 3);
     assert.deepEqual([await storedText(harness, 1), await storedText(harness, 2)], ['remaining', 'dropped']);
   }));
-
-for (const when of ['before the edit', 'before a second edit']) {
-  test(`a member that was last heard ${when} counts as down, since it may have made updates [slow]`, (t) =>
-    withFastFloors({ nodes: 5, timing: {} }, async (harness) => {
-      refuseOtherNodeLists(t);
-      const { network } = harness.cluster;
-      const key = manyKeys.find(
-        (each) => harness.node(4).placementOf(bytes(each)).owners.toSorted().join() === 'n1,n4,n5',
-      );
-      assert.ok(key !== undefined);
-      network.partition([1, 2, 3].map(id), [4, 5].map(id));
-      await rollOut(harness, [1, 2, 3], 3);
-      await harness.world.sleep(5 * second);
-      await put(harness, 3, { other: 'plain' });
-      await harness.machine(3).stop();
-      assert.ok(await append(harness, 4, { key, item: 'dropped' }));
-      if (when === 'before a second edit') {
-        await rollOut(harness, [1, 2], 5);
-        network.rejoin([1, 2].map(id), [4, 5].map(id));
-        await harness.world.sleep(8 * second);
-        network.partition([1, 2].map(id), [4, 5].map(id));
-        await rollOut(harness, [1, 2, 3], 3);
-        await harness.world.sleep(longSeconds * second);
-        await harness.machine(3).stop();
-      }
-      assert.ok(await append(harness, 1, { key, item: 'remaining' }));
-      await rollOut(harness, [3], 5);
-      network.rejoin([id(3)], [4, 5].map(id));
-      await harness.world.sleep(8 * second);
-      await rollOut(harness, [1, 2], 5);
-      network.heal();
-      await harness.world.sleep(8 * second);
-      assert.match(await storedText(harness, 1), /remaining/);
-      assert.deepEqual(listApart(harness), [4, 5]);
-    }));
-}

@@ -9,7 +9,6 @@
 
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import { errorMessageOf } from '../../../core/errors.ts';
-import { limits } from '../../../core/limits.ts';
 import {
   applyEdit,
   findUnknownDrops,
@@ -49,8 +48,6 @@ export interface DroppedNodeGuardOptions {
   readonly restart: (change: () => Promise<void>) => Promise<void>;
   /** The latest introduction of each member, whether or not it was admitted. */
   readonly introductions: ReadonlyMap<NodeId, MemberIntroduction>;
-  /** When each introduction arrived, in monotonic ms. */
-  readonly introducedAtMs: ReadonlyMap<NodeId, number>;
   readonly ownIncarnation: () => number;
   readonly peerIds: () => readonly NodeId[];
   /** The replicas of each partition. */
@@ -65,8 +62,6 @@ interface Evidence {
 }
 
 const runbook = 'docs/operations/membership.md#when-dropped-nodes-return';
-/** Members that refuse each other repeat their handshake well within this time. */
-const introductionAgeMsMax = 2 * limits.handshakeTimeoutMs;
 
 /** Saves what an edit of the nodes file means for the list. Must run before the node serves, and rejects with a disk error. */
 export async function recordEdit(
@@ -119,7 +114,6 @@ export class DroppedNodeGuard {
   #failedAgainst: string | undefined;
   /** See `PartitionReport.updated`. */
   #updated: string | undefined;
-  #isUp: (id: NodeId) => boolean = () => false;
   #isChecking = false;
   #hasLoggedFailure = false;
   #pendingSave: Promise<void> | undefined;
@@ -144,17 +138,11 @@ export class DroppedNodeGuard {
     if (away.length === 0) this.#updated = '';
     if (!config.members.some(({ id }) => isAway(id, away))) return;
     // An earlier update had a quorum of the former node list, so every later update on the dropped side has seen it.
-    // compat(0.6.0): that release does not save the time of its own edit, and `droppedAtMs` may be that of a peer's later one.
     const editMs = Math.min(
-      ...away.flatMap(({ droppedAtMs, atDrop }) => [droppedAtMs, atDrop ? (atDrop.atMs ?? 0) : Infinity]),
+      ...away.flatMap(({ droppedAtMs, atDrop }) => [droppedAtMs, atDrop?.atMs ?? Infinity]),
     );
     const updated = await findUpdatedPartitions(this.#options, editMs - config.timing.clockSkewMsMax);
     this.#updated = formatPartitionSet(config.partitions, updated);
-  }
-
-  /** Called for each incarnation, before it connects. */
-  watchPeers(isUp: (id: NodeId) => boolean): void {
-    this.#isUp = isUp;
   }
 
   /** How much longer this node must not raise a floor. An edit that is undone by then loses no plain write, so the sides can merge. */
@@ -294,18 +282,11 @@ export class DroppedNodeGuard {
     return peerIds().every((id) => {
       if (isAway(id, entries)) return true;
       const [member, known] = [introductions.get(id), knownPeers.get(id)];
-      if (member === undefined || !this.#isIntroductionCurrent(id)) return false;
+      if (member === undefined) return false;
       const isSameDisk = known === undefined || known.log.generation === member.log.generation;
       const isBack = entries.some((entry) => entry.id === id);
       return isSameDisk || isBack || member.report?.partitions?.authoritative !== undefined;
     });
-  }
-
-  /** A member that is out of reach may have run with an edited file since its introduction, and have made updates that no report shows. */
-  #isIntroductionCurrent(id: NodeId): boolean {
-    const { introducedAtMs, clock } = this.#options;
-    const ageMs = clock.monotonicNow() - (introducedAtMs.get(id) ?? -Infinity);
-    return this.#isUp(id) || (this.#mustCheckFor(id) && ageMs <= introductionAgeMsMax);
   }
 
   #collectEvidence(): Evidence {

@@ -32,7 +32,6 @@ import {
   withSimCluster,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
-import { storedText } from '../../../../test/support/replica/shrunk-cluster.ts';
 import { first, withTwoRegions } from '../../../../test/support/sim/two-regions.ts';
 import { sweep } from '../../../../test/support/sweeps.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
@@ -539,23 +538,4 @@ test('a lone founder with workers stores no write that it cannot acknowledge', (
         'refused',
       );
     for (const number of [1, 2]) assert.equal(harness.machine(number).store?.status().keys, 0);
-  }));
-
-test('a founder that resumes still yields to older data that another founder has fetched meanwhile [slow]', () =>
-  withOlderData(grownToThree, async (harness) => {
-    const { network } = harness.cluster;
-    await start(harness, [2, 3], 2);
-    network.partition([id(1)], [id(3)]);
-    await start(harness, [1]);
-    network.partition([id(2)], [id(1), id(3)]);
-    network.rejoin([id(1)], [id(3)]);
-    await harness.world.sleep(8 * second);
-    assert.match(await storedText(harness, 3), /7000/);
-    harness.machine(1).replaceDisk();
-    network.partition([id(1)], [id(3)]);
-    network.rejoin([id(1)], [id(2)]);
-    await start(harness, [1], 8);
-    assert.equal(harness.node(2).provisionalLineage?.phase, 'founded');
-    network.heal();
-    await assertMerged(harness);
   }));

@@ -68,7 +68,6 @@ export class LineageGuard implements LineageAdmission {
   #hasRegions: boolean | undefined;
   /** The latest introduction of each member, whether or not it was admitted. */
   readonly #introductions = new Map<NodeId, MemberIntroduction>();
-  readonly #introducedAtMs = new Map<NodeId, number>();
   /** The admitted members of this lineage, each with a founder that it has named. */
   readonly #admittedPeers = new Map<NodeId, string>();
   readonly #earlierReleaseIds = new Set<NodeId>();
@@ -84,7 +83,6 @@ export class LineageGuard implements LineageAdmission {
     this.droppedNodes = new DroppedNodeGuard({
       ...options,
       introductions: this.#introductions,
-      introducedAtMs: this.#introducedAtMs,
       peerIds: () => this.#peerIds,
       owners: () => this.#owners,
       groupsChecksum: () => this.#groupsChecksum,
@@ -159,9 +157,8 @@ export class LineageGuard implements LineageAdmission {
   }
 
   introduce(member: MemberIntroduction): void {
-    const { unmergedFounders, clock, observer } = this.#options;
+    const { unmergedFounders, observer } = this.#options;
     this.#introductions.set(member.id, member);
-    this.#introducedAtMs.set(member.id, clock.monotonicNow());
     if (member.report === undefined) this.#earlierReleaseIds.add(member.id);
     else this.#earlierReleaseIds.delete(member.id);
     const requestMs = member.report?.mergeRequestMs;
