@@ -138,8 +138,9 @@ export class DroppedNodeGuard {
     if (away.length === 0) this.#updated = '';
     if (!config.members.some(({ id }) => isAway(id, away))) return;
     // An earlier update had a quorum of the former node list, so every later update on the dropped side has seen it.
+    // compat(0.6.0): that release does not save the time of its own edit, and `droppedAtMs` may be that of a peer's later one.
     const editMs = Math.min(
-      ...away.flatMap(({ droppedAtMs, atDrop }) => [droppedAtMs, atDrop?.atMs ?? Infinity]),
+      ...away.flatMap(({ droppedAtMs, atDrop }) => [droppedAtMs, atDrop ? (atDrop.atMs ?? 0) : Infinity]),
     );
     const updated = await findUpdatedPartitions(this.#options, editMs - config.timing.clockSkewMsMax);
     this.#updated = formatPartitionSet(config.partitions, updated);
