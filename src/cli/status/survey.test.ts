@@ -15,6 +15,11 @@ test('the requests to a node share one look-up, so that a silent name cannot fil
     throw new Error('no answer');
   });
   syncBuiltinESMExports();
+  // Test files share a process, and restoring a mock does not restore the named exports.
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
   const { members } = await surveyCluster({ config: '', addr: { host: 'silent.test', port: 9001 } });
   assert.equal(members[0]?.hasAnswered, false);
   assert.equal(direct.mock.callCount() + shared.mock.callCount(), 1);
