@@ -236,7 +236,12 @@ export class ClientSession {
         if (this.#responseCount === responseCountBefore) this.#switchFrom(node);
         throw reason;
       });
-      if (!('error' in response)) return response;
+      if (!('error' in response)) {
+        // A partitioned node accepts every message, so no failure would move the publisher.
+        if (request.isPublish === true && response.headers.has('x-cut-off'))
+          void this.switchToReadyNode({ node });
+        return response;
+      }
       // Switch nodes even if this call will not retry, because the next call would hit the same failure.
       if (response.isRetryable || response.error.outcome === 'unknown') this.#switchFrom(node);
       const mayBeApplied =
@@ -307,8 +312,8 @@ export class ClientSession {
     this.#switchFrom(node);
   }
 
-  /** Switches from the node of a stream to the first configured node that reports itself ready. Resolves to false if none does. */
-  async switchToReadyNode({ node = placeholderNode }: ClientResponse): Promise<boolean> {
+  /** Switches from a node that is cut off to the first configured node that reports itself ready. Resolves to false if none does. */
+  async switchToReadyNode({ node = placeholderNode }: Pick<ClientResponse, 'node'>): Promise<boolean> {
     const search = this.#readyNodeSearch ?? this.#findReadyNode();
     // All streams of a node fail together, so they share one search.
     if (!isolatesRequests) this.#readyNodeSearch = search;

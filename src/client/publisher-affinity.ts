@@ -1,6 +1,7 @@
 /**
  * Keeps a client's pub/sub messages on one node. Messages are ordered only if they pass through the same node, and a slow node may still be
- * forwarding a message that it has acknowledged. So a publisher leaves its node only after a failure, or after a pause in publishing.
+ * forwarding a message that it has acknowledged. So a publisher leaves its node only after a failure, if the node is partitioned, or after a
+ * pause in publishing.
  */
 
 import type { RoutedNode as Node } from './replica-routing.ts';

@@ -9,8 +9,10 @@ import { createResponse, lostConnection } from '../../test/support/sim/simulated
 import { SimRandom } from '../sim/kernel/sim-random.ts';
 import { connect, type Client, type ConnectOptions, type StoreError } from './client.ts';
 
-/** How a node treats a request: a delay in milliseconds, a refused connection, or a status. */
-type Behaviour = (path: string) => number | 'dead' | { readonly status: number };
+/** How a node treats a request: a delay in milliseconds, a refused connection, or a status with headers. */
+type Behaviour = (
+  path: string,
+) => number | 'dead' | { readonly status: number; readonly headers?: Record<string, string> };
 
 const hosts = ['a', 'b', 'c'];
 const isProbe = (path: string): boolean => path === '/ready';
@@ -62,7 +64,7 @@ class Nodes {
     this.#requests.push({ host, path, atMs: this.clock.monotonicNow() });
     const behaviour = this.behaviours.get(host)?.(path) ?? 0;
     if (behaviour === 'dead') throw lostConnection('not-sent');
-    if (typeof behaviour === 'object') return createResponse(behaviour.status, {}, '');
+    if (typeof behaviour === 'object') return createResponse(behaviour.status, behaviour.headers ?? {}, '{}');
     if (behaviour > 0) {
       await new Promise<void>((resolve, reject) => {
         const cancel = this.clock.startTimer(behaviour, resolve);
@@ -200,6 +202,20 @@ test('a publisher keeps to a slow node until it pauses or the node fails, while 
     await nodes.run(200, publish);
     assert.equal(nodes.timesOf('b', '/messages').length, 2);
   }
+});
+
+test('a publisher leaves a partitioned node as soon as another node is ready', async () => {
+  const nodes = new Nodes();
+  const publish = (): Promise<unknown> => nodes.db.publish('news', 1);
+  const marked = { status: 200, headers: { 'X-Cut-Off': 'true' } };
+  for (const host of hosts) nodes.behaviours.set(host, (path) => (isProbe(path) ? { status: 503 } : marked));
+  await nodes.run(1_000, publish);
+  nodes.behaviours.delete('c');
+  await nodes.run(1_000, publish);
+  assert.deepEqual(
+    hosts.map((host) => nodes.timesOf(host, '/messages').length),
+    [11, 0, 9],
+  );
 });
 
 test('calls with a short timeout go back to an avoided node if the last node freezes', async () => {

@@ -139,3 +139,13 @@ test('a subscriber that does not read is logged and counted once', async (contex
   assert.equal(harness.counts.get('http.disconnected.messages_not_read'), 1);
   assert.match(harness.logged.join('\n'), new RegExp(`^warn client.too-slow .*:${socket.localPort},.*$`));
 });
+
+test('a partitioned node marks its replies to publishers, and a limping node does not', async (context) => {
+  const harness = await startHarness(context);
+  const readMark = async (): Promise<string | null> =>
+    (await fetch(`${urlOf(harness)}/messages?channel=news`, { method: 'POST' })).headers.get('x-cut-off');
+  Object.assign(harness.node.master, { isCutOff: true });
+  assert.equal(await readMark(), null);
+  Object.assign(harness.node.master, { isPartitioned: true });
+  assert.equal(await readMark(), 'true');
+});

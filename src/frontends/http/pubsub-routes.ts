@@ -9,6 +9,7 @@
 
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { ChannelMessage } from '../../protocol/pubsub-messages.ts';
+import type { MasterApi } from '../../replica/advertised-node/master-tracker.ts';
 import type { MessagesApi } from '../../replica/pubsub/message-exchange.ts';
 import type { Subscriber } from '../../replica/pubsub/subscriptions.ts';
 import type { Access } from '../access/access.ts';
@@ -23,6 +24,7 @@ const channelDeniedError = new StoreError('PERMISSION_DENIED', 'this user may no
 interface PubSubRoutesOptions {
   readonly messages: MessagesApi;
   readonly streams: EventStreams;
+  readonly health: Pick<MasterApi, 'isPartitioned'>;
   readonly access: Access;
   readonly valueBytesMax: number;
 }
@@ -35,7 +37,7 @@ interface Subscriptions {
 
 export function pubsubRoutes(
   streams: PubSubStreams,
-  { messages, valueBytesMax }: PubSubRoutesOptions,
+  { messages, health, valueBytesMax }: PubSubRoutesOptions,
 ): readonly Route[] {
   return [
     routeWithBytes('POST /messages', 'user', valueBytesMax, async ({ query, body, exchange: { user } }) => {
@@ -45,7 +47,9 @@ export function pubsubRoutes(
         throw badRequest('specify exactly one channel to publish to, such as ?channel=news');
       }
       if (user?.mayUseChannel(channel) === false) throw channelDeniedError;
-      return json({ delivered: await messages.publish({ channel, content: body, isSharded: false }) });
+      const reply = json({ delivered: await messages.publish({ channel, content: body, isSharded: false }) });
+      // A limping node still forwards its messages, so a publisher that left it would overtake them.
+      return health.isPartitioned ? { ...reply, headers: ['X-Cut-Off', 'true'] } : reply;
     }),
     route('GET /messages', 'user', ({ query, exchange }) => {
       const subscriptions = parseSubscriptions(query);

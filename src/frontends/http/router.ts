@@ -112,7 +112,7 @@ export class Router {
       options.replyBudget,
       node.master,
     ));
-    const pubsubOptions = { ...options, streams, messages: node.messages };
+    const pubsubOptions = { ...options, streams, messages: node.messages, health: node.master };
     const pubsubStreams = new PubSubStreams(pubsubOptions);
     // `getMaster` would tell the node that it has Sentinel clients.
     let masterId: NodeId | undefined;

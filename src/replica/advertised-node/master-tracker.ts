@@ -65,7 +65,9 @@ export interface MasterApi {
   isWithdrawn(member: string): boolean;
   /** Why this member should get no clients; undefined if it is healthy. */
   unhealthyReason(): string | undefined;
-  /** Whether this member limps, lacks a quorum, or lacks a link to a home region that its peers have. It may then miss messages and changes. */
+  /** Whether this member lacks a quorum, or lacks a link to a home region that its peers have. */
+  readonly isPartitioned: boolean;
+  /** Whether this member limps or is partitioned. It may then miss messages and changes. */
   readonly isCutOff: boolean;
   /** The peers that are up, but whose replies to this member have been late for seconds. The fault may be on either side. */
   readonly laggingPeers: readonly NodeId[];
@@ -193,11 +195,12 @@ export class MasterTracker implements MasterApi {
     return this.#dependencies().refusal ?? this.#unhealthyReason;
   }
 
+  get isPartitioned(): boolean {
+    return this.#unhealthyReason === noQuorumReason || this.#unhealthyReason === homeUnreachableReason;
+  }
+
   get isCutOff(): boolean {
-    const isLimping = this.#limpingReason !== undefined;
-    return (
-      isLimping || this.#unhealthyReason === noQuorumReason || this.#unhealthyReason === homeUnreachableReason
-    );
+    return this.#limpingReason !== undefined || this.isPartitioned;
   }
 
   get laggingPeers(): readonly NodeId[] {

@@ -116,6 +116,7 @@ export class MemoryNode implements NodeApi {
     term: 1,
     healthyNodes: [],
     unhealthyReason: () => undefined,
+    isPartitioned: false,
     isCutOff: false,
     laggingPeers: [],
     limpingMembers: [],
