@@ -22,7 +22,7 @@ interface Chat {
 }
 
 async function until(isMet: () => boolean | Promise<boolean>): Promise<void> {
-  assert.ok(await waitUntil(async () => await isMet(), { timeoutMs: waitTimeoutMs }));
+  assert.ok(await waitUntil(async () => await isMet(), { timeoutMs: waitTimeoutMs }), String(isMet));
 }
 
 async function retry<Result>(call: () => Promise<Result>): Promise<Result> {

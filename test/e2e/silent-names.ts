@@ -74,7 +74,8 @@ async function play(folder: string): Promise<void> {
     (await checkReadiness({ host: addresses.get(`${id}.test`) ?? '', port })).kind === 'ok';
 
   for (const [index, id] of ids.entries()) serve(id, `127.0.1.${index + 1}`);
-  for (const id of ids) await until(() => isReady(id));
+  // A node is ready as soon as a quorum of its peers is in sync. Each survivor must be in sync itself.
+  for (const id of ids) await until(() => logs.get(id)?.includes('evidence.restored') === true);
   for (const id of ['n4', 'n5']) {
     addresses.delete(`${id}.test`);
     await kill(id);
