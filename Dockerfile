@@ -24,4 +24,5 @@ EXPOSE 9001
 HEALTHCHECK --interval=10s --timeout=10s --start-period=30s --retries=3 \
   CMD ["node", "bin/mini-dynamo.mjs", "health", "--in", "/data"]
 ENTRYPOINT ["node", "bin/mini-dynamo.mjs"]
-CMD ["serve", "--listen", "0.0.0.0:9001", "--data-dir", "/data"]
+# Without a host, the node listens on IPv6 and IPv4, or on IPv4 alone where there is no IPv6.
+CMD ["serve", "--listen", ":9001", "--data-dir", "/data"]

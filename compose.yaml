@@ -23,18 +23,8 @@ services:
     build: .
     hostname: n1
     command:
-      [
-        'serve',
-        '--id',
-        'n1',
-        '--config',
-        'nodes.docker.json',
-        '--listen',
-        '0.0.0.0:9001',
-        '--data-dir',
-        '/data',
-      ]
-    environment: { MINI_DYNAMO_SENTINEL_LISTEN: '0.0.0.0:26379' }
+      ['serve', '--id', 'n1', '--config', 'nodes.docker.json', '--listen', ':9001', '--data-dir', '/data']
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26379' }
     ports: ['127.0.0.1:9001:9001', '127.0.0.1:26379:26379']
     volumes: ['n1:/data']
     healthcheck:
@@ -45,18 +35,8 @@ services:
     <<: *node
     hostname: n2
     command:
-      [
-        'serve',
-        '--id',
-        'n2',
-        '--config',
-        'nodes.docker.json',
-        '--listen',
-        '0.0.0.0:9002',
-        '--data-dir',
-        '/data',
-      ]
-    environment: { MINI_DYNAMO_SENTINEL_LISTEN: '0.0.0.0:26380' }
+      ['serve', '--id', 'n2', '--config', 'nodes.docker.json', '--listen', ':9002', '--data-dir', '/data']
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26380' }
     ports: ['127.0.0.1:9002:9002', '127.0.0.1:26380:26380']
     volumes: ['n2:/data']
     healthcheck:
@@ -67,18 +47,8 @@ services:
     <<: *node
     hostname: n3
     command:
-      [
-        'serve',
-        '--id',
-        'n3',
-        '--config',
-        'nodes.docker.json',
-        '--listen',
-        '0.0.0.0:9003',
-        '--data-dir',
-        '/data',
-      ]
-    environment: { MINI_DYNAMO_SENTINEL_LISTEN: '0.0.0.0:26381' }
+      ['serve', '--id', 'n3', '--config', 'nodes.docker.json', '--listen', ':9003', '--data-dir', '/data']
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26381' }
     ports: ['127.0.0.1:9003:9003', '127.0.0.1:26381:26381']
     volumes: ['n3:/data']
     healthcheck:
@@ -95,7 +65,7 @@ services:
         '--id',
         'n4',
         '--listen',
-        '0.0.0.0:9004',
+        ':9004',
         '--addr',
         'n4:9004',
         '--join',
@@ -103,7 +73,7 @@ services:
         '--data-dir',
         '/data',
       ]
-    environment: { MINI_DYNAMO_SENTINEL_LISTEN: '0.0.0.0:26382' }
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26382' }
     ports: ['127.0.0.1:9004:9004', '127.0.0.1:26382:26382']
     volumes: ['n4:/data']
     healthcheck:

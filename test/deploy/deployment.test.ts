@@ -42,6 +42,16 @@ test('the service starts a node as an unprivileged user, like the image', () => 
   assert.equal(settings.get('Environment'), environment);
 });
 
+test('the service outlives a reload during startup, and a worker that is killed for lack of memory', () => {
+  assert.match(service, /^RestartForceExitStatus=SIGHUP$/m);
+  assert.match(service, /^OOMPolicy=continue$/m);
+});
+
+test('the image names no host to listen on, so that it binds IPv6 too where there is any', () => {
+  const command = DockerfileParser.parse(read('Dockerfile')).getCMDs().at(-1)?.getArgumentsContent();
+  assert.match(command ?? '', /"--listen", ":9001"/);
+});
+
 test(
   'systemd knows every setting of the service, and counts it as well protected',
   { skip: withoutLinux || withoutProgram('systemd-analyze') },

@@ -33,7 +33,7 @@ test('the commands of the Dockerfile build an image whose node starts, without d
     const data = path.join(folder, 'data');
     const [port = 0] = await findFreePorts(1);
     const here = (words: readonly string[]): string[] =>
-      words.map((word) => word.replace('0.0.0.0:9001', `127.0.0.1:${port}`).replace(/^\/data$/, data));
+      words.map((word) => word.replace(/^:9001$/, `127.0.0.1:${port}`).replace(/^\/data$/, data));
     const serve = here(image.command);
     assert.notDeepEqual(serve, image.command);
     const node = startInImage(image, [...image.entrypoint, ...serve]);

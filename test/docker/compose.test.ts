@@ -75,13 +75,13 @@ for (const node of [...docker.nodes, joining]) {
       service.ports,
       [address.port, sentinelPort].map((port) => `127.0.0.1:${port}:${port}`),
     );
-    assert.deepEqual(service.environment, { MINI_DYNAMO_SENTINEL_LISTEN: `0.0.0.0:${sentinelPort}` });
+    assert.deepEqual(service.environment, { MINI_DYNAMO_SENTINEL_LISTEN: `:${sentinelPort}` });
     assert.equal(service.build, id === 'n1' ? '.' : undefined, 'one service builds the image of all');
     assert.deepEqual(service.volumes, [`${id}:/data`]);
     assert.ok(Object.hasOwn(compose.volumes, id));
     const here = formatAddress({ host: '127.0.0.1', port: address.port });
     assert.deepEqual(service.healthcheck.test.slice(-3), ['health', '--addr', here]);
-    const listen = `--listen 0.0.0.0:${address.port}`;
+    const listen = `--listen :${address.port}`;
     const [first] = docker.nodes;
     assert.ok(first !== undefined);
     const serve =
