@@ -59,9 +59,11 @@ export interface Disk {
   open(path: string, mode: 'create' | 'readwrite' | 'read'): Promise<DiskFile>;
   /** Renames a file, atomically replacing `to` if it exists. */
   rename(from: string, to: string): Promise<void>;
-  /** Creates a hard link. Backups use it. */
+  /** Creates a hard link. Backups use it. Throws `DISK_WRITE_FAILED` on a file system without hard links. */
   link(from: string, to: string): Promise<void>;
   /** Removes a file. Succeeds if the file does not exist. */
   remove(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
+  /** The free space that this process may use; infinite if there is no limit, or if the file system does not report it. */
+  availableBytes(): Promise<number>;
 }

@@ -200,7 +200,7 @@ export interface OperatorApi {
   scrubStatus(): ScrubStatus;
   /** Frees the disk space of superseded and purged versions. */
   compact(): Promise<void>;
-  /** Uses hard links to create a consistent copy of the store in a new folder of the data directory. */
+  /** Creates a consistent copy of the store in a new folder of the data directory, with hard links where there are any. */
   backup(path: string): Promise<void>;
 }
 

@@ -59,6 +59,11 @@ export const storageLimits = {
   checkpointTickBytes: 256 * kibibyte,
   /** Bytes of a segment that recovery reads in one call. */
   segmentReadBytes: mebibyte,
+  /**
+   * The space that a backup without hard links must leave free for the writes that arrive while its copy exists. A larger log takes longer
+   * to copy. The minimum covers the current segment and the next.
+   */
+  backupCopyHeadroom: { fractionOfLog: 1 / 10, segmentsMin: 2 },
   /** Maximum attempts per read during recovery, since read errors may be transient. If all attempts fail, the data is treated as lost. */
   recoveryReadAttemptsMax: 4,
   /** Bytes of a segment that compaction reads in one call. Processing them blocks the event loop for about 2 ms. */

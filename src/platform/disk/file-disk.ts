@@ -96,6 +96,12 @@ export class FileDisk implements Disk {
     await withDiskError('sync', `sync the folder ${fullPath}`, () => syncFolder(fullPath));
   }
 
+  async availableBytes(): Promise<number> {
+    const stats = await statfs(this.#root).catch(() => undefined);
+    // Some FUSE file systems report zero for everything.
+    return stats === undefined || stats.blocks === 0 ? Infinity : stats.bavail * stats.bsize;
+  }
+
   /** The total size of the file system; undefined if it cannot be determined. */
   async sizeBytes(): Promise<number | undefined> {
     const { bsize, blocks } = await statfs(this.#root).catch(() => ({ bsize: 0, blocks: 0 }));

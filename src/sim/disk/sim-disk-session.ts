@@ -136,6 +136,10 @@ export class DiskSession implements Disk, FileSession {
     });
   }
 
+  availableBytes(): Promise<number> {
+    return Promise.resolve(this.freeBytes);
+  }
+
   get openFiles(): ReadonlySet<SimFile> {
     return this.#openFiles;
   }

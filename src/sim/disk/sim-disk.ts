@@ -218,6 +218,10 @@ export class SimDisk implements Disk {
     return this.#session.syncDirectory(path);
   }
 
+  availableBytes(): Promise<number> {
+    return this.#session.availableBytes();
+  }
+
   #requireFile(path: string): SimInode {
     const inode = this.#namespace.findFile(path);
     if (inode === undefined) throw new StoreError('DISK_NOT_FOUND', `${path}: no such file`);

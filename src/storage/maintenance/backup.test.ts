@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { setImmediate as nextTick } from 'node:timers/promises';
 
 import { finishesBeforePowerCut } from '../../../test/support/storage/power-cut.ts';
 import { LogStoreHarness } from '../../../test/support/storage/log-store-harness.ts';
@@ -117,5 +118,85 @@ describe('a backup', () => {
       await opened.close();
       break;
     }
+  });
+});
+
+describe('a backup on a file system without hard links', () => {
+  async function openWithoutLinks(): Promise<{
+    harness: LogStoreHarness;
+    store: LogStore;
+    logBytes: number;
+  }> {
+    const harness = new LogStoreHarness({ segmentBytesMax: 600 });
+    const store = await harness.open();
+    await fill(store, 'before');
+    await store.checkpoint();
+    harness.disk.failNext({ operation: 'link', times: Infinity });
+    return { harness, store, logBytes: store.status().logBytes };
+  }
+
+  const listCopies = ({ disk }: LogStoreHarness): string[] =>
+    disk.paths().filter((path) => path.startsWith('backup/'));
+
+  test('copies the files, also those sealed meanwhile, and survives a power cut', async () => {
+    const { harness, store } = await openWithoutLinks();
+    await store.backup('backup/monday', async (mark) => {
+      await fill(store, 'between');
+      mark();
+      await fill(store, 'since');
+    });
+    await harness.crash();
+    const copy = await harness.openBackup('backup/monday');
+    assert.deepEqual([copy.status().keys, copy.status().quarantined], [40, []]);
+    await copy.close();
+  });
+
+  test('copies a file that is larger than its buffer', async () => {
+    const harness = new LogStoreHarness({ segmentBytesMax: 2_500_000 });
+    const store = await harness.open();
+    for (const key of 'abcdef') await store.merge(createRecord({ key, value: key.repeat(700_000) }));
+    harness.disk.failNext({ operation: 'link', times: Infinity });
+    await store.backup('backup/monday');
+    const first = harness.disk.paths().find((path) => /^log\/.*\.seg$/.test(path)) ?? '';
+    const [original = [], copy = []] = [first, `backup/monday/${first}`].map((path) =>
+      harness.disk.readNow(path),
+    );
+    assert.ok(original.length > 2_000_000 && Buffer.from(original).equals(Buffer.from(copy)));
+  });
+
+  test('is refused before it copies anything if it would leave no room for writes', async () => {
+    const { harness, store, logBytes } = await openWithoutLinks();
+    harness.disk.capacityBytes = harness.disk.usedBytes + logBytes + 1_000;
+    await assert.rejects(store.backup('backup/monday'), {
+      code: 'DISK_FULL',
+      message: /no hard links.* needs [\d.]+ kB, but only [\d.]+ kB are free/,
+    });
+    assert.deepEqual(listCopies(harness), []);
+    await store.merge(createRecord({ key: 'after' }));
+    assert.equal(store.status().state, 'open');
+  });
+
+  test('gives up before the disk is full if another process takes the space meanwhile', async () => {
+    const { harness, store } = await openWithoutLinks();
+    const { disk } = harness;
+    disk.beforeOperation = (operation, path) => {
+      if (operation === 'sync' && path.startsWith('backup/')) disk.capacityBytes = disk.usedBytes + 1_500;
+    };
+    await assert.rejects(store.backup('backup/monday'), { code: 'DISK_FULL', message: /no hard links/ });
+    assert.equal(listCopies(harness).length, 1);
+  });
+
+  test('does not delay a shutdown', async () => {
+    const { store } = await openWithoutLinks();
+    let closing: Promise<void> | undefined;
+    const backup = store.backup('backup/monday', async (mark) => {
+      await fill(store, 'between');
+      mark();
+      closing = store.close();
+      // Closing first waits for the log writer, which is idle after one tick.
+      await nextTick();
+    });
+    await assert.rejects(backup, { code: 'STORE_CLOSED' });
+    await closing;
   });
 });

@@ -1,5 +1,6 @@
 /**
- * Backs up the store to a new folder, mostly with hard links. Sealed files never change, so a link is as good as a copy.
+ * Backs up the store to a new folder, mostly with hard links. Sealed files never change, so a link is as good as a copy
+ * (`backup-files.ts`).
  *
  * The last segment is copied, because both the original and the backup may still be appended to. The `beforeFinish` hook lets
  * the backups of several nodes end at the same point in time. A backup has no `node-state.json`, so a node that starts from it gets a new
@@ -23,6 +24,7 @@ import { logDirectory } from '../log/segment-name.ts';
 import type { Segment } from '../log/segment.ts';
 import type { CacheCutoffs } from '../caches/cache-cutoffs.ts';
 import { cacheFile } from '../caches/store-caches.ts';
+import { BackupFiles } from './backup-files.ts';
 import { floorFileName, type TombstoneFloors } from '../floor/tombstone-floors.ts';
 
 export interface BackupOptions {
@@ -37,6 +39,8 @@ export interface BackupOptions {
   readonly cutoffs: CacheCutoffs;
   readonly checksum: Checksum;
   readonly partitioner: PartitionerName;
+  readonly segmentBytesMax: number;
+  readonly signal: AbortSignal;
 }
 
 /** Writes the backup, which is durable once the call resolves. No segment or checkpoint may be deleted until then. */
@@ -50,27 +54,24 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   await disk.makeDirectory(`${path}/${snapshotDirectory}`);
   if (options.partitioner === 'redis-slots')
     await writePartitionerMarker(disk, `${path}/${partitionerMarkerPath}`);
-  const linkedSegments = new Set<Segment>();
-  const linkSegments = async (sealedSegments: readonly Segment[]): Promise<void> => {
-    for (const segment of sealedSegments) {
-      if (linkedSegments.has(segment)) continue;
-      linkedSegments.add(segment);
-      await disk.link(segment.path, `${path}/${segment.path}`);
-    }
-  };
+  const checkpointFile = checkpointPath(checkpointNumber);
   let capturedSegments = listSegments();
   let end = capturedSegments.at(-1)?.end ?? 0;
-  await linkSegments(capturedSegments.slice(0, -1));
+  const listPaths = (): readonly string[] => [
+    checkpointFile,
+    ...capturedSegments.map((segment) => segment.path),
+  ];
+  const files = new BackupFiles({ ...options, listPaths });
+  await files.add(checkpointFile);
+  for (const segment of capturedSegments.slice(0, -1)) await files.add(segment.path);
   await beforeFinish?.(() => {
     capturedSegments = listSegments();
     end = capturedSegments.at(-1)?.end ?? 0;
   });
-  await linkSegments(capturedSegments.slice(0, -1));
+  for (const segment of capturedSegments.slice(0, -1)) await files.add(segment.path);
   const lastSegment = capturedSegments.at(-1);
   if (lastSegment !== undefined)
     await copySegment(disk, lastSegment, { to: `${path}/${lastSegment.path}`, end, checksum });
-  const checkpointFile = checkpointPath(checkpointNumber);
-  await disk.link(checkpointFile, `${path}/${checkpointFile}`);
   if (floorBytes !== undefined)
     await writeAtomically(disk, `${path}/${floorFileName}`, (file) => file.write([floorBytes], 0));
   if (cuts.length > 0) {

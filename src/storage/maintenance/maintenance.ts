@@ -176,7 +176,7 @@ export class Maintenance {
   backup(...[path, beforeFinish]: Parameters<Store['backup']>): Promise<void> {
     return this.#enqueue(async () => {
       await this.#writeCheckpoint();
-      const { disk, index, checkpointer, floors, checksum } = this.#options;
+      const { disk, index, checkpointer, floors, checksum, segmentBytesMax } = this.#options;
       const listSegments = (): readonly Segment[] => index.segments.inOrder().filter(({ end }) => end > 0);
       const { lastNumber: checkpointNumber } = checkpointer;
       const { cutoffs } = index;
@@ -191,6 +191,8 @@ export class Maintenance {
         cutoffs,
         checksum,
         partitioner,
+        segmentBytesMax,
+        signal: this.#abortController.signal,
       });
     });
   }

@@ -21,6 +21,7 @@ export function observeDisk(disk: Disk, onStep: () => void): Disk {
     makeDirectory: (path) => disk.makeDirectory(path),
     list: (path) => disk.list(path),
     link: (from, to) => disk.link(from, to),
+    availableBytes: () => disk.availableBytes(),
     remove: (path) => disk.remove(path),
     open: (path, mode) => disk.open(path, mode).finally(onStep).then(observeFile),
     rename: (from, to) => disk.rename(from, to).finally(onStep),

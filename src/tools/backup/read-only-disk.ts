@@ -18,6 +18,7 @@ export function readOnlyDisk(disk: Disk): Disk {
     link: noop,
     remove: noop,
     syncDirectory: noop,
+    availableBytes: () => disk.availableBytes(),
   };
 }
 

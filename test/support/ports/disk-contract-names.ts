@@ -93,6 +93,11 @@ export function testDiskNames(
       assert.equal(await readFile(disk, 'b'), 'kept');
     });
 
+    contract('a disk that takes a file reports free space', async (disk) => {
+      await writeFile(disk, 'a', 'content');
+      assert.ok((await disk.availableBytes()) > 0);
+    });
+
     contract('a link is a second name for the same content', async (disk) => {
       await disk.makeDirectory('backup');
       await writeFile(disk, 'a', 'content');

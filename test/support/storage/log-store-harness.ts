@@ -154,5 +154,6 @@ function subdirectory(disk: Disk, folder: string): Disk {
     link: (from, to) => disk.link(full(from), full(to)),
     remove: (path) => disk.remove(full(path)),
     syncDirectory: (path) => disk.syncDirectory(full(path)),
+    availableBytes: () => disk.availableBytes(),
   };
 }
