@@ -38,6 +38,10 @@ test('each mistake about users is refused with the field, its value and what is 
       /users\.alice\.write\[0\] is "cart\/\*", but .* leave out the trailing \*/,
     ],
     [
+      { alice: { token, read: [''], write: ['cart/'], flush: true } },
+      /users\.alice is .*, but must have "write": \[""\] to have "flush"/,
+    ],
+    [
       { ['jörg'.normalize('NFC')]: { token }, ['jörg'.normalize('NFD')]: { token } },
       /users\["jörg"\] is .*, but must have a unique name: another name differs only/,
     ],
@@ -48,6 +52,16 @@ test('each mistake about users is refused with the field, its value and what is 
   assert.match(problemsOf(JSON.parse('{"__proto__": {}}')), /must have/);
   assert.equal(problemsOf({ default: {}, 'jörg@home': { token, read: [''] } }), '');
   assert.equal(problemsOf('users.json'), '');
+});
+
+test('only "flush": true grants the permission to flush', () => {
+  const write = [''];
+  const checked = checkUsers({
+    a: { token, write, flush: true },
+    b: { token, write, flush: false },
+    c: { token, write },
+  });
+  assert.deepEqual(checked.ok && checked.users.map(({ mayFlush = false }) => mayFlush), [true, false, false]);
 });
 
 test('a file of users alone is checked the same way', () => {

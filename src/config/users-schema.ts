@@ -45,6 +45,9 @@ const userSchema = z.strictObject(
     read: keyPrefixesSchema,
     write: keyPrefixesSchema,
     channels: prefixListSchema('channels', channelsError),
+    flush: z
+      .boolean({ error: 'must be true or false: whether the user may run FLUSHDB and FLUSHALL' })
+      .optional(),
     monitor: z
       .boolean({ error: 'must be true or false: whether the user may read the metrics of the nodes' })
       .optional(),
@@ -67,7 +70,7 @@ const entriesSchema = z
       });
     }
     const names = new Set<string>();
-    for (const [name, { password, token }] of Object.entries(users)) {
+    for (const [name, { password, token, write = [], flush, admin }] of Object.entries(users)) {
       const normalized = name.normalize('NFC');
       if (names.has(normalized)) {
         const message = 'must have a unique name: another name differs only in its Unicode normalization';
@@ -80,13 +83,26 @@ const entriesSchema = z
         const message = `must have a password or a token; otherwise nobody can log in as ${name}`;
         context.addIssue({ code: 'custom', path: [name], message });
       }
+      if (flush === true && admin !== true && !write.includes('')) {
+        const message = 'must have "write": [""] to have "flush", because a flush deletes all keys';
+        context.addIssue({ code: 'custom', path: [name], message });
+      }
     }
   })
   .transform((users): readonly UserEntry[] =>
     Object.entries(users).map(
       ([
         name,
-        { password, token, read = [], write = [], channels = [], monitor = false, admin = false },
+        {
+          password,
+          token,
+          read = [],
+          write = [],
+          channels = [],
+          flush = false,
+          monitor = false,
+          admin = false,
+        },
       ]) => ({
         name: name.normalize('NFC'),
         password,
@@ -94,6 +110,7 @@ const entriesSchema = z
         read,
         write,
         channels,
+        ...(flush && { mayFlush: true }),
         isMonitor: monitor,
         isAdmin: admin,
       }),

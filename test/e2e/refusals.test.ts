@@ -82,6 +82,19 @@ test('a password in another encoding is refused, and no user is added', async ()
   assert.match(added.stderr, new RegExp(` user add ops --admin --into ${config}\n$`));
 });
 
+test('--flush needs write access to all keys, and is written only if it is given', async () => {
+  const config = await nodesFile(base);
+  const add = (...args: readonly string[]) =>
+    runCommand(['user', 'add', ...args, '--token', '--into', config]);
+  const refused = await add('cart', '--write', 'cart/', '--flush');
+  assert.match(refused.stderr, /^--flush needs --write ""/);
+  assert.equal(refused.code, 2);
+  await add('app', '--write', '');
+  assert.doesNotMatch(await readFile(config, 'utf8'), /flush|cart/);
+  await add('cache', '--write', '', '--flush');
+  assert.match(await readFile(config, 'utf8'), /"cache":.*"flush": ?true/s);
+});
+
 test('the exit code is the same when nobody reads the error message', async () => {
   const child = spawn(process.execPath, [mainPath, 'upp'], { stdio: 'pipe' });
   child.stderr.destroy();

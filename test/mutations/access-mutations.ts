@@ -16,6 +16,14 @@ export const accessMutations: readonly Mutation[] = [
     tests: [byRedis],
   },
   {
+    name: 'flush-needs-all-keys',
+    guarantee: 'a user who may not write all keys cannot flush',
+    file: 'src/frontends/access/users.ts',
+    find: '(mayFlush && this.mayWriteAll)',
+    replace: 'mayFlush',
+    tests: [byRedis],
+  },
+  {
     name: 'access-without-a-key',
     guarantee: 'a script that declares no key needs write permission for some key',
     file: 'src/frontends/access/access.ts',

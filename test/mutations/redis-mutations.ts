@@ -14,7 +14,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'refused-flush-is-recorded',
     guarantee: 'a refused flush shows in the log and in status',
-    file: 'src/frontends/redis/keys/flush-commands.ts',
+    file: 'src/frontends/redis/keys/flush-refusals.ts',
     find: 'recordRefusal(session, refusal, { name: call.command.name, getCall: () => call });',
     replace: '',
     tests: ['src/frontends/http/monitoring/recent-routes.test.ts'],

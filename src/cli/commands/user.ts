@@ -24,6 +24,7 @@ interface AddOptions {
   readonly read: readonly string[];
   readonly write: readonly string[];
   readonly channels: readonly string[];
+  readonly flush?: boolean;
   readonly monitor?: boolean;
   readonly admin?: boolean;
   readonly token?: boolean;
@@ -47,6 +48,10 @@ export const userCommand = withExamples(
           'may use pub/sub channels with this prefix; can be repeated',
           collect,
           [],
+        )
+        .option(
+          '--flush',
+          'may run FLUSHDB and FLUSHALL; needs --write "", and "redisFlush" in the nodes file',
         )
         .option('--monitor', 'may read the metrics of the nodes: /metrics, status')
         .option('--admin', 'may do everything')
@@ -80,7 +85,9 @@ export const userCommand = withExamples(
 
 async function addUser(rawName: string, options: AddOptions): Promise<void> {
   const name = rawName.normalize('NFC');
-  const { read, write, channels, monitor = false, admin = false, into: nodesFile } = options;
+  const { read, write, channels, flush = false, monitor = false, admin = false, into: nodesFile } = options;
+  if (flush && !admin && !write.includes(''))
+    throw new UsageFailure('--flush needs --write "", because a flush deletes all keys.');
   if (read.length + write.length + channels.length === 0 && !monitor && !admin) {
     throw new UsageFailure(
       `Specify the permissions of ${name} with --read, --write, --channels, --monitor or --admin.`,
@@ -99,6 +106,7 @@ async function addUser(rawName: string, options: AddOptions): Promise<void> {
     ...(read.length > 0 && { read }),
     ...(write.length > 0 && { write }),
     ...(channels.length > 0 && { channels }),
+    ...(flush && { flush }),
     ...(monitor && { monitor }),
     ...(admin && { admin }),
   };
@@ -181,7 +189,19 @@ async function listUsers({ from: nodesFile }: { readonly from: string }): Promis
     return;
   }
   const rows = [...users].map(
-    ([name, { password, token, read = [], write = [], channels = [], monitor = false, admin = false }]) => [
+    ([
+      name,
+      {
+        password,
+        token,
+        read = [],
+        write = [],
+        channels = [],
+        flush = false,
+        monitor = false,
+        admin = false,
+      },
+    ]) => [
       name,
       [...(password === undefined ? [] : ['password']), ...(token === undefined ? [] : ['token'])].join(
         ', ',
@@ -191,9 +211,12 @@ async function listUsers({ from: nodesFile }: { readonly from: string }): Promis
       formatPrefixes(admin ? [''] : channels),
       monitor || admin ? 'yes' : 'no',
       admin ? 'yes' : 'no',
+      flush || admin ? 'yes' : 'no',
     ],
   );
-  printLine(formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN'], ...rows]));
+  printLine(
+    formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN', 'FLUSH'], ...rows]),
+  );
 }
 
 function formatPrefixes(prefixes: readonly string[]): string {

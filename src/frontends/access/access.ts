@@ -156,6 +156,8 @@ export function isAllowed(
       return keys.length === 0 ? user.mayWriteAny : keys.every((key) => user.mayWrite(key));
     case 'script':
       return (user.mayWriteAny || !user.isAnonymous) && keys.every((key) => user.mayRead(key));
+    case 'flush':
+      return user.mayFlush;
     case 'monitor':
       return user.isMonitor;
     case 'admin':

@@ -20,6 +20,8 @@ export type Permission =
    * of a second at a time, so anonymous clients may run scripts only if they have write access to some keys.
    */
   | 'script'
+  /** Allows `FLUSHDB` and `FLUSHALL`. Requires write access to all keys too. */
+  | 'flush'
   /** Allows viewing node statistics, which reveal no keys. */
   | 'monitor'
   /** Allows everything, including viewing the whole store and changing or deleting state that all users share. */

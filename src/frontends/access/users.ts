@@ -19,6 +19,8 @@ export interface UserEntry {
   readonly write: readonly string[];
   /** Prefixes of the channels to which the user may publish and subscribe; none by default. */
   readonly channels?: readonly string[];
+  /** Whether the user may run `FLUSHDB` and `FLUSHALL`; false by default. It has no effect unless the user may write all keys. */
+  readonly mayFlush?: boolean;
   /** Whether the user may see the nodes' statistics. */
   readonly isMonitor: boolean;
   readonly isAdmin: boolean;
@@ -29,6 +31,7 @@ export const defaultUser = 'default';
 
 export class User {
   readonly name: string;
+  readonly mayFlush: boolean;
   readonly isMonitor: boolean;
   readonly isAdmin: boolean;
   readonly password: PasswordHash | undefined;
@@ -40,7 +43,7 @@ export class User {
   readonly #channelPrefixes: readonly Uint8Array[];
 
   constructor(entry: UserEntry) {
-    const { name, password, token, read, write, channels = [], isMonitor, isAdmin } = entry;
+    const { name, password, token, read, write, channels = [], mayFlush = false, isMonitor, isAdmin } = entry;
     const encode = (prefix: string): Uint8Array => new TextEncoder().encode(prefix);
     this.name = name;
     this.isMonitor = isMonitor || isAdmin;
@@ -50,9 +53,19 @@ export class User {
     this.#writePrefixes = (isAdmin ? [''] : write).map(encode);
     this.#readPrefixes = [...this.#writePrefixes, ...read.map(encode)];
     this.#channelPrefixes = (isAdmin ? [''] : channels).map(encode);
+    this.mayFlush = isAdmin || (mayFlush && this.mayWriteAll);
     const hasSecret = password !== undefined || token !== undefined;
     // The empty placeholder token shows that the user must authenticate. No secret matches it.
-    this.rights = { name, read, write, channels, isMonitor, isAdmin, ...(hasSecret ? { token: '' } : {}) };
+    this.rights = {
+      name,
+      read,
+      write,
+      channels,
+      isMonitor,
+      isAdmin,
+      ...(mayFlush && { mayFlush }),
+      ...(hasSecret ? { token: '' } : {}),
+    };
   }
 
   mayRead(key: Uint8Array): boolean {
@@ -75,6 +88,10 @@ export class User {
 
   get mayReadAll(): boolean {
     return this.#readPrefixes.some(({ length }) => length === 0);
+  }
+
+  get mayWriteAll(): boolean {
+    return this.#writePrefixes.some(({ length }) => length === 0);
   }
 
   get mayWriteAny(): boolean {

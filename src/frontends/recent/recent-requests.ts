@@ -74,7 +74,7 @@ const storeFaultCodes: ReadonlySet<string> = new Set(
 
 /** The code of a request that exceeds a limit which Redis lacks. It is recorded like a fault, because applications tend to swallow it. */
 export const overLimitCode = 'LIMIT_EXCEEDED';
-/** Recorded likewise for a `FLUSHDB` or `FLUSHALL` that the settings forbid. The client gets `ERR`. */
+/** Recorded likewise for a `FLUSHDB` or `FLUSHALL` that the settings or the user's permissions forbid. The client gets `ERR` or `NOPERM`. */
 export const flushDisabledCode = 'FLUSH_DISABLED';
 /** The refusals whose message names their cause, whatever the health of the cluster. */
 export const refusalCodes: readonly string[] = [overLimitCode, flushDisabledCode];

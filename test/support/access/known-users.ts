@@ -4,17 +4,23 @@ import { Access } from '../../../src/frontends/access/access.ts';
 import { hashToken } from '../../../src/frontends/access/password-hash.ts';
 import { Users, type UserEntry } from '../../../src/frontends/access/users.ts';
 
-export type Rights = Partial<Pick<UserEntry, 'read' | 'write' | 'channels' | 'isMonitor' | 'isAdmin'>>;
+export type Rights = Partial<
+  Pick<UserEntry, 'read' | 'write' | 'channels' | 'mayFlush' | 'isMonitor' | 'isAdmin'>
+>;
 
 /** Creates users with the given rights. Each user's token is its name followed by `-token`; the `default` user has no token. */
 export function createUsers(rights: Readonly<Record<string, Rights>>): Users {
   return new Users(
     Object.entries(rights).map(
-      ([name, { read = [], write = [], channels = [], isMonitor = false, isAdmin = false }]) => ({
+      ([
+        name,
+        { read = [], write = [], channels = [], mayFlush = false, isMonitor = false, isAdmin = false },
+      ]) => ({
         name,
         read,
         write,
         channels,
+        mayFlush,
         isMonitor,
         isAdmin,
         token: name === 'default' ? undefined : hashToken(`${name}-token`),

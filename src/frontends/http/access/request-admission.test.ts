@@ -68,6 +68,7 @@ test('no route answers without its declared permission [slow]', async (context) 
         read: isOne([...read, ...write]),
         write: isOne(write),
         script: false,
+        flush: false,
         monitor: who === 'monitor',
         admin: false,
       };

@@ -109,6 +109,7 @@ const deniedMessages: Readonly<Record<Permission, string>> = {
   read: 'may not read this key',
   write: 'may not write this key',
   script: 'may not make this request',
+  flush: 'may not delete all keys',
   monitor: 'needs the monitor permission to view node statistics',
   admin: 'needs the admin permission for this request',
 };

@@ -21,6 +21,7 @@ async function startWithUsers(context: TestContext, { hasRedisUsers = false } = 
   const { access } = createAccess({
     ops: { isAdmin: true },
     watcher: { isMonitor: true, read: [''] },
+    app: { write: [''] },
     alice: { channels: [''], read: ['shared/'], write: ['cart/'] },
   });
   const redis = await startRedisHarness(context, { node, history, ...(hasRedisUsers && { access }) });
@@ -113,6 +114,22 @@ test('a refused flush is logged and shown in status with its setting: alone, in 
   assert.equal(
     requestWarnings('n1', await read<RequestsPage>('/debug/requests', 'watcher'), { isCauseKnown: true })[0],
     `n1: refused a request from shop in the last 10 minutes: ${message}.`,
+  );
+});
+
+test('a flush without the permission is shown in status, unless its user cannot write at all', async (context) => {
+  const { redis, read } = await startWithUsers(context, { hasRedisUsers: true });
+  for (const name of ['app', 'watcher']) {
+    const client = await redis.connect();
+    client.send(`AUTH ${name} ${name}-token\r\nFLUSHDB\r\n`);
+    assert.match((await client.replies(2))[1] ?? '', /^-NOPERM .*--flush/);
+  }
+  const page = await read<RequestsPage>('/debug/requests', 'watcher');
+  assert.equal(page.failed.length, 1);
+  assert.equal(
+    requestWarnings('n1', page)[0],
+    'n1: refused a request from app in the last 10 minutes: FLUSHDB needs the permission --flush: add "flush": true to the user app ' +
+      'in the users file. It also needs "redisFlush": true in nodes.json.',
   );
 });
 

@@ -116,6 +116,7 @@ test('no command runs without the permission that its definition requires [slow]
         write: areAll(write),
         script: command.keys === undefined || mayRead,
         monitor: who === 'monitor',
+        flush: false,
         admin: false,
       };
       // If the source key is missing, read access to the key in the target database is enough.
@@ -213,7 +214,7 @@ test('authentication and permission errors match those of Redis [slow]', async (
   assert.equal(await say('PING'), '-NOAUTH Authentication required.\r\n');
   assert.match(await say('HELLO 3'), /^-NOAUTH HELLO must be called with the client already authenticated/);
   const wrong = '-WRONGPASS invalid username-password pair or user is disabled.\r\n';
-  assert.equal(await say('AUTH ops'), wrong);
+  assert.ok((await say('AUTH ops')).startsWith(wrong.trimEnd()));
   assert.equal(await say('AUTH alice ops-token'), wrong);
   assert.equal(await say('HELLO 3 AUTH alice ops-token'), wrong);
   assert.match(await say('HELLO 3 AUTH alice alice-token SETNAME cart'), /^%7\r\n/);
@@ -235,6 +236,55 @@ test('authentication and permission errors match those of Redis [slow]', async (
   assert.equal(asked.length, 1);
   assert.match(asked.join(), /ops asked for FLUSHALL, which deletes all keys .*127\.0\.0\.1/);
   assert.doesNotMatch(logged.join('\n'), /-token|nonsense/);
+});
+
+test('every failed login as default gets the same hint about user names', async (context) => {
+  const { access, connect } = await openEndpoint(context);
+  const say = createTestClient(await connect());
+  const replies = new Set<string>();
+  const withDefault = new Users([
+    { name: 'default', token: hashToken('secret'), read: [], write: [], isMonitor: false, isAdmin: false },
+  ]);
+  for (const users of [createUsers(rights), withDefault]) {
+    access.users = users;
+    for (const login of ['AUTH alice-token', 'AUTH default wrong', 'HELLO 3 AUTH default alice-token'])
+      replies.add(await say(login));
+  }
+  const [reply = ''] = replies;
+  assert.equal(replies.size, 1);
+  const [, hint = ''] =
+    /^-WRONGPASS invalid username-password pair or user is disabled\.( .*user name.*\r\n)$/.exec(reply) ??
+    assert.fail(reply);
+  for (let attempt = 0; attempt < 12; attempt++) await say(`AUTH guess-${attempt}`);
+  const blocked = await say('AUTH another');
+  assert.ok(blocked.startsWith('-WRONGPASS too many') && blocked.endsWith(hint), blocked);
+});
+
+test('a user may flush with the permission and write access to all keys, and is otherwise told what is missing', async (context) => {
+  const { as } = await openEndpoint(context, {
+    ...rights,
+    app: { write: [''] },
+    cache: { write: [''], mayFlush: true },
+    narrow: { read: [''], write: ['cart/'], mayFlush: true },
+  });
+  const [app, cache, narrow] = [await as('app'), await as('cache'), await as('narrow')];
+  for (const name of ['FLUSHDB', 'FLUSHALL']) {
+    await app('SET page stale');
+    assert.equal(
+      await app(name),
+      `-NOPERM User app has no permissions to run the '${name.toLowerCase()}' command. ` +
+        `${name} needs the permission --flush: add "flush": true to the user app in the users file\r\n`,
+    );
+    assert.match(await narrow(name), /^-NOPERM .* --flush, which is only for a user who may write all keys/);
+    assert.equal(await app('EXISTS page'), ':1\r\n');
+    assert.equal(await cache(name), '+OK\r\n');
+    assert.equal(await app('EXISTS page'), ':0\r\n');
+  }
+  for (const request of ['SCRIPT FLUSH', 'FUNCTION FLUSH', 'CLIENT LIST'])
+    assert.match(await cache(request), /^-NOPERM /);
+  const ops = await as('ops');
+  assert.match(await ops('ACL GETUSER app'), / -flushall -flushdb /);
+  assert.doesNotMatch(await ops('ACL GETUSER cache'), /-flushall|-flushdb/);
 });
 
 test('INFO has the same fields for every user, since clients read them', async (context) => {

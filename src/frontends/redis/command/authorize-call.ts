@@ -2,6 +2,7 @@
 
 import { isAllowed } from '../../access/access.ts';
 import { extractKeys, getRequiredPermission, type Call } from './command.ts';
+import { reportForbiddenFlush } from '../keys/flush-refusals.ts';
 import { errorReply, type ErrorReply } from '../protocol/reply.ts';
 import { isSentinelSubscription } from '../sentinel/sentinel-channels.ts';
 import type { Session } from '../session.ts';
@@ -31,9 +32,10 @@ export function authorizeCall(session: Session, { command, args }: Call): ErrorR
   const reason = `${name.toUpperCase()} without permission`;
   access.recordRefusal({ user: user.name, address: session.host, reason });
   const isKeyDenied = permission === 'write' ? keys.length > 0 : keys.some((key) => !user.mayRead(key));
+  const hint = permission === 'flush' ? `. ${reportForbiddenFlush(session, { command, args }, user)}` : '';
   return errorReply(
     isKeyDenied
       ? 'NOPERM No permissions to access a key'
-      : `NOPERM User ${user.name} has no permissions to run the '${name}' command`,
+      : `NOPERM User ${user.name} has no permissions to run the '${name}' command${hint}`,
   );
 }

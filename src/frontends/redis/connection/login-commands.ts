@@ -16,6 +16,13 @@ interface LoginClient {
   user: User | undefined;
 }
 
+/**
+ * Follows Redis's text in every failed login as `default`, the name that clients send if they have only a password. It never varies, so it
+ * reveals neither whether that user exists, nor whether the password is another user's.
+ */
+const userNameHint =
+  ' A password without a user name logs in as "default". For another user, send its name too, as in redis://user:password@host';
+
 export const loginCommands: readonly Command[] = [
   defineCommand(
     'auth [username] password',
@@ -51,7 +58,7 @@ export function logIn(session: LoginClient, args: Args): Reply | Promise<Reply> 
       return okReply;
     }
   }
-  if (users === undefined) throw wrongPasswordError();
+  if (users === undefined) throw wrongPasswordError(name);
   const login = access.login(users, { name, secret: decodeSecret(args.at(-1)) }, session.host);
   const toReply = (result: Awaited<typeof login>): Reply => {
     switch (result.kind) {
@@ -59,11 +66,11 @@ export function logIn(session: LoginClient, args: Args): Reply | Promise<Reply> 
         session.user = result.user;
         return okReply;
       case 'wrong':
-        throw wrongPasswordError();
+        throw wrongPasswordError(name);
       case 'blocked': {
         const seconds = Math.ceil(result.waitMs / 1_000);
         throw new CommandError(
-          `WRONGPASS too many failed login attempts from this address; try again in ${seconds} seconds`,
+          `WRONGPASS too many failed login attempts from this address; try again in ${seconds} seconds${name === defaultUser ? `.${userNameHint}` : ''}`,
         );
       }
       case 'busy':
@@ -114,6 +121,7 @@ export function helloNoAuthError(): CommandError {
   );
 }
 
-function wrongPasswordError(): CommandError {
-  return new CommandError('WRONGPASS invalid username-password pair or user is disabled.');
+function wrongPasswordError(name: string): CommandError {
+  const hint = name === defaultUser ? userNameHint : '';
+  return new CommandError(`WRONGPASS invalid username-password pair or user is disabled.${hint}`);
 }

@@ -9,8 +9,6 @@
 import { clientLimits } from '../../client-limits.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
-import { flushDisabledCode } from '../../recent/recent-requests.ts';
-import { recordRefusal } from '../connection/call-diagnostics.ts';
 import type { Call, Command } from '../command/command.ts';
 import { toKeyword, syntaxError } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
@@ -18,6 +16,7 @@ import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import { internalPrefix } from '../databases/database.ts';
 import { getDefaultContext } from '../databases/database-contexts.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
+import { recordRefusedFlush } from './flush-refusals.ts';
 import { scanKeyPages } from './key-pages.ts';
 import type { Session } from '../session.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
@@ -40,16 +39,10 @@ export function recordFlushInScript(session: Session, args: readonly Buffer[]): 
   recordRefusedFlush(session, { command, args }, message);
 }
 
-/** Cache libraries ignore the reply, and go on serving the values that they meant to delete. */
-function recordRefusedFlush(session: Session, call: Call, message: string): void {
-  const refusal = { event: 'redis.flush-disabled', code: flushDisabledCode, message };
-  recordRefusal(session, refusal, { name: call.command.name, getCall: () => call });
-}
-
 function defineFlush(name: string, summary: string): Command {
   const command: Command = defineCommand(
     `${name} [ASYNC | SYNC]`,
-    'server write 1.0.0 @dangerous @keyspace request_policy:all_shards response_policy:all_succeeded needs:admin',
+    'server write 1.0.0 @dangerous @keyspace request_policy:all_shards response_policy:all_succeeded needs:flush',
     summary,
     {
       run: (session, args) => flush(session, { command, args }),
