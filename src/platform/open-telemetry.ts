@@ -17,6 +17,8 @@ const packages = [
   '@opentelemetry/sdk-trace-node',
   '@opentelemetry/exporter-trace-otlp-http',
 ];
+/** The variables that choose the protocol; the first takes precedence. */
+const protocolVariables = ['OTEL_EXPORTER_OTLP_TRACES_PROTOCOL', 'OTEL_EXPORTER_OTLP_PROTOCOL'];
 /** Maximum wait for an unresponsive collector when the process exits. */
 const flushTimeoutMs = 2_000;
 const traceparentPattern = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:$|-)/;
@@ -50,19 +52,19 @@ export async function startTracing(
   observer: Observer,
 ): Promise<StoppableTracing | undefined> {
   try {
-    const [api, { detectResources, envDetector, resourceFromAttributes }, sdk, { OTLPTraceExporter }] =
+    const [api, { detectResources, envDetector, resourceFromAttributes }, sdk, otlpExporter] =
       await Promise.all([
         import('@opentelemetry/api'),
         import('@opentelemetry/resources'),
         import('@opentelemetry/sdk-trace-node'),
-        import('@opentelemetry/exporter-trace-otlp-http'),
+        createExporter(process.env, observer),
       ]);
     const resource = resourceFromAttributes({
       'service.name': 'mini-dynamo',
       'service.version': node.version,
       'service.instance.id': node.id,
     });
-    const exporter = withFailureLogging(new OTLPTraceExporter(), observer);
+    const exporter = withFailureLogging(otlpExporter, observer);
     const provider = new sdk.NodeTracerProvider({
       resource: resource.merge(detectResources({ detectors: [envDetector] })),
       spanProcessors: [new sdk.BatchSpanProcessor(exporter)],
@@ -73,6 +75,39 @@ export async function startTracing(
     observer.log('warn', 'traces.off', message);
     return undefined;
   }
+}
+
+/**
+ * Creates the exporter for the protocol that the environment names. The default is JSON, since it needs no further package. JSON is also
+ * the fallback, with a warning, for a protocol that is not available.
+ */
+export async function createExporter(
+  environment: NodeJS.ProcessEnv,
+  observer: Pick<Observer, 'log'>,
+  importProtobuf: () => Promise<{ readonly OTLPTraceExporter: new () => SpanExporter }> = () =>
+    import('@opentelemetry/exporter-trace-otlp-proto'),
+): Promise<SpanExporter> {
+  const read = (name: string): string => environment[name]?.trim().toLowerCase() ?? '';
+  const variable = protocolVariables.find((name) => read(name) !== '');
+  const protocol = variable === undefined ? 'http/json' : read(variable);
+  const warn = (reason: string): void =>
+    observer.log(
+      'warn',
+      'traces.protocol',
+      `sending traces as http/json, because ${variable}=${protocol} ${reason}`,
+    );
+  if (protocol === 'http/protobuf') {
+    try {
+      return new (await importProtobuf()).OTLPTraceExporter();
+    } catch (error) {
+      warn(
+        `needs another package: ${errorMessageOf(error)}. Run: npm install @opentelemetry/exporter-trace-otlp-proto`,
+      );
+    }
+  } else if (protocol !== 'http/json') {
+    warn("is not supported. Use http/protobuf or http/json, with the collector's HTTP port (usually 4318)");
+  }
+  return new (await import('@opentelemetry/exporter-trace-otlp-http')).OTLPTraceExporter();
 }
 
 /** Logs when a collector stops accepting spans, and when it accepts them again. */

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { RecordingObserver } from '../../test/support/platform/transport-contract-members.ts';
+import { createExporter } from './open-telemetry.ts';
+
+/** The format that a node with this environment sends, followed by its log lines. */
+async function chooseFormat(
+  environment: NodeJS.ProcessEnv,
+  importProtobuf?: Parameters<typeof createExporter>[2],
+): Promise<string> {
+  const observer = new RecordingObserver();
+  const exporter = await createExporter(environment, observer, importProtobuf);
+  await exporter.shutdown();
+  const packages = {
+    json: await import('@opentelemetry/exporter-trace-otlp-http'),
+    protobuf: await import('@opentelemetry/exporter-trace-otlp-proto'),
+  };
+  const [format] =
+    Object.entries(packages).find(([, each]) => exporter instanceof each.OTLPTraceExporter) ?? [];
+  return [format, ...observer.lines.map(({ level, event, message }) => `${level} ${event} ${message}`)].join(
+    '\n',
+  );
+}
+
+test('the protocol variables choose the exporter, and the one for traces takes precedence', async () => {
+  const cases = [
+    [undefined, undefined, 'json'],
+    ['', undefined, 'json'],
+    ['http/json', undefined, 'json'],
+    ['http/protobuf', undefined, 'protobuf'],
+    [' HTTP/Protobuf\r', '', 'protobuf'],
+    ['grpc', 'http/protobuf', 'protobuf'],
+    ['http/protobuf', 'http/json', 'json'],
+  ] as const;
+  for (const [general, traces, format] of cases) {
+    const environment = { OTEL_EXPORTER_OTLP_PROTOCOL: general, OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: traces };
+    assert.equal(await chooseFormat(environment), format, JSON.stringify(environment));
+  }
+});
+
+test('with grpc or an unknown protocol, a node warns and sends JSON', async () => {
+  for (const protocol of ['grpc', 'protobuf']) {
+    assert.match(
+      await chooseFormat({ OTEL_EXPORTER_OTLP_PROTOCOL: protocol }),
+      new RegExp(
+        `^json\nwarn traces.protocol .*http/json.* OTEL_EXPORTER_OTLP_PROTOCOL=${protocol} is not supported.*$`,
+      ),
+    );
+  }
+});
+
+test('without the protobuf exporter, a node names the package and sends JSON', async () => {
+  const importMissing = (): Promise<never> => Promise.reject(new Error('Cannot find package'));
+  assert.match(
+    await chooseFormat({ OTEL_EXPORTER_OTLP_PROTOCOL: 'http/protobuf' }, importMissing),
+    /^json\nwarn traces.protocol .*Cannot find package.*npm install @opentelemetry\/exporter-trace-otlp-proto$/,
+  );
+});
