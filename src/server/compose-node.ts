@@ -35,6 +35,8 @@ export interface RunningNode {
   readonly node: DynamoNode;
   /** The address for clients, with the port that was actually bound. */
   readonly address: Address;
+  /** The IP addresses and ports on which the node listens. */
+  readonly boundAddresses: readonly Address[];
   /** Stops accepting requests, finishes the requests in flight, closes the store with a checkpoint and unlocks the data directory. */
   stop(): Promise<void>;
   /** Finishes the requests in flight; the process must exit afterwards. */
@@ -130,6 +132,8 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       return node && toMemberAddresses(node);
     },
   });
+  // A slow name server must not delay the start.
+  void network.checkBindings();
   const serviceLog = new ServiceLog({ getNode: () => nodeProcess.node, clock, observer });
   return {
     get node() {
@@ -137,6 +141,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       return nodeProcess.node;
     },
     address: network.address,
+    boundAddresses: network.boundAddresses,
     stop: async () => {
       await serviceLog.stop();
       await nodeProcess.stop();

@@ -5,7 +5,7 @@
  * and listeners, on the same addresses as the previous incarnation.
  */
 
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
@@ -58,12 +58,15 @@ import { logDirectory } from '../storage/log/segment-name.ts';
 import { snapshotDirectory } from '../storage/recovery/checkpoint-file.ts';
 import { requestNode } from '../program/api-client/node-client.ts';
 import { suggestStartCommand } from './start-command.ts';
-import { formatAddress, formatUrl, type Address } from '../program/address.ts';
+import { formatAddress, formatUrl, toLocalAddress, type Address } from '../program/address.ts';
+import { formatCommandLine } from '../program/command-line.ts';
 import { packageVersion } from '../program/version.ts';
 import { clientAddressOf, listMainNodes, listWorkers } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { createNodesGetter } from '../config/record-nodes.ts';
 import type { ServeSettings } from './serve-settings.ts';
+import { describeLoopbackBindings, type Binding } from './loopback-binding.ts';
+import { findRedisFiles, RedisLeftovers } from './redis-leftovers.ts';
 import { createPeerNameLookup } from './peer-names.ts';
 import { UsersWatcher } from './users-watcher.ts';
 
@@ -87,11 +90,11 @@ type ProtocolFactory = (
   getPort: () => SharedPort,
 ) => Pick<SharedPortOptions, 'protocols' | 'reserveProtocols'>;
 
-/** Binds an address, and resolves to the port that was bound. */
+/** Binds an address, and resolves to the port that was bound. `flag` is the option of `serve` that sets the address. */
 type ListenFunction = (
   address: Address,
   createProtocols: ProtocolFactory,
-  reusePort?: boolean,
+  options: { readonly flag: string; readonly reusePort?: boolean },
 ) => Promise<number>;
 
 export class NodeNetwork {
@@ -105,6 +108,8 @@ export class NodeNetwork {
   readonly #access: Access;
   /** The address for clients. Once the first incarnation is listening, this holds the port that was actually bound. */
   #listenAddress: Address;
+  /** The ports of the current incarnation. */
+  #bindings: Binding[] = [];
   #drainRequests: () => Promise<unknown> = () => Promise.resolve();
   /** Returns the current cluster record, or undefined before the first incarnation starts. */
   #getClusterRecord: () => ClusterRecord | undefined = () => undefined;
@@ -134,6 +139,23 @@ export class NodeNetwork {
 
   get address(): Address {
     return this.#listenAddress;
+  }
+
+  /** The IP addresses and ports on which the node listens. */
+  get boundAddresses(): readonly Address[] {
+    return this.#bindings.map(({ bound }) => bound);
+  }
+
+  /** Warns if the node's host name was bound on loopback, out of reach of a peer. Never rejects. */
+  async checkBindings(): Promise<void> {
+    const { settings, resolver, observer } = this.#options;
+    // The first worker speaks for its node, and `--peer-listen` takes that worker's port.
+    if ((settings.node.worker?.number ?? 1) > 1) return;
+    const peers = this.#getNodes()
+      .filter(({ id }) => id !== settings.node.id)
+      .map(({ id, address, peerAddress = address }) => ({ id, host: peerAddress.host }));
+    const warning = await describeLoopbackBindings(this.#bindings, peers, resolver.lookup);
+    if (warning !== undefined) observer.log('warn', 'node.loopback-only', warning);
   }
 
   /** Finishes the requests in flight; the process must exit afterwards. */
@@ -205,6 +227,7 @@ export class NodeNetwork {
     closers.add(() => Promise.resolve(meter.stop()));
     this.#watchUsers(closers);
     await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, closers);
+    const leftovers = await this.#findRedisLeftovers(node, closers);
     const openPorts: SharedPort[] = [];
     const version = packageVersion();
     const redis = createRedisFrontend({
@@ -238,6 +261,7 @@ export class NodeNetwork {
         allowedOrigins: settings.allowedOrigins,
         processStats: () =>
           readProcessStats({ meter, backupSnapshots: this.#options.backupSnapshots }, version, openPorts),
+        listRedisFiles: () => leftovers.listUnimported(),
         loopbackNames: loopbackNames(settings),
         access,
         peerClient: createPeerHttpClient(getNodes, dataDirectory, this.#options.resolver),
@@ -262,12 +286,19 @@ export class NodeNetwork {
     };
     // If peers have their own address, do not accept peer connections on the client address: the operator may want the two isolated.
     const peerProtocols = peerListen === undefined ? transport.protocols : [];
-    const port = await listenOn(this.#listenAddress, this.#createClientPort(frontends, peerProtocols));
+    const port = await listenOn(this.#listenAddress, this.#createClientPort(frontends, peerProtocols), {
+      flag: sharedListen === undefined ? '--listen' : '--peer-listen',
+    });
     this.#listenAddress = { ...this.#listenAddress, port };
-    if (peerListen !== undefined) await listenOn(peerListen, () => ({ protocols: transport.protocols }));
+    leftovers.start();
+    if (peerListen !== undefined)
+      await listenOn(peerListen, () => ({ protocols: transport.protocols }), { flag: '--peer-listen' });
     if (sharedListen !== undefined && !listensOnSharedPort(settings, observer)) return;
     if (sharedListen !== undefined)
-      await listenOn(sharedListen, this.#createClientPort(frontends, []), reusesPorts(settings));
+      await listenOn(sharedListen, this.#createClientPort(frontends, []), {
+        flag: '--listen',
+        reusePort: reusesPorts(settings),
+      });
     await this.#openSentinelPort(node, closers, listenOn);
   }
 
@@ -288,14 +319,15 @@ export class NodeNetwork {
     const sentinelPort = await listenOn(
       settings.sentinel.listen,
       (port) => ({ protocols: this.#clientPortProtocols(sentinel.protocols, port, []) }),
-      reusesPorts(settings),
+      { flag: '--sentinel-listen', reusePort: reusesPorts(settings) },
     );
     node.master.advertiseSentinelPort(sentinelPort);
   }
 
   /** Returns the function that opens the ports of one incarnation. It adds each port to `openPorts`. */
   #createListenFunction(closers: CloserStack, openPorts: SharedPort[]): ListenFunction {
-    return async (address, createProtocols, reusePort = false) => {
+    this.#bindings = [];
+    return async (address, createProtocols, { flag, reusePort = false }) => {
       const protocols = createProtocols(() => port);
       const port: SharedPort = new SharedPort({
         ...address,
@@ -306,6 +338,11 @@ export class NodeNetwork {
       });
       const boundPort = await port.listen();
       openPorts.push(port);
+      this.#bindings.push({
+        flag,
+        requestedHost: address.host,
+        bound: { host: port.boundHost, port: boundPort },
+      });
       closers.add(() => Promise.resolve(port.close()));
       return boundPort;
     };
@@ -345,6 +382,19 @@ export class NodeNetwork {
     };
     const isTlsRequired = this.#options.settings.tls?.mode === 'required';
     return [tlsProtocol, ...peerProtocols, ...(isTlsRequired ? tlsRequiredHandlers : clientProtocols)];
+  }
+
+  async #findRedisLeftovers(node: DynamoNode, closers: CloserStack): Promise<RedisLeftovers> {
+    const { clock, observer, settings } = this.#options;
+    const { nodesFile, dataDirectory } = settings;
+    const formatImport = (path: string): string =>
+      nodesFile === undefined
+        ? formatCommandLine('import', path, '--addr', formatAddress(toLocalAddress(this.#listenAddress)))
+        : formatCommandLine('import', path, '--config', resolve(nodesFile));
+    const paths = await findRedisFiles(dataDirectory);
+    const leftovers = new RedisLeftovers({ node, paths, formatImport, clock, observer });
+    closers.add(() => leftovers.stop());
+    return leftovers;
   }
 
   #watchUsers(closers: CloserStack): void {

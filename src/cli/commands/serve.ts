@@ -321,6 +321,7 @@ function logStartup(settings: ServeSettings, runningNode: RunningNode, observer:
   const { config, dataDirectory, durability } = settings;
   const { n, r, w } = config.quorum;
   observer.log('info', 'node.started', `${config.id} serves ${formatAddress(runningNode.address)}`, {
+    bound: runningNode.boundAddresses.map(formatAddress).join(','),
     cluster: config.clusterName,
     ...(settings.sentinel && { sentinel: formatAddress(settings.sentinel.listen) }),
     data: dataDirectory,

@@ -23,6 +23,7 @@ import { formatHotKeys } from '../output/hot-keys-text.ts';
 import { judgeLiveness, statusAdvice, type Liveness, type MemberState } from '../output/status-advice.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
 import { inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
+import { redisFileWarnings } from '../status/redis-files.ts';
 import { surveyCluster, type Survey } from '../status/survey.ts';
 import type { InspectedNode, ProbeResult } from '../../program/api-client/health-check.ts';
 import { formatBytes, formatTable, printLine } from '../../program/terminal.ts';
@@ -73,6 +74,7 @@ async function status(options: InspectOptions & { readonly json?: boolean }): Pr
   const causes = findings.filter(({ kind }) => kind !== 'unresponsive-node');
   const isCauseKnown = causes.length > 0 || rows.some(({ state }) => state === 'slow' || state === 'silent');
   const warnings = [...rows.flatMap((row) => nodeWarnings(row, { isCauseKnown })), ...clusterWarnings(rows)];
+  warnings.push(...redisFileWarnings(survey, options));
   const advice = statusAdvice(rows, (...args) => formatClusterCommand(options, ...args), Date.now(), causes);
   if (options.json === true) {
     const report: StatusReport = {

@@ -62,6 +62,8 @@ export interface HttpFrontendConfig {
   readonly componentCounters?: () => Readonly<Record<string, number>>;
   /** Returns process statistics for `/metrics` and `/debug/traffic`; none by default. */
   readonly processStats?: () => Promise<ProcessStats>;
+  /** Returns the paths of Redis's files in the data directory, if the cluster has no keys; none by default. */
+  readonly listRedisFiles?: () => Promise<readonly string[]>;
   /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   readonly loopbackNames?: readonly string[] | undefined;
   /** The origins allowed to make cross-origin requests, normalised by `parseOrigin`; none by default. */
@@ -238,6 +240,7 @@ function withDefaults(
     replyBudget: getProcessReplyBudget(),
     componentCounters: () => ({}),
     paths: { log: '', snapshot: '', hints: '' },
+    listRedisFiles: () => Promise.resolve([]),
     peerClient: unreachablePeers,
     access: new Access({ observer }),
     history: createRequestHistory(node, wallNow),

@@ -70,6 +70,7 @@ export interface RouterOptions {
   readonly clientTls: ClientTlsStatus | undefined;
   readonly componentCounters: () => Readonly<Record<string, number>>;
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
+  readonly listRedisFiles: () => Promise<readonly string[]>;
   readonly peerClient: PeerHttpClient;
   readonly backupSnapshots: BackupCopyStore | undefined;
   readonly joinConfig: JoinConfig;

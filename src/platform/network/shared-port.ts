@@ -87,6 +87,12 @@ export class SharedPort {
     return this.#connectionCount;
   }
 
+  /** The IP address that was bound; the requested host if the port is not listening. */
+  get boundHost(): string {
+    const address = this.#server.address();
+    return typeof address === 'object' && address !== null ? address.address : this.#options.host;
+  }
+
   /** Starts to accept connections, and resolves to the port. Throws `CONFIG_INVALID` if the address can't be bound. */
   async listen(): Promise<number> {
     const { host, port, reusePort = false } = this.#options;

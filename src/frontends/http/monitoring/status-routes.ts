@@ -62,6 +62,8 @@ export interface StatusOptions {
   readonly componentCounters: () => Readonly<Record<string, number>>;
   /** Returns process statistics; undefined if they are not collected. */
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
+  /** Returns the paths of Redis's files in the data directory, if the cluster has no keys. */
+  readonly listRedisFiles: () => Promise<readonly string[]>;
 }
 
 export function statusRoutes(
@@ -110,11 +112,12 @@ export function statusRoutes(
     route('GET /debug/floor', 'monitor', ({ exchange }) =>
       json(tombstoneFloorJson(node.floor(), exchange.user)),
     ),
-    route('GET /debug/persist', 'monitor', () =>
+    route('GET /debug/persist', 'monitor', async () =>
       json({
         ...persistenceJson(node.storage(), paths),
         scrub: scrubStatusJson(node.operator.scrubStatus()),
         ...cachesJson(node),
+        redis_files: await options.listRedisFiles(),
       }),
     ),
     route('GET /debug/why', 'admin', async ({ query }) => {

@@ -115,7 +115,11 @@ export const responseTable = {
   'GET /debug/hints': hintsSchema,
   'GET /debug/load': loadSchema,
   'GET /debug/peers': peersSchema,
-  'GET /debug/persist': cachesSchema.extend({ keys: z.number(), wal_bytes: z.number() }),
+  'GET /debug/persist': cachesSchema.extend({
+    keys: z.number(),
+    wal_bytes: z.number(),
+    redis_files: z.array(z.string()).optional(),
+  }),
   'GET /debug/repair': jobProgressSchema,
   'POST /debug/repair': jobSchema,
   'GET /debug/requests': requestsSchema,

@@ -1,0 +1,18 @@
+/** The warning of `status` about Redis's files in the data directory of an empty cluster. */
+
+import { describeRedisFiles } from '../../frontends/http/monitoring/redis-files-text.ts';
+import { formatClusterCommand } from '../options/client-command.ts';
+import type { InspectOptions } from '../options/inspect-command.ts';
+import type { Survey } from './survey.ts';
+
+/** One line for each node that reports such files. A node reports them only while the cluster has no keys. */
+export function redisFileWarnings({ members }: Survey, { config, addr }: InspectOptions): readonly string[] {
+  return members.flatMap(({ inspected: { name, address }, peers, storage }) => {
+    // `import` has no `--data-dir` to find the cluster by. With TLS, it needs the CA from the nodes file.
+    const target = address.tls === undefined ? address : addr;
+    const text = describeRedisFiles(storage?.redis_files ?? [], (path) =>
+      formatClusterCommand({ config, ...(target && { addr: target }) }, 'import', path),
+    );
+    return text === undefined ? [] : `${peers?.id ?? name}: ${text}`;
+  });
+}
