@@ -44,6 +44,8 @@ import { ReadRepair } from '../../repair/read-repair.ts';
 import { RemoteCalls } from '../../peers/rpc/remote-calls.ts';
 
 const [n1, n2, n3] = ['n1' as NodeId, 'n2' as NodeId, 'n3' as NodeId];
+/** A peer to which no frame can be sent. */
+const disconnected = 'n4' as NodeId;
 const key = new TextEncoder().encode('cart/1');
 const wallMs = 1_000_000;
 
@@ -96,7 +98,7 @@ async function startCoordinator(
   const transport: Pick<Transport, 'send'> = {
     send(to, frame) {
       const message = decodeMessage(frame, murmur3);
-      if (message.type !== 'request') return false;
+      if (message.type !== 'request' || to === disconnected) return false;
       void answer(to, message.request).then((reply) =>
         setImmediate(() => calls.onReply({ id: to, incarnation: 1, life: 1 }, message.header, reply)),
       );
@@ -292,6 +294,28 @@ test('a replica that does not send its record is replaced by another that has it
   await settle();
   assert.equal(new Set(handedOut).size, 2);
   assert.equal(readText(await reading), 'pears');
+});
+
+test('a replica that has sent its fingerprint is asked for the record, if the first one is silent', async () => {
+  const record = recordAt(1, 'apples');
+  const { store, clock, read } = await startCoordinator((peer) => (peer === n2 ? never : record));
+  await store.merge(record);
+  let text: string | undefined;
+  void read(2, undefined, [n2, n3, n1]).then((outcome) => (text = readText(outcome)));
+  await settle();
+  clock.advance(50);
+  await settle();
+  assert.equal(text, 'apples');
+});
+
+test('a read whose request for the record has failed asks again without waiting for a hedge', async () => {
+  const record = recordAt(1, 'apples');
+  const { store, read } = await startCoordinator(() => record);
+  await store.merge(record);
+  let text: string | undefined;
+  void read(2, undefined, [disconnected, n3, n1]).then((outcome) => (text = readText(outcome)));
+  await settle();
+  assert.equal(text, 'apples');
 });
 
 test('a replica that never answers is asked last after a few reads', async () => {

@@ -119,16 +119,15 @@ class CoordinatedReads {
   }
 
   #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
-    if (reply === undefined) {
-      if (!this.#isDone) this.#fanOut.queryNext();
-    } else if (reply instanceof Fingerprints) {
+    if (reply instanceof Fingerprints) {
       this.#onFingerprints(from, reply);
-    } else {
+    } else if (reply !== undefined) {
       if (reply.omittedSizes !== undefined) this.#onOmitted(reply.omittedSizes);
       const fingerprints = this.#toFingerprints(from, reply);
       this.#records ??= reply.records;
       this.#onFingerprints(from, fingerprints);
     }
+    if (!this.#isDone && (reply === undefined || !this.#fanOut.isWaiting)) this.#fanOut.queryNext();
     this.#reconcileIfExhausted();
   }
 

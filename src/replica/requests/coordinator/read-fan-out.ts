@@ -65,9 +65,14 @@ export class ReadFanOut {
     this.#unqueriedNodes = options.nodes;
   }
 
+  /** True while a reply is outstanding. */
+  get isWaiting(): boolean {
+    return this.#pendingQueries.length > 0;
+  }
+
   /** True once every node has been queried and no reply is outstanding. */
   get isExhausted(): boolean {
-    return this.#pendingQueries.length === 0 && this.#unqueriedNodes.length === 0;
+    return !this.isWaiting && this.#unqueriedNodes.length === 0;
   }
 
   /**
