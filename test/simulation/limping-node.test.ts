@@ -70,6 +70,23 @@ test('a master whose heartbeats time out steps down without the verdict of its p
     assert.ok(node(2).master.isWithdrawn('n1'));
   }));
 
+test('a node whose pauses are in step with the heartbeats steps down, and stays so, whenever they begin [slow]', async () => {
+  for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {
+    await withMasterN1({}, async (harness) => {
+      const { nodes, world } = harness;
+      await world.sleep(phaseMs * 1_000);
+      // One longer pause gives the peers a first late heartbeat, as reads would.
+      nodes[0].scope?.pause();
+      await world.sleep(0.5 * second);
+      const sickness = afflict(harness, nodes[0], sicknesses['limping-cpu'], 14);
+      await world.sleep(3 * second);
+      for (let seconds = 3; seconds < 14; seconds++, await world.sleep(second))
+        assert.ok(harness.node(2).master.isWithdrawn('n1'), `phase ${phaseMs} ms, after ${seconds} s`);
+      await sickness;
+    });
+  }
+});
+
 test('the prompt spell doubles with each relapse, and a restart ends it', () =>
   withMasterN1({}, async (harness) => {
     const [sick] = harness.nodes;
@@ -162,6 +179,17 @@ test('a limping node returns at once if the others cannot spare it', () =>
     await world.sleep(1.5 * second);
     assert.equal(node(1).master.unhealthyReason(), undefined);
   }));
+
+test('a node on a flapping link does not take its peers for dead, and so does not return [slow]', async () => {
+  for (let phaseMs = 0; phaseMs < 500; phaseMs += 50) {
+    await withMasterN1({}, async (harness) => {
+      const { nodes, world } = harness;
+      await world.sleep(phaseMs * 1_000);
+      await afflict(harness, nodes[0], sicknesses['flapping-link'], 32);
+      assert.equal(countStepDowns(harness), 1, `phase ${phaseMs} ms`);
+    });
+  }
+});
 
 test('one long computation makes no node step down, whenever it ends', () =>
   withMasterN1({}, async (harness) => {

@@ -102,8 +102,10 @@ export class LimpWatchdog {
     const report = { isBusy, hasPromptQuorum, isLimping: false, ...(laggingNode && { laggingNode }) };
     // A peer's death may be what has just ended the prompt quorum.
     const isLinkSound = hasPromptQuorum || this.#report.hasPromptQuorum;
+    // When a flapping link fails again, one peer goes down before the other. So a limping member trusts its link only after a prompt spell.
+    const trustsLink = this.#reason === undefined || nowMs - this.#spellStartMs >= spellMs.min;
     this.#deadPeers = peers.flatMap(({ id, isUp }) =>
-      !isUp && (isLinkSound || this.#deadPeers.includes(id)) ? [id] : [],
+      !isUp && ((isLinkSound && trustsLink) || this.#deadPeers.includes(id)) ? [id] : [],
     );
 
     const members = [{ ...own, report }, ...peers];

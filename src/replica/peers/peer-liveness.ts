@@ -3,7 +3,7 @@
 import type { NodeId } from '../../core/config.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { initialVersion } from '../../core/ring/cluster-record.ts';
-import type { Clock } from '../../ports/clock.ts';
+import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
@@ -40,6 +40,7 @@ export class PeerLiveness {
   readonly #options: NodeOptions;
   readonly #dependencies: PeerLivenessDependencies;
   #isClusterNew: boolean;
+  #extraProbes: CancelTimer[] = [];
   #tickDueMs: number | undefined;
 
   constructor(
@@ -120,7 +121,21 @@ export class PeerLiveness {
     // Between epochs, no heartbeat is sent.
     if (this.health.wasStalled(nowMs) || this.#dependencies.epochState().nodeContext.rpc.isStopped)
       this.lag.forgetProbes();
-    for (const peer of this.lag.tick(nowMs)) this.heartbeat.probeNext(peer);
+    const slowPeers = this.lag.tick(nowMs);
+    for (const peer of slowPeers) this.heartbeat.probeNext(peer);
+    this.stop();
+    if (slowPeers.length === 0) return;
+    // Heartbeats alone can miss a peer whose pauses are in step with them.
+    const probeAgain = (): void => {
+      for (const peer of slowPeers) if (this.lag.needsProbe(peer, nowMs)) this.heartbeat.probe(peer);
+    };
+    const { clock } = this.#dependencies;
+    this.#extraProbes = [1, 2].map((thirds) => clock.startTimer((thirds * periodMs) / 3, probeAgain));
+  }
+
+  /** Cancels the probes that the last `tick` has scheduled. */
+  stop(): void {
+    for (const cancel of this.#extraProbes.splice(0)) cancel();
   }
 
   /** Starts the transport, and handles its events. Those of other regions' nodes go to `RegionPeers`. */

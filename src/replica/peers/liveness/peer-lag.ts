@@ -93,7 +93,7 @@ export class PeerLag {
     this.#judgeHeartbeat(state, times.sentAtMs, latencyMs);
   }
 
-  /** Records a read that `PeerSuspicion` found slow. Heartbeats alone can miss a peer whose pauses are in step with them. */
+  /** Records a read that `PeerSuspicion` found slow. */
   onSlowReply(peer: NodeId, { sentAtMs, nowMs }: RequestTimes): void {
     const state = this.#peers.get(peer);
     if (state !== undefined && nowMs - sentAtMs > lateAfterMs(state))
@@ -113,6 +113,13 @@ export class PeerLag {
       if (lateStrikes.length + slowStrikes.length > 0) slowPeers.push(peer);
     }
     return slowPeers;
+  }
+
+  /** Whether another probe could show more: none is unanswered, and no request since `sinceMs` has been late. */
+  needsProbe(peer: NodeId, sinceMs: number): boolean {
+    const state = this.#peers.get(peer);
+    if (state?.isConnected !== true || state.unansweredSinceMs !== undefined) return false;
+    return (state.lateStrikes.at(-1) ?? -Infinity) < sinceMs;
   }
 
   isLagging(peer: NodeId): boolean {
