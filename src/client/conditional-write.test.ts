@@ -82,3 +82,17 @@ test('in a Bun that resends POST, a conditional write does not reuse a connectio
     execFileSync(process.execPath, ['--input-type=module', '--eval', program, version], { encoding: 'utf8' });
   assert.deepEqual(['1.3.11', '1.10.0'].map(run), ['false\n', 'undefined\n']);
 });
+
+test('a conditional write of 6 MB to an older node fits in a heap of 128 MiB [slow]', () => {
+  const program = `
+    globalThis.fetch = async (url, { body }) => {
+      if (url.includes('method=')) return Response.json(${JSON.stringify(refusal)}, { status: 400 });
+      console.log(JSON.parse(body).changes[0].value_base64.length);
+      return new Response(null, { status: 204 });
+    };
+    const { connect } = await import(${JSON.stringify(new URL('client.ts', import.meta.url))});
+    const db = connect('http://a', { routeToReplicas: false, timeoutMs: 600_000 });
+    await db.put('photo', new Uint8Array(6_000_000), { ifAbsent: true });`;
+  const args = ['--max-old-space-size=128', '--input-type=module', '--eval', program];
+  assert.equal(Number(execFileSync(process.execPath, args, { encoding: 'utf8' })), 8_000_000);
+});

@@ -105,8 +105,12 @@ export function decodeBase64(text: string): Uint8Array {
   return bytes;
 }
 
+/** A multiple of 3, so that only the last chunk is padded. A string that grows byte by byte would take 32 bytes of heap for each. */
+const base64ChunkBytes = 3 * 2_048;
+
 export function encodeBase64(bytes: Uint8Array): string {
-  let text = '';
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return btoa(text);
+  const parts: string[] = [];
+  for (let start = 0; start < bytes.length; start += base64ChunkBytes)
+    parts.push(btoa(String.fromCharCode(...bytes.subarray(start, start + base64ChunkBytes))));
+  return parts.join('');
 }
