@@ -62,7 +62,7 @@ import {
 } from './stored-siblings.ts';
 import type { NewValues, Transaction, ValuesOrNone } from './transaction.ts';
 import { readForUpdate, retryOnConflict } from './optimistic-retry.ts';
-import { runTransaction } from './run-transaction.ts';
+import { runTransaction, type TransactionCall } from './run-transaction.ts';
 import { warnOnce } from './warnings.ts';
 import type { WatchTarget } from './watch-request.ts';
 import { watchKeys, type WatchDependencies } from './watch.ts';
@@ -404,11 +404,12 @@ export class Client {
     checkOptions('once', options);
     const { ttlMs = onceTtlMs, ...rest } = options;
     const allKeys = [id, ...keys];
+    const call: TransactionCall = { method: 'once' };
     return await retryWhileUnknown(this.#session, options, (remainingMs) =>
       runTransaction(this.#session, allKeys, (transaction) => runOnce(transaction, { id, ttlMs }, change), {
         ...rest,
         timeoutMs: remainingMs,
-      }),
+      }, call),
     );
   }
 

@@ -54,7 +54,7 @@ test('an error from a valid state is rethrown as it is, after one run and withou
   ]) {
     let runCount = 0;
     const call = db.transact(['a', 'b'], (tx) => {
-      tx.set('a', ++runCount);
+      tx.set('a', [tx.get('a'), tx.get('b'), ++runCount]);
       tx.add('c');
       throw error;
     });
@@ -69,8 +69,72 @@ test("if the reads cannot be validated, the function's error is only the cause",
     init.method === 'POST' ? new Response('', { status: 405 }) : await fetch(target, init),
   );
   const cause = new RangeError('no');
-  const call = db.transact(['a', 'b'], () => Promise.reject(cause));
+  const call = db.updateTogether(['a', 'b'], () => Promise.reject(cause));
   await assert.rejects(call, { code: 'HTTP_405', outcome: 'not-applied', cause });
+});
+
+test('a declared key that keeps changing does not hide the error of a function that has not read it', async (t) => {
+  const { db } = await startClientHarness(t);
+  for (const readKeys of [[], ['a'], ['a', 'b']]) {
+    const error = new RangeError('the address is invalid');
+    let runCount = 0;
+    const refuse = async (tx: Transaction): Promise<never> => {
+      runCount++;
+      tx.set('busy', readKeys.map((key) => tx.get(key) ?? 0));
+      await db.add('busy');
+      throw error;
+    };
+    await assert.rejects(db.transact(['busy', 'a', 'b'], refuse), (thrown) => thrown === error);
+    await assert.rejects(db.once('id', ['busy', 'a', 'b'], refuse), (thrown) => thrown === error);
+    assert.equal(runCount, 2);
+  }
+});
+
+test('a commit and a result validate a declared hash that the function reads with a command', async (t) => {
+  const { db } = await startClientHarness(t);
+  for (const writes of [true, false]) {
+    await db.command('HSET', 'stock', 'apples', 1);
+    const apples = await db.transact(['stock', 'order'], async (tx) => {
+      const seen = await db.command('HGET', 'stock', 'apples');
+      if (seen === '1') await db.command('HSET', 'stock', 'apples', 0);
+      if (writes) tx.set('order', String(seen));
+      return seen;
+    });
+    assert.equal(apples, '0');
+  }
+});
+
+test('a repeated once that finds the effect of the first in a hash returns the stored result', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  const buy = (client: Client, beforeRead?: () => Promise<unknown>): Promise<string> =>
+    client.once('id', ['sold'], async (tx) => {
+      await beforeRead?.();
+      if ((await db.command('HLEN', 'sold')) !== 0) throw new RangeError('sold out');
+      tx.command('HSET', 'sold', 'seat', 'ada');
+      return 'bought';
+    });
+  assert.equal(await buy(connectThrough(url, fetch), () => buy(db)), 'bought');
+});
+
+test("however a transaction gives up, the function's last error is the cause", async (t) => {
+  const { db: other, url } = await startClientHarness(t);
+  for (const code of ['BUSY', 'HTTP_405']) {
+    const errors: Error[] = [];
+    let skippedMs = 0;
+    const send: Parameters<typeof connectThrough>[1] = async (target, init) => {
+      if (code !== 'BUSY' && errors.length === 2 && target.includes('/kv/')) return new Response('', { status: 405 });
+      const response = await fetch(target, init);
+      if (code === 'BUSY' && errors.length === 2) skippedMs = 3_600_000;
+      return response;
+    };
+    const db = connectThrough(url, send, { timeoutMs: 600_000 }, () => performance.now() + skippedMs);
+    const call = db.updateTogether(['busy', 'order'], async () => {
+      await other.add('busy');
+      errors.push(new RangeError(`run ${errors.length}`));
+      throw errors.at(-1);
+    });
+    await assert.rejects(call, { code, outcome: 'not-applied', cause: new RangeError('run 1') });
+  }
 });
 
 test('transactions that only read a key run together, also after it has changed, and report no hot key [slow]', async (t) => {
@@ -212,6 +276,7 @@ for (const staleIndex of [undefined, 7]) {
     const order = (index: number): Promise<string> =>
       db.transact([`order${index}`, 'stock'], async (tx) => {
         if (tx.get(`order${index}`) !== undefined) return 'placed';
+        assert.equal(tx.get('stock'), undefined);
         if (index === staleIndex) await other.put(`order${index}`, 1);
         if (++refusalCount === 12) onAllRun();
         if (index > 0) await allRun;

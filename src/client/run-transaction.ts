@@ -2,7 +2,10 @@
  * The flow of `transact`: read the declared keys, run the application's function, read the other keys that it wrote, and commit.
  *
  * The reads are no snapshot, so the function may see half of another transaction. Neither its result nor its error reaches the caller until
- * a node has validated that all the versions read were current at one moment (Kung and Robinson 1981).
+ * a node has validated that the versions read were current at one moment (Kung and Robinson 1981).
+ *
+ * A commit or a result validates every declared key, because the function may have read a declared collection with `Client.command`. An
+ * error validates only the keys that the function has read through the transaction, so that a busy key cannot hide an unrelated error.
  */
 
 import type { ClientSession } from './failover.ts';
@@ -11,7 +14,7 @@ import { asNotApplied, readForUpdate, retryOnConflict, type Attempt } from './op
 import type { RequestOptions, TransactOptions } from './options.ts';
 import type { Key } from './read-result.ts';
 import { isolatesRequests } from './runtime.ts';
-import { createRedirectError, StoreError } from './store-error.ts';
+import { createRedirectError, StoreError, withCause } from './store-error.ts';
 import { BufferedTransaction, type KeyRead } from './transaction.ts';
 import { ValidationBatches } from './validation-batches.ts';
 
@@ -24,12 +27,20 @@ const batchesBySession = new WeakMap<ClientSession, ValidationBatches>();
 
 type Outcome<Result> = { readonly result: Result } | { readonly error: unknown };
 
+/** The state of one call of `transact` or `once`. A call of `once` may run several transactions. */
+export interface TransactionCall {
+  readonly method: 'transact' | 'once';
+  /** The last error that the function has thrown. It becomes the `cause` if the call gives up. */
+  lastError?: unknown;
+}
+
 /** Implements `Client.transact`. */
 export async function runTransaction<Result>(
   session: ClientSession,
   declaredKeys: Iterable<Key>,
   change: (transaction: BufferedTransaction) => Result | Promise<Result>,
   options: TransactOptions,
+  call: TransactionCall = { method: 'transact' },
 ): Promise<Result> {
   const keys = uniqueKeys(declaredKeys);
   const attempt = async (remainingOptions: () => RequestOptions): Promise<Attempt<Outcome<Result>>> => {
@@ -43,9 +54,14 @@ export async function runTransaction<Result>(
     try {
       result = await change(transaction);
     } catch (error) {
+      call.lastError = error;
+      const { observedReads } = transaction;
+      // A single read is a real state. But the id of `once` is validated even alone: the function may have failed on the effect of an
+      // earlier call, which it saw in a declared collection.
+      const needsValidation = (call.method === 'once' ? reads : observedReads).length > 1;
       const commit = async (): Promise<Outcome<Result>> => {
-        if (await isValidInBatch(session, reads, remainingOptions())) return { error };
-        await validateReads(session, reads, { ...remainingOptions(), cause: error });
+        if (needsValidation && !(await isValidInBatch(session, observedReads, remainingOptions())))
+          await validateReads(session, observedReads, remainingOptions());
         return { error };
       };
       return { writtenKeys: [], commit };
@@ -54,13 +70,16 @@ export async function runTransaction<Result>(
     }
     transaction.addReads(await Promise.all(transaction.unreadKeys.map(read)));
     const commit = async (): Promise<Outcome<Result>> => {
+      if (transaction.canSkipCommit) return { result };
       const isValid = !transaction.isChanged && (await isValidInBatch(session, reads, remainingOptions()));
       if (!isValid) await sendCommit(session, transaction, remainingOptions());
       return { result };
     };
     return { writtenKeys: transaction.writtenKeys, commit };
   };
-  const outcome = await retryOnConflict(session, { keys, access: 'unknown' }, options, attempt);
+  const outcome = await retryOnConflict(session, { keys, access: 'unknown' }, options, attempt).catch((error: unknown) => {
+    throw error instanceof StoreError && call.lastError !== undefined ? withCause(error, call.lastError) : error;
+  });
   if ('error' in outcome) throw asNotApplied(outcome.error);
   return outcome.result;
 }
@@ -85,11 +104,11 @@ async function isValidInBatch(
   return isValid;
 }
 
-/** Rejects with a conflict if a version has changed. If no node can tell, rejects with that failure, and the function's error as `cause`. */
+/** Rejects with a conflict if a version has changed. If no node can tell, rejects with that failure. */
 async function validateReads(
   session: ClientSession,
   reads: readonly KeyRead[],
-  { cause, timeoutMs = 0, ...options }: RequestOptions & { readonly cause: unknown },
+  { timeoutMs = 0, ...options }: RequestOptions,
 ): Promise<void> {
   try {
     await sendCommit(session, new BufferedTransaction(reads, undefined), {
@@ -99,7 +118,7 @@ async function validateReads(
   } catch (error) {
     if (!(error instanceof StoreError) || error.outcome === 'conflict') throw error;
     const message = `the transaction's function threw, and its reads could not be validated: ${error.message}`;
-    throw new StoreError(error.code, message, { outcome: 'not-applied', key: error.key, cause });
+    throw new StoreError(error.code, message, { outcome: 'not-applied', key: error.key });
   }
 }
 
@@ -108,7 +127,6 @@ async function sendCommit(
   transaction: BufferedTransaction,
   options: RequestOptions,
 ): Promise<void> {
-  if (transaction.canSkipCommit) return;
   const { commitBody: body, isIdempotent } = transaction;
   const key = transaction.chooseRoutingKey((encodedKey) => session.updateQueues.lengthOf(encodedKey));
   const headers = { 'Content-Type': 'application/json' };

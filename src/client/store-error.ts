@@ -70,6 +70,10 @@ export function withOutcome(error: StoreError, outcome: StoreErrorOutcome): Stor
   return copyError(error, { outcome });
 }
 
+export function withCause(error: StoreError, cause: unknown): StoreError {
+  return copyError(error, { cause });
+}
+
 /** Names `key` in the error, unless it names a key already. */
 export function withKey(error: StoreError, key: StoreError['key']): StoreError {
   return key === undefined || error.key !== undefined ? error : copyError(error, { key });

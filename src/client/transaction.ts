@@ -76,6 +76,8 @@ type PendingWrite =
 export class BufferedTransaction implements Transaction {
   readonly #decoding: Decoding | undefined;
   readonly #reads = new Map<string, KeyRead>();
+  /** The reads that the application's function has seen. */
+  readonly #observedReads = new Set<KeyRead>();
   readonly #writes = new Map<string, PendingWrite>();
   readonly #operations: { readonly key: Key | undefined; readonly fields: object }[] = [];
   readonly #exactNumbers = new ExactNumbers();
@@ -108,7 +110,14 @@ export class BufferedTransaction implements Transaction {
     const mergedOptions = { as: this.#decoding, readAs: this.#readDecodings.get(encodedKey), ...options };
     warnOfIgnoredOptions('set', mergedOptions);
     const write = { kind: 'set', key, value, options: mergedOptions } as const;
-    this.#checkWrite(write, this.#reads.get(encodedKey)?.current?.stored);
+    const read = this.#reads.get(encodedKey);
+    try {
+      this.#checkWrite(write, read?.current?.stored);
+    } catch (error) {
+      // The error may result from the stored value.
+      if (read !== undefined) this.#observedReads.add(read);
+      throw error;
+    }
     this.#writes.set(encodedKey, write);
   }
 
@@ -140,7 +149,13 @@ export class BufferedTransaction implements Transaction {
       throw new TypeError(
         `${formatKey(key)} is not one of the keys of this transaction: declare it to read it`,
       );
+    this.#observedReads.add(read);
     return read.current?.stored;
+  }
+
+  /** The reads whose values the application's function has seen through this object. */
+  get observedReads(): KeyRead[] {
+    return [...this.#observedReads];
   }
 
   /** Notes that the application's function has returned. */

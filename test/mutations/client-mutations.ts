@@ -39,8 +39,8 @@ export const clientMutations: readonly Mutation[] = [
     name: 'client-error-is-validated',
     guarantee: 'a transaction does not throw on a state that never existed',
     file: 'src/client/run-transaction.ts',
-    find: 'await validateReads(session, reads,',
-    replace: 'await validateReads(session, [],',
+    find: 'await validateReads(session, observedReads, remainingOptions());',
+    replace: 'await Promise.resolve();',
     tests: ['src/client/run-transaction.test.ts'],
   },
   {

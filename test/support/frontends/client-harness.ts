@@ -53,12 +53,13 @@ export function connectThrough(
   urls: string | readonly string[],
   send: ClientEnvironment['fetch'],
   options: ConnectOptions = {},
+  now = (): number => performance.now(),
 ): Client {
   return connect(urls, {
     ...options,
     environment: {
       fetch: send,
-      now: () => performance.now(),
+      now,
       after: (delayMs, callback) => {
         const timer = setTimeout(callback, delayMs);
         return () => clearTimeout(timer);
