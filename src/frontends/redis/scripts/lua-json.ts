@@ -13,11 +13,8 @@ import { LuaError, type LuaStack } from './lua-stack.ts';
 
 /** The metatable field that marks a table as a JSON array. */
 const arrayMarker = '__is_json_array';
-/**
- * The prefix of the placeholder string that stands for a non-JSON number, such as `nan`, during decoding. The prefix cannot occur in real
- * data, because Lua strings contain only characters up to U+00FF.
- */
-const numberMarker = '\u2007';
+/** The string that stands for `nan` during decoding. It cannot occur in real data, because Lua strings contain only characters up to U+00FF. */
+const nanMarker = '\u2007';
 const int32Max = 2 ** 31 - 1;
 
 const escapes: Readonly<Record<string, string>> = {
@@ -244,15 +241,17 @@ function pushJson(
   arrayMetatable: number | undefined,
   { decodeDepth, decodesNonJson }: Settings,
 ): void {
+  // A NUL ends the text. In the first two bytes it indicates UTF-16 or UTF-32, which Redis refuses.
+  const nulIndex = text.indexOf('\0');
+  const json = nulIndex < 2 ? text : text.slice(0, nulIndex);
   // Each character of a Lua string is one byte, so convert Unicode escapes to UTF-8 bytes first.
-  const bytes = text.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, decodeUnicodeEscape);
+  const bytes = json.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, decodeUnicodeEscape);
   let value: unknown;
   try {
     value = JSON.parse(bytes);
   } catch (error) {
     try {
-      if (!decodesNonJson) throw error;
-      value = JSON.parse(bytes.replaceAll(nonJsonNumberPattern, quoteNonJsonNumber));
+      value = JSON.parse(bytes.replaceAll(tokenPattern, (token) => toStrictToken(token, { decodesNonJson })));
     } catch {
       throw new LuaError(`Expected valid JSON: ${isError(error) ? error.message : 'too deep'}`);
     }
@@ -260,13 +259,31 @@ function pushJson(
   pushValue(stack, value, { arrayMetatable, depthLeft: decodeDepth, depthMax: decodeDepth });
 }
 
-/**
- * Matches a number that C accepts but JSON does not. Also matches whole JSON strings, so that numbers inside strings are left unchanged.
- */
-const nonJsonNumberPattern = /"(?:[^"\\]|\\.)*"|-?(?:0x[\da-f]+|nan|inf(?:inity)?|0\d[\d.e+-]*)(?![\w.])/gi;
+/** Matches a string or a number as Redis reads it. A string may hold control characters, and C's `strtod` reads the numbers. */
+const tokenPattern = new RegExp(
+  [
+    // The closing quote is optional, so that an unterminated string is scanned only once.
+    String.raw`"[^"\\]*(?:\\[ -\xff][^"\\]*)*"?`,
+    String.raw`[+-]?0x(?:[\da-f]+\.?[\da-f]*|\.[\da-f]+)(?:p[+-]?\d+)?`,
+    String.raw`(?:[+-]?\d+\.?\d*|[+-]\.\d+)(?:e[+-]?\d+)?`,
+    String.raw`[+-]?inf(?:inity)?`,
+    // The placeholder of `nan` is a string, but must not become the name of a field.
+    String.raw`[+-]?nan(?:\(\w*\))?(?!\s*:)`,
+  ].join('|'),
+  'gi',
+);
+/** The numbers that `decode_invalid_numbers(false)` refuses. It still allows `1.` and `-.5`. */
+const invalidNumberPattern = /^(?:\+|-?(?:0[\dx]|inf|nan))/i;
 
-function quoteNonJsonNumber(text: string): string {
-  return text.startsWith('"') ? text : `"${numberMarker}${text}"`;
+/** Rewrites a match of `tokenPattern` as strict JSON. A refused number is left as it is. */
+function toStrictToken(token: string, { decodesNonJson }: Pick<Settings, 'decodesNonJson'>): string {
+  // eslint-disable-next-line no-control-regex
+  if (token.startsWith('"')) return token.replaceAll(/[\u0001-\u001f]/g, escapeCharacter);
+  if (!decodesNonJson && invalidNumberPattern.test(token)) return token;
+  const value = tryParseDouble(token);
+  if (value === undefined) return `"${nanMarker}"`;
+  // The spaces keep the number from fusing with its neighbours, as in `1..5`.
+  return ` ${Object.is(value, -0) ? '-0' : String(value).replace('Infinity', '1e999')} `;
 }
 
 function pushValue(
@@ -279,8 +296,7 @@ function pushValue(
   },
 ): void {
   if (value === null) return stack.pushNull();
-  if (typeof value === 'string' && value.startsWith(numberMarker))
-    return stack.push(tryParseDouble(value.slice(1)) ?? NaN);
+  if (value === nanMarker) return stack.push(NaN);
   if (typeof value !== 'object') return stack.push(value as string | number | boolean);
   const { arrayMetatable, depthLeft, depthMax } = context;
   if (depthLeft === 0) throw new LuaError(`Found too many nested data structures (${depthMax + 1})`);
