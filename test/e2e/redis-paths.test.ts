@@ -22,6 +22,16 @@ test('every command has a case', () => {
   );
 });
 
+test('every command on keys has cases with a missing key and with a wrong type', () => {
+  for (const kind of ['@missing', '@wrong']) {
+    const covered = new Set(lines.filter((line) => line.includes(kind)).map((line) => line.replace(/ .*/, '').toLowerCase()));
+    assert.deepEqual(
+      commands.filter(({ name, keys }) => keys !== undefined && !covered.has(name)).map(({ name }) => name),
+      [],
+    );
+  }
+});
+
 test('every exception has a case, and the manual has those that are called documented', () => {
   const manual = ['reference/redis-commands.md', 'guides/redis-clients.md']
     .map((page) => readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8'))

@@ -2,10 +2,11 @@
  * The calls that are compared with Redis, written as for `redis-cli`. `@name` stands for a key.
  *
  * Each paragraph is a scenario, with keys and connections of its own. Its keys are compared when it ends. Concurrent clients send each call
- * three times, so collections have elements to spare.
+ * three times, so collections have elements to spare. Every command also gets missing keys and keys of a wrong type (key-variants.ts).
  */
 
 import { createHash } from 'node:crypto';
+import { addKeyVariants } from './key-variants.ts';
 
 const [writingScript, readingScript] = [
   "return redis.call('ZINCRBY', KEYS[1], ARGV[1] + 0.2, 'a')",
@@ -16,6 +17,9 @@ const library =
   "redis.register_function('credit', function(keys, args) return redis.call('INCRBY', keys[1], args[1]) end) " +
   "redis.register_function{function_name='balance', flags={'no-writes'}, callback=function(keys) return redis.call('GET', keys[1]) end}";
 const sha = (script: string): string => createHash('sha1').update(script).digest('hex');
+
+/** More elements than a command handles in one part. */
+const invalidIds = 'x '.repeat(4_001).trim();
 
 const text = String.raw`
 RANDOMKEY
@@ -296,6 +300,14 @@ XTRIM @x MINID 2
 XSETID @x 9-0
 XADD @x 9-* e 5
 
+SET @text 1
+XADD @x 1-1 a 1
+XDEL @none ${invalidIds}
+XDEL @text ${invalidIds}
+XDEL @x 1-1 ${invalidIds}
+XACK @none mail ${invalidIds}
+XACK @x none ${invalidIds}
+
 GEOADD @g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania
 GEODIST @g Palermo Catania km
 GEOHASH @g Palermo none
@@ -407,7 +419,7 @@ MONITOR
 QUIT
 `;
 
-export const scenarios: readonly (readonly string[])[] = text
+export const scenarios: readonly (readonly string[])[] = addKeyVariants(text
   .trim()
   .split('\n\n')
-  .map((paragraph) => paragraph.split('\n'));
+  .map((paragraph) => paragraph.split('\n')));

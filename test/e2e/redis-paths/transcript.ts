@@ -10,6 +10,7 @@ import { SimRedis } from '../../../src/sim/clients/sim-redis.ts';
 import { splitArgs } from '../../support/redis/command-keys.ts';
 import { bytes, withSimCluster, type SimHarness } from '../../support/replica/sim-harness.ts';
 import { scenarios } from './cases.ts';
+import { variantKeyPattern } from './key-variants.ts';
 import { alone, checkTopology, type Evidence, type Mode, type TestCall, type Topology } from './paths.ts';
 
 export interface Path {
@@ -41,6 +42,10 @@ const contentScript = `
   end
   return content`;
 
+/** Gives each key of a variant the type in its name. */
+const wrongTypesScript = `
+  for _, key in ipairs(KEYS) do redis.call(key:find('wrongList') and 'RPUSH' or 'SET', key, 'x') end`;
+
 /** Returns the exchanges of each scenario. */
 export async function recordTranscript(path: Path): Promise<readonly (readonly Exchange[])[]> {
   const transcript: Exchange[][] = [];
@@ -63,12 +68,14 @@ export async function recordTranscript(path: Path): Promise<readonly (readonly E
           parseCall(line, path.protocol, toKey),
         );
       const exchanges: Exchange[] = [];
-      for (const line of lines) exchanges.push(await run(line, path.mode));
+      const runScript = async (command: string, script: string, keys: readonly string[]): Promise<void> => {
+        if (keys.length > 0)
+          exchanges.push(await run(`${command} ${JSON.stringify(script)} ${keys.length} ${keys.join(' ')}`, alone));
+      };
       const names = [...new Set(lines.join(' ').match(/@\w+/g))];
-      if (names.length > 0)
-        exchanges.push(
-          await run(`EVAL_RO ${JSON.stringify(contentScript)} ${names.length} ${names.join(' ')}`, alone),
-        );
+      await runScript('EVAL', wrongTypesScript, names.filter((name) => name.startsWith('@wrong')));
+      for (const line of lines) exchanges.push(await run(line, path.mode));
+      await runScript('EVAL_RO', contentScript, names.filter((name) => !variantKeyPattern.test(name)));
       transcript.push(exchanges);
       for (const client of clients) client.close();
     }

@@ -51,7 +51,7 @@ export interface ElementLayout {
   readonly argsPerElement: number;
   /** Returns the index of the first element in `args`. By default, the elements start right after the key. */
   readonly findStartIndex?: (args: readonly Buffer[]) => number;
-  /** Validates the first argument of an element. Throws `CommandError` if the command would reject the element. */
+  /** Validates the first argument of an element. Throws `CommandError` for an invalid one, which the handler must reject before any change. */
   readonly check?: (arg: Buffer | undefined) => unknown;
 }
 

@@ -24,9 +24,15 @@ export function runInElementChunks(
   const count = (args.length - firstIndex) / argsPerElement;
   // If the last element lacks an argument, do not split the command, so that its handler reports the error.
   if (count <= chunkSize || !Number.isInteger(count)) return handle.withEvent(event, onKey, args);
-  // Validate first: an invalid element in a later part would abort the whole transaction that contains the command.
-  if (check !== undefined)
-    for (let index = firstIndex; index < args.length; index += argsPerElement) check(args[index]);
+  // Nor is a command with an invalid element split: an error in a later part would abort the whole transaction that contains the command.
+  // Its handler decides which error comes first, and whether a missing key makes the elements irrelevant.
+  try {
+    if (check !== undefined)
+      for (let index = firstIndex; index < args.length; index += argsPerElement) check(args[index]);
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return handle.withEvent(event, onKey, args);
+  }
   const leadingArgs = args.slice(0, firstIndex);
   const chunks = Array.from({ length: Math.ceil(count / chunkSize) }, (_, chunk) => {
     const start = firstIndex + chunk * argsPerElement * chunkSize;

@@ -120,11 +120,13 @@ export const geoCommands: readonly Command[] = [
     'geopos key [member [member ...]]',
     'sorted-set readonly 3.2.0 @geo',
     'Returns the longitudes and latitudes of members.',
-    (handle, args) =>
-      lazyReply('array', args.slice(2), (arg) => {
-        const point = findMemberPoint(handle, arg);
-        return point === undefined ? { kind: 'null-array' } : pointReply(point);
-      }),
+    (handle, args) => {
+      const zset = getSortedSet(handle);
+      return lazyReply('array', args.slice(2), (arg) => {
+        const score = zset.get(argToText(arg));
+        return score === undefined ? { kind: 'null-array' } : pointReply(decodeScore(score));
+      });
+    },
   ),
   defineCommand(
     `geosearch key ${areaSyntax} ${searchOptions}`,

@@ -24,6 +24,12 @@ test('a script pauses within a long command or reply, except in pcall or a corou
     function* (_, args) {
       nowMs += 100;
       yield;
+      if (String(args[1]) === 'fail-in-reply')
+        return lazyReply('set', numbers, (number) => {
+          if (number === numbers.length) throw new CommandError('ERR lazy');
+          nowMs += 1;
+          return integerReply(number);
+        });
       const shape = (['set', 'map', 'pairs'] as const).find((name) => name === String(args[1]));
       if (shape === undefined) throw new CommandError('ERR late');
       nowMs += 100;
@@ -42,6 +48,8 @@ test('a script pauses within a long command or reply, except in pcall or a corou
     ["\nredis.call('slow', 'fail') return 'continued'", 'ERR late script: sha, on @user_script:2.', 1],
     ["return 'caught ' .. redis.pcall('slow', 'fail').err", 'caught ERR late', 1],
     ["return 'caught ' .. select(2, pcall(redis.call, 'slow', 'fail'))", 'caught ERR late', 0],
+    ["redis.setresp(3) return 'caught ' .. redis.pcall('slow', 'fail-in-reply').err", 'caught ERR lazy', 2],
+    ["return 'caught ' .. select(2, pcall(redis.call, 'slow', 'fail-in-reply'))", 'caught ERR lazy', 0],
     ["return '' .. coroutine.wrap(function() return #redis.call('slow', 'set') end)()", '1500', 0],
   ] as const) {
     const script = { sha: 'sha', source: Buffer.from(source), isReadOnly: true };

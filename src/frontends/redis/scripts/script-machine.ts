@@ -188,11 +188,16 @@ export class ScriptMachine {
     let reply: Reply;
     try {
       reply = isSliced(work) ? yield* work : work;
+      if (reply.kind === 'lazy') {
+        yield* pushLazy(stack, reply, this.#protocol);
+        return 'return';
+      }
     } catch (error) {
       reply = refusalToReply(error);
+      // A lazy reply may have been pushed in part.
+      stack.top = 0;
     }
-    if (reply.kind === 'lazy') yield* pushLazy(stack, reply, this.#protocol);
-    else pushReply(stack, reply, this.#protocol);
+    pushReply(stack, reply, this.#protocol);
     return shouldRaise && reply.kind === 'error' ? 'raise' : 'return';
   }
 
