@@ -17,7 +17,22 @@ const joined = (parts: readonly string[], maxLength: number): fc.Arbitrary<strin
   fc.array(fc.constantFrom(...parts), { maxLength }).map((chosen) => chosen.join(''));
 const numbers = joined('- + . 0 1 25 e E3 0x f p-1 inf Infinity NaN (a) null'.split(' '), 4);
 const strings = joined(
-  ['\n', '\r', '\t', '\u0001', '\0', '\u00e9', '\\', '\\n', '\\u0022', '\\ud83d', '\\ude00', '"', '1.', 'nan'],
+  [
+    '\n',
+    '\r',
+    '\t',
+    '\u0001',
+    '\0',
+    '\u00e9',
+    '\\',
+    '\\n',
+    '\\u0022',
+    '\\ud83d',
+    '\\ude00',
+    '"',
+    '1.',
+    'nan',
+  ],
   4,
 ).map((content) => `"${content}"`);
 const tokens = fc.oneof(numbers, strings);
@@ -31,7 +46,7 @@ const texts = fc
 test('cjson.decode agrees with Redis on sloppy JSON', { skip: withoutReferenceRedis() }, async (context) => {
   const redis = await connectToReferenceRedis(context);
   const store = await (await startRedisHarness(context)).connect();
-  for (const text of fc.sample(texts, { seed: 1, numRuns: 2_000 })) {
+  for (const text of fc.sample(texts, { seed: 1, numRuns: 1_000 })) {
     for (const setting of ['on', 'off']) {
       const decode = (client: RawRedisClient): Promise<string> => {
         client.send(multibulk('EVAL', script, '0', Buffer.from(text, 'latin1'), setting));

@@ -7,12 +7,12 @@ import { commands } from '../../src/frontends/redis/command/command-table.ts';
 import type { RedisCommand } from '../../src/sim/clients/sim-redis-client.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { call, multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
-import { scenarios } from './redis-paths/cases.ts';
+import { scenariosWithVariants } from './redis-paths/cases.ts';
 import { exceptions } from './redis-paths/exceptions.ts';
 import { modes, topologies } from './redis-paths/paths.ts';
 import { recordTranscript, type Exchange, type Path } from './redis-paths/transcript.ts';
 
-const lines = scenarios.flat();
+const lines = scenariosWithVariants.flat();
 
 test('every command has a case', () => {
   const covered = new Set(lines.map((line) => line.replace(/ .*/, '').toLowerCase()));
@@ -24,7 +24,9 @@ test('every command has a case', () => {
 
 test('every command on keys has cases with a missing key and with a wrong type', () => {
   for (const kind of ['@missing', '@wrong']) {
-    const covered = new Set(lines.filter((line) => line.includes(kind)).map((line) => line.replace(/ .*/, '').toLowerCase()));
+    const covered = new Set(
+      lines.filter((line) => line.includes(kind)).map((line) => line.replace(/ .*/, '').toLowerCase()),
+    );
     assert.deepEqual(
       commands.filter(({ name, keys }) => keys !== undefined && !covered.has(name)).map(({ name }) => name),
       [],

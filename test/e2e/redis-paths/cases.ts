@@ -2,7 +2,7 @@
  * The calls that are compared with Redis, written as for `redis-cli`. `@name` stands for a key.
  *
  * Each paragraph is a scenario, with keys and connections of its own. Its keys are compared when it ends. Concurrent clients send each call
- * three times, so collections have elements to spare. Every command also gets missing keys and keys of a wrong type (key-variants.ts).
+ * three times, so collections have elements to spare.
  */
 
 import { createHash } from 'node:crypto';
@@ -419,7 +419,10 @@ MONITOR
 QUIT
 `;
 
-export const scenarios: readonly (readonly string[])[] = addKeyVariants(text
+export const scenarios: readonly (readonly string[])[] = text
   .trim()
   .split('\n\n')
-  .map((paragraph) => paragraph.split('\n')));
+  .map((paragraph) => paragraph.split('\n'));
+
+/** The scenarios, in which every command also gets missing keys and keys of a wrong type. */
+export const scenariosWithVariants = addKeyVariants(scenarios);

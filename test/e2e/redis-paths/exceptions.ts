@@ -45,7 +45,11 @@ export const exceptions: readonly Exception[] = [
     calls: /^ZSCAN @large/,
     reply: /^\*2 \$1 0 \*2 \$60 19\.+ \$5 19\.99$/,
   },
-  { ...documented('an older format version'), calls: /^DUMP @(?:a|wrong)/, mask: (reply) => reply.slice(0, -12) },
+  {
+    ...documented('an older format version'),
+    calls: /^DUMP @(?:a|wrong)/,
+    mask: (reply) => reply.slice(0, -12),
+  },
   {
     ...documented("errors end with the key's name"),
     calls: /^RESTORE/,
@@ -63,7 +67,12 @@ export const exceptions: readonly Exception[] = [
     reply: /^-WRONGTYPE /,
   },
   { ...documented('come from later versions'), calls: /^DEL(?:EX|IFEQ) @missing/, reply: /^:0$/ },
-  { ...documented('come from later versions'), calls: /^HGET(?:EX|DEL) @missing/, reply: /^\*1 (?:\$-1|_)$/ },
+  // With RESP3, a script gets nil for the field, which ends its array.
+  {
+    ...documented('come from later versions'),
+    calls: /^HGET(?:EX|DEL) @missing/,
+    reply: /^(?:\*1 (?:\$-1|_)|\*0)$/,
+  },
   { ...documented('come from later versions'), calls: /^X(?:DELEX|ACKDEL) @missing/, reply: /^\*1 :-1$/ },
   { ...documented('come from later versions'), calls: /^(?:MSETEX|DELEX|DELIFEQ|HSETEX)/, reply: /^:1$/ },
   { ...documented('come from later versions'), calls: /^HGET(?:EX|DEL)/, reply: /^\*1 \$1 1$/ },

@@ -51,6 +51,8 @@ export interface Topology {
   readonly isReplica: boolean;
   /** Replies are encoded by the client's process, or by the worker that it forwards to. One topology of each kind has both versions. */
   readonly protocols: readonly ProtocolVersion[];
+  /** The protocol with which the key variants run too (key-variants.ts). They double the work, so one topology of each kind has them. */
+  readonly variantProtocol?: ProtocolVersion;
 }
 
 export const alone: Mode = {
@@ -119,12 +121,20 @@ export const modes: readonly Mode[] = [
 const withWorkers = { nodes: 6, workers: 2 };
 
 export const topologies: readonly Topology[] = [
-  { name: 'on a replica', protocols: [2, 3], cluster: {}, isGrouped: false, isReplica: true },
+  {
+    name: 'on a replica',
+    protocols: [2, 3],
+    variantProtocol: 2,
+    cluster: {},
+    isGrouped: false,
+    isReplica: true,
+  },
   { name: 'in a key group', protocols: [3], cluster: {}, isGrouped: true, isReplica: true },
   { name: 'with workers', protocols: [2], cluster: withWorkers, isGrouped: false, isReplica: false },
   {
     name: 'with workers, in a key group',
     protocols: [2, 3],
+    variantProtocol: 3,
     cluster: withWorkers,
     isGrouped: true,
     isReplica: false,

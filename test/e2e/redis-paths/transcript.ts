@@ -9,7 +9,7 @@ import type { RedisCommand, SimRedisClient } from '../../../src/sim/clients/sim-
 import { SimRedis } from '../../../src/sim/clients/sim-redis.ts';
 import { splitArgs } from '../../support/redis/command-keys.ts';
 import { bytes, withSimCluster, type SimHarness } from '../../support/replica/sim-harness.ts';
-import { scenarios } from './cases.ts';
+import { scenarios, scenariosWithVariants } from './cases.ts';
 import { variantKeyPattern } from './key-variants.ts';
 import { alone, checkTopology, type Evidence, type Mode, type TestCall, type Topology } from './paths.ts';
 
@@ -52,7 +52,8 @@ export async function recordTranscript(path: Path): Promise<readonly (readonly E
   await withSimCluster({ ...path.topology.cluster, groups: ['{}'] }, async (harness) => {
     const redis = new SimRedis(harness.world);
     redis.startAll(harness.nodes);
-    for (const [index, lines] of scenarios.entries()) {
+    const hasVariants = path.protocol === path.topology.variantProtocol;
+    for (const [index, lines] of (hasVariants ? scenariosWithVariants : scenarios).entries()) {
       const clients = Array.from(
         { length: path.mode.clients },
         () => redis.connect(harness.machine(1)) ?? assert.fail('n1 is down'),
@@ -70,12 +71,22 @@ export async function recordTranscript(path: Path): Promise<readonly (readonly E
       const exchanges: Exchange[] = [];
       const runScript = async (command: string, script: string, keys: readonly string[]): Promise<void> => {
         if (keys.length > 0)
-          exchanges.push(await run(`${command} ${JSON.stringify(script)} ${keys.length} ${keys.join(' ')}`, alone));
+          exchanges.push(
+            await run(`${command} ${JSON.stringify(script)} ${keys.length} ${keys.join(' ')}`, alone),
+          );
       };
       const names = [...new Set(lines.join(' ').match(/@\w+/g))];
-      await runScript('EVAL', wrongTypesScript, names.filter((name) => name.startsWith('@wrong')));
+      await runScript(
+        'EVAL',
+        wrongTypesScript,
+        names.filter((name) => name.startsWith('@wrong')),
+      );
       for (const line of lines) exchanges.push(await run(line, path.mode));
-      await runScript('EVAL_RO', contentScript, names.filter((name) => !variantKeyPattern.test(name)));
+      await runScript(
+        'EVAL_RO',
+        contentScript,
+        names.filter((name) => !variantKeyPattern.test(name)),
+      );
       transcript.push(exchanges);
       for (const client of clients) client.close();
     }
