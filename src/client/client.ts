@@ -406,10 +406,16 @@ export class Client {
     const allKeys = [id, ...keys];
     const call: TransactionCall = { method: 'once' };
     return await retryWhileUnknown(this.#session, options, (remainingMs) =>
-      runTransaction(this.#session, allKeys, (transaction) => runOnce(transaction, { id, ttlMs }, change), {
-        ...rest,
-        timeoutMs: remainingMs,
-      }, call),
+      runTransaction(
+        this.#session,
+        allKeys,
+        (transaction) => runOnce(transaction, { id, ttlMs }, change),
+        {
+          ...rest,
+          timeoutMs: remainingMs,
+        },
+        call,
+      ),
     );
   }
 

@@ -80,7 +80,10 @@ test('a declared key that keeps changing does not hide the error of a function t
     let runCount = 0;
     const refuse = async (tx: Transaction): Promise<never> => {
       runCount++;
-      tx.set('busy', readKeys.map((key) => tx.get(key) ?? 0));
+      tx.set(
+        'busy',
+        readKeys.map((key) => tx.get(key) ?? 0),
+      );
       await db.add('busy');
       throw error;
     };
@@ -122,7 +125,8 @@ test("however a transaction gives up, the function's last error is the cause", a
     const errors: Error[] = [];
     let skippedMs = 0;
     const send: Parameters<typeof connectThrough>[1] = async (target, init) => {
-      if (code !== 'BUSY' && errors.length === 2 && target.includes('/kv/')) return new Response('', { status: 405 });
+      if (code !== 'BUSY' && errors.length === 2 && target.includes('/kv/'))
+        return new Response('', { status: 405 });
       const response = await fetch(target, init);
       if (code === 'BUSY' && errors.length === 2) skippedMs = 3_600_000;
       return response;

@@ -77,9 +77,13 @@ export async function runTransaction<Result>(
     };
     return { writtenKeys: transaction.writtenKeys, commit };
   };
-  const outcome = await retryOnConflict(session, { keys, access: 'unknown' }, options, attempt).catch((error: unknown) => {
-    throw error instanceof StoreError && call.lastError !== undefined ? withCause(error, call.lastError) : error;
-  });
+  const outcome = await retryOnConflict(session, { keys, access: 'unknown' }, options, attempt).catch(
+    (error: unknown) => {
+      throw error instanceof StoreError && call.lastError !== undefined
+        ? withCause(error, call.lastError)
+        : error;
+    },
+  );
   if ('error' in outcome) throw asNotApplied(outcome.error);
   return outcome.result;
 }

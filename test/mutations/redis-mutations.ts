@@ -443,4 +443,20 @@ export const redisMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/frontends/redis/scripts/paused-commands.test.ts'],
   },
+  {
+    name: 'long-read-finds-all-keys',
+    guarantee: 'a long read of undeclared keys does not restart after each time slice',
+    file: 'src/frontends/operations/execute-operation.ts',
+    find: ' && canLookAhead?.() !== true',
+    replace: '',
+    tests: ['src/frontends/redis/command/command-growth.test.ts'],
+  },
+  {
+    name: 'long-command-reads-ahead',
+    guarantee: 'a long command does not restart for the pages of each time slice',
+    file: 'src/frontends/redis/engine/long-command.ts',
+    find: 'error.source?.requestReadAhead?.()',
+    replace: 'void error',
+    tests: ['src/frontends/redis/command/command-growth.test.ts'],
+  },
 ];

@@ -6,7 +6,8 @@ import { formatPageName, StoredPages } from '../../../test/support/pages/stored-
 import { compareBytes } from '../bytes/bytes.ts';
 import type { PageLimits } from './page-split.ts';
 import type { PageId } from './page-id.ts';
-import { MissingPagesError, pageLimits, BTree, type PageSource } from './btree.ts';
+import { pageLimits, BTree, type PageSource } from './btree.ts';
+import { MissingPagesError } from './missing-pages.ts';
 import type { Entry, Page } from './page.ts';
 import { encodeNameKey } from './tree-keys.ts';
 

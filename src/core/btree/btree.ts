@@ -38,11 +38,11 @@ import {
   type TreePage,
   type NestedTreesPage,
 } from './page.ts';
-import { PageMap } from './page-map.ts';
+import { MissingPageIds, MissingPagesError, type ReadAheadSource } from './missing-pages.ts';
 import type { NewPages, PageId } from './page-id.ts';
 
 /** Looks up pages that are in memory. */
-export interface PageSource {
+export interface PageSource extends ReadAheadSource {
   /** The name of the stored tree to which the pages belong. */
   readonly name?: string;
   /** Returns a page, or undefined if it is not in memory and must be fetched first. `bytes` is the page's size, if it is known. */
@@ -51,22 +51,6 @@ export interface PageSource {
 
 /** The page source for a tree that has never been stored. */
 export const noPages: PageSource = { getPage: () => undefined };
-
-/** Thrown by a read or an edit that needs pages that are not in memory. The caller loads them and retries. */
-export class MissingPagesError extends Error {
-  readonly ids: readonly PageId[];
-  /** The total size of the missing pages that hold values. */
-  readonly valueBytes: number;
-
-  constructor(ids: readonly PageId[], valueBytes = 0) {
-    super(`${ids.length} B+tree pages are not loaded`);
-    this.ids = ids;
-    this.valueBytes = valueBytes;
-  }
-}
-
-/** Maximum number of missing pages that one read reports. The limit ensures that all reported pages fit in memory for the retry. */
-export const missingPagesMax = 1_024;
 
 /** A range of more entries than this is a scan, whose leaves are not kept decoded. */
 const scanEntriesMin = 128;
@@ -199,7 +183,7 @@ export class BTree {
     if (value instanceof Uint8Array) return value;
     if (!isOverflow(value)) return this.#openNestedTrees(value);
     const page = this.#source.getPage(value.name, value.length);
-    if (page === undefined) throw new MissingPagesError([value.name], value.length);
+    if (page === undefined) throw new MissingPagesError([value.name], value.length, this.#source);
     if (page.kind === 'value') return page.value;
     if (page.kind === 'trees') return this.#openNestedTrees(page);
     throw unexpectedTypeError();
@@ -556,7 +540,7 @@ export class BTree {
   #loadChild({ below: child }: Branch): TreePage {
     if (!isPageId(child)) return child;
     const page = this.#source.getPage(child);
-    if (page === undefined) throw new MissingPagesError([child]);
+    if (page === undefined) throw new MissingPagesError([child], 0, this.#source);
     if (!isTreePage(page)) throw unexpectedTypeError();
     return page;
   }
@@ -566,37 +550,6 @@ export class BTree {
 interface PositionRange {
   readonly start: number;
   readonly end: number;
-}
-
-/** Collects the names of missing pages, so that they can be fetched in one batch. */
-export class MissingPageIds {
-  /** Undefined until a page is missing, which is rare. */
-  #ids: PageMap<PageId> | undefined;
-  valueBytes = 0;
-
-  get hasMissing(): boolean {
-    return this.#ids !== undefined;
-  }
-
-  get isFull(): boolean {
-    return (this.#ids?.size ?? 0) >= missingPagesMax;
-  }
-
-  try<Result>(read: () => Result): Result | undefined {
-    if (this.isFull) return undefined;
-    try {
-      return read();
-    } catch (error) {
-      if (!(error instanceof MissingPagesError)) throw error;
-      for (const id of error.ids) (this.#ids ??= new PageMap()).set(id, id);
-      this.valueBytes += error.valueBytes;
-      return undefined;
-    }
-  }
-
-  throwIfAny(): void {
-    if (this.#ids !== undefined) throw new MissingPagesError(this.#ids.values(), this.valueBytes);
-  }
 }
 
 function unexpectedTypeError(): StoreError {

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { StoredPages } from '../../../test/support/pages/stored-pages.ts';
-import { BTree, MissingPagesError, noPages, pageLimits } from './btree.ts';
+import { BTree, noPages, pageLimits } from './btree.ts';
+import { MissingPagesError } from './missing-pages.ts';
 import { readEach } from './read-each.ts';
 
 for (const [valueBytes, reportedCount] of [

@@ -1,6 +1,6 @@
 /** Independent reads of B+trees that report their missing pages together, so that all of them cost one fetch per tree level. */
 
-import { MissingPageIds } from './btree.ts';
+import { MissingPageIds } from './missing-pages.ts';
 
 /** How far to look ahead after a missing page. The reads run without a pause, and their values must fit in memory together. */
 const lookaheadReadsMax = 1_024;

@@ -303,7 +303,7 @@ function getLocalTime({ node, wallNow }: NodeAccess, mode: AccessMode): TimeBoun
  */
 async function runDecide<Result>(
   access: NodeAccess,
-  { decide, mode, options }: Operation<Result>,
+  { decide, canLookAhead, mode, options }: Operation<Result>,
   { stored, pages }: { readonly stored: KeyValues; readonly pages: PageLoader | undefined },
 ): Promise<MultiKeyDecision<Result> | undefined> {
   let loadCount = 0;
@@ -313,7 +313,7 @@ async function runDecide<Result>(
     loadCount++;
     return pages?.load() ?? Promise.resolve(false);
   };
-  const loader = pages && new DelegatingPageLoader(() => pages.hasMissing, load);
+  const loader = pages && new DelegatingPageLoader(() => pages.hasMissing && canLookAhead?.() !== true, load);
   const run = (): ReturnType<typeof decide> => {
     // Newly loaded pages may be from another point in time. Changing the version after each load makes a long-running `decide` restart.
     const version = String(loadCount);

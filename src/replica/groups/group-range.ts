@@ -3,7 +3,8 @@
  * page is a snapshot. It costs one majority read of that record, the B+tree pages on the path to the range, and those of the entries.
  */
 
-import { MissingPagesError, type KeyRange } from '../../core/btree/btree.ts';
+import { type KeyRange } from '../../core/btree/btree.ts';
+import { MissingPagesError } from '../../core/btree/missing-pages.ts';
 import { compareBytes } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';

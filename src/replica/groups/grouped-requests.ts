@@ -4,7 +4,7 @@
  */
 
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import { MissingPagesError } from '../../core/btree/btree.ts';
+import { MissingPagesError } from '../../core/btree/missing-pages.ts';
 import { copyKey, keyBytes, keyView, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../node-api.ts';
 import {

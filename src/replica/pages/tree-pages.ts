@@ -4,12 +4,14 @@
  * Commands run synchronously, on pages that are in memory. If a command needs a page that is not in memory, the command's result is
  * discarded. The command runs again once `load` has fetched the page. Each `load` also prefetches more pages than the previous call did. So
  * a script that reads many pages in sequence is rerun only a few times, instead of once for each page. A request that reports
- * its missing pages together, such as a sample or a `MULTI`, gets only those pages.
+ * its missing pages together, such as a sample or a `MULTI`, gets only those pages. A long command asks for read-ahead, in
+ * proportion to the pages that it has to read again.
  */
 
 import { PageMap } from '../../core/btree/page-map.ts';
 import type { PageId } from '../../core/btree/page-id.ts';
-import { BTree, missingPagesMax, type PageSource } from '../../core/btree/btree.ts';
+import { BTree, type PageSource } from '../../core/btree/btree.ts';
+import { missingPagesMax } from '../../core/btree/missing-pages.ts';
 import { decodePage, pageRefs, type Page } from '../../core/btree/page.ts';
 import { formatTreeName, type TreeName } from '../../core/btree/tree-name.ts';
 import { decodeTreeValue, type TreeValue } from '../../core/btree/tree-value.ts';
@@ -36,6 +38,8 @@ const decodedPagesMax = 1_024;
 const loadsBeforePrefetch = 3;
 /** A run that looks up more pages than this for each missing one is mostly repeating earlier work, which prefetching avoids. */
 const lookupsPerMissMax = 32;
+/** With read-ahead, a `load` fetches this many pages for each page that the discarded run has read. */
+const readAheadFactor = 8;
 /** The maximum number of pages that one `load` call prefetches, and their maximum size. */
 const prefetchPagesMax = 8_192;
 const prefetchBytesMax = 8 * 1024 * 1024;
@@ -81,6 +85,7 @@ export class TreePages implements PageSource {
   #lookupCount = 0;
   /** The size of the largest missing page that holds a large value. */
   #missingValueBytes = 0;
+  #isReadAheadRequested = false;
 
   constructor(options: {
     readonly name: TreeName;
@@ -137,6 +142,10 @@ export class TreePages implements PageSource {
       : decodePage(cache.put(this.name, record));
   }
 
+  requestReadAhead(): void {
+    this.#isReadAheadRequested = true;
+  }
+
   /** Whether any page lookup has missed since the last `load`. */
   get hasMissing(): boolean {
     return this.#missingIds.size > 0;
@@ -151,11 +160,16 @@ export class TreePages implements PageSource {
   async load(): Promise<boolean> {
     const { store } = this.#sources;
     const missingIds = this.#missingIds.values();
-    const prefetchIds = this.#isBatchOfMisses
-      ? []
-      : this.#choosePrefetch(
-          Math.min(prefetchPagesMax, 2 ** (++this.#loaded.loadCount - loadsBeforePrefetch)),
-        );
+    const prefetchIds = this.#choosePrefetch(
+      Math.min(
+        prefetchPagesMax,
+        Math.max(
+          this.#readAheadCount,
+          this.#isBatchOfMisses ? 0 : 2 ** (++this.#loaded.loadCount - loadsBeforePrefetch),
+        ),
+      ),
+    );
+    this.#isReadAheadRequested = false;
     this.#missingIds = new PageMap();
     const valueBytes = this.#missingValueBytes;
     this.#missingBytes = this.#missingValueBytes = this.#lookupCount = 0;
@@ -166,6 +180,14 @@ export class TreePages implements PageSource {
       idsToFetch.length === 0 ? [] : await this.#sources.fetch(this.name, idsToFetch, valueBytes);
     for (const record of [...stored, ...fetched]) if (record !== undefined) this.#addLoaded(record);
     return missingIds.every((id) => this.#loaded.pages.has(id));
+  }
+
+  /** The number of pages to fetch beyond the missing ones, if read-ahead was requested. */
+  get #readAheadCount(): number {
+    if (!this.#isReadAheadRequested) return 0;
+    const { size: missingCount } = this.#missingIds;
+    const readCount = Math.min(this.#loaded.pages.size, this.#lookupCount - missingCount);
+    return readAheadFactor * readCount - missingCount;
   }
 
   /** Whether the last run has found several missing pages with little work. A scan that has reached its limit needs more than it reports. */

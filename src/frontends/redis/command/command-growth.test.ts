@@ -3,11 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CountedKeys, type CountedCall } from '../../../../test/support/redis/counted-keys.ts';
+import { withRemoteKeys } from '../../../../test/support/redis/remote-keys.ts';
 import { dumpNumberedStream } from '../../../../test/support/values/numbered-stream.ts';
 import { commands } from './command-table.ts';
 
 /**
- * The calls, by their growth in Redis; `flat` is constant or logarithmic. `createKeys` has the keys. Element number 7 is named `e7`.
+ * The calls, by their growth in Redis; `flat` is constant or logarithmic. `listSetupCommands` has the keys. Element number 7 is named `e7`.
  * `HALF` is half the size, `LAST` the number of the last element, and `PAYLOAD` a dump of the key.
  */
 const callsByGrowth = {
@@ -55,17 +56,23 @@ const callsByGrowth = {
   linear: splitCalls(`
     HGETALL hash; HKEYS hash; HVALS expiring; HRANDFIELD hash LAST
     SMEMBERS set; SPOP set HALF; SUNION set tinySet; SUNIONSTORE new set; SINTER set set; SINTERCARD 2 set set; SDIFF set tinySet
+    SINTERCARD 2 set twin LIMIT HALF; SDIFF set twin
     ZRANGE zset 0 -1; ZREMRANGEBYRANK zset 0 HALF; ZPOPMIN zset HALF; ZUNION 2 zset set; ZUNIONSTORE new 1 zset; ZINTER 2 zset lex
     ZDIFF 2 zset set; ZRANGESTORE new zset 0 -1; GEOSEARCH geo FROMLONLAT 0 0 BYRADIUS 30000 km COUNT 3
     LRANGE list 0 -1; LPOS list absent; LINSERT list AFTER eLAST x; LREM alternating 0 1; SORT list ALPHA LIMIT 0 5
+    SORT_RO list BY weight:* LIMIT 0 5; SORT_RO list BY nosort GET name:*; SORT list BY weight:* LIMIT 0 5 STORE new
     XRANGE stream - +; XREAD STREAMS stream 0; XREADGROUP GROUP fresh ada STREAMS stream >; XREADGROUP GROUP busy ada STREAMS stream 0
     XPENDING stream busy IDLE 9 - + 5; XAUTOCLAIM stream busy bob 0 0 COUNT HALF; XGROUP DELCONSUMER stream busy ada
-    XTRIM stream MAXLEN HALF DELREF; XINFO STREAM stream FULL COUNT 0
+    XPENDING stream busy - + LAST ada; XTRIM stream MAXLEN HALF DELREF; XINFO STREAM stream FULL COUNT 0
     DUMP expiring; DUMP stream; RESTORE zset 0 PAYLOAD REPLACE; RESTORE stream 0 PAYLOAD REPLACE
   `),
 };
 
 const [smallSize, sizeFactor] = [1_100, 8];
+/** Twelve time slices, and within the limit on the keys of an update. */
+const remoteSize = 12_000;
+/** A restart finds the keys of a pattern, or the next level of a tree. In a read, each fetch of pages costs two. */
+const restartsMax = 8;
 /** A larger tree has another level, and its pages are filled differently. */
 const [toleranceFactor, allowances] = [2, { pagesRead: 4, elementsCopied: 200 }];
 
@@ -101,17 +108,36 @@ test('pages read and elements copied grow as declared, and linear work pauses [s
   assert.deepEqual(violations, []);
 });
 
+test('through a node that is no replica, a command restarts a few times, and not after each slice [slow]', (context) =>
+  withRemoteKeys(context, listSetupCommands(remoteSize), async (run) => {
+    const violations: string[] = [];
+    for (const call of Object.values(callsByGrowth).flat()) {
+      const words = toWords(call, remoteSize).map((word) =>
+        word === 'PAYLOAD' ? dumpNumberedStream(remoteSize).toString('latin1') : word,
+      );
+      const { restarts, pauses, repeatedPauses } = await run(words);
+      if (restarts > restartsMax || repeatedPauses > toleranceFactor * pauses)
+        violations.push(`${call}: ${restarts} restarts repeat ${repeatedPauses} of ${pauses} time slices`);
+    }
+    assert.deepEqual(violations, []);
+  }));
+
 function splitCalls(text: string): readonly string[] {
   return text.trim().split(/[;\n]\s*/);
 }
 
+function toWords(call: string, size: number): readonly string[] {
+  return call
+    .replace('HALF', String(size / 2))
+    .replace('LAST', String(size))
+    .split(' ');
+}
+
 function createRunner(size: number): (call: string) => CountedCall {
-  const keys = createKeys(size);
+  const keys = new CountedKeys();
+  for (const words of listSetupCommands(size)) keys.run(words);
   return (call) => {
-    const words = call
-      .replace('HALF', String(size / 2))
-      .replace('LAST', String(size))
-      .split(' ');
+    const words = toWords(call, size);
     const dump = (): string => String(keys.run(['DUMP', words[1] ?? '']).reply);
     return keys.run(
       words.map((word) => (word === 'PAYLOAD' ? dump() : word)),
@@ -120,16 +146,19 @@ function createRunner(size: number): (call: string) => CountedCall {
   };
 }
 
-function createKeys(size: number): CountedKeys {
-  const keys = new CountedKeys();
+function listSetupCommands(size: number): readonly (readonly (string | number)[])[] {
+  const setup: (string | number)[][] = [];
   const numbers = Array.from({ length: size }, (_, index) => index + 1);
-  const fill = (start: string, toWords: (number: number) => readonly (string | number)[] = () => []): void =>
-    void keys.run([...start.split(' '), ...numbers.flatMap(toWords)]);
+  const fill = (
+    start: string,
+    toElement: (number: number) => readonly (string | number)[] = () => [],
+  ): void => void setup.push([...start.split(' '), ...numbers.flatMap(toElement)]);
   // Longer elements make even the smaller collections B+trees.
   const name = (number: number): string => `e${number}${number % 4 === 1 ? 'x'.repeat(30) : ''}`;
   fill('HSET hash', (number) => [name(number), number]);
   fill(`HSETEX expiring EX 99 FIELDS ${size}`, (number) => [name(number), number]);
   fill('SADD set', (number) => [name(number)]);
+  fill('SADD twin', (number) => [name(number)]);
   fill('ZADD zset', (number) => [number, name(number)]);
   fill('ZADD lex', (number) => [0, name(number)]);
   fill('GEOADD geo', (number) => [
@@ -141,9 +170,9 @@ function createKeys(size: number): CountedKeys {
   fill('RPUSH alternating', (number) => [number % 2 === 0 ? 1 : name(number)]);
   fill('SADD tinySet e7 e8 other');
   fill('ZADD tinyZset 1 e7 2 e8 3 other');
-  keys.run(['RESTORE', 'stream', 0, dumpNumberedStream(size).toString('latin1')]);
+  setup.push(['RESTORE', 'stream', 0, dumpNumberedStream(size).toString('latin1')]);
   fill('XGROUP CREATE stream fresh 0');
   fill('XGROUP CREATE stream busy 0');
   fill('XREADGROUP GROUP busy ada STREAMS stream >');
-  return keys;
+  return setup;
 }

@@ -52,6 +52,8 @@ export interface OperationContext {
   grownHandles?: Set<KeyHandle> | undefined;
   /** Those of `grownHandles` whose collections keep being copied whole. */
   copiedHandles?: Set<KeyHandle> | undefined;
+  /** Whether a command has paused, and has not ended yet (long-command.ts). */
+  isInLongCommand?: boolean;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
   /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */

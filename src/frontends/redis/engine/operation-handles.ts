@@ -115,6 +115,7 @@ export class OperationHandles implements OperationContext {
   returnedMessages: ChannelMessage[] | undefined = undefined;
   onForbiddenCall: OperationContext['onForbiddenCall'] = undefined;
   eventCount = 0;
+  isInLongCommand = false;
   grownHandles: Set<KeyHandle> | undefined = undefined;
   copiedHandles: Set<KeyHandle> | undefined = undefined;
   readonly #operation: OperationState;

@@ -8,7 +8,7 @@
  */
 
 import { isSliced, type MaybeSliced, type Sliced } from '../../../core/async/time-slicing.ts';
-import { MissingPagesError } from '../../../core/btree/btree.ts';
+import { MissingPagesError } from '../../../core/btree/missing-pages.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError, OperationAbortedError } from '../protocol/reply.ts';
 
@@ -34,6 +34,8 @@ export const operationClock = {
 type VersionGetter = () => string | undefined;
 
 export class TimeSlicedOperation<Result> {
+  /** Whether the last call of `runSlice` has restarted the run, because a page was missing. */
+  hasMissedPages = false;
   /** Identifies the version of the keys on which the current run is based. Undefined until the first time slice has run. */
   #getVersion: VersionGetter | undefined;
   #generator: Sliced<Result> | undefined;
@@ -46,6 +48,7 @@ export class TimeSlicedOperation<Result> {
    * the operation exceeds its CPU limit. If `getVersion` is undefined, runs the whole operation without pausing.
    */
   runSlice(getVersion: VersionGetter | undefined, begin: () => MaybeSliced<Result>): Result | 'unfinished' {
+    this.hasMissedPages = false;
     if (getVersion === undefined) {
       this.discard();
       return runToCompletion(begin());
@@ -70,8 +73,10 @@ export class TimeSlicedOperation<Result> {
       this.discard();
       // A resumed run still uses the B+tree pages that were loaded for an earlier call of `runSlice`. Restart the run, so that it reports which
       // pages are missing in the current call.
-      if (error instanceof MissingPagesError) return this.runSlice(getVersion, begin);
-      throw error;
+      if (!(error instanceof MissingPagesError)) throw error;
+      const result = this.runSlice(getVersion, begin);
+      this.hasMissedPages = true;
+      return result;
     }
   }
 

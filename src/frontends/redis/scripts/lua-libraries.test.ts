@@ -36,10 +36,11 @@ const results: Readonly<Record<string, string>> = {
   "cmsgpack.unpack_limit('\\1')":
     "user_script:1: bad argument #2 to 'unpack_limit' (number expected, got no value) nil nil",
   'cjson.decode(12)': '12 nil nil',
-  "cjson.decode('\"two\\r\\nlines\\tand\\1\"')": 'two\r\nlines\tand\u0001 nil nil',
+  'cjson.decode(\'"two\\r\\nlines\\tand\\1"\')': 'two\r\nlines\tand\u0001 nil nil',
   "unpack(cjson.decode('[1., -.5, +0x1.8p1]'))": '1 -0.5 3',
-  "cjson.decode('{\"a\":1}\\0').a": '1 nil nil',
-  "(pcall(cjson.decode, '[1..5]')), (pcall(cjson.decode, '{1:2}')), (pcall(cjson.decode, '1\\0'))": 'false false false',
+  'cjson.decode(\'{"a":1}\\0\').a': '1 nil nil',
+  "(pcall(cjson.decode, '[1..5]')), (pcall(cjson.decode, '{1:2}')), (pcall(cjson.decode, '1\\0'))":
+    'false false false',
   'cjson.decode({})': "user_script:1: bad argument #1 to 'decode' (string expected, got table) nil nil",
   'cjson.encode({ [true] = 1 })':
     'user_script:1: Cannot serialise boolean: table key must be a number or string nil nil',

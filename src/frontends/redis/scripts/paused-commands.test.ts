@@ -62,8 +62,12 @@ test('a script pauses within a long command or reply, except in pcall or a corou
     const work = machine.run({ script, keys: [], args: [], isReadOnly: true }, handle, {
       bytecode: machine.compile(script),
     });
-    for (let count = 0; count < pauseCount; count++) assert.equal(work.next().done, false, source);
+    for (let count = 0; count < pauseCount; count++) {
+      assert.equal(work.next().done, false, source);
+      assert.equal(handle.operation.isInLongCommand, true, 'the command looks ahead for its keys');
+    }
     const reply = runUnsliced(work);
+    assert.notEqual(handle.operation.isInLongCommand, true, 'the rest of the script does not');
     assert.equal(
       reply.kind === 'bulk' ? String(reply.value) : reply.kind === 'error' && reply.text,
       expected,

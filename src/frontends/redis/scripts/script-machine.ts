@@ -13,6 +13,7 @@ import type { KeyHandle } from '../engine/key-handle.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { formatDouble } from '../command/numbers.ts';
 import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
+import { runLongCommand } from '../engine/long-command.ts';
 import { runHandler } from '../engine/run-handler.ts';
 import { isCommandRefusal } from '../engine/store-replies.ts';
 import { bitOperations } from './bit-operations.ts';
@@ -49,6 +50,12 @@ export type ScriptSource = Pick<Script, 'source' | 'kind'>;
 /** Looks up the command for a list of arguments. Throws `CommandError` if the command is unknown. */
 export type CommandLookup = (args: readonly Buffer[]) => Command;
 
+interface ScriptRun {
+  readonly call: ScriptCall;
+  readonly handle: KeyHandle;
+  timeReply?: Reply;
+}
+
 /** Lua's status codes `LUA_YIELD` and `LUA_ERRMEM`. */
 const yieldCode = 1;
 const outOfMemoryCode = 4;
@@ -66,7 +73,7 @@ const unreservedBytesMax = 1024 * 1024;
 export class ScriptMachine {
   readonly #lookupCommand: CommandLookup;
   readonly lua: LuaMachine;
-  #currentRun: { readonly call: ScriptCall; readonly handle: KeyHandle; timeReply?: Reply } | undefined;
+  #currentRun: ScriptRun | undefined;
   #protocol: ProtocolVersion = 2;
   readonly #json = new JsonLibrary();
 
@@ -172,6 +179,12 @@ export class ScriptMachine {
     };
   }
 
+  get #running(): ScriptRun {
+    if (this.#currentRun === undefined)
+      throw new Error('expected a running script when Lua calls a Redis command');
+    return this.#currentRun;
+  }
+
   #redisCall(stack: LuaStack, shouldRaise: boolean): number | SlicedHostCall {
     let reply: MaybeSliced<Reply>;
     try {
@@ -179,7 +192,8 @@ export class ScriptMachine {
     } catch (error) {
       reply = refusalToReply(error);
     }
-    if (isSliced(reply) || reply.kind === 'lazy') return this.#finishCall(stack, reply, shouldRaise);
+    if (isSliced(reply) || reply.kind === 'lazy')
+      return runLongCommand(this.#finishCall(stack, reply, shouldRaise), this.#running.handle.operation);
     pushReply(stack, reply, this.#protocol);
     return shouldRaise && reply.kind === 'error' ? stack.raise() : 1;
   }
@@ -220,9 +234,7 @@ export class ScriptMachine {
 
   /** Runs a command for the current script. Throws `CommandError` if the command is rejected. */
   #runCommand(args: readonly Buffer[]): MaybeSliced<Reply> {
-    if (this.#currentRun === undefined)
-      throw new Error('expected a running script when Lua calls a Redis command');
-    const { call, handle } = this.#currentRun;
+    const { call, handle } = this.#running;
     const command = this.#resolveCommand(args);
     // Publishing counts as a write.
     const isWrite = command.flags.includes('write') || command.publishes === true;
@@ -234,7 +246,7 @@ export class ScriptMachine {
     const { keyless, onKey, keyIndex } = command;
     if (keyless !== undefined) {
       if (command.name !== 'time') return keyless(handle, args);
-      return (this.#currentRun.timeReply ??= keyless(handle, args));
+      return (this.#running.timeReply ??= keyless(handle, args));
     }
     if (onKey === undefined) {
       handle.operation.onForbiddenCall?.(args);
