@@ -19,6 +19,7 @@ import { bytes, withSimCluster } from '../replica/sim-harness.ts';
 type Words = readonly (string | number)[];
 
 export interface RemoteCall {
+  readonly error: string | undefined;
   /** The number of discarded runs that had paused. A run that ends within its first time slice costs little. */
   readonly restarts: number;
   /** The pauses of the last run, and those of all discarded runs. */
@@ -51,9 +52,10 @@ export function withRemoteKeys(
     const { mock } = context.mock.method(PageCache.prototype, 'get', () => undefined);
     await body(async (words) => {
       mock.resetCalls();
-      const pausesByRun = await countPauses(session, toArgs(words));
+      const { error, pausesByRun } = await countPauses(session, toArgs(words));
       const pauses = pausesByRun.pop() ?? 0;
       return {
+        error,
         restarts: pausesByRun.filter((count) => count > 0).length,
         pauses,
         repeatedPauses: pausesByRun.reduce((sum, count) => sum + count, 0),
@@ -62,8 +64,11 @@ export function withRemoteKeys(
   });
 }
 
-/** Returns the number of pauses in each run of a command. */
-async function countPauses(session: Session, args: readonly Buffer[]): Promise<number[]> {
+/** Returns the number of pauses in each run of a command, and its error if it has one. */
+async function countPauses(
+  session: Session,
+  args: readonly Buffer[],
+): Promise<{ readonly error: string | undefined; readonly pausesByRun: number[] }> {
   const command = lookupCommand(args);
   const keys = extractKeys(command, args);
   const runs: { pauses: number }[] = [];
@@ -83,6 +88,9 @@ async function countPauses(session: Session, args: readonly Buffer[]): Promise<n
   }
   const mode = command.flags.includes('write') ? 'update' : 'read';
   const reply = await runOperation(session.server, [session], { mode, keys, work });
-  assert.equal(reply.kind === 'error' && reply.text, abort.message);
-  return runs.map(({ pauses }) => pauses);
+  assert.ok(reply.kind === 'error');
+  return {
+    error: reply.text === abort.message ? undefined : reply.text,
+    pausesByRun: runs.map(({ pauses }) => pauses),
+  };
 }

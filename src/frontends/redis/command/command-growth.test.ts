@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { CountedKeys, type CountedCall } from '../../../../test/support/redis/counted-keys.ts';
 import { withRemoteKeys } from '../../../../test/support/redis/remote-keys.ts';
 import { dumpNumberedStream } from '../../../../test/support/values/numbered-stream.ts';
+import { replicaLimits } from '../../../replica/replica-limits.ts';
 import { commands } from './command-table.ts';
 
 /**
@@ -115,12 +116,27 @@ test('through a node that is no replica, a command restarts a few times, and not
       const words = toWords(call, remoteSize).map((word) =>
         word === 'PAYLOAD' ? dumpNumberedStream(remoteSize).toString('latin1') : word,
       );
-      const { restarts, pauses, repeatedPauses } = await run(words);
+      const { error, restarts, pauses, repeatedPauses } = await run(words);
+      assert.equal(error, undefined, call);
       if (restarts > restartsMax || repeatedPauses > toleranceFactor * pauses)
         violations.push(`${call}: ${restarts} restarts repeat ${repeatedPauses} of ${pauses} time slices`);
     }
     assert.deepEqual(violations, []);
   }));
+
+test('a command stops looking for its keys once it has found too many [slow]', (context) => {
+  context.mock.property<{ snapshotRecordsMax: number }, 'snapshotRecordsMax'>(
+    replicaLimits,
+    'snapshotRecordsMax',
+    1_500,
+  );
+  const ids = Array.from({ length: 5_000 }, (_, index) => index);
+  return withRemoteKeys(context, [['RPUSH', 'ids', ...ids]], async (run) => {
+    const { error, pauses } = await run(['SORT_RO', 'ids', 'BY', 'weight:*']);
+    assert.notEqual(error, undefined);
+    assert.equal(pauses, 2);
+  });
+});
 
 function splitCalls(text: string): readonly string[] {
   return text.trim().split(/[;\n]\s*/);

@@ -262,6 +262,11 @@ export class OperationHandles implements OperationContext {
       : [this.#firstEntry, ...this.#otherEntries.values()];
   }
 
+  /** The number of keys that the run holds handles for. */
+  get keyCount(): number {
+    return 1 + (this.#otherEntries?.size ?? 0);
+  }
+
   /** The stored names of the keys that the run has accessed so far. */
   get storedKeys(): readonly Uint8Array[] {
     return this.#entries.map(({ storedKey }) => storedKey);
