@@ -43,6 +43,10 @@ export interface ImportEntry {
 export interface ExecutableEntry {
   /** Entries with the same key run in order. An entry without a key never runs concurrently with another entry. */
   readonly key: Uint8Array | undefined;
+  /** Further keys by which the entry is ordered. */
+  readonly otherKeys?: readonly Uint8Array[];
+  /** The number of commands in the entry; 1 by default. */
+  readonly commandCount?: number;
   /** Executes the entry. Throws `KeyRefusedError` if the cluster rejects it. */
   readonly run: () => Promise<void>;
 }
@@ -134,14 +138,13 @@ class ImportRun {
     const { number, bytes, name } = entry;
     const write = this.#tryParse(entry);
     // Entries for the same key must be written in order, so they go into separate batches.
-    const keyHash = write instanceof StoreError ? undefined : write.key && hashKey(write.key);
-    const isBarrier = !(write instanceof StoreError) && keyHash === undefined;
+    const keyHashes = write instanceof StoreError ? [] : listKeys(write).map(hashKey);
+    const isBarrier = !(write instanceof StoreError) && keyHashes.length === 0;
     const isFull = this.#batch.length >= batchEntriesMax || this.#batchBytes + bytes > batchBytesMax;
-    if (isBarrier || isFull || (keyHash !== undefined && this.#batchKeyHashes.has(keyHash)))
-      await this.flush();
+    if (isBarrier || isFull || keyHashes.some((hash) => this.#batchKeyHashes.has(hash))) await this.flush();
     this.#batch.push({ number, name, write });
     this.#batchBytes += bytes;
-    if (keyHash !== undefined) this.#batchKeyHashes.add(keyHash);
+    for (const hash of keyHashes) this.#batchKeyHashes.add(hash);
     if (isBarrier) await this.flush();
   }
 
@@ -194,7 +197,7 @@ class ImportRun {
   async #write(write: KeyVersion | ExecutableEntry): Promise<void> {
     if ('run' in write) {
       await write.run();
-      this.counts.written++;
+      this.counts.written += write.commandCount ?? 1;
       return;
     }
     const { firstIndex = 0, key } = write;
@@ -242,6 +245,11 @@ class ImportRun {
       throw error;
     }
   }
+}
+
+function listKeys(write: KeyVersion | ExecutableEntry): readonly Uint8Array[] {
+  if (write.key === undefined) return [];
+  return 'run' in write ? [write.key, ...(write.otherKeys ?? [])] : [write.key];
 }
 
 function isCollection({ contentType = '' }: KeyVersion): boolean {

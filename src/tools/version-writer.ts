@@ -58,7 +58,7 @@ export function formatCounts({
 }: Readonly<Record<ImportOutcome, number>>): string {
   const text = `${written} keys written; ${newer} had this version or a newer one, ${expired} have expired`;
   if (deleted === 0) return text;
-  return `${text}\n${deleted === 1 ? '1 key was' : `${deleted} keys were`} not restored because of a later delete in the cluster: use --overwrite to restore deleted keys`;
+  return `${text}\n${deleted === 1 ? '1 key was' : `${deleted} keys were`} not restored because of a later delete in the cluster: --overwrite restores deleted keys, but also replaces every newer value`;
 }
 
 /**

@@ -13,16 +13,22 @@ import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { programLimits } from '../../program/program-limits.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
-import { toImportEntries, importKeys, type ImportEntry } from '../../tools/import-keys.ts';
+import { toImportEntries, importKeys, type ImportEntry, type ImportResult } from '../../tools/import-keys.ts';
 import { splitJsonEntries } from '../../tools/json-entries.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { listAofFiles } from '../../tools/redis-migration/append-only-folder.ts';
-import { detectCommandText } from '../../tools/redis-migration/command-text.ts';
+import { detectCommandText, parseCommandText } from '../../tools/redis-migration/command-text.ts';
 import { DeferredExpiries } from '../../tools/redis-migration/deferred-expiries.ts';
-import { readCommandText, readRedisFile, isRedisFile } from '../../tools/redis-migration/redis-file.ts';
+import { IncrementalReader } from '../../tools/redis-migration/incremental-reader.ts';
+import { readPlainCommands } from '../../tools/redis-migration/plain-commands.ts';
+import { readRedisFile, isRedisFile } from '../../tools/redis-migration/redis-file.ts';
 import { ReplayPlan, replayHeadBytes } from '../../tools/redis-migration/replay-plan.ts';
-import { CommandSender, type RedisEntry } from '../../tools/redis-migration/command-sender.ts';
+import {
+  CommandSender,
+  readRespCommands,
+  type RedisEntry,
+} from '../../tools/redis-migration/command-sender.ts';
 import { SpooledSnapshot } from '../../tools/redis-migration/spooled-snapshot.ts';
 import { formatCounts, totalCount } from '../../tools/version-writer.ts';
 import { peek, gunzipIfNeeded, readLines, type Chunks } from '../../tools/line-reader.ts';
@@ -36,6 +42,7 @@ interface ImportOptions extends ClientOptions {
   readonly overwrite?: boolean;
   readonly skip?: boolean;
   readonly plain?: boolean;
+  readonly json?: boolean;
   readonly from: number;
 }
 
@@ -44,7 +51,7 @@ export const importCommand = withExamples(
     .description(
       'import keys from JSON Lines (such as an export), Redis commands, or an RDB or AOF file; gzip is accepted',
     )
-    .argument('[file]', 'the file to import (default: the standard input)')
+    .argument('[file]', 'the file to import; - or no file for the standard input')
     .option(
       '--overwrite',
       'also overwrite newer values in the cluster, and restore keys that were deleted after the export',
@@ -60,8 +67,9 @@ export const importCommand = withExamples(
       parseInteger(1, Number.MAX_SAFE_INTEGER),
       1,
     )
+    .option('--json', 'print the counts as one JSON object, for scripts')
     .action((file: string | undefined, options: ImportOptions) =>
-      runLongTask((task) => importFile(task, file, options)),
+      runLongTask((task) => importFile(task, file === '-' ? undefined : file, options)),
     ),
   [
     ['import keys.jsonl', ''],
@@ -91,7 +99,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   const isRedisFormat = isRedisFile(firstPass.head);
   const description = { name: basename(file ?? ''), isFolder, isPlain: options.plain === true };
   const plan = isRedisFormat ? new ReplayPlan(firstPass.head, description) : undefined;
-  await using spool = isPipe && plan?.needsScan === true ? await spoolInput(firstPass.all, task) : undefined;
+  await using spool = isPipe && plan?.isPlain === false ? await spoolInput(firstPass.all, task) : undefined;
   const readAgain = async (): Promise<Chunks> => spool?.chunks() ?? (await startPass()).all;
   const progress = (): number => spool?.fractionRead ?? (sizeBytes === 0 ? 0 : bytesRead / sizeBytes);
   const warnings = new Set<string>();
@@ -114,9 +122,10 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
         warnings.add('The flushes in the file were not sent. The entries that they delete were skipped.');
     }
     const allChunks = isStreamed ? firstPass.all : await readAgain();
-    entries = plan.select(
-      readRedisFile(allChunks, { sender, expiries, onWarning: (message) => void warnings.add(message) }),
-    );
+    const onWarning = (message: string): void => void warnings.add(message);
+    entries = plan.isPlain
+      ? readPlainCommands(readRespCommands(new IncrementalReader(allChunks)), sender)
+      : plan.select(readRedisFile(allChunks, { sender, expiries, onWarning }));
   } else {
     entries = readTextEntries(firstPass.all, sender, description);
   }
@@ -133,7 +142,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
     onError: (name, reason) => void (errors.length < printedErrorsMax && errors.push(`${name}: ${reason}`)),
   });
   const { counts } = result;
-  printLine(formatCounts(counts));
+  printLine(options.json === true ? formatJson(result) : formatCounts(counts));
   for (const message of [...warnings, ...errors]) printDiagnostic(escapeControls(message));
   if (counts.refused > errors.length) printDiagnostic(`… and ${counts.refused - errors.length} others`);
   throwIfUnfinished(result);
@@ -148,6 +157,11 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   printDiagnostic(text);
 }
 
+function formatJson({ counts, next }: ImportResult): string {
+  const { deleted, ...others } = counts;
+  return JSON.stringify({ ...others, deleted_later: deleted, resume_from: next ?? null }, undefined, 2);
+}
+
 /** Yields the entries of a text file, which holds JSON or Redis commands. */
 async function* readTextEntries(
   input: Chunks,
@@ -157,7 +171,7 @@ async function* readTextEntries(
   const bytesMax = programLimits.importLineBytesMax;
   const { isCommandText, lines } = await detectCommandText(readLines(input, bytesMax), options);
   yield* isCommandText
-    ? readCommandText(lines, { sender, expiries: new DeferredExpiries() })
+    ? readPlainCommands(parseCommandText(lines), sender)
     : toImportEntries(splitJsonEntries(lines, bytesMax));
 }
 

@@ -1,6 +1,6 @@
 /**
- * Replays an append-only file, or any file of Redis commands, against a node. Commands on the same key run in file order. The commands of a
- * transaction run individually, not atomically.
+ * Sends Redis commands to a node, and replays an append-only file (AOF). Commands on the same key run in file order. The commands of an
+ * AOF's transaction run individually, not atomically. Plain files of commands are in plain-commands.ts.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,7 +10,7 @@ import { lookupCommand } from '../../frontends/redis/command/command-table.ts';
 import { extractKeys } from '../../frontends/redis/command/command.ts';
 import { toKeyword } from '../../frontends/redis/command/command-args.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
-import { CommandFailure } from '../../program/command-failure.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import type { ExecutableEntry, ImportEntry } from '../import-keys.ts';
 import { KeyRefusedError } from '../retrying-client.ts';
 import { DatabaseClients } from './database-clients.ts';
@@ -19,14 +19,14 @@ import { TruncatedInputError, type IncrementalReader } from './incremental-reade
 import { rewriteForReplay } from './rewrite-for-replay.ts';
 import { ConnectionLostError, type RedisClient, type RedisServer } from './redis-client.ts';
 import { readCommand, RedisError, type RedisReply, type Arg } from './resp.ts';
-import { formatKey, toValidStoredKey, type RedisKey } from './store-keys.ts';
+import { formatKey, isStorable, toValidStoredKey, type RedisKey } from './store-keys.ts';
 
 const retryTimeoutMsDefault = 60_000;
 const retryDelayMs = 500;
 /** Transient errors: the command had no effect, and a retry may succeed. */
 const transientErrorPattern = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
 /**
- * Commands that are not sent, because they change no data or are handled in this file. `XIDMPRECORD` and `XCFGSET` only configure the
+ * Commands of an AOF that are not sent, because they change no data or are handled in this file. `XIDMPRECORD` and `XCFGSET` only configure the
  * deduplication of stream entries.
  */
 const skippedCommands = new Set([
@@ -71,6 +71,20 @@ export function findKeys(args: readonly Buffer[]): readonly Buffer[] {
   }
 }
 
+/** The stored keys by which a command is ordered among other entries. Empty if it may access other keys too, and so must run alone. */
+export function findOrderingKeys({ database, args }: FileCommand): readonly Buffer[] {
+  if (/^(?:move|copy|sort|eval|evalsha|fcall|watch)$/.test(toKeyword(args[0]))) return [];
+  const keys = findKeys(args).map((key) => ({ database, key }));
+  return keys.every(isStorable) ? keys.map(toValidStoredKey) : [];
+}
+
+/** The name of a command in messages, with its key. It never includes a password. */
+export function nameCommand({ database, args }: FileCommand): string {
+  const name = toKeyword(args[0]).toUpperCase();
+  const key = /^(?:AUTH|HELLO)$/.test(name) ? undefined : (findKeys(args)[0] ?? args[1]);
+  return key === undefined ? name : `${name} ${formatKey({ database, key })}`;
+}
+
 /** Yields the commands of an input in the Redis protocol. Throws `CommandFailure` if it is corrupt. */
 export async function* readRespCommands(input: IncrementalReader): AsyncGenerator<SourceCommand> {
   while (!(await input.isAtEnd())) yield { args: await nextCommand(input) };
@@ -102,17 +116,40 @@ export function unreadableEntry(number: number, reason: string): ImportEntry {
 }
 
 export class CommandSender implements Disposable {
+  readonly #node: RedisServer;
   readonly #clients: DatabaseClients;
-
   readonly #retryTimeoutMs: number;
+  readonly #sendersByLogin = new Map<string, CommandSender>();
 
   constructor(node: RedisServer, retryTimeoutMs = retryTimeoutMsDefault) {
+    this.#node = node;
     this.#clients = new DatabaseClients(node);
     this.#retryTimeoutMs = retryTimeoutMs;
   }
 
   [Symbol.dispose](): void {
     this.#clients[Symbol.dispose]();
+    for (const sender of this.#sendersByLogin.values()) sender[Symbol.dispose]();
+  }
+
+  /** Returns a sender that acts as another user, and is disposed with this one. Throws `KeyRefusedError` if the login is refused. */
+  async logIn(login: RedisServer['login']): Promise<CommandSender> {
+    const id = JSON.stringify(login);
+    const sender =
+      this.#sendersByLogin.get(id) ?? new CommandSender({ ...this.#node, login }, this.#retryTimeoutMs);
+    this.#sendersByLogin.set(id, sender);
+    try {
+      await sender.runIdempotent(0, 'PING');
+      return sender;
+    } catch (error) {
+      throw error instanceof UsageFailure ? new KeyRefusedError(error.message) : error;
+    }
+  }
+
+  /** Runs a valid command. Throws `KeyRefusedError` on an error reply, or if the outcome is unknown and the command is not idempotent. */
+  async run({ database, args }: FileCommand): Promise<void> {
+    const isIdempotent = lookupCommand(args).isIdempotent?.(args) === true;
+    await this.callWithRetries((client) => client.callWith(args), { database, isIdempotent });
   }
 
   /**
@@ -125,11 +162,11 @@ export class CommandSender implements Disposable {
 
   /** Runs an idempotent command, and retries it if the outcome is unknown. Throws `KeyRefusedError` on an error reply that is not transient. */
   async runIdempotent(database: number, ...args: readonly Arg[]): Promise<RedisReply> {
-    return await this.#callWithRetries(args, { database, isIdempotent: true });
+    return await this.callWithRetries((client) => client.callWith(args), { database, isIdempotent: true });
   }
 
   /**
-   * Yields the commands as import entries, numbered starting at `from`. As in Redis, a truncated final command or a transaction without
+   * Yields the commands of an AOF as import entries, numbered starting at `from`. As in Redis, a truncated final command or a transaction without
    * `EXEC` is dropped. A final entry then reports the truncation.
    */
   async *readEntries(
@@ -140,9 +177,7 @@ export class CommandSender implements Disposable {
     let [database, number, precedesSelect] = [0, from, true];
     /** The entries of the current transaction, buffered until its `EXEC`. */
     let transactionEntries: RedisEntry[] | undefined;
-    /** What `DISCARD` restores, since it also drops a `SELECT`. */
-    let beforeTransaction = { database, precedesSelect };
-    for await (const { args, line } of commands) {
+    for await (const { args } of commands) {
       if (args === undefined) {
         yield unreadableEntry(
           number,
@@ -152,15 +187,9 @@ export class CommandSender implements Disposable {
       }
       const name = toKeyword(args[0]);
       if (name === 'select') [database, precedesSelect] = [Number(args[1]), false];
-      if (name === 'multi') {
-        // In a text file, a nested `MULTI` is ignored, as by Redis. In an AOF, it follows a transaction that a crash cut off.
-        if (line !== undefined && transactionEntries !== undefined) continue;
-        [transactionEntries, beforeTransaction] = [[], { database, precedesSelect }];
-      }
-      if (name === 'discard' && transactionEntries !== undefined) {
-        ({ database, precedesSelect } = beforeTransaction);
-        transactionEntries = undefined;
-      }
+      // A nested `MULTI` follows a transaction that a crash cut off.
+      if (name === 'multi') transactionEntries = [];
+      if (name === 'discard') transactionEntries = undefined;
       if (name === 'exec' && transactionEntries !== undefined) {
         yield* transactionEntries;
         transactionEntries = undefined;
@@ -168,11 +197,7 @@ export class CommandSender implements Disposable {
       if (name === '' || name === 'select' || skippedCommands.has(name)) continue;
       for (const rewritten of rewriteForReplay(args)) {
         const command = { database, args: expiries.rewriteCommand(rewritten, database), precedesSelect };
-        const entry = this.#toEntry(command, {
-          name: toKeyword(rewritten[0]),
-          number: number++,
-          place: line === undefined ? '' : `Line ${line}: `,
-        });
+        const entry = this.#toEntry(command, number++);
         if (transactionEntries === undefined) yield entry;
         else transactionEntries.push(entry);
       }
@@ -181,42 +206,35 @@ export class CommandSender implements Disposable {
       yield unreadableEntry(number, 'truncated in the middle of a transaction');
   }
 
-  #toEntry(
-    command: FileCommand,
-    { name, number, place }: { readonly name: string; readonly number: number; readonly place: string },
-  ): RedisEntry {
-    const { database, args } = command;
+  #toEntry(command: FileCommand, number: number): RedisEntry {
     return {
       number,
       command,
-      bytes: args.reduce((sum, arg) => sum + arg.length, 0),
-      name: () =>
-        `${place}${name.toUpperCase()} ${formatKey({ database, key: findKeys(args)[0] ?? args[1] ?? Buffer.alloc(0) })}`,
-      parse: () => this.#toExecutable(args, database),
+      bytes: command.args.reduce((sum, arg) => sum + arg.length, 0),
+      name: () => nameCommand(command),
+      parse: () => this.#toExecutable(command),
     };
   }
 
-  #toExecutable(args: readonly Buffer[], database: number): ExecutableEntry {
+  #toExecutable(command: FileCommand): ExecutableEntry {
+    const { database, args } = command;
     try {
-      const command = lookupCommand(args);
-      const [first, ...others] = extractKeys(command, args).map((key) => toValidStoredKey({ database, key }));
-      const isIdempotent = command.isIdempotent?.(args) === true;
-      return {
-        key: others.length === 0 ? first : undefined,
-        run: async () => void (await this.#callWithRetries(args, { database, isIdempotent })),
-      };
+      for (const key of extractKeys(lookupCommand(args), args)) toValidStoredKey({ database, key });
+      const [key, ...otherKeys] = findOrderingKeys(command);
+      return { key, otherKeys, run: () => this.run(command) };
     } catch (error) {
       if (error instanceof CommandError) throw new StoreError('BAD_REQUEST', error.message);
       throw error;
     }
   }
 
-  async #callWithRetries(
-    args: readonly Arg[],
+  /** Repeats `call` after a transient error. Throws `KeyRefusedError` on another error reply, and `CommandFailure` if the node stays unavailable. */
+  async callWithRetries(
+    call: (client: RedisClient) => Promise<RedisReply>,
     { database, isIdempotent }: { readonly database: number; readonly isIdempotent: boolean },
   ): Promise<RedisReply> {
     for (const deadlineMs = performance.now() + this.#retryTimeoutMs; ;) {
-      const reply = await this.#callOnce(args, database);
+      const reply = await this.#callOnce(call, database);
       if (!(reply instanceof Error)) return reply;
       const isOutcomeUnknown = reply instanceof ConnectionLostError || reply.message.startsWith('UNKNOWN');
       if (isOutcomeUnknown && !isIdempotent)
@@ -229,11 +247,14 @@ export class CommandSender implements Disposable {
     }
   }
 
-  async #callOnce(args: readonly Arg[], database: number): Promise<RedisReply | ConnectionLostError> {
+  async #callOnce(
+    call: (client: RedisClient) => Promise<RedisReply>,
+    database: number,
+  ): Promise<RedisReply | ConnectionLostError> {
     let client: RedisClient | undefined;
     try {
       client = await this.#clients.get(database);
-      return await client.callWith(args);
+      return await call(client);
     } catch (error) {
       if (!(error instanceof ConnectionLostError)) throw error;
       return client === undefined ? new RedisError(`NOT_READY ${error.message}`) : error;

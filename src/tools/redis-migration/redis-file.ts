@@ -4,8 +4,7 @@
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
-import type { Chunks, InputLine } from '../line-reader.ts';
-import { parseCommandText } from './command-text.ts';
+import type { Chunks } from '../line-reader.ts';
 import type { DeferredExpiries } from './deferred-expiries.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { eofMarkerBytes } from './replication-client.ts';
@@ -43,17 +42,6 @@ interface RedisFileOptions {
  */
 export function readRedisFile(chunks: Chunks, options: RedisFileOptions): AsyncGenerator<RedisEntry> {
   return withDeferredExpiries(readEntries(new IncrementalReader(chunks), options), options);
-}
-
-/** Like `readRedisFile`, for a text file of commands. */
-export function readCommandText(
-  lines: AsyncIterable<InputLine>,
-  options: RedisFileOptions,
-): AsyncGenerator<RedisEntry> {
-  return withDeferredExpiries(
-    options.sender.readEntries(parseCommandText(lines), 1, options.expiries),
-    options,
-  );
 }
 
 async function* withDeferredExpiries(

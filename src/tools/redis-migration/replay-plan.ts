@@ -54,9 +54,9 @@ export class ReplayPlan {
     this.#isIncremental = !input.isFolder && input.name.includes('.incr.aof');
   }
 
-  /** Whether `scan` must read the input before `select` does. */
-  get needsScan(): boolean {
-    return this.#kind !== 'plain';
+  /** Whether the input is a plain file of commands. If not, `scan` must read the input before `select` does, and may still find it plain. */
+  get isPlain(): boolean {
+    return this.#kind === 'plain';
   }
 
   get hasFlushes(): boolean {
