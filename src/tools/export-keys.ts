@@ -27,7 +27,7 @@ import { ExpiredFieldFilter, type ExportedPart } from './expired-field-filter.ts
 import type { KeyVersion } from './version-writer.ts';
 
 /** The `Accept` header. It requests collections in their stored encoding; other values are always returned as stored. */
-const acceptHeader = [...kindByContentType.keys(), '*/*'].join(', ');
+export const acceptHeader = [...kindByContentType.keys(), '*/*'].join(', ');
 const defaultContentType = 'application/octet-stream';
 const itemsRangePattern = /^items \d+-(\d+)\/(\d+)$/;
 /** The cursor of the first page. */
@@ -160,10 +160,10 @@ async function exportKey(
 }
 
 /**
- * The current time, for deciding which hash fields have expired. It is capped by the node's `Date` header, which has whole seconds, so that
- * a fast clock on this machine cannot remove live fields.
+ * The current time, for deciding what has expired. It is capped by the node's `Date` header, which has whole seconds, so that
+ * a fast clock on this machine cannot remove live data.
  */
-function currentTimeMs({ headers }: HttpReply): number {
+export function currentTimeMs({ headers }: HttpReply): number {
   const nodeMs = Date.parse(headers.date ?? '');
   return Number.isNaN(nodeMs) ? Date.now() : Math.min(Date.now(), nodeMs + 1_000);
 }

@@ -19,6 +19,8 @@ import { encodeValue } from '../../src/frontends/values/redis-value.ts';
 import { connect } from '../../src/client/client.ts';
 import { eachInParallel } from './load.ts';
 import { runCommand, startCommand, type CommandResult } from './run-command.ts';
+import { readCodeBlocks } from './runbooks/manual.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 /** Between the writes of a client. */
 const pauseMs = 20;
@@ -133,15 +135,51 @@ test('a backup is restored into another running cluster, and overwrites nothing 
   await put(other, deleted, 'x');
   await other.client('other0').delete(deleted);
   const folder = join(first.folder, 'backup');
+  const preview = await succeed(other, 'restore', folder, '--merge', '--dry-run');
   const { stdout } = await succeed(other, 'restore', folder, '--merge');
-  assert.match(
-    stdout,
-    /; 1 had this version or a newer one, .*\n1 key was not restored because of a later delete/,
-  );
+  const counts = (text: string): unknown => text.match(/^ *\d+/gm);
+  assert.deepEqual(counts(stdout), counts(preview.stdout));
+  assert.match(stdout, /^2 keys left: .*\n {2}1 with a newer value .*\n {2}1 deleted after the backup/m);
   assert.equal(await valueIn(other, kept), '1000000');
   assert.equal(await valueIn(other, deleted), undefined);
   await succeed(other, 'restore', folder, '--merge', '--overwrite');
   await checkAll(other);
+});
+
+test('the runbook recovers one deleted key beside a counter that keeps counting', async () => {
+  const [preview = '', recover = ''] = readCodeBlocks('operations/runbooks.md', 'Recover deleted keys', 2);
+  const backups = join(other.folder, 'shop');
+  const type = async (block: string): Promise<string> => {
+    let output = '';
+    for (const line of block.trim().split('\n')) {
+      const [, name = '', ...words] = line
+        .split(' ')
+        .map((word) => word.replace('/var/backups/shop', backups));
+      output += (await succeed(other, name, ...words)).stdout;
+    }
+    return output;
+  };
+  const db = connect(`http://${formatAddress(other.node('other0').address)}`, { timeoutMs: waitTimeoutMs });
+  await put(other, 'cart/7', 'apples');
+  await db.add('meter', 3);
+  await succeed(other, 'backup', backups, '--keep', '1');
+  await db.delete('cart/7');
+  let count = 1_003;
+  await db.add('meter', 1_000);
+  let isCounting = true;
+  const keepCounting = async (): Promise<void> => {
+    for (; isCounting; await sleep(pauseMs)) assert.equal((await db.add('meter', 1)).value, ++count);
+  };
+  const follow = async (): Promise<void> => {
+    assert.match(
+      await type(preview),
+      /^1 key would be created: "cart\/7"\n0 keys would be replaced\n0 keys/m,
+    );
+    assert.equal(await valueIn(other, 'cart/7'), undefined);
+    assert.match(await type(recover), /^1 key created: "cart\/7"\n0 keys replaced\n0 keys left\napples$/);
+  };
+  await Promise.all([keepCounting(), follow().finally(() => (isCounting = false))]);
+  assert.equal((await db.add('meter', 1)).value, count + 1);
 });
 
 test('a backup is restored to the stopped nodes, but overwrites their data only on request', async () => {
@@ -154,7 +192,11 @@ test('a backup is restored to the stopped nodes, but overwrites their data only 
     (await command(first, 'restore', folder, ...dataDir)).stderr,
     /already contains data. Add --replace/,
   );
-  const { stderr } = await succeed(first, 'restore', folder, '--replace', ...dataDir);
+  const { stdout, stderr } = await succeed(first, 'restore', folder, '--replace', '--json', ...dataDir);
+  assert.deepEqual(
+    (JSON.parse(stdout) as { nodes: unknown }).nodes,
+    first.ids.map((id) => ({ id, data_directory: first.dataDirectory(id), starts_empty: false })),
+  );
   assert.equal(stderr.match(/The previous data was moved to /g)?.length, 3);
   await first.start();
   await checkAll(first);

@@ -12,6 +12,22 @@ export const operatorMutations: readonly Mutation[] = [
     tests: ['src/tools/redis-migration/replay-plan.test.ts'],
   },
   {
+    name: 'import-checks-large-transactions',
+    guarantee: 'a large transaction with a command that the node refuses writes nothing',
+    file: 'src/tools/redis-migration/plain-commands.ts',
+    find: 'for (const part of parts) await checkTransaction(part, target);',
+    replace: '',
+    tests: ['src/tools/redis-migration/plain-commands.test.ts'],
+  },
+  {
+    name: 'restore-selects-within-groups',
+    guarantee: 'a merge of selected keys leaves the other keys of their key group alone',
+    file: 'src/tools/backup/merge-backup.ts',
+    find: 'if (!selection.has(content.key)) continue;',
+    replace: '',
+    tests: ['src/tools/backup/merge-backup.test.ts'],
+  },
+  {
     name: 'spare-needs-disks-with-room',
     guarantee: 'no node is reported as safe to stop while the disk of another one is full',
     file: 'src/replica/operator/safe-to-stop.ts',

@@ -5,6 +5,8 @@
 
 import { resolve } from 'node:path';
 
+import { InvalidArgumentError } from 'commander';
+
 import { createInitialRecord } from '../../core/ring/cluster-record.ts';
 import { createNodeConfig, type ClusterSettings } from '../../config/cluster-settings.ts';
 import { dataDirectoryOf, openLocalCluster } from '../../server/local-cluster/local-cluster.ts';
@@ -19,10 +21,10 @@ import {
   type BackupManifest,
 } from '../../tools/backup/backup-manifest.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
-import { mergeBackup } from '../../tools/backup/merge-backup.ts';
+import { KeySelection } from '../../tools/backup/key-selection.ts';
+import { mergeBackup, type MergeBackupResult } from '../../tools/backup/merge-backup.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { restoreFolders, type RestoreTarget } from '../../tools/backup/restore-folders.ts';
-import { formatCounts } from '../../tools/version-writer.ts';
 import { chooseTarget, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
 
@@ -33,6 +35,10 @@ interface RestoreOptions extends ClientOptions {
   readonly replace?: boolean;
   readonly merge?: boolean;
   readonly overwrite?: boolean;
+  readonly key?: readonly string[];
+  readonly prefix?: readonly string[];
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
   readonly partial?: boolean;
   readonly from: number;
 }
@@ -64,6 +70,13 @@ export const restoreCommand = withExamples(
       '--overwrite',
       'with --merge: also overwrite newer values, and restore keys that were deleted after the backup',
     )
+    .option('--key <key>', 'with --merge: only this key; can be repeated', collectSelector)
+    .option('--prefix <text>', 'with --merge: only keys with this prefix; can be repeated', collectSelector)
+    .option(
+      '--dry-run',
+      'with --merge: write nothing, and show which keys would be created, replaced or left',
+    )
+    .option('--json', 'print one JSON object, for scripts')
     .option('--partial', 'restore even if nodes are missing from the backup; some writes may then be missing')
     .option(
       '--from <number>',
@@ -77,13 +90,22 @@ export const restoreCommand = withExamples(
     ['restore /backups/monday n2 --replace', 'one stopped node'],
     ['restore /backups/monday n2 --to /var/lib/mini-dynamo --whole-cluster', 'on each machine'],
     ['restore /backups/monday --merge --addr 10.0.0.7:9001', 'a running cluster'],
+    ['restore /backups/monday --merge --overwrite --key cart/7 --dry-run', 'preview the recovery of one key'],
   ],
 );
 
+/** An empty prefix, as from an unset shell variable, would select all keys. */
+function collectSelector(text: string, previous: readonly string[] = []): readonly string[] {
+  if (text === '') throw new InvalidArgumentError('It must not be empty.');
+  return [...previous, text];
+}
+
 async function restore(path: string, ids: readonly string[], options: RestoreOptions): Promise<void> {
+  const isMerge = options.merge === true;
+  if (!isMerge && (options.key ?? options.prefix ?? options.dryRun) !== undefined)
+    throw new UsageFailure('--key, --prefix and --dry-run require --merge.');
   const folder = resolve(path);
   const manifest = await readManifest(folder);
-  const isMerge = options.merge === true;
   if (isMerge && (ids.length > 0 || options.to !== undefined || options.replace === true)) {
     throw new UsageFailure(
       '--merge cannot be combined with node ids, --to or --replace, which apply only to stopped nodes.',
@@ -108,7 +130,8 @@ async function merge(
   }
   if (warning !== undefined) printDiagnostic(warning);
   using client = new RetryingClient(await chooseTarget(options));
-  const { from: firstPartition, overwrite: shouldOverwrite = false } = options;
+  const { from: firstPartition, overwrite: shouldOverwrite = false, dryRun: isDryRun = false } = options;
+  const selection = new KeySelection({ keys: options.key, prefixes: options.prefix });
   const result = await mergeBackup({
     folder,
     manifest,
@@ -116,12 +139,28 @@ async function merge(
     task,
     firstPartition,
     overwrite: shouldOverwrite,
+    selection,
+    isDryRun,
   });
-  const { counts, refused } = result;
-  printLine(formatCounts(counts));
+  const { report, refused } = result;
+  printLine(options.json === true ? formatMergeJson(result, { isDryRun }) : report.format({ isDryRun }));
   refused.lines.forEach(printDiagnostic);
   throwIfUnfinished(result);
-  if (refused.count > 0) throw new CommandFailure(`${refused.count} keys were not written.`);
+  if (refused.count > 0)
+    throw new CommandFailure(`${refused.count} keys ${isDryRun ? 'could not be read' : 'were not written'}.`);
+  // A resumed merge has not seen the earlier partitions.
+  const unmatched = firstPartition === 0 ? selection.listUnmatched() : [];
+  if (unmatched.length > 0) throw new CommandFailure(`The backup has no value for ${unmatched.join(', ')}.`);
+}
+
+function formatMergeJson(
+  { report, refused, next }: MergeBackupResult,
+  { isDryRun }: { readonly isDryRun: boolean },
+): string {
+  const { created, replaced, deleted, left, newer, deletedLater, expired } = report;
+  const tallies = { created, replaced, deleted, left, newer, deleted_later: deletedLater, expired };
+  const fields = { dry_run: isDryRun, ...tallies, refused: refused.count, resume_from: next ?? null };
+  return JSON.stringify(fields, undefined, 2);
 }
 
 async function restoreOffline(
@@ -145,11 +184,20 @@ async function restoreOffline(
     isWholeCluster,
     task,
   });
-  for (const { node, startsEmpty, dataDirectory } of targets) {
-    const outcome = startsEmpty
-      ? 'is not in the backup: it starts empty, and is rebuilt from the other nodes'
-      : 'restored to';
-    printLine(`${node.id}: ${outcome}${startsEmpty ? '' : ` ${dataDirectory}`}`);
+  if (options.options.json === true) {
+    const nodes = targets.map(({ node, startsEmpty, dataDirectory }) => ({
+      id: node.id,
+      data_directory: dataDirectory,
+      starts_empty: startsEmpty,
+    }));
+    printLine(JSON.stringify({ nodes, moved_folders: movedFolders }, undefined, 2));
+  } else {
+    for (const { node, startsEmpty, dataDirectory } of targets) {
+      const outcome = startsEmpty
+        ? 'is not in the backup: it starts empty, and is rebuilt from the other nodes'
+        : `restored to ${dataDirectory}`;
+      printLine(`${node.id}: ${outcome}`);
+    }
   }
   for (const movedFolder of movedFolders)
     printDiagnostic(`The previous data was moved to ${movedFolder}; delete it when you no longer need it.`);

@@ -27,6 +27,7 @@ import { createCurrentValue, type KeyMutation } from '../../replica/requests/api
 import { cacheFile } from '../../storage/caches/store-caches.ts';
 import { writeChecksummed } from '../../storage/node-files/checksummed-file.ts';
 import { LongTask } from '../long-task.ts';
+import { KeySelection } from './key-selection.ts';
 import { mergeBackup } from './merge-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
 import { zeroCounts } from '../version-writer.ts';
@@ -232,6 +233,11 @@ test('the keys of a key group are written one by one, and keys that migrated int
     firstPartition: 0,
     overwrite: false,
   };
+  const selection = new KeySelection({ keys: ['{shop}1', '{shop}deleted'], prefixes: ['{shop}299'] });
+  await mergeBackup({ ...options, selection });
+  assert.deepEqual([...target.records.keys()].sort(), ['{shop}1', '{shop}299']);
+  assert.deepEqual(selection.listUnmatched(), ['--key "{shop}deleted"']);
+  target.records.clear();
   const { counts, refused } = await mergeBackup(options);
   assert.deepEqual([counts, refused.lines], [{ ...zeroCounts, written: names.length }, []]);
   for (const name of names.filter((each) => each !== '{shop}8')) {

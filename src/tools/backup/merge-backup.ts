@@ -13,6 +13,9 @@ import type { KeyContent } from '../../replica/groups/group-contents.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { verifyFiles, type BackupManifest } from './backup-manifest.ts';
 import { openBackup, readCollectionParts } from './backup-folders.ts';
+import { KeySelection } from './key-selection.ts';
+import { MergeReport } from './merge-report.ts';
+import { predictOutcome, readStoredState } from './stored-state.ts';
 import type { LongTask } from '../long-task.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
@@ -37,10 +40,15 @@ export interface MergeBackupOptions {
   readonly firstPartition: number;
   /** Whether values from the backup overwrite newer values in the cluster. */
   readonly overwrite: boolean;
+  /** The keys to merge; all by default. */
+  readonly selection?: KeySelection;
+  /** Whether to only read the cluster, and report what a merge would do. */
+  readonly isDryRun?: boolean;
 }
 
 export interface MergeBackupResult {
   readonly counts: Readonly<Record<ImportOutcome, number>>;
+  readonly report: MergeReport;
   /** The keys that the cluster rejected. */
   readonly refused: RefusedKeys;
   /** The partition to resume from; undefined if the merge is complete. */
@@ -52,21 +60,23 @@ export interface MergeBackupResult {
 /** Verifies the backup, then merges it. If the backup is corrupt, throws `CommandFailure` before anything is written. */
 export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBackupResult> {
   const { folder, manifest, client, task, firstPartition, overwrite } = options;
+  const { selection = new KeySelection(), isDryRun = false } = options;
   await verifyFiles(folder, manifest.nodes, task);
   const nodeIds = manifest.nodes.map(({ id }) => id);
   await using records = await openBackup(folder, nodeIds, manifest.record);
   const { partitionCount } = records;
   const counts: Record<ImportOutcome, number> = { ...zeroCounts };
+  const report = new MergeReport({ overwrite });
   const refused = new RefusedKeys();
   const { groups = [], wholeGroups: migratedGroups = [], siblings = [] } = manifest.record.settings ?? {};
   const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
   const isMigrating = groups.some((name) => !migratedGroups.includes(name));
   const writeKey = async (content: KeyContent): Promise<void> => {
-    const { key, version: stored, originalVersion } = content;
-    const { tombstone, contentType, expiresAtMs, value } = stored;
+    const { key } = content;
+    const { tombstone, contentType } = content.version;
+    if (!tombstone) selection.markFound(key);
     // With `overwrite`, skip tombstones: an unconditional delete would remove values written after the backup.
     if (tombstone && overwrite) return;
-    const version = overwrite ? undefined : formatDot(originalVersion);
     try {
       // If a key keeps siblings, its tombstone is written as a value, because the tombstone contains the causal
       // context.
@@ -74,16 +84,12 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
       // When a key migrates into a key group, its former record becomes a tombstone. Restoring that tombstone
       // would delete the migrated key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
-      const parts = isDelete ? undefined : readCollectionParts(content);
-      const outcome =
-        parts === undefined
-          ? await writeVersion(client, {
-              key,
-              version,
-              ...(isDelete ? { value: undefined } : { value, contentType, expiresAtMs }),
-            })
-          : await writeParts(client, { key, version, expiresAtMs }, parts);
+      const stored = await readStoredState(client, content);
+      const outcome = isDryRun
+        ? predictOutcome(stored, { overwrite, isDelete: tombstone })
+        : await writeContent(client, content, { overwrite, isDelete });
       counts[outcome]++;
+      report.add(key, { outcome, stored, isDelete: tombstone });
     } catch (error) {
       if (!(error instanceof KeyRefusedError) && !(error instanceof StoreError)) throw error;
       refused.add(key, error.message);
@@ -93,8 +99,10 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
     try {
       const group = record.tombstone ? undefined : groupKeys.groupOf(record);
       const isGroup = isGroupRecord(record);
+      if (!isGroup && !selection.has(record.key)) return;
       if (group !== undefined && !isGroup && (await records.isSupersededInGroup(group, record))) return;
       for await (const content of records.listKeys(record)) {
+        if (!selection.has(content.key)) continue;
         const isDeleted = isGroup && isMigrating && (await records.hasPendingDelete(record, content.key));
         if (!isDeleted) await writeKey(content);
       }
@@ -112,15 +120,30 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
       throwIfMostRefused('keys cannot be written', refused.count, totalCount(counts));
       task.progress(
         next / partitionCount,
-        () => `${counts.written} written, ${counts.newer} newer in the cluster`,
+        () => `${counts.written} ${isDryRun ? 'to write' : 'written'}, ${counts.newer} newer in the cluster`,
       );
-      if (task.isInterrupted && next < partitionCount) return { counts, refused, next };
+      if (task.isInterrupted && next < partitionCount) return { counts, report, refused, next };
     }
-    return { counts, refused, next: undefined };
+    return { counts, report, refused, next: undefined };
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error;
-    return { counts, refused, next, failure: error };
+    return { counts, report, refused, next, failure: error };
   }
+}
+
+async function writeContent(
+  client: RetryingClient,
+  content: KeyContent,
+  { overwrite, isDelete }: { readonly overwrite: boolean; readonly isDelete: boolean },
+): Promise<ImportOutcome> {
+  const { key, originalVersion } = content;
+  const { contentType, expiresAtMs, value } = content.version;
+  const version = overwrite ? undefined : formatDot(originalVersion);
+  if (isDelete) return await writeVersion(client, { key, version, value: undefined });
+  const parts = readCollectionParts(content);
+  return parts === undefined
+    ? await writeVersion(client, { key, version, value, contentType, expiresAtMs })
+    : await writeParts(client, { key, version, expiresAtMs }, parts);
 }
 
 /** Groups the records into batches for concurrent writing. A batch may span several partitions, or only part of a partition. */

@@ -1,0 +1,139 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+
+import { runCommand, type CommandResult } from '../../../test/e2e/run-command.ts';
+import {
+  backUpNodes,
+  startStoredNode,
+  temporaryFolder,
+} from '../../../test/support/frontends/stored-node.ts';
+import { startHarness } from '../../../test/support/frontends/test-harness.ts';
+import { createRecord, type RecordFields } from '../../../test/support/storage/store-contract-records.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { murmurHash } from '../../core/ring/token.ts';
+import { contextForDot } from '../../core/siblings/causal-context.ts';
+import { deriveJoinedDot, encodeSiblingRecord } from '../../core/siblings/sibling-record.ts';
+
+type Fields = Omit<RecordFields, 'key'>;
+
+const [older, backedUp, newer] = [{ wallMs: 1_000 }, { wallMs: 2_000 }, { wallMs: 3_000 }];
+/** Each key's version in the backup, and in the cluster. */
+const versions: Readonly<Record<string, readonly [Fields, Fields?]>> = {
+  'cart/absent': [backedUp],
+  'cart/older': [backedUp, older],
+  'cart/deleted': [backedUp, { ...newer, tombstone: true }],
+  revived: [backedUp, { ...older, tombstone: true }],
+  same: [backedUp, backedUp],
+  meter: [backedUp, newer],
+  tombstone: [{ ...backedUp, tombstone: true }, older],
+  rewritten: [{ ...backedUp, tombstone: true }, newer],
+  expired: [{ ...backedUp, expiresAtMs: 5 }],
+  expiring: [{ ...backedUp, expiresAtMs: 5 }, older],
+};
+
+interface Fixture {
+  readonly records: ReadonlyMap<string, StoredRecord>;
+  readonly restore: (...words: readonly string[]) => Promise<CommandResult>;
+}
+
+async function setUp(t: TestContext): Promise<Fixture> {
+  const folder = await temporaryFolder(t);
+  const source = await startStoredNode(t, { id: 'n1', folder });
+  const { port, node } = await startHarness(t, { siblings: [{ prefix: 'notes/', redis: 'refuse' }] });
+  for (const [key, [inBackup, inCluster]] of Object.entries(versions)) {
+    await source.store.merge(createRecord({ key, ...inBackup }));
+    if (inCluster !== undefined) node.records.set(key, createRecord({ key, ...inCluster }));
+  }
+  // The backup's sibling is older than the cluster's, but concurrent with it.
+  await source.store.merge(createSibling({ wallMs: 2_000, counter: 0, actor: 'n1.test' }));
+  node.records.set('notes/1', createSibling({ wallMs: 3_000, counter: 0, actor: 'n2.test' }));
+  const { backup } = await backUpNodes(folder, [source]);
+  const restore: Fixture['restore'] = (...words) =>
+    runCommand(['restore', backup, '--partial', '--addr', `127.0.0.1:${port}`, ...words]);
+  return { records: node.records, restore };
+}
+
+function createSibling(dot: Parameters<typeof contextForDot>[0]): StoredRecord {
+  const key = Buffer.from('notes/1');
+  const siblings = [{ dot, contentType: '', expiresAtMs: 0, value: Buffer.from(dot.actor) }];
+  const state = { siblings, causalContext: contextForDot(dot) };
+  return encodeSiblingRecord(
+    { key, token: murmurHash(key) },
+    state,
+    deriveJoinedDot(state, undefined),
+    crc32,
+  );
+}
+
+/** The keys of each tally in a JSON report. */
+function readTallies({ stdout }: CommandResult): Record<string, string> {
+  const fields = Object.entries(JSON.parse(stdout) as Record<string, { examples?: string[] } | null>);
+  return Object.fromEntries(
+    fields.flatMap(([name, tally]) => (tally?.examples ? [[name, tally.examples.sort().join(' ')]] : [])),
+  );
+}
+
+test('a dry run writes nothing, and reports what the real run then does [slow]', async (t) => {
+  for (const [words, expected] of [
+    [
+      [],
+      {
+        created: 'cart/absent revived',
+        replaced: 'cart/older notes/1',
+        deleted: 'expiring tombstone',
+        left: 'cart/deleted expired meter same',
+        newer: 'meter',
+        deleted_later: 'cart/deleted',
+        expired: 'expired',
+      },
+    ],
+    [
+      ['--overwrite'],
+      {
+        created: 'cart/absent cart/deleted revived',
+        replaced: 'cart/older meter notes/1 same',
+        deleted: '',
+        left: 'expired expiring',
+        newer: 'meter',
+        deleted_later: '',
+        expired: 'expired expiring',
+      },
+    ],
+  ] as const) {
+    const { records, restore } = await setUp(t);
+    const before = new Map(records);
+    assert.deepEqual(readTallies(await restore('--merge', '--json', '--dry-run', ...words)), expected);
+    assert.deepEqual(records, before);
+    assert.deepEqual(readTallies(await restore('--merge', '--json', ...words)), expected);
+  }
+});
+
+test('the hint names what else --overwrite replaces, and a selection spares it [slow]', async (t) => {
+  const { records, restore } = await setUp(t);
+  const meter = records.get('meter');
+  const { stdout } = await restore('--merge', '--dry-run');
+  assert.match(stdout, /--overwrite also replaces the newer value of 1 key: "meter"\n$/);
+  const selected = await restore(
+    '--merge',
+    '--overwrite',
+    '--prefix',
+    'cart/d',
+    '--prefix',
+    'sa',
+    '--key',
+    'met',
+  );
+  assert.equal(selected.stdout, '1 key created: "cart/deleted"\n1 key replaced: "same"\n0 keys left\n');
+  assert.match(selected.stderr, /The backup has no value for --key "met"\./);
+  assert.deepEqual([selected.code, records.get('meter'), records.has('cart/absent')], [1, meter, false]);
+});
+
+test('a selection or dry run requires --merge, and an empty prefix is refused [slow]', async (t) => {
+  const { restore } = await setUp(t);
+  for (const words of [['--dry-run'], ['--key', 'a'], ['--prefix', 'a'], ['--merge', '--prefix', '']]) {
+    const { code, stderr } = await restore(...words);
+    assert.match(stderr, /require --merge|must not be empty/);
+    assert.equal(code, 2);
+  }
+});

@@ -1,0 +1,108 @@
+/** What a merge does to the keys of a cluster, or would do: a count and a few keys for each effect. */
+
+import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
+import { toPropertyName } from '../../frontends/values/json-key.ts';
+import type { ImportOutcome } from '../version-writer.ts';
+import type { StoredState } from './stored-state.ts';
+
+const examplesMax = 5;
+
+interface KeyTally {
+  count: number;
+  readonly examples: string[];
+}
+
+/** Each key has one of the first four effects. The last three tallies count some of those keys again. */
+export class MergeReport {
+  readonly created = createTally();
+  readonly replaced = createTally();
+  /** Keys with an older value in the cluster, which the backup has as deleted or expired. */
+  readonly deleted = createTally();
+  readonly left = createTally();
+  /** Keys with a newer value in the cluster. They are replaced with `--overwrite`, and otherwise left. */
+  readonly newer = createTally();
+  /** Keys that are left because they were deleted after the backup. */
+  readonly deletedLater = createTally();
+  /** Keys that are left because the backup's value has expired. */
+  readonly expired = createTally();
+  readonly #overwrite: boolean;
+
+  constructor({ overwrite }: { readonly overwrite: boolean }) {
+    this.#overwrite = overwrite;
+  }
+
+  /** `stored` is the key's state before the write. A tombstone that deletes nothing is not counted. */
+  add(
+    key: Uint8Array,
+    write: { readonly outcome: ImportOutcome; readonly stored: StoredState; readonly isDelete: boolean },
+  ): void {
+    for (const tally of this.#classify(write)) {
+      tally.count++;
+      if (tally.examples.length < examplesMax) tally.examples.push(toPropertyName(key));
+    }
+  }
+
+  #classify({ outcome, stored, isDelete }: Parameters<MergeReport['add']>[1]): readonly KeyTally[] {
+    const { exists, age } = stored;
+    if (isDelete) return outcome === 'written' && exists ? [this.deleted] : [];
+    const newer = exists && age === 'newer' ? [this.newer] : [];
+    switch (outcome) {
+      case 'written':
+        return exists ? [this.replaced, ...newer] : [this.created];
+      case 'newer':
+        return [this.left, ...newer];
+      case 'deleted':
+        return [this.left, this.deletedLater];
+      case 'expired':
+        return exists && age === 'older' && !this.#overwrite ? [this.deleted] : [this.left, this.expired];
+    }
+  }
+
+  /** The report for people, followed by advice if deleted keys were left. */
+  format({ isDryRun }: { readonly isDryRun: boolean }): string {
+    const { created, replaced, deleted, left, newer, deletedLater, expired } = this;
+    const effect = (tally: KeyTally, verb: string): string =>
+      withExamples(`${countKeys(tally)} ${isDryRun ? 'would be ' : ''}${verb}`, tally);
+    const detail = (tally: KeyTally, text: string): readonly string[] =>
+      tally.count === 0 ? [] : [withExamples(`  ${tally.count} ${text}`, tally)];
+    const newerLines = detail(newer, 'with a newer value in the cluster');
+    return [
+      ...(isDryRun ? ['Dry run: nothing was written.'] : []),
+      effect(created, 'created'),
+      effect(replaced, 'replaced'),
+      ...(this.#overwrite ? newerLines : []),
+      ...(deleted.count === 0 ? [] : [effect(deleted, 'deleted, as in the backup')]),
+      effect(left, 'left'),
+      ...(this.#overwrite ? [] : newerLines),
+      ...detail(deletedLater, 'deleted after the backup'),
+      ...detail(expired, 'expired'),
+      ...(deletedLater.count === 0 ? [] : [this.#formatAdvice()]),
+    ].join('\n');
+  }
+
+  #formatAdvice(): string {
+    const { newer } = this;
+    const sideEffect =
+      newer.count === 0
+        ? 'every value that is written in the meantime'
+        : withExamples(`the newer ${newer.count === 1 ? 'value' : 'values'} of ${countKeys(newer)}`, newer);
+    return (
+      'To restore deleted keys, select them with --key or --prefix, and add --overwrite.\n' +
+      `Added to this command, --overwrite also replaces ${sideEffect}`
+    );
+  }
+}
+
+function createTally(): KeyTally {
+  return { count: 0, examples: [] };
+}
+
+function countKeys({ count }: KeyTally): string {
+  return count === 1 ? '1 key' : `${count} keys`;
+}
+
+function withExamples(text: string, { count, examples }: KeyTally): string {
+  if (count === 0) return text;
+  const names = examples.map((name) => escapeControls(JSON.stringify(name)));
+  return `${text}: ${names.join(', ')}${count > names.length ? ', …' : ''}`;
+}
