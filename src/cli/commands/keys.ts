@@ -7,6 +7,8 @@ import { fstatSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 
+import type { Command } from 'commander';
+
 import { clientLimits } from '../../frontends/client-limits.ts';
 import { keysSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
@@ -28,14 +30,18 @@ interface PutOptions extends ClientOptions {
   readonly file?: string;
   readonly contentType?: string;
   readonly context?: string;
+  readonly json?: boolean;
 }
+
+const dashHint =
+  'To store a value that starts with a dash, write -- before it, after all options: put <key> -- <value>';
 
 export const putCommand = withExamples(
   keyCommand('put')
     .description('store a value under a key')
     .argument('<key>', 'the key, as UTF-8')
     .argument('[value]', 'the value (default: read from --file or standard input)')
-    .option('-f, --file <path>', 'store the content of this file')
+    .option('-f, --file <path>', 'store the content of this file; - for the standard input')
     .option(
       '-t, --content-type <type>',
       'the content type to store and return with the value',
@@ -57,19 +63,34 @@ export const putCommand = withExamples(
       'regions that must acknowledge; 2 also waits for a remote region',
       parseInteger(1, 2),
     )
+    .option('--json', 'print one JSON object, for scripts')
+    .configureOutput({
+      outputError: (message, write) =>
+        write(message.includes('unknown option') ? `${message}${dashHint}\n` : message),
+    })
     .action(put),
   [
     ['put greeting hello', ''],
     ['put session/7 ada --ttl 60000', 'expires after a minute'],
     ['put photo --file cat.png -t image/png', ''],
     ['put notes < notes.txt', 'from the standard input'],
+    ['put flags -- -trace', 'a value that starts with a dash'],
   ],
 );
 
-async function put(key: string, value: string | undefined, options: PutOptions): Promise<void> {
+async function put(
+  key: string,
+  value: string | undefined,
+  options: PutOptions,
+  command: Command,
+): Promise<void> {
   // A value given as an argument is text. A file or pipe may contain any bytes, so it gets no default content type.
   const { contentType = value === undefined ? undefined : 'text/plain; charset=utf-8', context } = options;
-  const body = await readValue(value, options.file);
+  const hasSource = value !== undefined || options.file !== undefined;
+  const body = hasSource || !process.stdin.isTTY ? await readValue(value, options.file) : undefined;
+  if (!hasSource && (body?.length ?? 0) === 0) rejectValueAsOption(options, command.parent?.args ?? []);
+  if (body === undefined)
+    throw new UsageFailure('No value given: pass it as an argument, with --file, or on standard input.');
   const reply = await sendKeyRequest(options, {
     method: 'PUT',
     path: keyPath(Buffer.from(key)),
@@ -79,19 +100,32 @@ async function put(key: string, value: string | undefined, options: PutOptions):
       ...(context === undefined ? {} : { 'x-causal-context': context }),
     },
   });
-  printLine(`stored ${body.length} bytes, version ${reply.header('etag') ?? 'unknown'}`);
+  const version = reply.header('etag');
+  if (options.json === true)
+    printLine(JSON.stringify({ bytes: body.length, version: version ?? null }, undefined, 2));
+  else printLine(`stored ${body.length} bytes, version ${version ?? 'unknown'}`);
+}
+
+/** A value such as `-trace` is parsed as `-t race`. Without this check, an empty value would replace the stored one. */
+function rejectValueAsOption({ contentType, config, addr }: PutOptions, args: readonly string[]): void {
+  // Only `--addr` lets the name of a missing nodes file go unnoticed.
+  const options = { '-t': contentType, '-c': addr === undefined ? undefined : config };
+  for (const [flag, text = ''] of Object.entries(options)) {
+    if (text !== '' && args.includes(flag + text))
+      throw new UsageFailure(
+        `No value given: the argument that starts with ${flag} was read as an option.\n${dashHint}`,
+      );
+  }
 }
 
 async function readValue(value: string | undefined, file: string | undefined): Promise<Uint8Array> {
   if (value !== undefined && file !== undefined) throw new UsageFailure('Give a value or --file, not both.');
   if (value !== undefined) return Buffer.from(value);
-  if (file !== undefined) {
+  if (file !== undefined && file !== '-') {
     return readFile(file).catch((error: unknown) => {
       throw new CommandFailure(`${file} cannot be read: ${describeCause(error)}`, { cause: error });
     });
   }
-  if (process.stdin.isTTY)
-    throw new UsageFailure('No value given: pass it as an argument, with --file, or on standard input.');
   // If the standard input is a directory, Node.js reads it as empty, and the command would store an empty value.
   if (fstatSync(process.stdin.fd).isDirectory())
     throw new UsageFailure('Cannot read the value: standard input is a directory.');
