@@ -1,16 +1,12 @@
 /** `mini-dynamo export [file]`: writes all keys and their values, by default as one line of JSON per key. */
 
-import { open, stat, truncate } from 'node:fs/promises';
-import { finished } from 'node:stream/promises';
-import type { Writable } from 'node:stream';
-
 import { Option } from 'commander';
 
-import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { toPropertyName } from '../../frontends/values/json-key.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { describeCause } from '../../program/system-error.ts';
-import { isStdoutOpen, printDiagnostic } from '../../program/terminal.ts';
+import { isStdoutOpen, printDiagnostic, printLine } from '../../program/terminal.ts';
+import { ExportFile } from '../../tools/export-file.ts';
 import { exportKeys } from '../../tools/export-keys.ts';
 import type { ExportedPart } from '../../tools/expired-field-filter.ts';
 import { formatLine } from '../../tools/json-line.ts';
@@ -23,13 +19,14 @@ import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 interface ExportOptions extends ClientOptions {
   readonly prefix: string;
   readonly from?: string;
+  readonly json?: boolean;
   readonly format: 'json' | 'resp';
 }
 
 export const exportCommand = withExamples(
   withPrivateFiles(clientCommand('export'))
     .description('write all keys and values as JSON Lines, to a new file or the standard output')
-    .argument('[file]', 'the file to create (default: the standard output)')
+    .argument('[file]', 'the file to create; - or no file for the standard output')
     .option('--prefix <text>', 'only keys with this prefix', '')
     .addOption(
       new Option('--format <format>', 'JSON Lines, or Redis commands for redis-cli --pipe')
@@ -37,6 +34,7 @@ export const exportCommand = withExamples(
         .default('json'),
     )
     .option('--from <cursor>', 'resume an interrupted export, appending to the file')
+    .option('--json', 'with a file: print the counts as one JSON object, for scripts')
     .action(exportAll),
   [
     ['export keys.jsonl', ''],
@@ -45,7 +43,10 @@ export const exportCommand = withExamples(
   ],
 );
 
-async function exportAll(file: string | undefined, options: ExportOptions): Promise<void> {
+async function exportAll(name: string | undefined, options: ExportOptions): Promise<void> {
+  const file = name === '-' ? undefined : name;
+  if (file === undefined && options.json === true)
+    throw new UsageFailure('--json requires a file, because the keys would go to the standard output too.');
   if (options.from !== undefined && !/^[0-9a-f]{16}$/i.test(options.from)) {
     throw new UsageFailure('--from must be the cursor that an interrupted export printed.');
   }
@@ -55,20 +56,13 @@ async function exportAll(file: string | undefined, options: ExportOptions): Prom
 async function runExport(task: LongTask, file: string | undefined, options: ExportOptions): Promise<void> {
   using client = new RetryingClient(await chooseTarget(options));
   const { prefix, from } = options;
-  const output = file === undefined ? process.stdout : await openOutput(file, from !== undefined);
-  let writtenBytes = file === undefined ? 0 : (await stat(file)).size;
+  await using output =
+    file === undefined ? undefined : await ExportFile.open(file, { isResumed: from !== undefined });
   const respWriter = new CommandWriter();
-  const write = (part: ExportedPart): Promise<void> => {
+  const write = async (part: ExportedPart): Promise<void> => {
     const text = options.format === 'resp' ? respWriter.encode(part) : formatLine(part);
-    return new Promise((resolve, reject) => {
-      output.write(text, (error) => {
-        if (error) {
-          const reason = describeCause(output.errored ?? error);
-          return reject(new CommandFailure(`Cannot write to ${file ?? 'the standard output'}: ${reason}`));
-        }
-        writtenBytes += Buffer.byteLength(text);
-        resolve();
-      });
+    await (output?.write(text) ?? writeToStdout(text)).catch((error: unknown) => {
+      throw new CommandFailure(`Cannot write to ${file ?? 'the standard output'}: ${describeCause(error)}`);
     });
   };
   let failedCount = 0;
@@ -79,15 +73,21 @@ async function runExport(task: LongTask, file: string | undefined, options: Expo
   const result = await exportKeys({ client, task, prefix, from, onRefused, write });
   // Stop silently if a downstream program such as `head` has closed the pipe.
   if (!isStdoutOpen()) return;
-  const { keyCount, isPartial, wasMigrating } = result;
-  if (file !== undefined && output.errored === null) {
-    output.end();
-    await finished(output);
-  } else if (file !== undefined) {
-    // A full disk may have left a partial line. Remove it, since a resumed export would append its first line to that fragment.
-    await truncate(file, writtenBytes);
-  }
-  printDiagnostic(`${keyCount} keys exported`);
+  const { keyCount, isPartial, wasMigrating, next } = result;
+  await (next === undefined ? output?.finish() : output?.suspend());
+  if (options.json === true) {
+    const report = {
+      file: next === undefined ? file : output?.path,
+      exported: keyCount,
+      unreadable: failedCount,
+      limited_by_permissions: isPartial,
+      migrating: wasMigrating,
+      resume_from: next ?? null,
+    };
+    printLine(JSON.stringify(report, undefined, 2));
+  } else printDiagnostic(`${keyCount} keys exported`);
+  if (next !== undefined && output !== undefined)
+    printDiagnostic(`The unfinished export is in ${output.path}.`);
   if (isPartial)
     printDiagnostic('This user lacks permission to read some keys. Only the readable keys were exported.');
   if (wasMigrating) {
@@ -101,14 +101,9 @@ async function runExport(task: LongTask, file: string | undefined, options: Expo
     throw new CommandFailure(`${failedCount} keys could not be read, and are not in the export.`);
 }
 
-/** Creates a new file or, if `append`, opens the file for appending. Never overwrites existing data. */
-async function openOutput(file: string, append: boolean): Promise<Writable> {
-  try {
-    const output = (await open(file, append ? 'a' : 'wx')).createWriteStream({ flush: true });
-    // Errors are reported through the callback of the failed write.
-    return output.on('error', () => undefined);
-  } catch (error) {
-    if (errnoOf(error) !== 'EEXIST') throw error;
-    throw new CommandFailure(`${file} already exists. Choose a different file name.`, { cause: error });
-  }
+function writeToStdout(data: string | Uint8Array): Promise<void> {
+  const { stdout } = process;
+  return new Promise((resolve, reject) => {
+    stdout.write(data, (error) => (error ? reject(stdout.errored ?? error) : resolve()));
+  });
 }
