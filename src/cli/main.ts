@@ -5,11 +5,12 @@
  * configuration or data (`command-failure.ts`).
  */
 
-import { CommanderError } from 'commander';
+import { CommanderError, type Command } from 'commander';
 
 import { toExitCode, exitCodes } from '../program/command-failure.ts';
 import { translateGoFlags } from '../server/go-demo-flags.ts';
 import { createProgram } from './commands/program.ts';
+import { redactFailure, redactUsageError } from '../program/redact-credentials.ts';
 import { execWithHeapOptions } from '../program/semi-space.ts';
 import { describeError, describeCause } from '../program/system-error.ts';
 import { handleOutputErrors, printDiagnostic } from '../program/terminal.ts';
@@ -27,12 +28,22 @@ async function run(commandLine: readonly string[]): Promise<number> {
     const translated = translateGoFlags(commandLine);
     if (translated[0] === 'serve') execWithHeapOptions();
     const program = await createProgram(translated[0]);
+    // Otherwise the root command would take a value such as `-verbose` for its own `-v`, and exit with 0.
+    if (translated[0] === 'put') program.enablePositionalOptions();
+    redactUsageErrors(program, translated);
     await program.parseAsync(translated, { from: 'user' });
     return exitCodes.ok;
   } catch (error) {
     // Commander has already printed the message. It also throws after `--help` and `--version`, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.ok : exitCodes.usage;
-    printDiagnostic(describeError(error));
+    printDiagnostic(redactFailure(describeError(error), commandLine));
     return toExitCode(error);
   }
+}
+
+function redactUsageErrors(command: Command, commandLine: readonly string[]): void {
+  command.configureOutput({
+    writeErr: (text) => void process.stderr.write(redactUsageError(text, commandLine)),
+  });
+  for (const subcommand of command.commands) redactUsageErrors(subcommand, commandLine);
 }

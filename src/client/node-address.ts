@@ -19,6 +19,7 @@ export function parseNode(
   },
 ): RoutedNode {
   const url = parseNodeUrl(address);
+  checkHeaders(headers);
   const credentials =
     url.username === ''
       ? { user, password }
@@ -39,10 +40,25 @@ function parseNodeUrl(node: unknown): URL {
   const url = /^[a-z][a-z\d+.-]*:\/\//i.test(address) ? address : `http://${address}`;
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   const isHttpUrl = parsed !== undefined && /^https?:$/.test(parsed.protocol) && !/[?#]/.test(parsed.href);
-  if (isHttpUrl && !/\/kv\/*$/.test(parsed.pathname)) return parsed;
+  // In `alice:12/ab@n1:9001` and `alice:/ab@n1`, a slash in the password makes the user name the host, and the rest a path.
+  const hasSplitPassword = /^[^/]*\/\/[^/@]*:(?:\/.*@|\d+\/.*@[^/]*:\d+\/*$)/s.test(url);
+  if (isHttpUrl && !hasSplitPassword && !/\/kv\/*$/.test(parsed.pathname)) return parsed;
   throw new TypeError(
     'invalid node address: expected a URL such as http://127.0.0.1:9001, without /kv or a query. In a password, percent-encode ?, # and /',
   );
+}
+
+/** Throws a `TypeError` for a header that cannot be sent. The error of `fetch` would repeat its value, which may be a token. */
+function checkHeaders(headers: Readonly<Record<string, string>>): void {
+  for (const [name, value] of Object.entries(headers)) {
+    try {
+      new Headers().set(name, value);
+    } catch {
+      throw new TypeError(
+        `invalid header ${JSON.stringify(name.replace(/[:\s].*/s, ''))}: it must be one line of Latin-1 text, without a byte-order mark`,
+      );
+    }
+  }
 }
 
 /** Percent-decodes part of a URL. Text with an invalid escape is assumed not to be encoded. */

@@ -37,6 +37,7 @@ import { chooseNode } from '../program/api-client/choose-node.ts';
 import { defaultQuorumFor, type ClusterSettings } from '../config/cluster-settings.ts';
 import { parseNodesFile, readNodesFile } from '../config/nodes-file.ts';
 import { findRunningProcess } from './pid-file.ts';
+import { redactAddress } from '../program/redact-credentials.ts';
 import { waitUntil } from '../program/wait-until.ts';
 import { createLogObserver, createLineWriter } from './log-observer.ts';
 import { launchWorker } from './worker-channel.ts';
@@ -233,7 +234,7 @@ function isSameAddress(left: Address, right: Address): boolean {
 
 function requireAddress(name: string, text: string, parsed: ParsedAddress): Address {
   if (parsed.ok) return parsed.address;
-  throw configError(`${name} is ${JSON.stringify(text)}, but must be ${parsed.expected}`);
+  throw configError(`${name} is ${JSON.stringify(redactAddress(text))}, but must be ${parsed.expected}`);
 }
 
 function configError(message: string): StoreError {

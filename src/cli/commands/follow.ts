@@ -2,9 +2,7 @@
 
 import { tmpdir } from 'node:os';
 
-import { InvalidArgumentError } from 'commander';
-
-import { formatAddress, parseAddress, type Address } from '../../program/address.ts';
+import { formatAddress } from '../../program/address.ts';
 import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
@@ -14,6 +12,7 @@ import { DatabaseClients } from '../../tools/redis-migration/database-clients.ts
 import { follow } from '../../tools/redis-migration/follower.ts';
 import { NodeClients, type NodeOptions } from '../../tools/redis-migration/node-clients.ts';
 import type { RedisServer } from '../../tools/redis-migration/redis-client.ts';
+import { parseRedisUrl, passwordVariable } from '../../tools/redis-migration/redis-url.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 
@@ -28,9 +27,6 @@ interface FollowCommandOptions extends ClientOptions {
   readonly key?: string;
 }
 
-/** The environment variable for the Redis password, as in `redis-cli`. */
-const passwordVariable = 'REDISCLI_AUTH';
-const defaultPort = 6379;
 /** Maximum number of differing keys to print. */
 const printedKeysMax = 1_000;
 
@@ -40,7 +36,7 @@ export const followCommand = withExamples(
     .argument(
       '<server>',
       `redis://[user[:password]@]host[:port], or rediss:// for TLS; the password may be in ${passwordVariable}`,
-      parseServer,
+      (text) => parseRedisUrl(text, process.env),
     )
     .option('--check', 'compare the server with the cluster instead of replicating; both can stay in use')
     .option(
@@ -134,28 +130,6 @@ async function check(task: LongTask, source: RedisServer, options: FollowCommand
   printLine(`${equal} keys are equal, ${different} differ.${busyNote}`);
   if (different > 0 && options.skip !== true)
     throw new CommandFailure('The data in the cluster differs from the data on the server.');
-}
-
-function parseServer(text: string): RedisServer {
-  const urlText = text.includes('://') ? text : `redis://${text}`;
-  // The oldest supported Node version lacks `URL.parse`.
-  const url = URL.canParse(urlText) ? new URL(urlText) : undefined;
-  const isRedisUrl = url?.protocol === 'redis:' || url?.protocol === 'rediss:';
-  const parsed =
-    url === undefined || !isRedisUrl ? undefined : parseAddress(`${url.hostname}:${url.port || defaultPort}`);
-  if (url === undefined || parsed?.ok !== true) {
-    throw new InvalidArgumentError('Expected a URL such as redis://old:6379, or rediss://old:6379 for TLS.');
-  }
-  if (!/^\/?$/.test(url.pathname))
-    throw new InvalidArgumentError(
-      'The URL must not include a database number, because all databases are replicated.',
-    );
-  const password = url.password === '' ? process.env[passwordVariable] : decodeURIComponent(url.password);
-  const name = decodeURIComponent(url.username);
-  if (name !== '' && password === undefined)
-    throw new UsageFailure(`No password was given for the user ${name}. Set ${passwordVariable}.`);
-  const address: Address = url.protocol === 'rediss:' ? { ...parsed.address, tls: {} } : parsed.address;
-  return { address, ...(password !== undefined && { login: { name, password } }) };
 }
 
 function withCertificates(server: RedisServer, { cacert, cert, key }: FollowCommandOptions): RedisServer {

@@ -146,6 +146,8 @@ async function readPassword(name: string): Promise<string> {
   if (/\p{Cc}/u.test(password)) {
     throw new UsageFailure('The password has several lines or control characters; give one line of text.');
   }
+  if (password !== password.trim())
+    printDiagnostic('Warning: the password starts or ends with white space, which clients must send too.');
   return password;
 }
 
@@ -160,7 +162,7 @@ async function readPipedPassword(): Promise<string> {
     throw new UsageFailure('Cannot read the password: standard input is a directory.');
   const bytes = await buffer(process.stdin);
   try {
-    return decodeTextFile(bytes).replace(/\r?\n$/, '');
+    return decodeTextFile(bytes).replace(/\r?\n$|\r$/, '');
   } catch (error) {
     throw new UsageFailure(`The password cannot be read: ${errorMessageOf(error)}`);
   }

@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 
 import { parseAddress, type Address } from '../../program/address.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
+import { redactAddress } from '../../program/redact-credentials.ts';
 
 const defaultPort = 9001;
 /** Machine names are used in paths and as arguments in the systemd unit, so they must not contain characters that need quoting. */
@@ -36,7 +37,7 @@ export function parseHost(text: string): string {
     rejectOctal(text, parsed.address.host);
     return parsed.address.host;
   }
-  throw new UsageFailure(`${JSON.stringify(text)} is not a host name or IP address.`);
+  throw new UsageFailure(`${JSON.stringify(redactAddress(text))} is not a host name or IP address.`);
 }
 
 function parseMachine(arg: string): Machine {
@@ -47,7 +48,7 @@ function parseMachine(arg: string): Machine {
   if (!parsed.ok || !hostPattern.test(parsed.address.host)) {
     const allowed = parsed.ok ? 'a host name or an IP address' : parsed.expected;
     throw new UsageFailure(
-      `${arg}: the address must be ${allowed}. Specify each machine as name=address, such as store-1=10.0.0.1.`,
+      `${redactAddress(arg)}: the address must be ${allowed}. Specify each machine as name=address, such as store-1=10.0.0.1.`,
     );
   }
   const { address } = parsed;

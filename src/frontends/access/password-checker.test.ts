@@ -165,3 +165,19 @@ test('addresses of one IPv6 network count together', () => {
   assert.equal(toRateLimitSource('::ffff:10.0.0.1'), '10.0.0.1');
   assert.equal(toRateLimitSource('::1'), '0:0:0:0');
 });
+
+test('a secret is accepted as editors and shells leave it, but spaces in a password count', async () => {
+  const passwords = new PasswordChecker(() => 0);
+  const token = generateToken();
+  const users = new Users([
+    await userWith('ada', 'right '),
+    { ...noRights, name: 'ci', token: hashToken(token) },
+  ]);
+  const logIn = (name: string, secret: string): Promise<string> =>
+    kindOf(passwords.login(users, { name, secret }, ''));
+  for (const secret of [`${token}\r`, `\uFEFF${token}\r\n`, `${token} \n\n`, `"${token}"\r`, `'${token}'`])
+    assert.equal(await logIn('ci', secret), 'authenticated', JSON.stringify(secret));
+  for (const secret of ['right \r', '\uFEFFright \r\n'])
+    assert.equal(await logIn('ada', secret), 'authenticated');
+  for (const secret of ['right', 'right  ', '"right "']) assert.equal(await logIn('ada', secret), 'wrong');
+});

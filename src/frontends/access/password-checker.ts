@@ -33,8 +33,8 @@ export type LoginResult =
 const invalidLogin: LoginResult = { kind: 'wrong' };
 /** Default number of concurrent checks. It leaves one core free for the event loop, and two of libuv's four threads free for disk I/O. */
 const defaultConcurrency = availableParallelism() > 2 ? 2 : 1;
-/** Matches a trailing line break, which is stripped from names and secrets. A secret read from a file often ends with one. */
-const trailingNewline = /\r?\n$/;
+/** Matches what a file adds to a name or secret: a byte-order mark and a line end. A shell's `$(cat …)` leaves the CR of a CRLF. */
+const fileMarks = /^\uFEFF|\r?\n$|\r$/g;
 /** A dummy hash that is checked if the user is unknown, so that response times do not reveal which names exist. */
 const dummyHash = parsePasswordHash(`$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`);
 
@@ -57,9 +57,9 @@ export class PasswordChecker {
   /** Authenticates a client. The result is synchronous for a token or a cached password. */
   login(users: Users, credentials: Credentials, address: string): LoginResult | Promise<LoginResult> {
     // Normalise the credentials in the same way as the users file does; see `readPassword` and `usersSchema`.
-    const name = credentials.name?.replace(trailingNewline, '').normalize('NFC');
-    const secret = credentials.secret.replace(trailingNewline, '');
-    const tokenUser = users.findByTokenHash(hashToken(secret));
+    const name = credentials.name?.replace(fileMarks, '').normalize('NFC');
+    const secret = credentials.secret.replace(fileMarks, '');
+    const tokenUser = findTokenUser(users, secret);
     if (tokenUser !== undefined && (name === undefined || name === tokenUser.name))
       return { kind: 'authenticated', user: tokenUser };
     if (name === undefined) return invalidLogin;
@@ -105,6 +105,14 @@ export class PasswordChecker {
 /** Decodes a name or password as UTF-8. Falls back to Latin-1, which some clients still send. */
 export function decodeSecret(bytes: Buffer = Buffer.alloc(0)): string {
   return bytes.toString(isUtf8(bytes) ? 'utf8' : 'latin1');
+}
+
+/** A generated token has no white space or quotes, so any around it come from the file that holds it. */
+function findTokenUser(users: Users, secret: string): User | undefined {
+  const user = users.findByTokenHash(hashToken(secret));
+  if (user !== undefined) return user;
+  const token = secret.trim().replace(/^(["'])(.*)\1$/, '$2');
+  return token === secret ? undefined : users.findByTokenHash(hashToken(token));
 }
 
 function cacheDigest(digests: Set<string>, digest: string): void {

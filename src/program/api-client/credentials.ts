@@ -31,8 +31,9 @@ async function promptForPassword(name: string): Promise<string> {
     const { promptSecret } = await import('../secret-input.ts');
     return await promptSecret(`Password for ${name}: `);
   }
+  // The name is not repeated, because it may be a password that was given without a name.
   throw new UsageFailure(
-    `A password is required. Pass --user ${name}:<password>, or set ${credentialsVariable} to ${name}:<password>.`,
+    `A password is required. Pass --user <name>:<password>, or set ${credentialsVariable} to <name>:<password>.`,
   );
 }
 
@@ -46,8 +47,25 @@ export function getAuthorizationHeader(): string | undefined {
 
 /** The user name and password that this process uses; undefined if none were given. */
 export function getCredentials(): { readonly name: string; readonly password: string } | undefined {
-  const credentials = userOption ?? process.env[credentialsVariable];
-  if (credentials === undefined || credentials === '') return undefined;
+  const text = stripFileMarks(userOption ?? process.env[credentialsVariable] ?? '').trimStart();
+  // `export "$(cat admin.env)"` keeps the quotes of a line. No user name starts with a quote or a space.
+  const credentials = /^(["'])(.*)\1\s*$/s.exec(text)?.[2] ?? text;
+  if (credentials === '') return undefined;
   const [, name = '', password = ''] = /^([^:]*):?([^]*)$/.exec(credentials) ?? [];
   return { name, password };
+}
+
+/** What to do about credentials that a node has refused. It never repeats them. */
+export function formatCredentialsHint(): string {
+  const password = getCredentials()?.password;
+  if (password === '')
+    return 'The credentials have no password. Write them as <name>:<password>, or <name>:<token>.';
+  if (password !== undefined && password !== password.trim())
+    return 'The password starts or ends with white space, which counts as part of it.';
+  return `Give credentials with --user <name:password>, or in ${credentialsVariable}.`;
+}
+
+/** Removes what an editor adds to a secret in a file: a byte-order mark, and line ends. */
+export function stripFileMarks(secret: string): string {
+  return secret.replace(/^\uFEFF/, '').replace(/[\r\n]+$/, '');
 }

@@ -6,7 +6,7 @@ import type * as z from 'zod';
 
 import { formatAddress, type Address } from '../address.ts';
 import { CommandFailure } from '../command-failure.ts';
-import { credentialsVariable } from './credentials.ts';
+import { formatCredentialsHint } from './credentials.ts';
 import type { NodeReply } from './node-client.ts';
 
 /** The error message for a reply that `parseReply` cannot parse. */
@@ -59,6 +59,7 @@ export class AuthFailure extends CommandFailure {}
 /** Throws `AuthFailure` if the reply is an authentication or authorization error. */
 export function throwIfAuthFailed(address: Address, reply: NodeReply): void {
   if (reply.kind !== 'answered' || ![401, 403, 429].includes(reply.status)) return;
-  const hint = `Give credentials with --user <name:password>, or in ${credentialsVariable}.`;
-  throw new AuthFailure(`${formatAddress(address)}: ${replyMessage(reply.body)}.\n${hint}`);
+  throw new AuthFailure(
+    `${formatAddress(address)}: ${replyMessage(reply.body)}.\n${formatCredentialsHint()}`,
+  );
 }

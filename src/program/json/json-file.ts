@@ -37,14 +37,24 @@ export function parseJson(source: string, path: string): unknown {
   try {
     JSON.parse(text);
   } catch (error) {
-    throw new StoreError('CONFIG_INVALID', `${path} is not valid JSON: ${errorMessageOf(error)}`, {
-      cause: error,
-    });
+    throw new StoreError('CONFIG_INVALID', `${path} is not valid JSON: ${describeSyntaxError(error, text)}`);
   }
   const duplicates = findDuplicateFields(text);
   if (duplicates.length === 0) return JSON.parse(quoteAmbiguousNumbers(text));
   const problems = duplicates.map((field) => `${path}: ${field} is given twice; keep one of them`);
   throw new StoreError('CONFIG_INVALID', problems.join('\n'));
+}
+
+/** `JSON.parse` quotes the text around an unexpected token. That text may be a password, so give its line instead. */
+function describeSyntaxError(error: unknown, text: string): string {
+  const message = errorMessageOf(error);
+  const [, ellipsis, excerpt] =
+    /(\.{3})?"(.*)"(?:\.{3})? is not valid JSON$/s.exec(message.replace(/^Unexpected token '.', /s, '')) ??
+    [];
+  if (excerpt === undefined) return message;
+  // An excerpt that does not start the text has ten characters before the token.
+  const offset = Math.max(0, text.indexOf(excerpt)) + (ellipsis === undefined ? 0 : 10);
+  return `Unexpected token near line ${text.slice(0, offset).split('\n').length}`;
 }
 
 /**

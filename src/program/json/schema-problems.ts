@@ -7,6 +7,8 @@
 
 import type * as z from 'zod';
 
+import { redactAddress } from '../redact-credentials.ts';
+
 /** Returns one message for each validation error and each unknown field. `listAllowedFields` lists the allowed fields of the object at a path. */
 export function formatProblems(
   raw: unknown,
@@ -23,14 +25,21 @@ export function formatProblems(
     const value = valueAt(raw, issue.path);
     const field = issue.path.length === 0 ? 'the file' : formatPath(issue.path);
     if (value === undefined) return [`${field} is missing; it ${issue.message}`];
-    return [`${field} is ${formatValue(issue.path.at(-1), value)}, but ${issue.message}`];
+    // A string in place of a user's entry is probably the password.
+    const name =
+      typeof value === 'string' && issue.message.includes('"password"') ? 'password' : issue.path.at(-1);
+    return [`${field} is ${formatValue(name, value)}, but ${issue.message}`];
   });
 }
 
-/** Formats a value for an error message. Fields named `password` or `token` are redacted, since the message may end up in a log. */
+/** Formats a value for an error message. Credentials are redacted, since the message may end up in a log. */
 function formatValue(name: PropertyKey | undefined, value: unknown): string {
-  const redact = (field: string, fieldValue: unknown): unknown =>
-    /^(?:password|token)$/.test(field) ? '…' : fieldValue;
+  const redact = (field: string, fieldValue: unknown): unknown => {
+    if (/^(?:password|token)$/i.test(field)) return '…';
+    return typeof fieldValue === 'string' && /:.*(?:@|%40)|:\/\/.*\?|mdt_/s.test(fieldValue)
+      ? redactAddress(fieldValue)
+      : fieldValue;
+  };
   return shorten(JSON.stringify(redact(String(name), value), redact));
 }
 

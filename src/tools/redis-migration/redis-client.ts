@@ -103,7 +103,9 @@ export class RedisClient implements Disposable {
     const reply = await this.call(...args);
     if (!(reply instanceof RedisError)) return reply;
     const isTransient = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|NOT_READY|NOQUORUM)\b/.test(reply.message);
-    const text = `${this.#serverName} rejected ${String(args[0])}: ${reply.message}`;
+    // A server that lacks `AUTH` quotes the command's arguments.
+    const reason = args[0] === 'AUTH' ? reply.message.replace(/, with args .*/s, '') : reply.message;
+    const text = `${this.#serverName} rejected ${String(args[0])}: ${reason}`;
     if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyMovedError(text);
     throw isTransient ? new ServerBusyError(text) : new UsageFailure(text);
   }
