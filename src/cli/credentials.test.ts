@@ -21,7 +21,7 @@ import { redactAddress, redactFailure, redactUsageError } from '../program/redac
 import { parseRedisUrl } from '../tools/redis-migration/redis-url.ts';
 
 const marker = 'hunter';
-const noise = fc.string({ unit: fc.constantFrom(...'%/?#@:\\\'"$& \n1éF='), maxLength: 4 });
+const noise = fc.string({ unit: fc.constantFrom(...'%/?#@:\\\'"$& \n1éF='.split('')), maxLength: 4 });
 const passwords = fc.tuple(noise, noise, noise).map((parts) => parts.join(marker));
 
 test('the credentials variable may have a line end, a byte-order mark or quotes', (t) => {

@@ -22,7 +22,7 @@ export class ExportFile implements AsyncDisposable {
   #sizeBytes: number;
   #lastWrite: Promise<void> = Promise.resolve();
   /** The data of the write that has not started yet. */
-  #pending: Uint8Array[] = [];
+  readonly #pending: Uint8Array[] = [];
   #isResumable = false;
 
   private constructor(handle: FileHandle, file: { path: string; finalPath: string; sizeBytes: number }) {

@@ -48,14 +48,18 @@ export async function* readPlainCommands(
   const connection = new FileConnection(sender);
   let [number, commandCount] = [1, 0];
   for await (const { args, line } of commands) {
-    if (args === undefined) return yield unreadableEntry(number, 'truncated in the middle of a command');
+    if (args === undefined) {
+      yield unreadableEntry(number, 'truncated in the middle of a command');
+      return;
+    }
     if (args.length === 0) continue;
     const place = line === undefined ? `Command ${++commandCount}` : `Line ${line}`;
     const { database } = connection;
     const command = { args, name: () => `${place}: ${nameCommand({ database, args })}` };
     if (connection.hasQuit) {
       const reason = 'it follows QUIT, so neither it nor the rest of the input was sent';
-      return yield { ...refusedEntry(command.name, reason), number };
+      yield { ...refusedEntry(command.name, reason), number };
+      return;
     }
     for (const entry of await connection.accept(command)) yield { ...entry, number: number++ };
   }
