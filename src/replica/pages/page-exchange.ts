@@ -74,7 +74,8 @@ export class PageExchange implements PageSources {
 
   /**
    * Fetches pages until all are found or all nodes have been tried. Tries the key's replicas first, then all other members, and finally the
-   * key's replicas in other regions. If a node is overdue, the next is asked too. Returns the pages that were found. Never rejects.
+   * key's replicas in other regions. If a node is overdue, the next is asked too. This node comes last, because the pages of a version that
+   * it was just storing may have reached its disk by then. Returns the pages that were found. Never rejects.
    */
   async fetch(tree: TreeName, ids: readonly PageId[], valueBytes = 0): Promise<readonly StoredRecord[]> {
     if (valueBytes === 0) return await this.#fetch(tree, ids);
@@ -123,7 +124,7 @@ export class PageExchange implements PageSources {
         .filter((id) => remoteRegions?.isUp(id) === true)
         .map((peer) => ({ peer, rpc: region.rpc })),
     );
-    return [...localPeers.map((peer) => ({ peer, rpc })), ...remoteSources];
+    return [...localPeers.map((peer) => ({ peer, rpc })), ...remoteSources, { peer: config.id, rpc }];
   }
 
   async #requestPages(
@@ -134,7 +135,8 @@ export class PageExchange implements PageSources {
   ): Promise<readonly StoredRecord[]> {
     const { config, checksum } = this.#options;
     const { requestTimeoutMs: timeoutMs } = config.timing;
-    const reply = await rpc.callOne(peer, { kind: 'get-pages', timeoutMs, tree, names: ids }, timeoutMs);
+    const request = { kind: 'get-pages', timeoutMs, tree, names: ids } as const;
+    const reply = await (peer === config.id ? this.handle(request) : rpc.callOne(peer, request, timeoutMs));
     if (reply.kind !== 'pages') return [];
     const isValid = (record: StoredRecord): boolean =>
       verifyRecord(record, checksum) && ids.some((id) => equalBytes(id, record.key));
