@@ -17,6 +17,8 @@ export interface SicknessHistory {
   readonly sick: readonly string[];
   /** From this time on, the sick node must have no role. */
   readonly stepDownMsMax: number;
+  /** Whether the node is prompt between its outages, so that it may serve slots and be ready then. It must still stop being the master. */
+  readonly isFlapping: boolean;
   readonly healedAtMs: number;
   readonly requests: readonly TimedRequest[];
   /** For each healthy node, the masters that it has named, in order. */
@@ -57,10 +59,11 @@ function checkFailovers({ sick, masters, before }: SicknessHistory): string[] {
     .map(([id, named]) => `${id} has named the masters ${named.join(', ')}`);
 }
 
-function checkRoles({ sick, stepDownMsMax, before, during, after }: SicknessHistory): string[] {
+function checkRoles({ sick, stepDownMsMax, isFlapping, before, during, after }: SicknessHistory): string[] {
   return roles.flatMap((role) => {
     const isRight = ({ atMs, [role]: holders }: Routing): boolean => {
-      const isSickGone = atMs < stepDownMsMax || !sick.some((id) => holders.includes(id));
+      const mayHoldRole = atMs < stepDownMsMax || (isFlapping && role !== 'masters');
+      const isSickGone = mayHoldRole || !sick.some((id) => holders.includes(id));
       const areOthersKept = before[role].every((id) => sick.includes(id) || holders.includes(id));
       return isSickGone && areOthersKept && (atMs < stepDownMsMax || holders.length > 0);
     };

@@ -93,6 +93,7 @@ export async function runTrouble(
   const stepDownMsMax = intermittent.names.includes(name) ? intermittent.stepDownMsMax : steadyStepDownMsMax;
   const violations = checkSickNodeHurtsNoOne({
     ...{ stepDownMsMax, healedAtMs, requests, masters, before, during, after: await clients.readRouting() },
+    isFlapping: name === 'flapping-link',
     sick: name in sicknesses ? sick.map(({ id }) => id) : [],
   });
   return {
