@@ -487,7 +487,8 @@ function createPeerHttpClient(
   return {
     urlOf: (id) => {
       const address = addressOf(id);
-      return address === undefined ? undefined : formatUrl(address);
+      // A standalone node has the address that it binds, which may lack a host.
+      return address === undefined ? undefined : formatUrl(toLocalAddress(address));
     },
     startCommand: (id) => suggestStartCommand(id, { nodes: getNodes(), dataDirectory }),
     fetchJson,

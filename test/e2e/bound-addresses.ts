@@ -4,6 +4,7 @@
  * The program runs in private namespaces, with its own `/etc/hosts`.
  */
 
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -68,6 +69,8 @@ async function bindAsImage(folder: string): Promise<void> {
     await node.waitForLog(/node\.started/);
     for (const host of hosts)
       await node.waitUntil(async () => (await checkHealth({ host, port })).kind === 'ok');
+    const overview = await (await fetch(`http://127.0.0.1:${port}/debug/cluster`)).text();
+    assert.match(overview, /"url":"http:\/\/127\.0\.0\.1:9001"/);
   };
   // The setting belongs to this network namespace. A kernel without IPv6 lacks it.
   const ipv6Switch = '/proc/sys/net/ipv6/conf/lo/disable_ipv6';
