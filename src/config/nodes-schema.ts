@@ -139,7 +139,8 @@ const clientTlsSchema = z.strictObject(
 
 const nodesError = `must be a list of 1 to ${limits.membersMax} nodes`;
 
-const fileSchema = z.strictObject(
+/** The Helm chart's `values.schema.json` mirrors these fields. */
+export const fileSchema = z.strictObject(
   {
     clusterName: patternSchema(
       '1 to 64 letters, digits, ".", "_" or "-"',

@@ -2,12 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 
+import * as z from 'zod';
+
+import schema from '../../deploy/helm/mini-dynamo/values.schema.json' with { type: 'json' };
 import manifest from '../../package.json' with { type: 'json' };
 import { parseNodesFile } from '../../src/config/nodes-file.ts';
+import { checkShape, fileSchema } from '../../src/config/nodes-schema.ts';
+import { userFields } from '../../src/config/users-schema.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
 import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
@@ -18,6 +23,12 @@ const repository = path.join(import.meta.dirname, '../..');
 const read = (name: string): string => readFileSync(path.join(repository, name), 'utf8');
 const plain = read('deploy/kubernetes.yaml');
 const skip = withoutProgram('helm');
+const labelsSchema = z.record(z.string(), z.string());
+type Labels = z.infer<typeof labelsSchema>;
+const selectorSchema = z.union([
+  z.object({ matchLabels: labelsSchema }).transform(({ matchLabels }) => matchLabels),
+  labelsSchema,
+]);
 
 test('helm lint finds nothing, with the defaults and with every optional part', { skip }, () => {
   for (const options of [[], allFeatureArgs]) {
@@ -217,3 +228,197 @@ test('the released chart names the released image with its tag', { skip }, async
   const image = `image: ghcr.io/shop/mini-dynamo:${manifest.version}`;
   assert.deepEqual(yaml.match(/image: .*/g), [image, image]);
 });
+
+test(
+  'under a parent chart, fullnameOverride shares no name and no selector with it',
+  { skip },
+  async (context) => {
+    const parent = path.join(await temporaryFolder(context), 'shop');
+    execFileSync('helm', ['create', parent]);
+    cpSync(chartFolder, path.join(parent, 'charts/mini-dynamo'), { recursive: true });
+    const values = allFeatureArgs.map((arg) =>
+      arg === '--set' ? arg : arg.replaceAll(/^|(?<=,)/g, 'mini-dynamo.'),
+    );
+    // In the second case, the pods of both charts have the same app.kubernetes.io/name.
+    for (const [release, name] of [
+      ['shop', 'store'],
+      ['prod', 'shop'],
+    ] as const) {
+      const args = ['template', release, parent, ...values, '--set', `mini-dynamo.fullnameOverride=${name}`];
+      const manifests = parseManifests(execFileSync('helm', args, { encoding: 'utf8' }));
+      const names = manifests.map(({ kind, metadata }) => `${kind} ${metadata.name}`);
+      assert.equal(new Set(names).size, names.length);
+      const labelsOf = (kind: string): Labels =>
+        z
+          .object({ template: z.object({ metadata: z.object({ labels: labelsSchema }) }) })
+          .parse(manifests.find((each) => each.kind === kind)?.['spec']).template.metadata.labels;
+      const pods = [labelsOf('Deployment'), labelsOf('StatefulSet')];
+      for (const { kind, metadata, spec } of manifests) {
+        const { selector, podSelector } = z.looseObject({}).parse(spec ?? {});
+        if ((selector ?? podSelector) === undefined || kind === 'ServiceMonitor') continue;
+        const labels = selectorSchema.parse(selector ?? podSelector);
+        const matches = pods.map((pod) => Object.entries(labels).every(([key, value]) => pod[key] === value));
+        const isStore = metadata.name.startsWith(name);
+        assert.deepEqual(matches, [!isStore, isStore], `${kind} ${metadata.name}`);
+      }
+    }
+  },
+);
+
+test('fullnameOverride replaces the name of the release everywhere', { skip }, () => {
+  const overridden = render([...allFeatureArgs, '--set', 'fullnameOverride=store'], 'shop.prod');
+  const named = render(allFeatureArgs, 'store');
+  assert.equal(overridden.replaceAll(', app.kubernetes.io/part-of: mini-dynamo', ''), named);
+  assert.equal(render([...allFeatureArgs, '--set', 'fullnameOverride=store'], 'store'), named);
+  assert.throws(() => render([], 'shop.prod'), /must not contain a dot: set fullnameOverride/);
+  assert.throws(() => render([], 's'.repeat(46)), /at most 45 characters/);
+  assert.throws(() => render(['--set', 'fullnameOverride=Store']), /fullnameOverride/);
+});
+
+test(
+  'values of an earlier release, which lack the name and the security contexts, render the same',
+  { skip },
+  () => {
+    assert.equal(
+      render(['--set', 'fullnameOverride=null,podSecurityContext=null,securityContext=null']),
+      render(),
+    );
+  },
+);
+
+test('fields of the security contexts are replaced or removed, in nodes and backups alike', { skip }, () => {
+  const values =
+    'podSecurityContext.runAsUser=,podSecurityContext.runAsGroup=0,podSecurityContext.fsGroup=,securityContext.readOnlyRootFilesystem=false';
+  const contexts = parseManifests(render(['--set', values])).flatMap((each) => {
+    const found: unknown[] = [];
+    JSON.stringify(each, (key, value: unknown) =>
+      key === 'securityContext' ? void found.push(value) : value,
+    );
+    return found;
+  });
+  const pod = {
+    runAsNonRoot: true,
+    runAsGroup: 0,
+    fsGroupChangePolicy: 'OnRootMismatch',
+    seccompProfile: { type: 'RuntimeDefault' },
+  };
+  const container = {
+    allowPrivilegeEscalation: false,
+    readOnlyRootFilesystem: false,
+    capabilities: { drop: ['ALL'] },
+  };
+  assert.deepEqual(contexts, [pod, container, pod, container]);
+});
+
+test("the chart's schema has the fields, choices and limits of the nodes file", () => {
+  interface Field {
+    readonly properties?: Readonly<Record<string, Field>>;
+    readonly enum?: unknown;
+    readonly maximum?: number;
+    readonly $ref?: string;
+  }
+  const summarise = ({ properties, enum: choices, maximum, $ref }: Field): unknown => {
+    if ($ref === '#/definitions/milliseconds') return summarise(schema.definitions.milliseconds);
+    if (properties === undefined) return choices ?? maximum;
+    return Object.fromEntries(Object.entries(properties).map(([name, field]) => [name, summarise(field)]));
+  };
+  const { settings } = schema.definitions;
+  assert.deepEqual(
+    summarise(settings as Field),
+    summarise(z.toJSONSchema(fileSchema, { unrepresentable: 'any' }) as Field),
+  );
+  const listed = settings.properties.users.additionalProperties.properties;
+  assert.deepEqual(
+    userFields.filter((name) => !(name in listed)),
+    [],
+  );
+});
+
+test('settings that a node accepts are rendered, also quoted numbers and booleans', { skip }, () => {
+  const settings = {
+    ...{
+      n: '3',
+      r: ' 2 ',
+      w: '2.000',
+      partitions: '0256',
+      vnodes: 64,
+      valueBytesMax: 67_108_864,
+      scrubDays: '0.5',
+    },
+    ...{
+      antiEntropy: 'false',
+      hintedHandoff: true,
+      redisFlush: 'true',
+      durability: 'interval:100',
+      nodes: 'ignored',
+    },
+    timing: { requestTimeoutMs: '2000', awaitRemovedMs: 2_592_000_000, floorMs: '5000.0' },
+    groups: ['{}', 'bull:'],
+    siblings: ['cart/', { prefix: 'notes/', redis: 'newest' }],
+    caches: { 'a:': '2 GB', 'b:': '1.500gib', 'c:': 5_000_000, 'd:': ' 1000000 ' },
+    allowedOrigins: ['HTTPS://app.example.org:8443/', 'chrome-extension://abc'],
+    tls: { mode: 'optional', clientCertificates: 'false' },
+    users: { default: { read: [''], write: ['a*b'] } },
+  };
+  const yaml = render([
+    '--set',
+    'tls.secretName=certificates',
+    '--set-json',
+    `settings=${JSON.stringify(settings)}`,
+  ]);
+  const { config } = parseNodesFile(findManifest(yaml, 'ConfigMap').data['nodes.json'] ?? '', '');
+  assert.deepEqual([config.quorum, config.antiEntropy], [{ n: 3, r: 2, w: 2 }, false]);
+});
+
+test(
+  'settings that are misspelt or misread fail in Helm, as they would in a node',
+  { skip },
+  async (context) => {
+    const nodes = [{ id: 'n1', addr: 'localhost:1' }];
+    const wrong = {
+      ...{
+        partitons: 64,
+        partitioner: 'redis',
+        r: 0,
+        w: 'two',
+        vnodes: 1.5,
+        redisFlush: 'yes',
+        clusterName: 7,
+      },
+      ...{
+        valueBytesMax: '2.000',
+        durability: 'sometimes',
+        scrubDays: 366,
+        allowedOrigins: ['*'],
+        siblings: ['cart/*'],
+      },
+      ...{
+        timing: { heartbeatMS: 5 },
+        caches: { 'a:': '2 Gigs' },
+        tls: { mod: 'optional' },
+        users: { default: { reads: [] } },
+      },
+    };
+    for (const [name, value] of Object.entries(wrong))
+      assert.equal(checkShape({ nodes, [name]: value }).ok, false, name);
+    assert.throws(
+      () => render(['--set-json', `settings=${JSON.stringify(wrong)}`]),
+      ({ stderr }: { readonly stderr: string }) => {
+        assert.deepEqual(
+          Object.keys(wrong).filter((name) => !new RegExp(`[./' ]${name}\\b`).test(stderr)),
+          [],
+        );
+        return true;
+      },
+    );
+    const file = path.join(await temporaryFolder(context), 'values.yaml');
+    for (const [yaml, message] of [
+      ['n: 1', /false/],
+      ['groups:\n    - bull:', /groups/],
+      ['groups: [{}]', /groups/],
+    ] as const) {
+      writeFileSync(file, `settings:\n  ${yaml}\n`);
+      assert.throws(() => render(['--values', file]), message);
+    }
+  },
+);

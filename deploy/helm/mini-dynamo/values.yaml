@@ -4,6 +4,10 @@
 image: mini-dynamo
 imagePullSecrets: []
 
+# Names all objects and pods instead of the release. Set it if this chart is a dependency of another, and only at the installation:
+# under a new name, an existing release starts on empty volumes.
+fullnameOverride: ''
+
 # The number of pods. Those beyond `founders` join the running cluster, and own nothing until a plan is applied.
 replicas: 3
 # The pods that bootstrap the cluster. Never change this after the installation.
@@ -11,6 +15,7 @@ founders: 3
 
 # Fields of nodes.json (docs/reference/configuration.md). The chart adds `nodes`, `tls`, `peerTls` and `users`.
 # Install a new cluster with `partitioner: redis-slots`. It is no default, because an existing cluster cannot change it.
+# Quote 'n', which YAML reads as false, and prefixes such as 'bull:'.
 settings:
   partitions: 256
   'n': 3
@@ -46,6 +51,11 @@ storage:
 resources:
   requests: { cpu: 500m, memory: 512Mi }
   limits: { memory: 2Gi }
+
+# Fields that replace those of the security contexts of all pods and containers; '' removes a field. By default, pods run as user and
+# group 1000, without capabilities and with a read-only root. For OpenShift: { runAsUser: '', runAsGroup: '', fsGroup: '' }.
+podSecurityContext: {}
+securityContext: {}
 
 # Pods are spread evenly over zones. DoNotSchedule insists on it, and needs the zone label on the machines.
 zoneSpread: ScheduleAnyway

@@ -1,11 +1,35 @@
-{{/* Selects the pods of the nodes. The selector of a StatefulSet can never change. */}}
+{{/* The name of the StatefulSet, and the prefix of all other names. */}}
+{{- define "mini-dynamo.name" -}}
+{{- $name := default .Release.Name .Values.fullnameOverride }}
+{{- if contains "." $name }}
+{{- fail "the name of a Service and the id of a node must not contain a dot: set fullnameOverride, or rename the release" }}
+{{- end }}
+{{- if and .Values.backup.enabled (gt (len $name) 45) }}
+{{- fail "the backup's CronJob needs a name of at most 45 characters: set a shorter fullnameOverride, or rename the release" }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
+{{/*
+With a name of their own, pods get a label that no parent chart sets. They never get app.kubernetes.io/instance, by which a parent selects.
+The selector of a StatefulSet can never change, so pods that are named after the release do without.
+*/}}
+{{- define "mini-dynamo.ownLabel" -}}
+{{ if ne (include "mini-dynamo.name" .) .Release.Name }}, app.kubernetes.io/part-of: mini-dynamo{{ end }}
+{{- end }}
+
+{{/* Selects the pods of the nodes. */}}
 {{- define "mini-dynamo.selector" -}}
-{ app.kubernetes.io/name: {{ .Release.Name }} }
+{ app.kubernetes.io/name: {{ include "mini-dynamo.name" . }}{{ include "mini-dynamo.ownLabel" . }} }
+{{- end }}
+
+{{- define "mini-dynamo.backupSelector" -}}
+{ app.kubernetes.io/name: {{ include "mini-dynamo.name" . }}-backup{{ include "mini-dynamo.ownLabel" . }} }
 {{- end }}
 
 {{/* What follows the name of a pod in its address. */}}
 {{- define "mini-dynamo.domain" -}}
-{{ .Release.Name }}{{ if .Values.qualifiedAddresses }}.{{ .Release.Namespace }}.svc{{ end }}
+{{ include "mini-dynamo.name" . }}{{ if .Values.qualifiedAddresses }}.{{ .Release.Namespace }}.svc{{ end }}
 {{- end }}
 
 {{/* nodes.json. It lists the founders only, so that it stays the same when pods are added. */}}
@@ -18,7 +42,7 @@
 {{- end }}
 {{- $nodes := list }}
 {{- range $ordinal := until (int .Values.founders) }}
-{{- $id := printf "%s-%d" $.Release.Name $ordinal }}
+{{- $id := printf "%s-%d" (include "mini-dynamo.name" $) $ordinal }}
 {{- $nodes = append $nodes (dict "id" $id "addr" (printf "%s.%s:9001" $id (include "mini-dynamo.domain" $))) }}
 {{- end }}
 {{- $file := set (deepCopy .Values.settings) "nodes" $nodes }}
@@ -36,17 +60,44 @@
 {{- toPrettyJson $file }}
 {{- end }}
 
+{{/* These defaults are not in values.yaml, because `--reuse-values` ignores that file. */}}
+{{- define "mini-dynamo.podSecurityContext" -}}
+runAsNonRoot: true
+runAsUser: 1000
+runAsGroup: 1000
+fsGroup: 1000
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile: { type: RuntimeDefault }
+{{- end }}
+
+{{- define "mini-dynamo.securityContext" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* Takes a list of the defaults, as YAML, and the fields that replace them. A field that is '' or null is left out. */}}
+{{- define "mini-dynamo.override" -}}
+{{- if last . }}
+{{- $fields := fromYaml (first .) }}
+{{- range $name, $value := last . }}
+{{- $_ := set $fields $name $value }}
+{{- if has (toJson $value) (list "null" `""`) }}
+{{- $_ := unset $fields $name }}
+{{- end }}
+{{- end }}
+{{- toYaml $fields }}
+{{- else }}
+{{- first . }}
+{{- end }}
+{{- end }}
+
 {{/* What the pods of nodes and of backups have in common. */}}
 {{- define "mini-dynamo.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  fsGroup: 1000
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+  {{- include "mini-dynamo.override" (list (include "mini-dynamo.podSecurityContext" .) .Values.podSecurityContext) | nindent 2 }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}
@@ -61,9 +112,7 @@ tolerations: {{ toJson . }}
 {{- define "mini-dynamo.container" -}}
 image: {{ .Values.image }}
 securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+  {{- include "mini-dynamo.override" (list (include "mini-dynamo.securityContext" .) .Values.securityContext) | nindent 2 }}
 env:
   - name: POD_NAME
     valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -88,7 +137,7 @@ env:
 {{/* All volumes but that of TLS, of which a backup needs less. */}}
 {{- define "mini-dynamo.volumes" -}}
 - name: config
-  configMap: { name: {{ .Release.Name }} }
+  configMap: { name: {{ include "mini-dynamo.name" . }} }
 {{- with .Values.users.secretName }}
 - name: users
   secret: { secretName: {{ quote . }}, defaultMode: 288, items: [{ key: users.json, path: users.json }] }

@@ -1,5 +1,5 @@
 {{- if .Values.backup.enabled }}
-{{- $name := printf "%s-backup" .Release.Name -}}
+{{- $name := printf "%s-backup" (include "mini-dynamo.name" .) -}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -13,7 +13,7 @@ spec:
       activeDeadlineSeconds: {{ default 82800 .Values.backup.deadlineSeconds | int }}
       template:
         metadata:
-          labels: { app.kubernetes.io/name: {{ $name }} }
+          labels: {{ include "mini-dynamo.backupSelector" . }}
         spec:
           restartPolicy: Never
           {{- include "mini-dynamo.pod" . | nindent 10 }}

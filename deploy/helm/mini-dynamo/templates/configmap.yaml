@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "mini-dynamo.name" . }}
 data:
   # The ids are the names of the pods.
   nodes.json: |

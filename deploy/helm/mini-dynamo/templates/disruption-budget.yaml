@@ -1,7 +1,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "mini-dynamo.name" . }}
 spec:
   maxUnavailable: 1
   selector:

@@ -2,7 +2,7 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "mini-dynamo.name" . }}
 spec:
   podSelector:
     matchLabels: {{ include "mini-dynamo.selector" . }}
@@ -13,7 +13,7 @@ spec:
         - podSelector:
             matchLabels: {{ include "mini-dynamo.selector" . }}
         - podSelector:
-            matchLabels: { app.kubernetes.io/name: {{ .Release.Name }}-backup }
+            matchLabels: {{ include "mini-dynamo.backupSelector" . }}
         {{- range .Values.networkPolicy.clients }}
         - {{ toJson . }}
         {{- end }}

@@ -2,8 +2,8 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
-  labels: { app.kubernetes.io/name: {{ .Release.Name }}, app.kubernetes.io/component: peers }
+  name: {{ include "mini-dynamo.name" . }}
+  labels: { app.kubernetes.io/name: {{ include "mini-dynamo.name" . }}, app.kubernetes.io/component: peers{{ include "mini-dynamo.ownLabel" . }} }
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -15,7 +15,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $.Release.Name }}-{{ first . }}
+  name: {{ include "mini-dynamo.name" $ }}-{{ first . }}
   labels: {{ include "mini-dynamo.selector" $ }}
 spec:
   selector: {{ include "mini-dynamo.selector" $ }}

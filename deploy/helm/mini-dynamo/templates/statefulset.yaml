@@ -4,10 +4,10 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "mini-dynamo.name" . }}
   labels: {{ $selector }}
 spec:
-  serviceName: {{ .Release.Name }}
+  serviceName: {{ include "mini-dynamo.name" . }}
   replicas: {{ .Values.replicas }}
   # A node is ready only once it has a quorum, so pods that start in sequence would never become ready.
   podManagementPolicy: Parallel
@@ -50,7 +50,7 @@ spec:
             - -c
             - |
               if [ "${POD_NAME##*-}" -ge {{ .Values.founders }} ]; then
-                set -- "$@" --addr="$POD_NAME.{{ $domain }}:9001" --join={{ .Release.Name }}-0.{{ $domain }}:9001
+                set -- "$@" --addr="$POD_NAME.{{ $domain }}:9001" --join={{ include "mini-dynamo.name" . }}-0.{{ $domain }}:9001
               fi
               exec node bin/mini-dynamo.mjs "$@"
             - sh
