@@ -34,6 +34,8 @@ const packages = {
     'python3-redis': () => existsSync('/usr/lib/python3/dist-packages/redis'),
     'python3-venv': () => spawnSync('python3', ['-c', 'import ensurepip']).status === 0,
     openssl: () => hasProgram('openssl'),
+    zsh: () => hasProgram('zsh'),
+    fish: () => hasProgram('fish'),
     curl: () => hasProgram('curl'),
     'util-linux': () => ['nsenter', 'prlimit', 'setpriv', 'unshare'].every(hasProgram),
     passwd: () => hasProgram('useradd'),

@@ -19,7 +19,8 @@ import { requestNode } from '../../program/api-client/node-client.ts';
 import { AuthFailure } from '../../program/api-client/reply-fields.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { formatBytes, printDiagnostic, printLine } from '../../program/terminal.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
+import { formatBytes, printDiagnostic } from '../../program/terminal.ts';
 import { BackupSeries } from '../../tools/backup/backup-series.ts';
 import { CopyFailure, PermanentFailure, TooFewCopies } from '../../tools/backup/copy-failure.ts';
 import { SkippedNodes } from '../../tools/backup/skipped-nodes.ts';
@@ -32,7 +33,7 @@ import {
   withPrivateFiles,
 } from '../options/command-options.ts';
 
-interface BackupOptions extends ClientOptions {
+interface BackupOptions extends ClientOptions, JsonOptions {
   readonly all?: boolean;
   readonly keep?: number;
   readonly retries: number;
@@ -64,6 +65,7 @@ export const backupCommand = withExamples(
       parseInteger(0, 1_000),
       retriesDefault,
     )
+    .addOption(jsonOption())
     .action(backup),
   [
     ['backup /backups/monday', 'the whole cluster'],
@@ -75,21 +77,21 @@ export const backupCommand = withExamples(
 async function backup(path: string, options: BackupOptions): Promise<void> {
   const { keep } = options;
   const series = new BackupSeries(resolve(path), options.all === true ? undefined : options.node);
-  if (keep !== undefined) {
-    for (const removed of await series.removeInterruptedBackups())
-      printLine(`${removed} was interrupted, and was removed.`);
-  }
+  const interrupted = keep === undefined ? [] : await series.removeInterruptedBackups();
+  for (const removed of interrupted) printText(options, `${removed} was interrupted, and was removed.`);
   const folder = keep === undefined ? resolve(path) : series.nextFolder(Date.now());
+  let report: BackupReport;
   try {
-    await backUpWithRetries(folder, options);
+    report = await backUpWithRetries(folder, options);
   } catch (error) {
     // Remove the folder only if it is empty. If a concurrent backup is using the same folder, `rmdir` fails harmlessly.
     if (keep !== undefined) await rmdir(folder).catch(() => undefined);
     throw error;
   }
-  if (keep === undefined) return;
+  if (keep === undefined) return printJson(options, { ...report, removed: [] });
   const { removed, retained } = await series.rotate(basename(folder), keep);
-  for (const oldBackup of removed) printLine(`${oldBackup} was removed.`);
+  printJson(options, { ...report, removed: [...interrupted, ...removed] });
+  for (const oldBackup of removed) printText(options, `${oldBackup} was removed.`);
   for (const retainedBackup of retained)
     printDiagnostic(`${retainedBackup.folder} is kept because ${retainedBackup.reason}.`);
   if (retained.length > 0)
@@ -99,14 +101,14 @@ async function backup(path: string, options: BackupOptions): Promise<void> {
 }
 
 /** Starting again without a node takes neither a retry nor a backoff. It cannot go on for ever, since each time fewer nodes are left. */
-async function backUpWithRetries(folder: string, options: BackupOptions): Promise<void> {
+async function backUpWithRetries(folder: string, options: BackupOptions): Promise<BackupReport> {
   const skipped = new SkippedNodes();
   const resolver = new HostResolver({ clock: new SystemClock(), observer: silentObserver });
   for (let retry = 0; ;) {
     let plan: BackupPlan | undefined;
     try {
       plan = await planBackup(options, { skippedIds: skipped.names, resolver });
-      return await tryBackup(folder, plan);
+      return await tryBackup(folder, plan, options);
     } catch (error) {
       const isPermanent = error instanceof PermanentFailure || error instanceof AuthFailure;
       if (!(error instanceof CommandFailure) || isPermanent) throw error;
@@ -186,7 +188,19 @@ async function planBackup(
   return { cluster, isSingleNode, nodes, canSpare };
 }
 
-async function tryBackup(folder: string, { cluster, isSingleNode, nodes }: BackupPlan): Promise<void> {
+interface BackupReport {
+  readonly folder: string;
+  readonly complete: boolean;
+  readonly nodes: readonly { readonly id: string; readonly bytes: number }[];
+  readonly missing: readonly string[];
+  readonly rebuilding: readonly string[];
+}
+
+async function tryBackup(
+  folder: string,
+  { cluster, isSingleNode, nodes }: BackupPlan,
+  options: JsonOptions,
+): Promise<BackupReport> {
   const {
     nodes: backedUpNodes,
     missing,
@@ -198,26 +212,27 @@ async function tryBackup(folder: string, { cluster, isSingleNode, nodes }: Backu
     writeQuorum: cluster.quorum.w,
     mustBeComplete: !isSingleNode,
     onNode: ({ id, files }, linkedCount) => {
-      const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
       const diskUsage =
         linkedCount === files.length
           ? 'hard-linked, no extra space'
           : `${files.length - linkedCount} files copied`;
-      printLine(`${id}: ${formatBytes(bytes)} (${diskUsage})`);
+      printText(options, `${id}: ${formatBytes(sumBytes(files))} (${diskUsage})`);
     },
   });
   const partialScope =
     backedUpNodes.length === 1 ? `${backedUpNodes[0]?.id} only` : `${backedUpNodes.length} nodes`;
   const scope =
     missing.length === 0 ? 'the whole cluster' : `${partialScope} (not included: ${missing.join(', ')})`;
-  printLine(`${folder} is a backup of ${scope}.`);
+  printText(options, `${folder} is a backup of ${scope}.`);
+  const sizes = backedUpNodes.map(({ id, files }) => ({ id, bytes: sumBytes(files) }));
+  const report = { folder, complete: isComplete, nodes: sizes, missing, rebuilding };
   if (!isComplete && rebuilding.length > 0) {
     printDiagnostic(
       `The backup may lack acknowledged writes, because these nodes are being rebuilt: ${rebuilding.join(', ')}. Take another backup when they are done.`,
     );
-    return;
+    return report;
   }
-  if (missing.length > 0 && isSingleNode) return;
+  if (missing.length > 0 && isSingleNode) return report;
   // Report the completed backup to the nodes. The backup-age alert uses the newest time recorded on any node, so it is harmless if some
   // nodes are unreachable or run an older release.
   const doneRequest = {
@@ -227,6 +242,11 @@ async function tryBackup(folder: string, { cluster, isSingleNode, nodes }: Backu
     timeoutMs: reportTimeoutMs,
   };
   await Promise.all(nodes.map((node) => requestNode(node.address, doneRequest)));
+  return report;
+}
+
+function sumBytes(files: readonly { readonly bytes: number }[]): number {
+  return files.reduce((sum, file) => sum + file.bytes, 0);
 }
 
 /** Finds the address of each member, and whether it is down. */

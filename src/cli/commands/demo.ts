@@ -11,7 +11,7 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { scenarios, type DemoScenario } from '../demo/demo-scenarios.ts';
 import { StepRunner } from '../demo/step-runner.ts';
-import { printLine } from '../../program/terminal.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { TemporaryCluster } from '../../testing/temporary-cluster.ts';
 
 const interruptedExitCode = 130;
@@ -19,20 +19,25 @@ const interruptedExitCode = 130;
 export const demoCommand = withExamples(
   new Command('demo')
     .description('run five failure scenarios on temporary clusters of real processes')
+    .addOption(jsonOption())
     .action(demo),
   [['demo', '']],
 );
 
-async function demo(): Promise<void> {
-  const runner = new StepRunner();
+async function demo(options: JsonOptions): Promise<void> {
+  const runner = new StepRunner((line) => printText(options, line));
   const [withHints, withoutHints] = [
     scenarios.filter(({ hintedHandoff }) => hintedHandoff !== false),
     scenarios.filter(({ hintedHandoff }) => hintedHandoff === false),
   ];
-  await runOnCluster(await TemporaryCluster.create({ nodes: 3 }), withHints, runner);
   const settings = { hintedHandoff: false };
-  await runOnCluster(await TemporaryCluster.create({ nodes: 3, settings }), withoutHints, runner);
-  printLine(`\nAll ${runner.passedCount} steps passed.`);
+  try {
+    await runOnCluster(await TemporaryCluster.create({ nodes: 3 }), withHints, runner, options);
+    await runOnCluster(await TemporaryCluster.create({ nodes: 3, settings }), withoutHints, runner, options);
+  } finally {
+    printJson(options, runner.report);
+  }
+  printText(options, `\nAll ${runner.passedCount} steps passed.`);
 }
 
 /** Runs scenarios on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
@@ -40,13 +45,14 @@ async function runOnCluster(
   cluster: TemporaryCluster,
   selectedScenarios: readonly DemoScenario[],
   runner: StepRunner,
+  options: JsonOptions,
 ): Promise<void> {
   const onSignal = (): void => {
     void cluster.remove().finally(() => process.exit(interruptedExitCode));
   };
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
   const gap = runner.passedCount === 0 ? '' : '\n';
-  printLine(`${gap}Starting a temporary three-node cluster in ${cluster.folder}.`);
+  printText(options, `${gap}Starting a temporary three-node cluster in ${cluster.folder}.`);
   const failedTitle = await runScenarios(cluster, selectedScenarios, runner);
   if (failedTitle !== undefined) {
     await cluster.kill(...cluster.ids);

@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { formatAddress } from '../../program/address.ts';
 import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { printDiagnostic, printLine } from '../../program/terminal.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
+import { printDiagnostic } from '../../program/terminal.ts';
 import { runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { compareStores } from '../../tools/redis-migration/compare-stores.ts';
 import { DatabaseClients } from '../../tools/redis-migration/database-clients.ts';
@@ -16,7 +17,7 @@ import { parseRedisUrl, passwordVariable } from '../../tools/redis-migration/red
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 
-interface FollowCommandOptions extends ClientOptions {
+interface FollowCommandOptions extends ClientOptions, JsonOptions {
   readonly check?: boolean;
   readonly delete?: boolean;
   readonly acceptLoss?: boolean;
@@ -52,6 +53,7 @@ export const followCommand = withExamples(
     .option('--cacert <file>', 'the CA certificate to verify the server with')
     .option('--cert <file>', 'the client certificate to present to the server')
     .option('--key <file>', 'the private key of the client certificate')
+    .addOption(jsonOption())
     .action((server: RedisServer, options: FollowCommandOptions) =>
       runLongTask((task) =>
         (options.check === true ? check : followServer)(task, withCertificates(server, options), options),
@@ -83,9 +85,16 @@ async function followServer(
   });
   const [firstLost] = lostKeys;
   const isCaughtUp = isSynced && firstLost === undefined;
-  printLine(
+  printText(
+    options,
     `${copiedCount} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
   );
+  printJson(options, {
+    copied: copiedCount,
+    caught_up: isCaughtUp && unresponsiveMs === 0,
+    extra: extraCount,
+    refused: [...refusedKeys].map(([key, reason]) => ({ key, reason })),
+  });
   if (!isSynced)
     throw new CommandFailure(
       'Interrupted before all keys were copied. Run the same command to resume or start over.',
@@ -118,16 +127,19 @@ function nodeOptions(options: ClientOptions): NodeOptions {
 async function check(task: LongTask, source: RedisServer, options: FollowCommandOptions): Promise<void> {
   using server = new DatabaseClients(source);
   using cluster = await NodeClients.open(nodeOptions(options));
-  let printedCount = 0;
+  const differences: { readonly key: string; readonly reason: string }[] = [];
   const onDifference = (key: string, reason: string): void => {
-    if (printedCount++ < printedKeysMax) printLine(`${key}: ${reason}`);
+    if (differences.length === printedKeysMax) return;
+    differences.push({ key, reason });
+    printText(options, `${key}: ${reason}`);
   };
   const { equal, different, inconclusive } = await compareStores({ server, cluster, task, onDifference });
   const busyNote =
     inconclusive === 0
       ? ''
       : ` ${inconclusive} keys kept changing during the comparison: check again when the server is idle.`;
-  printLine(`${equal} keys are equal, ${different} differ.${busyNote}`);
+  printText(options, `${equal} keys are equal, ${different} differ.${busyNote}`);
+  printJson(options, { equal, different, inconclusive, differences });
   if (different > 0 && options.skip !== true)
     throw new CommandFailure('The data in the cluster differs from the data on the server.');
 }

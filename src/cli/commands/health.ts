@@ -6,7 +6,8 @@ import { readNodeAddress } from '../../server/node-address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { checkHealth } from '../../program/api-client/health-check.ts';
-import { formatTable, printLine } from '../../program/terminal.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
+import { formatTable } from '../../program/terminal.ts';
 
 export const healthCommand = withExamples(
   inspectCommand('health')
@@ -16,6 +17,7 @@ export const healthCommand = withExamples(
       '--in <folder>',
       'check only the node that uses this data folder; its address is detected automatically',
     )
+    .addOption(jsonOption())
     .action(health),
   [
     ['health', ''],
@@ -26,7 +28,7 @@ export const healthCommand = withExamples(
 
 async function health(
   ids: readonly string[],
-  options: InspectOptions & { readonly in?: string },
+  options: InspectOptions & JsonOptions & { readonly in?: string },
 ): Promise<void> {
   const nodes = await chooseNodes(ids, {
     ...options,
@@ -38,7 +40,8 @@ async function health(
       result: await checkHealth(node.address),
     })),
   );
-  printLine(
+  printText(
+    options,
     formatTable(
       results.map(({ name, result }) => {
         if (result.kind === 'ok') return [name, 'ok'];
@@ -46,6 +49,15 @@ async function health(
       }),
     ),
   );
+  printJson(options, {
+    nodes: results.map(({ name, result }) => ({
+      id: name,
+      healthy: result.kind === 'ok',
+      responding: result.kind !== 'no-reply',
+      code: (result.kind === 'failed' ? result.code : undefined) ?? null,
+      message: result.kind === 'ok' ? null : result.message,
+    })),
+  });
   const unhealthy = results.filter(({ result }) => result.kind !== 'ok');
   if (unhealthy.length > 0)
     throw new CommandFailure(`${unhealthy.length} of ${results.length} nodes failed the health check`);

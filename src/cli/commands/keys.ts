@@ -24,6 +24,7 @@ import {
 } from '../options/client-command.ts';
 import { parseHeaderText, parseInteger, withExamples } from '../options/command-options.ts';
 import { describeCause } from '../../program/system-error.ts';
+import { jsonOption, type JsonOptions } from '../options/json-option.ts';
 import { isStdoutOpen, printDiagnostic, printLine, writeBytes } from '../../program/terminal.ts';
 
 interface PutOptions extends ClientOptions {
@@ -180,6 +181,7 @@ export const keysCommand = withExamples(
   clientCommand('keys')
     .description('list keys, one per line and in no particular order')
     .argument('[prefix]', 'list only the keys that start with this text', '')
+    .addOption(jsonOption())
     .action(listKeys),
   [
     ['keys', ''],
@@ -187,16 +189,26 @@ export const keysCommand = withExamples(
   ],
 );
 
-async function listKeys(prefix: string, options: ClientOptions): Promise<void> {
+async function listKeys(prefix: string, options: ClientOptions & JsonOptions): Promise<void> {
   if (prefix.endsWith('*')) printDiagnostic('Warning: the argument is a prefix, so * matches only itself.');
   const target = { ...options, addr: await chooseTarget(options) };
   const query = new URLSearchParams({ prefix });
+  // The JSON is written page by page too, since the keys may not fit into memory.
+  let [opening, separator] = [options.json === true ? '{"keys":[' : '', ''];
   while (isStdoutOpen()) {
     const reply = await sendKeyRequest(target, { method: 'GET', path: `/keys?${query.toString()}` });
     if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
     const { keys, cursor, partial } = keysSchema.parse(JSON.parse(Buffer.from(reply.body).toString()));
-    await writeBytes(Buffer.from(keys.map((fields) => `${formatKey(fields)}\n`).join('')));
+    const entries = keys.map((fields) => {
+      if (options.json !== true) return `${formatKey(fields)}\n`;
+      const entry = `${separator}\n${JSON.stringify(fields)}`;
+      separator = ',';
+      return entry;
+    });
+    await writeBytes(Buffer.from(opening + entries.join('')));
+    opening = '';
     if (cursor === null) {
+      if (options.json === true) printLine(`\n],"partial":${partial === true}}`);
       if (partial === true) printDiagnostic('Only the keys that this user may read are listed.');
       return;
     }

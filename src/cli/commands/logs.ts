@@ -8,11 +8,12 @@ import {
   type ClusterLocation,
 } from '../../server/local-cluster/local-cluster.ts';
 import { readLastLines, logPathOf, readNewLines, fileSize } from '../../server/local-cluster/node-log.ts';
+import { jsonOption, type JsonOptions } from '../options/json-option.ts';
 import { isStdoutOpen, printDiagnostic, printLine } from '../../program/terminal.ts';
 
 const pollIntervalMs = 250;
 
-interface LogsOptions extends ClusterLocation {
+interface LogsOptions extends ClusterLocation, JsonOptions {
   readonly lines: number;
   readonly follow?: boolean;
 }
@@ -23,6 +24,7 @@ export const logsCommand = withExamples(
     .argument('[ids...]', 'only these nodes')
     .option('-n, --lines <count>', 'how many lines per node', parseInteger(0, 100_000), 20)
     .option('-f, --follow', 'keep printing new lines until interrupted')
+    .addOption(jsonOption('print one JSON object per line, for scripts'))
     .action(logs),
   [
     ['logs', 'the last 20 lines of every node'],
@@ -33,26 +35,28 @@ export const logsCommand = withExamples(
 async function logs(ids: readonly string[], options: LogsOptions): Promise<void> {
   const cluster = await openLocalCluster(options);
   const files = selectNodes(cluster, ids).map((node) => ({
-    prefix: `${node.id} | `,
+    id: node.id,
     path: logPathOf(dataDirectoryOf(cluster, node)),
     offset: 0,
   }));
+  const print = (id: string, line: string): void =>
+    printLine(options.json === true ? JSON.stringify({ id, line }) : `${id} | ${line}`);
   for (const file of files) {
     file.offset = await fileSize(file.path);
-    if (file.offset === 0) printDiagnostic(`${file.prefix}no log yet at ${file.path}`);
+    if (file.offset === 0) printDiagnostic(`${file.id} | no log yet at ${file.path}`);
     for (const line of await readLastLines(file.path, {
       count: options.lines,
       startOffset: 0,
       endOffset: file.offset,
     }))
-      printLine(`${file.prefix}${line}`);
+      print(file.id, line);
   }
   while (options.follow === true && isStdoutOpen()) {
     await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
     for (const file of files) {
       const { lines, offset } = await readNewLines(file.path, file.offset);
       file.offset = offset;
-      for (const line of lines) printLine(`${file.prefix}${line}`);
+      for (const line of lines) print(file.id, line);
     }
   }
 }

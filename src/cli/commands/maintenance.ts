@@ -7,6 +7,7 @@
  * - `compact` reclaims the disk space of superseded and purged versions.
  */
 
+import { errorMessageOf } from '../../core/errors.ts';
 import { callRoute } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { throwIfAnyFailed, runJob } from '../../program/api-client/node-job.ts';
@@ -15,9 +16,20 @@ import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { formatBytes, printDiagnostic, printLine } from '../../program/terminal.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
+import { formatBytes, printDiagnostic } from '../../program/terminal.ts';
 
-interface RepairOptions extends InspectOptions {
+type MaintenanceOptions = InspectOptions & JsonOptions;
+
+/** A node's entry in the output of `--json`. A job fills it in as it proceeds, so that a failure keeps the earlier results. */
+type NodeResult = Record<string, unknown>;
+
+interface JobContext {
+  readonly options: MaintenanceOptions;
+  readonly result: NodeResult;
+}
+
+interface RepairOptions extends MaintenanceOptions {
   readonly partition?: number;
   readonly key?: string;
 }
@@ -30,6 +42,7 @@ export const repairCommand = withExamples(
     .argument('[ids...]', 'run the repair only on these nodes')
     .option('--partition <number>', 'only this partition', parseInteger(0, 0xffff_ffff))
     .option('--key <key>', 'only the partition of this key, as UTF-8')
+    .addOption(jsonOption())
     .action(repair),
   [
     ['repair', 'everything'],
@@ -46,19 +59,28 @@ async function repair(ids: readonly string[], options: RepairOptions): Promise<v
   const nodes = await chooseNodes(ids, options);
   const body = key !== undefined ? { key } : partition !== undefined ? { partition } : {};
   const problems: string[] = [];
+  const results: NodeResult[] = [];
   for (const node of nodes) {
+    const result: NodeResult = { id: node.name, error: null };
+    results.push(result);
     try {
-      problems.push(...(await repairNode(node, body)));
+      await repairNode(node, body, { options, result });
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
+      result['error'] = error.message;
       problems.push(error.message);
     }
   }
+  printJson(options, { nodes: results });
   if (problems.length > 0) throw new CommandFailure(problems.join('\n'));
 }
 
-/** Repairs one node and prints its results; returns the failures. */
-async function repairNode(node: InspectedNode, body: unknown): Promise<readonly string[]> {
+/** Repairs one node and prints its results. Throws `CommandFailure` if the repair with any peer fails. */
+async function repairNode(
+  node: InspectedNode,
+  body: unknown,
+  { options, result }: JobContext,
+): Promise<void> {
   const bytesBefore = await fetchRepairBytes(node);
   let lastPrinted = '';
   const { peers } = await runJob(node, 'repair', { body }, (report) => {
@@ -69,27 +91,31 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
     if (text !== lastPrinted) printDiagnostic(text);
     lastPrinted = text;
   });
+  Object.assign(result, { peers, transferred_bytes: 0 });
   if (peers.length === 0) {
-    printLine(`${node.name}: shares none of these partitions with another node`);
-    return [];
+    printText(options, `${node.name}: shares none of these partitions with another node`);
+    return;
   }
   const bytes = (await fetchRepairBytes(node)) - bytesBefore;
+  result['transferred_bytes'] = bytes;
   for (const { id, partitions, state, pulled, pushed } of peers) {
     if (state !== 'done') continue;
     const summary =
       pulled + pushed === 0
         ? 'nothing differed'
         : `fetched ${pulled} ${pulled === 1 ? 'record' : 'records'}, sent ${pushed}`;
-    printLine(
+    printText(
+      options,
       `${node.name}: compared ${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with ${id}: ${summary}`,
     );
   }
-  printLine(`${node.name}: transferred ${formatBytes(bytes)} over the wire`);
-  return peers
+  printText(options, `${node.name}: transferred ${formatBytes(bytes)} over the wire`);
+  const failures = peers
     .filter(({ state }) => state !== 'done')
     .map(
       ({ id, state, error }) => `${node.name}: ${id} ${error === '' ? `is ${state}` : `${state}: ${error}`}`,
     );
+  if (failures.length > 0) throw new CommandFailure(failures.join('\n'));
 }
 
 /** The bytes that the node has exchanged with other replicas for anti-entropy since it started. */
@@ -104,6 +130,7 @@ export const scrubCommand = withExamples(
   inspectCommand('scrub')
     .description('verify all records now and repair corrupt ones; exit code 1 if corruption remains')
     .argument('[ids...]', 'only these nodes')
+    .addOption(jsonOption())
     .action(scrub),
   [
     ['scrub', 'all nodes'],
@@ -111,14 +138,33 @@ export const scrubCommand = withExamples(
   ],
 );
 
-async function scrub(ids: readonly string[], options: InspectOptions): Promise<void> {
-  const nodes = await chooseNodes(ids, options);
-  const statusCommand = formatClusterCommand(options, 'status');
-  throwIfAnyFailed(await Promise.allSettled(nodes.map((node) => scrubNode(node, statusCommand))));
+async function scrub(ids: readonly string[], options: MaintenanceOptions): Promise<void> {
+  await runOnAll(await chooseNodes(ids, options), options, scrubNode);
 }
 
-/** Scrubs one node, and waits until any corrupt records are repaired. `statusCommand` is the command line that the error message suggests. */
-async function scrubNode(node: InspectedNode, statusCommand: string): Promise<void> {
+/** Runs a job on all nodes at once. Throws `CommandFailure` with the failures of all nodes. */
+async function runOnAll(
+  nodes: readonly InspectedNode[],
+  options: MaintenanceOptions,
+  job: (node: InspectedNode, context: JobContext) => Promise<void>,
+): Promise<void> {
+  const results: NodeResult[] = [];
+  const outcomes = await Promise.allSettled(
+    nodes.map(async (node) => {
+      const result: NodeResult = { id: node.name, error: null };
+      results.push(result);
+      await job(node, { options, result }).catch((error: unknown) => {
+        result['error'] = errorMessageOf(error);
+        throw error;
+      });
+    }),
+  );
+  printJson(options, { nodes: results });
+  throwIfAnyFailed(outcomes);
+}
+
+/** Scrubs one node, and waits until any corrupt records are repaired. */
+async function scrubNode(node: InspectedNode, { options, result }: JobContext): Promise<void> {
   const before = await callRoute(node, 'GET /debug/ae');
   let reportedBytes = 0;
   const report = await runJob(node, 'scrub', {}, ({ records, bytes }) => {
@@ -127,7 +173,9 @@ async function scrubNode(node: InspectedNode, statusCommand: string): Promise<vo
     printDiagnostic(`${node.name}: verified ${records} records (${formatBytes(bytes)}) so far`);
   });
   const { records, bytes, corrupt, sum_mismatches: mismatches } = report;
-  printLine(
+  Object.assign(result, { records, bytes, corrupt, sum_mismatches: mismatches, repaired: 0 });
+  printText(
+    options,
     `${node.name}: ${records} records, ${formatBytes(bytes)} read; ${corrupt} corrupt, ` +
       `${mismatches} partition ${mismatches === 1 ? 'hash' : 'hashes'} wrong`,
   );
@@ -141,13 +189,15 @@ async function scrubNode(node: InspectedNode, statusCommand: string): Promise<vo
     },
     { timeoutMs: repairWaitMs },
   );
+  result['repaired'] = repairedCount;
   if (!isRepaired) {
     throw new CommandFailure(
       `${node.name}: ${corrupt} records are corrupt, and ${repairedCount} were fetched from other replicas within ` +
-        `${repairWaitMs / 1_000} s. For details, run ${statusCommand} or see /debug/ae`,
+        `${repairWaitMs / 1_000} s. For details, run ${formatClusterCommand(options, 'status')} or see /debug/ae`,
     );
   }
-  printLine(
+  printText(
+    options,
     `${node.name}: repaired; fetched ${repairedCount} ${repairedCount === 1 ? 'record' : 'records'} from other replicas`,
   );
 }
@@ -156,6 +206,7 @@ export const compactCommand = withExamples(
   inspectCommand('compact')
     .description('free the disk space of superseded versions and purged tombstones now')
     .argument('[ids...]', 'only these nodes')
+    .addOption(jsonOption())
     .action(compact),
   [
     ['compact', 'all nodes'],
@@ -163,15 +214,16 @@ export const compactCommand = withExamples(
   ],
 );
 
-async function compact(ids: readonly string[], options: InspectOptions): Promise<void> {
-  const nodes = await chooseNodes(ids, options);
-  throwIfAnyFailed(await Promise.allSettled(nodes.map(compactNode)));
+async function compact(ids: readonly string[], options: MaintenanceOptions): Promise<void> {
+  await runOnAll(await chooseNodes(ids, options), options, compactNode);
 }
 
-async function compactNode(node: InspectedNode): Promise<void> {
+async function compactNode(node: InspectedNode, { options, result }: JobContext): Promise<void> {
   const before = await callRoute(node, 'GET /debug/persist');
   const after = await runJob(node, 'compact');
-  printLine(
+  Object.assign(result, { log_bytes_before: before.wal_bytes, log_bytes: after.wal_bytes });
+  printText(
+    options,
     `${node.name}: the log size is now ${formatBytes(after.wal_bytes)}, previously ${formatBytes(before.wal_bytes)}`,
   );
 }

@@ -9,7 +9,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
+import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
 import {
   isEmptyPlan,
   formatClusterId,
@@ -27,35 +27,49 @@ import { CommandFailure, exitCodes, UsageFailure } from '../../program/command-f
 import { formatClusterCommand } from '../options/client-command.ts';
 import { parseInteger, parseWeight, withExamples } from '../options/command-options.ts';
 import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
+
+type MembersOptions = InspectOptions & JsonOptions;
 
 export const membersCommand = withExamples(
   inspectCommand('members')
     .description('list the members, their reachability, and the progress of a membership change')
+    .addOption(jsonOption())
     .action(members),
   [['members', '']],
 );
 
-async function members(options: InspectOptions): Promise<void> {
+async function members(options: MembersOptions): Promise<void> {
   const { page } = await (await createAdminClient(options)).fetchCluster();
-  printLine(formatMembersTable(page));
-  printLine(formatLevel(page));
+  printJson(options, toMembersJson(page));
+  printText(options, formatMembersTable(page));
+  printText(options, formatLevel(page));
   const clusterIdText = formatClusterId(page);
-  if (clusterIdText !== undefined) printLine(clusterIdText);
+  if (clusterIdText !== undefined) printText(options, clusterIdText);
   const settingsSummary = formatClusterWideSettings(page);
-  if (settingsSummary !== '') printLine(settingsSummary);
-  formatRemovedMembers(page).forEach((text) => printLine(text));
+  if (settingsSummary !== '') printText(options, settingsSummary);
+  formatRemovedMembers(page).forEach((text) => printText(options, text));
   const progress = formatProgress(page);
-  if (progress !== '') printLine(`A membership change is in progress: ${progress}.`);
+  if (progress !== '') printText(options, `A membership change is in progress: ${progress}.`);
   else if (page.members.some(({ wish: stagedChange }) => stagedChange !== null)) {
-    printLine(`A membership change is planned. To review it: ${formatClusterCommand(options, 'plan')}`);
+    printText(
+      options,
+      `A membership change is planned. To review it: ${formatClusterCommand(options, 'plan')}`,
+    );
   }
+}
+
+/** Leaves out the raw cluster record, and the settings, which have their own command. */
+function toMembersJson({ cluster_id, version, level, changing, members, removed }: ClusterPage): object {
+  return { cluster_id, version, level, changing, members, removed };
 }
 
 export const planCommand = withExamples(
   inspectCommand('plan')
     .description('show the planned membership change and the data that it would move; changes nothing')
-    .action(async (options: InspectOptions) => showPlan(await createAdminClient(options), options)),
+    .addOption(jsonOption())
+    .action(async (options: MembersOptions) => showPlan(await createAdminClient(options), options)),
   [['plan', '']],
 );
 
@@ -63,7 +77,7 @@ const pollIntervalMs = 500;
 /** Interval between progress lines. A rebalance can take hours, and a line per poll would flood the terminal. */
 const progressIntervalMs = 5_000;
 
-interface ApplyOptions extends InspectOptions {
+interface ApplyOptions extends MembersOptions {
   readonly acceptLoss?: boolean;
 }
 
@@ -77,6 +91,7 @@ export const applyCommand = withExamples(
       '--accept-loss',
       'apply even if unreachable nodes may hold the only copy of some writes. Those writes may be lost',
     )
+    .addOption(jsonOption())
     .action(apply),
   [['apply 7', '']],
 );
@@ -85,7 +100,7 @@ async function apply(version: number, options: ApplyOptions): Promise<void> {
   const admin = await createAdminClient(options);
   const plan = await admin.request('GET /cluster/plan');
   // If `version` is outdated, print nothing: the cluster rejects the request below.
-  if (plan.version === version && !plan.changing) printLine(`${formatPlanSummary(plan)}.`);
+  if (plan.version === version && !plan.changing) printText(options, `${formatPlanSummary(plan)}.`);
   const startedMs = performance.now();
   process.once('SIGINT', () => {
     printDiagnostic(
@@ -95,16 +110,20 @@ async function apply(version: number, options: ApplyOptions): Promise<void> {
   });
   const body = { version, accept_loss: options.acceptLoss === true };
   await admin.request('POST /cluster/apply', body);
-  await waitForRebalance(admin, plan);
+  printJson(options, toMembersJson(await waitForRebalance(admin, plan)));
   for (const node of new Set(
     plan.members.flatMap(({ node: id, wish: stagedChange }) => (stagedChange?.go === 'leave' ? [id] : [])),
   )) {
-    printLine(`${node} has left: its process exits automatically, and its data is no longer needed.`);
+    printText(
+      options,
+      `${node} has left: its process exits automatically, and its data is no longer needed.`,
+    );
   }
-  printLine(`Done after ${Math.round((performance.now() - startedMs) / 1000)} s.`);
+  printText(options, `Done after ${Math.round((performance.now() - startedMs) / 1000)} s.`);
 }
 
-async function waitForRebalance(admin: ClusterAdminClient, plan: PlanPage): Promise<void> {
+/** Resolves to the membership after the change. */
+async function waitForRebalance(admin: ClusterAdminClient, plan: PlanPage): Promise<ClusterPage> {
   let [lastProgress, lastPrintedMs] = ['', Number.NEGATIVE_INFINITY];
   for (;;) {
     const { page } = await admin.fetchCluster();
@@ -116,7 +135,7 @@ async function waitForRebalance(admin: ClusterAdminClient, plan: PlanPage): Prom
           ({ id, will_own: plannedCount }) => (partitionCounts.get(id) ?? 0) === plannedCount,
         )
       )
-        return;
+        return page;
       throw new CommandFailure('The membership change was cancelled, or superseded by another change.');
     }
     const nowMs = performance.now();
@@ -132,7 +151,8 @@ export const leaveCommand = withExamples(
   inspectCommand('leave')
     .description('plan to decommission nodes: they hand over their data, then leave the cluster')
     .argument('<ids...>', 'the nodes to decommission; they must be up')
-    .action((ids: readonly string[], options: InspectOptions) =>
+    .addOption(jsonOption())
+    .action((ids: readonly string[], options: MembersOptions) =>
       planChanges(
         ids.map((id) => ({ id, go: 'leave' })),
         options,
@@ -141,7 +161,7 @@ export const leaveCommand = withExamples(
   [['leave n1', '']],
 );
 
-interface RemoveOptions extends InspectOptions {
+interface RemoveOptions extends MembersOptions {
   readonly withoutMajority?: boolean;
   readonly acceptLoss?: boolean;
 }
@@ -158,6 +178,7 @@ export const removeCommand = withExamples(
       '--accept-loss',
       'with --without-majority: remove them even if they may hold the only copy of some writes. Those writes may be lost',
     )
+    .addOption(jsonOption())
     .action(remove),
   [
     ['remove n3', ''],
@@ -181,8 +202,9 @@ async function remove(ids: readonly string[], options: RemoveOptions): Promise<v
   const body = { members: ids, accept_loss: options.acceptLoss === true };
   await admin.request('POST /cluster/give-up', body);
   const { page } = await admin.fetchCluster();
-  printLine(`${ids.join(', ')}: removed. The remaining members now own all partitions:`);
-  printLine(formatMembersTable(page));
+  printJson(options, toMembersJson(page));
+  printText(options, `${ids.join(', ')}: removed. The remaining members now own all partitions:`);
+  printText(options, formatMembersTable(page));
 }
 
 export const replaceCommand = withExamples(
@@ -190,13 +212,14 @@ export const replaceCommand = withExamples(
     .description('plan to move all partitions of a node to a new node; the old node may be down')
     .argument('<old>', 'the node to replace')
     .argument('<new>', 'a node that has joined and owns nothing yet')
-    .action((id: string, successor: string, options: InspectOptions) =>
+    .addOption(jsonOption())
+    .action((id: string, successor: string, options: MembersOptions) =>
       planChanges([{ id, replaced_by: successor }], options),
     ),
   [['replace n3 n5', '']],
 );
 
-interface SetOptions extends InspectOptions {
+interface SetOptions extends MembersOptions {
   readonly weight?: number;
   readonly zone?: string;
 }
@@ -210,6 +233,7 @@ export const setCommand = withExamples(
       '--zone <name>',
       "its failure domain ('' for none); replicas of a key go to different zones if possible",
     )
+    .addOption(jsonOption())
     .action(set),
   [['set n2 --weight 2 --zone b', '']],
 );
@@ -238,23 +262,28 @@ export const upgradeCommand = withExamples(
     .description(
       'finalize an upgrade if nodes.json has "upgrade": "manual"; afterwards nodes cannot be downgraded',
     )
+    .addOption(jsonOption())
     .action(upgrade),
   [['upgrade', '']],
 );
 
-async function upgrade(options: InspectOptions): Promise<void> {
+async function upgrade(options: MembersOptions): Promise<void> {
   const admin = await createAdminClient(options);
   const { level } = await admin.request('POST /cluster/upgrade');
-  printLine(
+  printJson(options, { level });
+  printText(
+    options,
     `The cluster has compatibility level ${level}. Every member must run a version that supports it.`,
   );
 }
 
 /** Shows which data the plan would move, and the command that applies it. */
-async function showPlan(admin: ClusterAdminClient, options: InspectOptions): Promise<void> {
+async function showPlan(admin: ClusterAdminClient, options: MembersOptions): Promise<void> {
   const plan = await admin.request('GET /cluster/plan');
+  printJson(options, plan);
   if (plan.changing) {
-    printLine(
+    printText(
+      options,
       `A membership change is in progress. To monitor it: ${formatClusterCommand(options, 'members')}`,
     );
     return;
@@ -262,16 +291,16 @@ async function showPlan(admin: ClusterAdminClient, options: InspectOptions): Pro
   const leavesAtOnce = ({ wish: stagedChange, owns }: PlanPage['members'][number]): boolean =>
     stagedChange?.go === 'leave' && owns === 0;
   for (const { id } of plan.members.filter(leavesAtOnce))
-    printLine(`${id} owns no partitions, so it leaves immediately.`);
+    printText(options, `${id} owns no partitions, so it leaves immediately.`);
   const members = plan.members.filter((row) => !leavesAtOnce(row));
   if (isEmptyPlan({ ...plan, members })) {
-    if (members.length === plan.members.length) printLine('No change is planned.');
+    if (members.length === plan.members.length) printText(options, 'No change is planned.');
     return;
   }
-  printLine(`${formatPlanSummary(plan)}. Nothing has changed yet.`);
-  printLine(formatPlanTable(plan));
+  printText(options, `${formatPlanSummary(plan)}. Nothing has changed yet.`);
+  printText(options, formatPlanTable(plan));
   planWarnings(plan).forEach(printDiagnostic);
-  printLine(`To apply it: ${formatClusterCommand(options, 'apply', String(plan.version))}`);
+  printText(options, `To apply it: ${formatClusterCommand(options, 'apply', String(plan.version))}`);
 }
 
 interface PlannedChange {
@@ -283,7 +312,7 @@ interface PlannedChange {
 }
 
 /** Adds the requested changes to the plan, and shows the plan. */
-async function planChanges(changes: readonly PlannedChange[], options: InspectOptions): Promise<void> {
+async function planChanges(changes: readonly PlannedChange[], options: MembersOptions): Promise<void> {
   const admin = await createAdminClient(options);
   await admin.request('POST /cluster/wishes', { wishes: changes });
   await showPlan(admin, options);

@@ -22,7 +22,10 @@ test('help names every command, and each command has a description and examples 
   assert.deepEqual((await createProgram('no such')).commands, program.commands);
   for (const command of program.commands) {
     const name = command.name();
-    assert.deepEqual((await createProgram(name)).commands, [command]);
+    assert.deepEqual(
+      (await createProgram(name)).commands,
+      name === 'completion' ? program.commands : [command],
+    );
     assert.match(help, new RegExp(`^  ${name}\\b.*\\w`, 'm'));
     assert.ok(command.description().length > 10, name);
     assert.match(helpOf(command), new RegExp(`Examples:\\n {2}\\$ mini-dynamo ${name}\\b`));
@@ -81,4 +84,43 @@ test('an impossible number of workers is refused with the allowed range', async 
     });
     assert.match(said, /--workers <count>.* is invalid\. Give auto, or a whole number from 1 to 64\./);
   }
+});
+
+test('every command that lists or reports takes --json [slow]', async () => {
+  const commands = (await createProgram()).commands.flatMap((command) => [command, ...command.commands]);
+  const without = commands
+    .filter(({ options }) => !options.some(({ long }) => long === '--json'))
+    .map((command) => `${command.parent?.parent ? `${command.parent.name()} ` : ''}${command.name()}`);
+  // These run nodes, only confirm what they were told, or print data in a format of its own.
+  const others = [
+    ...[
+      'dev',
+      'up',
+      'down',
+      'kill',
+      'start',
+      'restart',
+      'serve',
+      'init',
+      'completion',
+      'put',
+      'get',
+      'delete',
+    ],
+    ...[
+      'cancel',
+      'user',
+      'user add',
+      'user remove',
+      'regions add',
+      'regions remove',
+      'restore',
+      'export',
+      'import',
+    ],
+  ];
+  assert.deepEqual(
+    without.filter((name) => !others.includes(name)),
+    [],
+  );
 });

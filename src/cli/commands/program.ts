@@ -67,6 +67,9 @@ const loadersByHeading: Readonly<Record<string, Readonly<Record<string, CommandL
   'Simulation:': {
     simulate: async () => (await import('./simulate.ts')).simulateCommand,
   },
+  'Shell:': {
+    completion: async () => (await import('./completion.ts')).completionCommand,
+  },
 };
 
 /**
@@ -93,7 +96,8 @@ export async function createProgram(commandName?: string): Promise<Command> {
   const subcommands = Object.entries(loadersByHeading).flatMap(([heading, commands]) =>
     Object.entries(commands).map(([name, load]) => ({ heading, name, load })),
   );
-  const matching = subcommands.filter(({ name }) => name === commandName);
+  // `completion` describes all commands.
+  const matching = subcommands.filter(({ name }) => name === commandName && name !== 'completion');
   for (const { heading, load } of matching.length > 0 ? matching : subcommands) {
     root.addCommand((await load()).helpGroup(heading));
   }

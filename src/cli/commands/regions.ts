@@ -11,6 +11,7 @@ import { UsageFailure } from '../../program/command-failure.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
 import { parseNodeAddress, withExamples } from '../options/command-options.ts';
 import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { printLine } from '../../program/terminal.ts';
 
 /**
@@ -25,6 +26,7 @@ export const regionsCommand = withExamples(
     // `regions`, `add` and `remove` all accept options such as `--addr`. Positional parsing assigns each option to the command that it
     // follows.
     .enablePositionalOptions()
+    .addOption(jsonOption())
     .action(show)
     .addCommand(
       inspectCommand('add')
@@ -52,13 +54,19 @@ export const regionsCommand = withExamples(
   ],
 );
 
-async function show(options: InspectOptions): Promise<void> {
+async function show(options: InspectOptions & JsonOptions): Promise<void> {
   const admin = await createAdminClient(options);
   const { nodes } = await admin.fetchCluster();
   const pages = await Promise.all(
     nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster/regions')),
   );
-  printLine(formatRegionsTable(pages.filter((page) => page !== undefined)));
+  const reports = pages.filter((page) => page !== undefined);
+  printText(options, formatRegionsTable(reports));
+  printJson(options, {
+    here: reports[0]?.here ?? null,
+    home: reports[0]?.home ?? null,
+    nodes: nodes.map(({ id }, index) => ({ id, others: pages[index]?.others ?? null })),
+  });
 }
 
 interface AddOptions extends InspectOptions {

@@ -1,14 +1,17 @@
 /** `mini-dynamo settings`: shows the cluster-wide settings, and changes them online. */
 
 import { sizeWarnings } from '../../frontends/schemas/caches-schema.ts';
+import type { ClusterSettingsPage } from '../../frontends/http/openapi/response-schemas.ts';
+import type { RouteReply } from '../../program/api-client/routes.ts';
 import { quoteAmbiguousNumbers } from '../../program/json/json-file.ts';
 import { formatCaches, formatRemovedPrefixes, formatSettings } from '../output/settings-text.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { printDiagnostic, printLine } from '../../program/terminal.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
+import { printDiagnostic } from '../../program/terminal.ts';
 
-interface SettingsOptions extends InspectOptions {
+interface SettingsOptions extends InspectOptions, JsonOptions {
   readonly siblings?: readonly unknown[];
   readonly groups?: readonly unknown[];
   readonly caches?: Readonly<Record<string, unknown>>;
@@ -43,6 +46,7 @@ export const settingsCommand = withExamples(
       '--accept-loss',
       'with --home: force a failover from an unreachable region. Its unreplicated writes may be lost',
     )
+    .addOption(jsonOption())
     .action(settings),
   [
     ['settings', ''],
@@ -67,20 +71,36 @@ async function settings({
   const before = await admin.request('GET /cluster');
   const changes = { siblings, groups, homes };
   const hasNonCacheChanges = Object.values(changes).some((value) => value !== undefined);
+  let after: ClusterSettingsPage = before;
+  let cachesPage: Pick<RouteReply<'GET /debug/persist'>, 'caches'> | undefined;
   if (caches !== undefined) {
-    printLine(formatCaches(await admin.request('POST /cluster/settings', { caches })));
+    cachesPage = await admin.request('POST /cluster/settings', { caches });
+    printText(options, formatCaches(cachesPage));
     for (const warning of [...cachePrefixWarnings(Object.keys(caches)), ...sizeWarnings(caches)])
       printDiagnostic(warning);
   }
-  if (!hasNonCacheChanges && caches === undefined) {
-    const cacheSummary = formatCaches(await admin.request('GET /debug/persist'));
-    printLine([formatSettings(before), cacheSummary].filter((text) => text !== '').join('\n'));
+  if (hasNonCacheChanges) {
+    after = await admin.request('POST /cluster/settings', { ...changes, accept_loss: acceptLoss });
+    printText(options, formatSettings(after));
+    const removalWarning = formatRemovedPrefixes(before, after);
+    if (removalWarning !== '') printDiagnostic(removalWarning);
   }
-  if (!hasNonCacheChanges) return;
-  const after = await admin.request('POST /cluster/settings', { ...changes, accept_loss: acceptLoss });
-  printLine(formatSettings(after));
-  const removalWarning = formatRemovedPrefixes(before, after);
-  if (removalWarning !== '') printDiagnostic(removalWarning);
+  if (hasNonCacheChanges && options.json !== true) return;
+  if (cachesPage === undefined) {
+    cachesPage = await admin.request('GET /debug/persist');
+    printText(
+      options,
+      [formatSettings(after), formatCaches(cachesPage)].filter((text) => text !== '').join('\n'),
+    );
+  }
+  const { settings_agreed, groups_taking_in } = after;
+  printJson(options, {
+    ...after.settings,
+    caches: cachesPage.caches,
+    homes: after.homes,
+    settings_agreed,
+    groups_taking_in,
+  });
 }
 
 /**

@@ -83,6 +83,13 @@ describe('mini-dynamo simulate', () => {
     assert.equal(verdictOf(alone.stderr), verdictOf(failed.stderr), 'with one thread or two');
   });
 
+  test('--json reports the violation, with the same exit code [slow]', () => {
+    const { status, stdout } = simulate('--scenario', 'deaf.json', '--seeds', '2', '--jobs', '1', '--json');
+    assert.equal(status, 1);
+    const { failure } = JSON.parse(stdout) as { failure: { seed: number; violations: unknown[] } };
+    assert.ok([7, 8].includes(failure.seed) && failure.violations.length > 0, stdout);
+  });
+
   test('--shrink writes a smaller scenario that still fails [slow]', async () => {
     const shrunk = simulate(
       '--scenario',

@@ -10,6 +10,7 @@ import { Command } from 'commander';
 import { seedMax } from '../../sim/kernel/sim-random.ts';
 import { programLimits } from '../../program/program-limits.ts';
 import type { SimulateOptions } from '../simulate/simulate-run.ts';
+import { jsonOption } from '../options/json-option.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 
 const { simulatedSeeds } = programLimits;
@@ -52,10 +53,11 @@ export const simulateCommand = withExamples(
     .option('--twice', 'check determinism by running every seed twice (default: one seed in twenty)')
     .option('--counters', 'print how often each rare code path was reached')
     .option('--rare-paths', 'run extra seeds until every rare code path has been reached')
+    .addOption(jsonOption())
     .action(async (options: SimulateOptions) => {
       if (options.story !== undefined) {
         const { runStory } = await import('../simulate/simulate-story.ts');
-        return await runStory(options.story, options.seed);
+        return await runStory(options.story, options);
       }
       const { simulateSeeds } = await import('../simulate/simulate-run.ts');
       await simulateSeeds(options);

@@ -9,29 +9,31 @@ import { chooseNodes, inspectCommand, type InspectOptions } from '../options/ins
 import { hasStatus, KeyClient, formatStatus } from '../../program/api-client/key-client.ts';
 import type { NodeReply } from '../../program/api-client/node-client.ts';
 import { expect, StepRunner } from '../demo/step-runner.ts';
-import { printLine } from '../../program/terminal.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 
 export const smokeCommand = withExamples(
   inspectCommand('smoke')
     .description('smoke-test the running cluster with puts, gets and deletes')
+    .addOption(jsonOption())
     .action(smoke),
   [['smoke', '']],
 );
 
-async function smoke(options: InspectOptions): Promise<void> {
+async function smoke(options: InspectOptions & JsonOptions): Promise<void> {
   const nodes = await chooseNodes([], options);
   const [first = new KeyClient({ host: '127.0.0.1', port: 9001 }), second = first] = nodes.map(
     (node) => new KeyClient(node.address),
   );
-  const runner = new StepRunner();
+  const runner = new StepRunner((line) => printText(options, line));
   const prefix = `smoke/${randomBytes(6).toString('hex')}`;
   await checkReadsAndWrites(runner, { first, second, prefix });
   await checkErrors(runner, { first, prefix });
+  printJson(options, runner.report);
   if (runner.failedCount > 0)
     throw new CommandFailure(
       `${runner.failedCount} of ${runner.failedCount + runner.passedCount} steps failed`,
     );
-  printLine(`All ${runner.passedCount} steps passed.`);
+  printText(options, `All ${runner.passedCount} steps passed.`);
 }
 
 async function checkReadsAndWrites(

@@ -16,6 +16,7 @@ import { updateUsers, readUsers, type StoredUser, type StoredUsers } from '../..
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { promptSecret } from '../../program/secret-input.ts';
+import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { formatTable, printDiagnostic, printLine } from '../../program/terminal.ts';
 import { withExamples } from '../options/command-options.ts';
 
@@ -72,6 +73,7 @@ export const userCommand = withExamples(
       new Command('list')
         .description('list the users and what they may do')
         .option('-c, --from <file>', 'the nodes file', defaultConfigPath)
+        .addOption(jsonOption())
         .action(listUsers),
     ),
   [
@@ -184,8 +186,9 @@ async function removeUser(rawName: string, { from: nodesFile }: { readonly from:
   );
 }
 
-async function listUsers({ from: nodesFile }: { readonly from: string }): Promise<void> {
-  const { users, path } = await readUsers(nodesFile);
+async function listUsers(options: JsonOptions & { readonly from: string }): Promise<void> {
+  const { users, path } = await readUsers(options.from);
+  printJson(options, { users: [...users].map(([name, user]) => toUserJson(name, user)) });
   if (users.size === 0) {
     printDiagnostic(`${path} has no users: anyone who can connect to a node has full access.`);
     return;
@@ -216,9 +219,22 @@ async function listUsers({ from: nodesFile }: { readonly from: string }): Promis
       flush || admin ? 'yes' : 'no',
     ],
   );
-  printLine(
+  printText(
+    options,
     formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN', 'FLUSH'], ...rows]),
   );
+}
+
+/** The permissions as they are stored. Of the secrets, it tells only whether they are set. */
+function toUserJson(name: string, { password, token, ...permissions }: StoredUser): object {
+  const defaults = { read: [], write: [], channels: [], flush: false, monitor: false, admin: false };
+  return {
+    name,
+    has_password: password !== undefined,
+    has_token: token !== undefined,
+    ...defaults,
+    ...permissions,
+  };
 }
 
 function formatPrefixes(prefixes: readonly string[]): string {

@@ -16,21 +16,31 @@ export function expect(condition: boolean, reason: string): asserts condition {
   if (!condition) throw new StepFailure(reason);
 }
 
+export interface StepResult {
+  readonly description: string;
+  /** Null if the step passed. */
+  readonly error: string | null;
+}
+
 export class StepRunner {
   readonly #write: (line: string) => void;
-  #passedCount = 0;
-  #failedCount = 0;
+  readonly #steps: StepResult[] = [];
 
   constructor(write: (line: string) => void = printLine) {
     this.#write = write;
   }
 
   get passedCount(): number {
-    return this.#passedCount;
+    return this.#steps.length - this.failedCount;
   }
 
   get failedCount(): number {
-    return this.#failedCount;
+    return this.#steps.filter(({ error }) => error !== null).length;
+  }
+
+  /** The output of `--json`. */
+  get report(): { readonly passed: number; readonly failed: number; readonly steps: readonly StepResult[] } {
+    return { passed: this.passedCount, failed: this.failedCount, steps: this.#steps };
   }
 
   printHeading(text: string): void {
@@ -41,11 +51,11 @@ export class StepRunner {
   async step(description: string, action: () => Promise<void>): Promise<boolean> {
     try {
       await action();
-      this.#passedCount += 1;
+      this.#steps.push({ description, error: null });
       this.#write(`  ✔ ${description}`);
       return true;
     } catch (error) {
-      this.#failedCount += 1;
+      this.#steps.push({ description, error: errorMessageOf(error) });
       this.#write(`  ✘ ${description}`);
       this.#write(`      ${errorMessageOf(error).replaceAll('\n', '\n      ')}`);
       return false;

@@ -16,6 +16,7 @@ import { describeFailure } from './simulate-failure.ts';
 import { shrinkFailure } from './simulate-shrink.ts';
 import { writeHistory, writeTrace } from './simulate-record.ts';
 import { programLimits } from '../../program/program-limits.ts';
+import { printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
 
 /** To check determinism, one seed in twenty is run twice, and both traces must have the same hash. */
@@ -26,7 +27,7 @@ const coveragePoints = scenarios.flatMap((scenario) => scenario.coveragePoints);
 const ttyProgressIntervalMs = 500;
 const logProgressIntervalMs = 10_000;
 
-export interface SimulateOptions {
+export interface SimulateOptions extends JsonOptions {
   readonly seed?: number;
   readonly seeds?: number;
   readonly minutes?: number;
@@ -49,6 +50,8 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
     options.scenario === undefined ? undefined : await readScenarioFile(options.scenario);
   const firstSeed = options.seed ?? loadedScenario?.seed ?? 1;
   if (options.print === true) return printLine(formatScenario(resolveScenario(firstSeed, loadedScenario)));
+  if (options.json === true && options.shrink === true)
+    throw new UsageFailure('With --json, give --shrink a file for the smaller scenario.');
   const seedCount = resolveSeedCount(options);
   if (firstSeed + seedCount - 1 > seedMax && seedCount !== Infinity) {
     throw new UsageFailure(`The last seed would be ${firstSeed + seedCount - 1}; seeds go up to ${seedMax}.`);
@@ -77,8 +80,9 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
   });
   progress.end(result.totals);
   if (options.counters === true) {
-    for (const [name, count] of result.totals.coverage.entries()) printLine(`${count}\t${name}`);
+    for (const [name, count] of result.totals.coverage.entries()) printText(options, `${count}\t${name}`);
   }
+  printJson(options, toSweepJson(result, options));
   const { failure } = result;
   if (failure !== undefined) {
     const scenario = resolveScenario(failure.seed, loadedScenario);
@@ -86,7 +90,16 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
     if (options.shrink !== undefined) await shrinkFailure({ failure, scenario, jobs, file: options.shrink });
     throw new CommandFailure(`seed ${failure.seed} violated a guarantee.`);
   }
-  reportSuccess(result, loadedScenario);
+  reportSuccess(result, loadedScenario, options);
+}
+
+function toSweepJson({ totals, failure, digest }: SweepResult, { counters }: SimulateOptions): object {
+  const { seeds, reruns, operations, acknowledged, faults, coverage } = totals;
+  return {
+    ...{ seeds, reruns, operations, acknowledged, faults, digest },
+    failure: failure === undefined ? null : { seed: failure.seed, violations: failure.violations },
+    ...(counters === true && { counters: Object.fromEntries(coverage.entries()) }),
+  };
 }
 
 function resolveScenario(seed: number, loadedScenario: Scenario | undefined): Scenario {
@@ -99,14 +112,19 @@ function resolveSeedCount(options: SimulateOptions): number {
   return options.seed === undefined && options.scenario === undefined ? programLimits.simulatedSeeds : 1;
 }
 
-function reportSuccess({ totals, digest }: SweepResult, loadedScenario: Scenario | undefined): void {
+function reportSuccess(
+  { totals, digest }: SweepResult,
+  loadedScenario: Scenario | undefined,
+  options: JsonOptions,
+): void {
   const missedPoints = coveragePoints.filter((name) => totals.coverage.read(name) === 0);
   if (loadedScenario === undefined && totals.seeds >= coverageSeedCount && missedPoints.length > 0) {
     throw new CommandFailure(
       `✘ the faults are too weak. These rare code paths were never reached: ${missedPoints.join(', ')}`,
     );
   }
-  printLine(
+  printText(
+    options,
     `✔ no guarantee violated in ${totals.seeds} ${totals.seeds === 1 ? 'seed' : 'seeds'}; ` +
       `${totals.reruns} run twice with the same trace; digest of all traces ${digest}`,
   );

@@ -12,14 +12,19 @@ import { runStory as playStory, type StoryResult } from '../../sim/stories/play-
 import { storySeed } from '../../sim/stories/story-script.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { readJsonText } from '../../program/json/json-file.ts';
-import { printLine } from '../../program/terminal.ts';
+import { printJson, printText, type JsonOptions } from '../options/json-option.ts';
 
 /** Plays a story. `source` is a file path, a playground link, or just the link's fragment (starting with `#`). */
-export async function runStory(source: string, seed: number | undefined): Promise<void> {
+export async function runStory(
+  source: string,
+  options: JsonOptions & { readonly seed?: number },
+): Promise<void> {
+  const { seed } = options;
   const link = withUsageErrors(() => parseRunLink(source));
   const text = link?.steps?.join('\n') ?? (await readStory(source, link));
   const { text: output, traceHash } = await play(text, seed ?? link?.seed ?? storySeed);
-  printLine(`${output}\nTrace hash: ${traceHash}`);
+  printText(options, `${output}\nTrace hash: ${traceHash}`);
+  printJson(options, { output, trace_hash: traceHash });
   if (seed === undefined && link?.traceHash !== undefined && link.traceHash !== traceHash) {
     throw new CommandFailure(
       `✘ This run differs from the linked run, whose trace hash is ${link.traceHash}.`,
