@@ -103,6 +103,8 @@ export interface PeerStatus {
   readonly hintsPending: number;
   /** Set if the peer's data can't be merged with this node's. */
   readonly divergence?: Divergence;
+  /** If the divergence is `shrunk`, the nodes that the peer has run without. */
+  readonly droppedIds?: readonly NodeId[];
   /** The peer's recent restarts and outages. */
   readonly events?: PeerEvents;
   /** Whether the peer's recent heartbeats have reported a busy CPU. */

@@ -66,8 +66,8 @@ describe('drills', () => {
     let text = '';
     for (const deadlineMs = Date.now() + waitTimeoutMs; !text.includes(remedy) && Date.now() < deadlineMs;)
       text = await runStatus();
-    const [, cause = '', advice] =
-      /\nWhy requests are slow:\n {2}- (.*)\nWhat to do:\n {2}- (.*)\n$/.exec(text) ?? [];
+    const [, cause = ''] = /^Why requests are slow:\n {2}- (.*)\n(?! )/m.exec(text) ?? [];
+    const [, advice] = /\nWhat to do:\n {2}- (.*)\n$/.exec(text) ?? [];
     assert.ok(cause.includes(drill.culprit) && advice === remedy, text);
     assert.doesNotMatch(text, /visitor|disk|repair/);
   }

@@ -120,7 +120,8 @@ test('ps and health report a killed node, and the others continue to serve', asy
   assert.equal(health.code, 1);
   assert.match(health.stdout, /^n1 +ok\nn2 +not responding/m);
   const status = await succeeds('status');
-  assert.match(status, /^no node should be restarted yet: (?:.*; )?n2 is down(?:; .*)?$/m);
+  assert.match(status, /^What is wrong:\n(?: {2}- .*\n)*? {2}- (?:.*, )?n2: down /);
+  assert.match(status, /^ {2}- no node should be restarted yet: (?:.*; )?n2 is down(?:; .*)?$/m);
   assert.match(status, /^What to do:$/m);
   await succeeds('put', 'greeting', 'without n2');
   assert.equal(await succeeds('get', 'greeting'), 'without n2');
@@ -135,12 +136,13 @@ test('start brings the node back', async () => {
 });
 
 test('status has a line for each node with its statistics', async () => {
-  const [heading, ...lines] = (await succeeds('status')).trim().split('\n');
+  const status = await succeeds('status');
+  const [heading, ...lines] = status.slice(status.search(/^NODE /m)).split('\n');
+  assert.match(status, /VOUCHES: has lost no acknowledged write/);
   assert.match(
     heading ?? '',
     /^NODE +ADDRESS +UP +READY +KEYS +LOG +HINTS +PARTITIONS +PEERS +IN-SYNC +FLOOR +VOUCHES +SPARE$/,
   );
-  // Below the table are remarks, such as what blocks a tombstone floor.
   const rows = lines.filter((line) => /^n\d +\d/.test(line));
   assert.equal(rows.length, 3);
   for (const line of rows)

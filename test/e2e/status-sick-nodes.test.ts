@@ -25,7 +25,14 @@ describe('status', () => {
   async function waitForAdvice(pattern: RegExp, config = cluster.local.configPath): Promise<StatusReport> {
     let stdout = '';
     const isAdvised = async (): Promise<boolean> => {
-      ({ stdout } = await runCommand(['status', '--json', '--config', config]));
+      ({ stdout } = await runCommand([
+        'status',
+        '--json',
+        '--config',
+        config,
+        '--data-dir',
+        cluster.local.dataRoot,
+      ]));
       return (JSON.parse(stdout) as StatusReport).advice.some((line) => pattern.test(line));
     };
     assert.ok(await waitUntil(isAdvised, { timeoutMs: waitTimeoutMs }), stdout);
@@ -61,7 +68,7 @@ describe('status', () => {
 
   test('a node that has exited has its log named, and a crash loop is a finding', async () => {
     await cluster.kill('n1');
-    await waitForAdvice(/^Start n1\. .* logs n1 /);
+    await waitForAdvice(/^Start n1 with ".* start n1 .* logs n1 /);
     const isExported = async (): Promise<boolean> => {
       await cluster.start('n1');
       await cluster.kill('n1');

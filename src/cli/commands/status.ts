@@ -1,5 +1,12 @@
-/** `mini-dynamo status`: queries the `/debug` endpoints of each node, and prints one line per node, any problems, and their remedies. */
+/**
+ * `mini-dynamo status`: queries the `/debug` endpoints of each node. It prints what is wrong and what follows from that, then one line per
+ * node, and last the remedies.
+ */
 
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+
+import { defaultDataRoot } from '../../config/default-nodes-file.ts';
 import { formatAddress } from '../../program/address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
@@ -9,29 +16,26 @@ import {
   emptyCell,
   peerTlsCell,
   authoritativeCell,
-  certificateWarnings,
-  repairWarnings,
-  hintWarnings,
-  loadWarnings,
   withoutInFlightWrites,
 } from '../../frontends/http/monitoring/status-summary.ts';
-import { requestWarnings } from '../../frontends/http/monitoring/recent-requests-json.ts';
 import { isLoopbackName } from '../../frontends/http/access/cross-origin-guard.ts';
 import { isFault } from '../../frontends/http/console/finding-kinds.ts';
 import type { Finding, TrafficPage } from '../../frontends/http/console/traffic-schemas.ts';
 import { formatHotKeys } from '../output/hot-keys-text.ts';
-import { judgeLiveness, statusAdvice, type Liveness, type MemberState } from '../output/status-advice.ts';
-import { formatClusterCommand } from '../options/client-command.ts';
+import { judgeLiveness, statusAdvice, type Liveness } from '../output/status-advice.ts';
+import { listProblems, type MemberReport } from '../output/status-problems.ts';
 import { inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
+import { formatAdvisedCommand } from '../status/advised-command.ts';
 import { redisFileWarnings } from '../status/redis-files.ts';
 import { surveyCluster, type Survey } from '../status/survey.ts';
-import type { InspectedNode, ProbeResult } from '../../program/api-client/health-check.ts';
+import { logPathOf } from '../../server/local-cluster/node-log.ts';
+import { jsonOption, printJson, type JsonOptions } from '../options/json-option.ts';
 import { formatBytes, formatTable, printLine } from '../../program/terminal.ts';
 
 export const statusCommand = withExamples(
   inspectCommand('status')
     .description('show statistics and sync state for each node, with any problems and what to do about them')
-    .option('--json', 'print one JSON object, for scripts')
+    .addOption(jsonOption())
     .action(status),
   [
     ['status', ''],
@@ -56,6 +60,11 @@ const columnTitles = [
   'SPARE',
 ];
 
+const legend = [
+  'LOG: stored data. HINTS: writes held for other nodes. PEERS: encryption. IN-SYNC: matches the other replicas.',
+  'FLOOR: age from which tombstones are purged. VOUCHES: has lost no acknowledged write. SPARE: safe to stop.',
+].join('\n');
+
 /** The output of `status --json`. A field is null if no node reported it. */
 export interface StatusReport {
   readonly nodes: readonly ReturnType<typeof toNodeJson>[];
@@ -65,66 +74,76 @@ export interface StatusReport {
   readonly advice: readonly string[];
 }
 
-async function status(options: InspectOptions & { readonly json?: boolean }): Promise<void> {
+async function status(options: InspectOptions & JsonOptions): Promise<void> {
   const survey = await surveyCluster(options);
   const { traffic } = survey;
   const rows = toRows(survey, options);
   const findings = traffic?.findings ?? [];
   // This command has probed each node itself, so its own advice on an unresponsive node is more exact.
   const causes = findings.filter(({ kind }) => kind !== 'unresponsive-node');
-  const isCauseKnown = causes.length > 0 || rows.some(({ state }) => state === 'slow' || state === 'silent');
-  const warnings = [...rows.flatMap((row) => nodeWarnings(row, { isCauseKnown })), ...clusterWarnings(rows)];
-  warnings.push(...redisFileWarnings(survey, options));
-  const advice = statusAdvice(rows, (...args) => formatClusterCommand(options, ...args), Date.now(), causes);
+  const problems = listProblems(rows, causes, Date.now());
+  const warnings = [...redisFileWarnings(survey, options), ...problems.warnings];
+  const advice = statusAdvice(rows, (...args) => formatAdvisedCommand(options, ...args), Date.now(), causes);
   if (options.json === true) {
     const report: StatusReport = {
       nodes: rows.map((row) => toNodeJson(row, traffic)),
-      warnings,
+      warnings: [...problems.causes, ...problems.consequences, ...warnings],
       hot_keys: traffic?.hot_keys ?? null,
       findings,
       advice,
     };
-    printLine(JSON.stringify(report, undefined, 2));
+    printJson(options, report);
   } else {
     const summarise = (isListed: (finding: Finding) => boolean): readonly string[] =>
       causes.filter(isListed).map(({ summary }) => summary);
-    printLine(formatTable([columnTitles, ...rows.map(toCells)]));
-    warnings.forEach(printLine);
-    printList('Keys that stood out in the last minute:', traffic === undefined ? [] : formatHotKeys(traffic));
-    printList('What is wrong:', summarise(isFault));
-    printList(
-      'Why requests are slow:',
-      summarise((finding) => !isFault(finding)),
-    );
-    printList('What to do:', advice);
+    const sections = [
+      [
+        ...formatList('What is wrong:', [...summarise(isFault), ...problems.causes]),
+        ...formatList(
+          'Why requests are slow:',
+          summarise((finding) => !isFault(finding)),
+        ),
+        ...formatList('Consequences:', problems.consequences),
+      ],
+      [formatTable([columnTitles, ...rows.map(toCells)]), legend],
+      [
+        ...formatList('Warnings:', warnings),
+        ...formatList(
+          'Keys that stood out in the last minute:',
+          traffic === undefined ? [] : formatHotKeys(traffic),
+        ),
+        ...formatList('What to do:', advice),
+      ],
+    ];
+    printLine(sections.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n'));
   }
   if (rows.every(({ isUp }) => !isUp)) throw new CommandFailure('No node answers.');
 }
 
-function printList(title: string, lines: readonly string[]): void {
-  if (lines.length > 0) printLine([title, ...lines.map((line) => `  - ${line}`)].join('\n'));
+function formatList(title: string, lines: readonly string[]): readonly string[] {
+  return lines.length === 0 ? [] : [title, ...lines.map((line) => `  - ${line}`)];
 }
 
-type Row = MemberState &
-  Survey['members'][number] & {
-    readonly state: Liveness;
-    /** Whether the member has stepped down because it replies late. */
-    readonly isLimping: boolean;
-  };
+type Row = MemberReport & Survey['members'][number];
 
-function toRows({ members, traffic }: Survey, { addr }: InspectOptions): readonly Row[] {
+function toRows(
+  { members, cluster, traffic }: Survey,
+  { addr, dataDir = defaultDataRoot }: InspectOptions,
+): readonly Row[] {
   const states = members.map((member) => {
     const { inspected, health, sync, hasAnswered } = member;
     const id = member.peers?.id ?? inspected.name;
+    const node = inspected.node ?? id;
     const { host } = inspected.address;
     return {
       ...member,
       id,
-      node: inspected.node ?? id,
+      node,
+      cluster,
       isUp: hasAnswered,
       isHanging: health.kind === 'no-reply' && health.isConnected && health.failure === 'timeout',
       failure: health.kind === 'no-reply' ? health.failure : undefined,
-      isLocal: addr === undefined && isLoopbackName(host),
+      isLocal: addr === undefined && isLoopbackName(host) && existsSync(logPathOf(join(dataDir, node))),
       healthCode: health.kind === 'failed' ? health.code : undefined,
       antiEntropy: sync && withoutInFlightWrites(sync),
       isLimping: traffic?.nodes.find((node) => node.id === id)?.limping === true,
@@ -182,43 +201,4 @@ function toNodeJson(row: Row, traffic: TrafficPage | undefined) {
     spare: row.safeToStop?.spare ?? null,
     resources: traffic?.nodes.find((node) => node.id === id)?.resources ?? null,
   };
-}
-
-function nodeWarnings(row: Row, diagnosis: { readonly isCauseKnown: boolean }): readonly string[] {
-  const { id, inspected } = row;
-  return [
-    ...probeWarnings(inspected, row.health),
-    ...(row.health.kind === 'no-reply' ? [] : probeWarnings(inspected, row.readiness)),
-    ...(row.health.kind !== 'no-reply' && row.storage === undefined
-      ? [`${id}: did not report its statistics in time`]
-      : []),
-    ...loadWarnings(id, row.load),
-    ...certificateWarnings(id, row.peers, Date.now()),
-    ...repairWarnings(id, row.antiEntropy, row.floor),
-    ...hintWarnings(id, row.hints),
-    ...requestWarnings(id, row.requests, diagnosis),
-  ];
-}
-
-function clusterWarnings(rows: readonly Row[]): readonly string[] {
-  const warnings: string[] = [];
-  if (new Set(rows.flatMap(({ ring }) => ring?.cluster_id ?? [])).size > 1) {
-    const memberships = rows.flatMap(({ id, ring }) =>
-      ring?.cluster_id ? `${id} is in ${ring.cluster_id}` : [],
-    );
-    warnings.push(
-      `these nodes belong to different clusters, and reject each other's connections: ${memberships.join(', ')}`,
-    );
-  }
-  const blockers = new Set(rows.flatMap(({ safeToStop }) => safeToStop?.waiting_for ?? []));
-  const limping = new Set(
-    rows.flatMap((row) => (row.isLimping && row.safeToStop?.spare !== false ? [row.node] : [])),
-  );
-  const subject = limping.size === 1 ? `no node but ${[...limping].join('')}` : 'no node';
-  if (blockers.size > 0) warnings.push(`${subject} should be restarted yet: ${[...blockers].join('; ')}`);
-  return warnings;
-}
-
-function probeWarnings(node: InspectedNode, result: ProbeResult): readonly string[] {
-  return result.kind === 'ok' ? [] : [`${node.name}: ${result.message}`];
 }

@@ -114,7 +114,7 @@ test('a proposed key group ends with a command for the same cluster', () => {
 test('the advice on a node that has exited points to its log', () => {
   const advise = (changes: Partial<MemberState>): string =>
     adviceFor(member('n1', {}, 'n3'), { ...silent, failure: 'refused', ...changes }, member('n2', {}, 'n3'));
-  assert.match(advise({ isLocal: true }), /^Start n3\. .*"mini-dynamo logs n3"/);
+  assert.match(advise({ isLocal: true }), /^Start n3 with "mini-dynamo start n3"\. .*"mini-dynamo logs n3"/);
   assert.match(advise({}), /^Start n3\. .*"journalctl --unit mini-dynamo" on the machine of n3/);
   assert.match(advise({ failure: 'timeout' }), /^Start n3, or check its machine and network\./);
 });
@@ -152,4 +152,71 @@ test('a late reply is slow, never down', () => {
   assert.equal(judge({ isHanging: true }, member('n1', {}, 'n3')), 'silent');
   assert.equal(judge({}, member('n1', {}, 'n3')), 'down');
   assert.equal(judge({ failure: 'refused' }), 'down');
+});
+
+/** The advice of a cluster of `size` nodes, of which those in `lost` are down. */
+function adviseOnLoss(size: number, lost: readonly string[], changes: Partial<MemberState> = {}): string {
+  const all = Array.from({ length: size }, (_, index) => `n${index + 1}`);
+  const ring = { partitions_per_node: Object.fromEntries(all.map((id) => [id, 8])), ...changes.ring };
+  return adviceFor(
+    ...all.map((id) => {
+      if (lost.includes(id)) return { id, node: id, isUp: false };
+      const peers = all
+        .filter((other) => other !== id)
+        .map((other) => ({ id: other, up: !lost.includes(other), encrypted: false }));
+      return { id, node: id, isUp: true, peers: { id, tls: null, peers }, ...changes, ring };
+    }),
+  );
+}
+
+test('the advice on lost nodes is a command that the cluster accepts in its state', () => {
+  assert.match(adviseOnLoss(3, ['n3']), /: mini-dynamo remove n3$/);
+  assert.match(
+    adviseOnLoss(5, ['n4', 'n5']),
+    /^Start n4.*\nStart n5.*\nIf n4, n5 are .*: mini-dynamo remove n4 n5$/,
+  );
+  assert.match(
+    adviseOnLoss(3, ['n2', 'n3']),
+    /not merely cut off.* remove n2 n3 --without-majority --accept-loss$/,
+  );
+  assert.match(adviseOnLoss(2, ['n2']), / remove n2 --without-majority --accept-loss$/);
+  assert.match(
+    adviseOnLoss(3, ['n3'], { cluster: { changing: true, members: [] } }),
+    /: mini-dynamo cancel$/,
+  );
+  assert.doesNotMatch(adviseOnLoss(3, ['n3'], { ring: { quorum: { n: 3, r: 1, w: 3 } } }), /remove/);
+});
+
+test('the lost workers of a node get one piece of advice, on their node', () => {
+  const cluster = { changing: false, members: ['n2', 'n3'].map((id) => ({ id, node: 'n2' })) };
+  assert.match(adviceFor(member('n1', { cluster }, 'n2 n3')), /\nIf n2 has stopped[^\n]* remove n2$/);
+});
+
+test('a removed node is not to be removed again once it has returned, or during a rebalance', () => {
+  assert.equal(adviceFor(member('n1', { ring: { removed: ['n3'] } })), '');
+  const cluster = { changing: true, members: [] };
+  assert.equal(adviceFor(member('n1', { ring: { removed: ['n4'] }, cluster })), '');
+});
+
+test('only the dropped nodes are named as missing from the nodes file', () => {
+  const advise = (dropped: readonly string[] | undefined): string => {
+    const peers = [
+      {
+        id: 'n1',
+        up: false,
+        encrypted: false,
+        diverged: 'shrunk' as const,
+        ...(dropped && { dropped: [...dropped] }),
+      },
+    ];
+    return adviceFor(...['n3', 'n4', 'n5'].map((id) => member(id, { peers: { id, tls: null, peers } })));
+  };
+  assert.match(
+    advise(['n5']),
+    /^n1 ran with a nodes file without n5, and data from that side is on n3, n4\. /,
+  );
+  assert.match(
+    advise(undefined),
+    /^n1 ran with a nodes file that dropped nodes, and data from that side is on n3, n4, n5\. /,
+  );
 });

@@ -25,11 +25,17 @@ export interface MemberState {
   readonly isHanging?: boolean;
   /** Why `/health` got no reply. */
   readonly failure?: RequestFailure | undefined;
-  /** Whether the member runs on this machine, where `mini-dynamo logs` finds its log. */
+  /** Whether the member has run in the background on this machine, so that `mini-dynamo start` and `logs` find its folder. */
   readonly isLocal?: boolean;
   /** The error code of `/health`; undefined for a healthy member. */
   readonly healthCode?: string | undefined;
-  readonly ring?: Pick<RouteReply<'GET /debug/ring'>, 'removed'> | undefined;
+  readonly ring?: Partial<RouteReply<'GET /debug/ring'>> | undefined;
+  readonly cluster?:
+    | {
+        readonly changing: boolean;
+        readonly members: readonly { readonly id: string; readonly node: string }[];
+      }
+    | undefined;
   readonly peers?: RouteReply<'GET /debug/peers'> | undefined;
   readonly antiEntropy?: AntiEntropyPage | undefined;
   readonly floor?: RouteReply<'GET /debug/floor'> | undefined;
@@ -114,9 +120,11 @@ function divergenceAdvice(members: readonly MemberState[]): string | undefined {
     shrunk: new Set<string>(),
     dropped: new Set<string>(),
   };
+  const omittedIds = new Set<string>();
   for (const { id, peers } of members) {
-    for (const { id: peerId, diverged } of peers?.peers ?? []) {
+    for (const { id: peerId, diverged, dropped = [] } of peers?.peers ?? []) {
       if (diverged === undefined) continue;
+      for (const droppedId of dropped) omittedIds.add(droppedId);
       sides[diverged].add(peerId);
       sides[opposites[diverged]].add(id);
     }
@@ -129,8 +137,11 @@ function divergenceAdvice(members: readonly MemberState[]): string | undefined {
     );
   }
   if (sides.shrunk.size === 0) return undefined;
+  const edit = omittedIds.size === 0 ? 'that dropped nodes' : `without ${list(omittedIds)}`;
+  const carriers = new Set([...sides.dropped].filter((id) => !omittedIds.has(id)));
+  const spread = carriers.size === 0 ? '' : `, and data from that side is on ${list(carriers)}`;
   return (
-    `${list(sides.shrunk)} ran with a nodes file without ${list(sides.dropped)}. A merge could lose writes, so the two sides stay apart and ` +
+    `${list(sides.shrunk)} ran with a nodes file ${edit}${spread}. A merge could lose writes, so the two sides stay apart and ` +
     'keep their data. Start all members. If this persists, choose one side: docs/operations/membership.md#when-dropped-nodes-return'
   );
 }
@@ -145,7 +156,7 @@ function reachabilityAdvice(
   causes: readonly Finding[],
 ): readonly string[] {
   const findMember = (id: string): MemberState | undefined => members.find((member) => member.id === id);
-  const nodeOf = (id: string): string => findMember(id)?.node ?? id;
+  const nodeOf = (id: string): string => findNodeOf(id, members);
   // A sick node loses its links, and misses this command's deadline. Its finding says why, unless it has exited since.
   const isExplained = (id: string): boolean =>
     causes.some(
@@ -179,30 +190,39 @@ function reachabilityAdvice(
   );
   const missing = [...members.filter(({ id, isUp }) => !isUp && !isExplained(id)), ...brokenLinks];
   const perMember = [...new Set(missing.map(({ id }) => id))].map((id) => {
-    const member = findMember(id) ?? { id, node: id, isUp: false };
+    const member = findMember(id) ?? { id, node: nodeOf(id), isUp: false };
     const unreachableFrom = brokenLinks.filter((entry) => entry.id === id).map(({ from }) => from);
-    return adviseOnMissingMember(member, { members, unreachableFrom, hasOnlyIsolatedViews }, command);
+    const advice = adviseOnRunningMember(member, { members, unreachableFrom });
+    return { member, advice };
   });
+  const stopped = perMember.flatMap(({ member, advice }) => (advice === undefined ? [member] : []));
   const isolation = isolatedNodes.map(
     (node) =>
       `${node} reaches no other node, so it may be cut off itself: check its network, and run status on another machine.`,
   );
-  return [...isolation, ...perMember];
+  return [
+    ...isolation,
+    ...perMember.flatMap(({ advice }) => advice ?? []),
+    ...adviseOnStoppedMembers(stopped, { members, hasOnlyIsolatedViews }, command),
+  ];
+}
+
+function findNodeOf(id: string, members: readonly MemberState[]): string {
+  const known = [...members.flatMap(({ cluster }) => cluster?.members ?? []), ...members];
+  return known.find((member) => member.id === id)?.node ?? id;
 }
 
 interface MissingMemberContext {
   readonly members: readonly MemberState[];
   /** The members that take it for down. */
   readonly unreachableFrom: readonly string[];
-  readonly hasOnlyIsolatedViews: boolean;
 }
 
-/** Advice on a member that this command, or some of its peers, cannot reach. */
-function adviseOnMissingMember(
+/** Advice on a member that this command, or some of its peers, cannot reach; undefined if nothing shows that it is running. */
+function adviseOnRunningMember(
   member: MemberState,
-  { members, unreachableFrom, hasOnlyIsolatedViews }: MissingMemberContext,
-  command: CommandFormatter,
-): string {
+  { members, unreachableFrom }: MissingMemberContext,
+): string | undefined {
   const { id, node, isUp, isHanging = false, failure } = member;
   const isSeenByPeer = listViews(id, members).some(({ up }) => up);
   if (!isUp && isSeenByPeer && failure === 'closed') {
@@ -221,12 +241,72 @@ function adviseOnMissingMember(
   }
   if (isHanging)
     return `${id} accepts connections, but does not answer: its process is paused or hangs, is down behind a proxy, or its network loses packets. Resume or restart ${node}.`;
-  const log = `If it has exited, its log says why, such as a disk error or a lack of memory: see ${locateLog(member, command)}.`;
-  if (!members.some((each) => each.isUp))
-    return 'Start the nodes, or check the network and the certificates between this machine and the nodes. If they have exited, their logs say why.';
-  const start = hasOnlyIsolatedViews ? `If ${node} has stopped, start it` : `Start ${node}`;
-  const network = failure === 'timeout' || failure === 'no-route' ? ', or check its machine and network' : '';
-  return `${start}${network}. ${log} If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
+  return undefined;
+}
+
+function adviseOnStoppedMembers(
+  stopped: readonly MemberState[],
+  {
+    members,
+    hasOnlyIsolatedViews,
+  }: { readonly members: readonly MemberState[]; readonly hasOnlyIsolatedViews: boolean },
+  command: CommandFormatter,
+): readonly string[] {
+  if (stopped.length === 0) return [];
+  if (!members.some(({ isUp }) => isUp)) {
+    return stopped.every(({ isLocal }) => isLocal === true)
+      ? [
+          `Start the nodes with "${command('up')}". If they have exited, their logs say why: see "${command('logs')}".`,
+        ]
+      : [
+          'Start the nodes, or check the network and the certificates between this machine and the nodes. If they have exited, their logs say why.',
+        ];
+  }
+  const perNode = stopped.filter(
+    ({ node }, index) => stopped.findIndex((other) => other.node === node) === index,
+  );
+  const starts = perNode.map((member) => {
+    const { node, failure, isLocal = false } = member;
+    const start = hasOnlyIsolatedViews ? `If ${node} has stopped, start it` : `Start ${node}`;
+    const how = isLocal ? ` with "${command('start', node)}"` : '';
+    const network =
+      failure === 'timeout' || failure === 'no-route' ? ', or check its machine and network' : '';
+    return `${start}${how}${network}. If it has exited, its log says why, such as a disk error or a lack of memory: see ${locateLog(member, command)}.`;
+  });
+  const removal = adviseOnLostNodes(
+    perNode.map(({ node }) => node),
+    members,
+    command,
+  );
+  return starts.length === 1 ? [[...starts, removal].join(' ')] : [...starts, removal];
+}
+
+/**
+ * A plain `remove` needs a majority of the members that own partitions, no rebalance in progress, and enough members left for the quorums.
+ * It names all lost nodes, because `apply` assigns no partition to a node that is down.
+ */
+function adviseOnLostNodes(
+  nodes: readonly string[],
+  members: readonly MemberState[],
+  command: CommandFormatter,
+): string {
+  const { partitions_per_node: partitionCounts = {}, quorum } = members.find(({ ring }) => ring)?.ring ?? {};
+  const isLost = (id: string): boolean => nodes.includes(findNodeOf(id, members));
+  const ids = Object.keys(partitionCounts);
+  const voters = ids.filter((id) => partitionCounts[id] !== 0);
+  const [subject, object] = nodes.length === 1 ? ['it is', 'it'] : [`${nodes.join(', ')} are`, 'them'];
+  if (voters.length > 0 && voters.filter(isLost).length >= voters.length / 2) {
+    return (
+      `Only if ${subject} permanently lost, and not merely cut off, give up the writes that no other node has ` +
+      `(docs/operations/membership.md#without-a-majority): ${command('remove', ...nodes, '--without-majority', '--accept-loss')}`
+    );
+  }
+  const replacement = `replace ${object} (docs/operations/runbooks.md#replace-a-dead-machine)`;
+  if (members.some(({ cluster }) => cluster?.changing === true))
+    return `If ${subject} permanently lost, cancel the membership change in progress before you ${replacement}: ${command('cancel')}`;
+  if (quorum !== undefined && ids.filter((id) => !isLost(id)).length < Math.max(quorum.r, quorum.w))
+    return `If ${subject} permanently lost, ${replacement}.`;
+  return `If ${subject} permanently lost, ${replacement}, or continue without ${object}: ${command('remove', ...nodes)}`;
 }
 
 function locateLog(
@@ -249,11 +329,15 @@ function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
 }
 
 function maintenanceAdvice(
-  { id, ring, peers, regions, safeToStop }: MemberState,
+  { id, ring, cluster, peers, regions, safeToStop }: MemberState,
   command: CommandFormatter,
   nowMs: number,
 ): readonly string[] {
-  const removed = ring?.removed ?? [];
+  // `remove` is refused during a rebalance, and for a node that has returned.
+  const hasReturned = (entry: string): boolean =>
+    peers?.peers.some((peer) => peer.id === entry && peer.up) === true;
+  const removed =
+    cluster?.changing === true ? [] : (ring?.removed ?? []).filter((entry) => !hasReturned(entry));
   // `remove` accepts node ids, so skip a worker (such as `n1-2`) if its node (`n1`) was removed too.
   const removedNodes = removed.filter(
     (entry) => !removed.some((other) => entry.replace(/-\d+$/, '') === other && other !== entry),

@@ -11,6 +11,7 @@ import { readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
 import { toReachableNodes, type FileNodes } from '../../config/record-nodes.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { TrafficPage } from '../../frontends/http/console/traffic-schemas.ts';
+import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.ts';
 import { HostResolver } from '../../platform/network/host-resolver.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
@@ -35,6 +36,8 @@ type MemberPages = Awaited<ReturnType<typeof fetchPages>>;
 
 export interface Survey {
   readonly members: readonly (MemberPages & { readonly inspected: InspectedNode })[];
+  /** The membership, as a listed node reports it; undefined if none does. */
+  readonly cluster: ClusterPage | undefined;
   /** The best-informed node's diagnosis; undefined if none arrived. */
   readonly traffic: TrafficPage | undefined;
 }
@@ -63,8 +66,10 @@ export async function surveyCluster({ addr, config, dataDir }: InspectOptions): 
     pages.set(formatAddress(address), pending);
     return pending;
   };
+  const pendingCluster = fetchCluster(listed, deadline);
   const fetchMembers = async (): Promise<Survey['members']> => {
-    const current = (file && (await fetchCurrentMembers(file, deadline))) ?? listed;
+    const cluster = await pendingCluster;
+    const current = file && cluster ? listMembers(cluster, file) : listed;
     return await Promise.all(
       current.map(async (inspected) => ({ ...(await fetchOnce(inspected)), inspected })),
     );
@@ -77,7 +82,11 @@ export async function surveyCluster({ addr, config, dataDir }: InspectOptions): 
     const unlisted = members
       .map(({ inspected }) => inspected)
       .filter(({ name }) => !listed.some((node) => node.name === name));
-    return { members, traffic: traffic ?? (await fetchDiagnosis(unlisted, deadline)) };
+    return {
+      members,
+      cluster: await pendingCluster,
+      traffic: traffic ?? (await fetchDiagnosis(unlisted, deadline)),
+    };
   } finally {
     controller.abort();
   }
@@ -87,12 +96,15 @@ function toInspected({ id, address, worker }: ClusterNode): InspectedNode {
   return { name: id, address, node: worker?.node };
 }
 
-/** The current members, as a listed node reports them; undefined if none does. */
-async function fetchCurrentMembers(
-  file: FileNodes,
+function listMembers({ record }: ClusterPage, file: FileNodes): readonly InspectedNode[] {
+  return toReachableNodes(parseClusterRecord(JSON.stringify(record)).members, file).map(toInspected);
+}
+
+async function fetchCluster(
+  listed: readonly InspectedNode[],
   deadline: Deadline,
-): Promise<readonly InspectedNode[] | undefined> {
-  const replies = file.nodes.map(async ({ address }) => {
+): Promise<Survey['cluster']> {
+  const replies = listed.map(async ({ address }) => {
     const page = await callRouteOrUndefined(address, 'GET /cluster', deadline(address));
     if (page === undefined) throw new Error(`${formatAddress(address)} did not list the members`);
     return page;
@@ -101,8 +113,7 @@ async function fetchCurrentMembers(
   const late = sleep(inOrderWaitMs, undefined, { ref: false }).then(() => earliest);
   for (const reply of replies) {
     const page = await Promise.race([reply.catch(() => undefined), late]);
-    if (page !== undefined)
-      return toReachableNodes(parseClusterRecord(JSON.stringify(page.record)).members, file).map(toInspected);
+    if (page !== undefined) return page;
   }
   return undefined;
 }

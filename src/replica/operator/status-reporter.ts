@@ -132,6 +132,8 @@ export class StatusReporter implements StatusApi {
       const [events, wasBusy] = [history.eventsOf(id, sources.nowMs), lag.wasBusy(id, sources.nowMs)];
       const status = { ...buildPeerStatus(id, sources), events, wasBusy };
       const divergence = status.up ? undefined : lineage.divergenceOf(id);
+      if (divergence === 'shrunk')
+        return { ...status, divergence, droppedIds: lineage.droppedNodes.listDroppedBy(id) };
       return divergence === undefined ? status : { ...status, divergence };
     });
   }

@@ -282,6 +282,7 @@ function peersJson(
       silent_ms: roundMs(peer.silentMs),
       hints_pending: peer.hintsPending,
       ...(peer.divergence && { diverged: peer.divergence }),
+      ...(peer.droppedIds && { dropped: peer.droppedIds }),
     })),
   };
 }

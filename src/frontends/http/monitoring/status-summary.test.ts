@@ -66,13 +66,11 @@ test('a node that lost data gets a warning with the number of partitions for whi
   ]);
 });
 
-test('partitions whose tombstone floor is stalled for the same reason share one warning', () => {
-  const reason = 'blocked by n3: down 4 h';
-  const blocked = { partitions: floor.partitions.map((row) => ({ ...row, floor_ms: 0, reason })) };
-  assert.equal(floorCell(blocked, 100_000), 'none');
-  assert.deepEqual(repairWarnings('n1', healthy, blocked), [
-    `n1: the tombstone floor of 2 partitions is stalled: ${reason}`,
-  ]);
+test('a partition without a tombstone floor shows as none', () => {
+  assert.equal(
+    floorCell({ partitions: floor.partitions.map((row) => ({ ...row, floor_ms: 0 })) }, 100_000),
+    'none',
+  );
 });
 
 test('refused hints cause a warning, and hints for an absent target do not', () => {

@@ -119,7 +119,7 @@ export function lagWarnings(nodeId: string, antiEntropy: AntiEntropyPage | undef
   return warnings;
 }
 
-/** Warns about each problem with anti-entropy or the tombstone floor. */
+/** Warns about each problem with anti-entropy, and about keys that block the tombstone floor. */
 export function repairWarnings(
   nodeId: string,
   antiEntropy: AntiEntropyPage | undefined,
@@ -151,13 +151,6 @@ export function repairWarnings(
         'If the disk has read errors, replace it, since rebalances, rebuilds and changes of home region may wait for these keys',
     );
   }
-  const countByReason = new Map<string, number>();
-  for (const { reason } of floor?.partitions ?? []) {
-    if (reason !== '') countByReason.set(reason, (countByReason.get(reason) ?? 0) + 1);
-  }
-  for (const [reason, count] of countByReason) {
-    warnings.push(`${nodeId}: the tombstone floor of ${formatPartitionCount(count)} is stalled: ${reason}`);
-  }
   const [first, ...others] = floor?.blocking_keys ?? [];
   if (first !== undefined) {
     const { kind, peer, code, blocked_ms: blockedMs } = first;
@@ -183,6 +176,8 @@ export const peersSchema = z.object({
       up: z.boolean(),
       encrypted: z.boolean(),
       diverged: z.enum(['older', 'newer', 'shrunk']).optional(),
+      /** With `shrunk`: the nodes that the peer's nodes file has dropped. Releases before 0.7.0 omit it. */
+      dropped: z.array(z.string()).optional(),
     }),
   ),
 });
@@ -238,6 +233,6 @@ export function loadWarnings(nodeId: string, page: LoadPage | undefined): readon
   ];
 }
 
-function formatPartitionCount(count: number): string {
+export function formatPartitionCount(count: number): string {
   return `${count} ${count === 1 ? 'partition' : 'partitions'}`;
 }

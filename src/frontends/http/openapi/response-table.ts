@@ -129,6 +129,7 @@ export const responseTable = {
     epoch: z.number(),
     founding: z.number(),
     cluster_id: z.string().nullable().default(null),
+    quorum: z.object({ n: z.number(), r: z.number(), w: z.number() }).optional(),
     partitions_per_node: z.record(z.string(), z.number()),
     /** Removed members that may still return to hand off records that no other node has. */
     removed: z.array(z.string()).default([]),

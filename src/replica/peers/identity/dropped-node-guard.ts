@@ -219,6 +219,11 @@ export class DroppedNodeGuard {
     );
   }
 
+  /** The nodes whose drop the peer reports, and whose data this node may have. */
+  listDroppedBy(peerId: NodeId): readonly NodeId[] {
+    return this.#findOwnDrops(peerId).map(({ id }) => id);
+  }
+
   /** True if the peer has run without this side, and this node's disk has failed the check. */
   isApartFrom(peerId: NodeId): boolean {
     return this.#failedAgainst !== undefined && this.#mustCheckFor(peerId);

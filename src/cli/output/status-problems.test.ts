@@ -1,0 +1,113 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { listProblems, type MemberReport } from './status-problems.ts';
+
+const ok = { kind: 'ok' } as const;
+const refused = {
+  kind: 'no-reply',
+  message: 'connection refused',
+  isConnected: false,
+  failure: 'refused',
+} as const;
+
+function member(id: string, changes: Partial<MemberReport> = {}): MemberReport {
+  return {
+    id,
+    node: id,
+    isUp: true,
+    state: 'up',
+    isLimping: false,
+    health: ok,
+    readiness: ok,
+    storage: {},
+    ...changes,
+  };
+}
+
+const dead = member('n3', { isUp: false, state: 'down', health: refused, readiness: refused });
+
+/** A member that has lost n3, with all that it then reports. */
+function survivor(id: string, seconds: number): MemberReport {
+  const replica = {
+    id: 'n3',
+    level: false,
+    last_compared_ms: seconds,
+    unfinished: 0,
+    ahead: 3,
+    last_error: 'down',
+  };
+  const evidence = { complete: true, cause: null, incomplete_partitions: 0 };
+  return member(id, {
+    peers: { id, tls: null, peers: [{ id: 'n3', up: false, encrypted: false }] },
+    antiEntropy: { enabled: true, level: false, evidence, owners: [replica] },
+    floor: {
+      partitions: [0, 1].map((partition) => ({
+        partition,
+        floor_ms: 0,
+        reason: `blocked by n3: down ${seconds + partition} s`,
+      })),
+    },
+    safeToStop: { spare: false, possible: true, waiting_for: ['n3 is down'] },
+  });
+}
+
+test('a dead node is the one cause, and each consequence is said once', () => {
+  assert.deepEqual(listProblems([survivor('n1', 5), survivor('n2', 7), dead], [], 0), {
+    causes: ['n3: down (connection refused)'],
+    consequences: [
+      'no node should be restarted yet: n3 is down',
+      'n3: out of sync until reachable again',
+      'tombstones are not purged, because the tombstone floor waits for n3',
+    ],
+    warnings: [],
+  });
+});
+
+test('a node that only its peers miss is a cause too, unless a finding names it', () => {
+  const members = [survivor('n1', 5), survivor('n2', 7)];
+  assert.deepEqual(listProblems(members, [], 0).causes, ['n1, n2: cannot reach n3']);
+  const finding = { kind: 'broken-link', node: 'n1', peer: 'n3', summary: '', remedy: '' };
+  const { causes, consequences } = listProblems(members, [finding], 0);
+  assert.deepEqual([causes, consequences.length], [[], 3]);
+});
+
+test('a finding replaces the probe that it explains, but not the news that the node has exited', () => {
+  const paused = { kind: 'paused-node', node: 'n3', summary: '', remedy: '' };
+  assert.deepEqual(
+    listProblems([{ ...dead, health: { ...refused, failure: 'timeout' } }], [paused], 0).causes,
+    [],
+  );
+  assert.deepEqual(listProblems([dead], [paused], 0).causes, ['n3: down (connection refused)']);
+});
+
+test('without a cause, symptoms are warnings, and floors that stall for one reason share a line', () => {
+  const stalled = (...partitions: readonly number[]): Partial<MemberReport> => ({
+    floor: { partitions: partitions.map((partition) => ({ partition, floor_ms: 0, reason: 'held back' })) },
+  });
+  assert.deepEqual(
+    listProblems([member('n1', stalled(0, 1)), member('n2', stalled(1, 2)), member('n3')], [], 0),
+    {
+      causes: [],
+      consequences: [],
+      warnings: ['the tombstone floor of 3 partitions is stalled: held back'],
+    },
+  );
+});
+
+test('an expiring certificate is no consequence of a dead node', () => {
+  const peers = { id: 'n1', tls: { mode: 'required', certificate_expires_ms: 60_000 }, peers: [] };
+  const { consequences, warnings } = listProblems(
+    [member('n1', { peers }), member('n2', { peers }), dead],
+    [],
+    0,
+  );
+  assert.deepEqual(consequences, []);
+  assert.match(warnings.join('\n'), /^n1, n2: its certificate [^\n]*$/);
+});
+
+test('a missing quorum is a consequence of a dead node, and otherwise the cause', () => {
+  const unready = member('n1', { readiness: { kind: 'failed', message: 'no quorum' } });
+  assert.deepEqual(listProblems([unready, dead], [], 0).consequences, ['n1: not ready (no quorum)']);
+  assert.deepEqual(listProblems([unready], [], 0).causes, ['n1: not ready (no quorum)']);
+});

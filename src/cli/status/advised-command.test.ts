@@ -1,0 +1,14 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { formatAdvisedCommand } from './advised-command.ts';
+
+test('an advised command gets the options that it accepts, and no password', () => {
+  const options = { config: 'c.json', dataDir: 'd', user: 'ops:se:cret' };
+  const advise = (...args: readonly string[]): string =>
+    formatAdvisedCommand(options, ...args).replace(new RegExp(`^.*? (?=${args[0]} )`), '');
+  assert.equal(advise('remove', 'n3'), 'remove n3 --user ops --config c.json --data-dir d');
+  assert.equal(advise('logs', 'n3'), 'logs n3 --config c.json --data-dir d');
+  assert.equal(advise('why', 'k'), 'why k --user ops --config c.json');
+  assert.equal(advise('why', '-k'), 'why --user ops --config c.json -- -k');
+});

@@ -1,0 +1,19 @@
+/** Formats the commands that `status` advises. Each gets those options of `status` that it accepts, so that it can be pasted as it is. */
+
+import { shellQuote } from '../../program/command-line.ts';
+import { formatClusterCommand } from '../options/client-command.ts';
+import type { InspectOptions } from '../options/inspect-command.ts';
+
+/** `args` begins with the name of the command. Of `--user`, only the name is repeated; the command then asks for the password. */
+export function formatAdvisedCommand(
+  { user, ...options }: InspectOptions & { readonly user?: string },
+  ...args: readonly string[]
+): string {
+  const [name = '', key = ''] = args;
+  const login = user === undefined || name === 'logs' ? [] : ['--user', user.replace(/:[^]*/, '')];
+  if (name !== 'why') return formatClusterCommand(options, ...args, ...login);
+  const { dataDir: _, ...target } = options;
+  return key.startsWith('-')
+    ? `${formatClusterCommand(target, name, ...login)} -- ${shellQuote(key)}`
+    : formatClusterCommand(target, ...args, ...login);
+}
