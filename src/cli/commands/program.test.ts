@@ -93,31 +93,8 @@ test('every command that lists or reports takes --json [slow]', async () => {
     .map((command) => `${command.parent?.parent ? `${command.parent.name()} ` : ''}${command.name()}`);
   // These run nodes, only confirm what they were told, or print data in a format of its own.
   const others = [
-    ...[
-      'dev',
-      'up',
-      'down',
-      'kill',
-      'start',
-      'restart',
-      'serve',
-      'init',
-      'completion',
-      'put',
-      'get',
-      'delete',
-    ],
-    ...[
-      'cancel',
-      'user',
-      'user add',
-      'user remove',
-      'regions add',
-      'regions remove',
-      'restore',
-      'export',
-      'import',
-    ],
+    ...['dev', 'up', 'down', 'kill', 'start', 'restart', 'serve', 'init', 'completion', 'get', 'delete'],
+    ...['cancel', 'user', 'user add', 'user remove', 'regions add', 'regions remove'],
   ];
   assert.deepEqual(
     without.filter((name) => !others.includes(name)),
