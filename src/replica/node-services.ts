@@ -47,6 +47,7 @@ export function createNodeServices(
     dependencies;
   const { health, suspicion, heartbeat } = liveness;
   const { earlierReleaseIds } = options.lineage;
+  options.lineage.droppedNodes.watchPeers(liveness.isUp);
   const inFlightWrites = new InFlightWrites();
   const serving = createServingGate(dependencies);
   const { messages, keyWatch } = createMessaging(options, {

@@ -311,4 +311,20 @@ export const droppedNodeMutations: readonly Mutation[] = [
     replace: 'return false &&',
     tests,
   },
+  {
+    name: 'dropped-member-out-of-reach',
+    guarantee: 'a member that is out of reach may have made updates that no report shows',
+    file: guard,
+    find: ' || !this.#isInReach(id)',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'dropped-edit-without-time',
+    guarantee: 'all updates count after an edit whose time is unknown',
+    file: guard,
+    find: 'atDrop.atMs ?? 0',
+    replace: 'atDrop.atMs ?? Infinity',
+    tests,
+  },
 ];

@@ -1,6 +1,7 @@
 /** Nodes that were dropped from the nodes file and are listed again lose no acknowledged write, and erase none of the other nodes. */
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { apply, id, until } from '../../../../test/support/replica/membership-helpers.ts';
 import { isMerged, numbersTo, put, read, start } from '../../../../test/support/replica/older-data.ts';
@@ -26,13 +27,18 @@ import {
   bytes,
   kill,
   second,
+  withSimCluster,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
 import { seedSweep } from '../../../../test/support/sweeps.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
+import { silentObserver } from '../../../ports/observer.ts';
 import type { MemberIntroduction } from '../../../ports/transport.ts';
+import { SimDisk } from '../../../sim/disk/sim-disk.ts';
+import { ClusterFile, clusterFilePath } from '../../../storage/node-files/cluster-file.ts';
+import { DroppedNodeGuard } from './dropped-node-guard.ts';
 import { IncarnationCheck } from './incarnation-check.ts';
 import { LineageGuard } from './lineage-guard.ts';
 
@@ -387,3 +393,65 @@ test('an update just after an edit counts, although the clock of the node was ah
     await runWith(harness, 3);
     assert.deepEqual([await storedText(harness, 1), await storedText(harness, 2)], ['remaining', 'dropped']);
   }));
+
+for (const when of ['before the edit', 'before a second edit']) {
+  test(`a member that was last heard ${when} counts as down, since it may have made updates [slow]`, (t) =>
+    withFastFloors({ nodes: 5, timing: {} }, async (harness) => {
+      refuseOtherNodeLists(t);
+      const { network } = harness.cluster;
+      const key = manyKeys.find(
+        (each) => harness.node(4).placementOf(bytes(each)).owners.toSorted().join() === 'n1,n4,n5',
+      );
+      assert.ok(key !== undefined);
+      network.partition([1, 2, 3].map(id), [4, 5].map(id));
+      await rollOut(harness, [1, 2, 3], 3);
+      await harness.world.sleep(5 * second);
+      await put(harness, 3, { other: 'plain' });
+      await harness.machine(3).stop();
+      assert.ok(await append(harness, 4, { key, item: 'dropped' }));
+      if (when === 'before a second edit') {
+        await rollOut(harness, [1, 2], 5);
+        network.rejoin([1, 2].map(id), [4, 5].map(id));
+        await harness.world.sleep(8 * second);
+        network.partition([1, 2].map(id), [4, 5].map(id));
+        await rollOut(harness, [1, 2, 3], 3);
+        await harness.world.sleep(longSeconds * second);
+        await harness.machine(3).stop();
+      }
+      assert.ok(await append(harness, 1, { key, item: 'remaining' }));
+      await rollOut(harness, [3], 5);
+      network.rejoin([id(3)], [4, 5].map(id));
+      await harness.world.sleep(8 * second);
+      await rollOut(harness, [1, 2], 5);
+      network.heal();
+      await harness.world.sleep(8 * second);
+      assert.match(await storedText(harness, 1), /remaining/);
+      assert.deepEqual(listApart(harness), [4, 5]);
+    }));
+}
+
+test("all updates count after an edit that 0.6.0 has recorded, since its time may be that of a peer's later edit", () => {
+  const fixture = new URL('../../../../test/fixtures/edit-without-time/cluster.json', import.meta.url);
+  const content = readFileSync(fixture);
+  return withSimCluster({ partitions: 1 }, async (harness) => {
+    await appendItem(harness, 1, 'a');
+    await until(harness, () => areInSync(harness));
+    const { config, store, clock } = harness.machine(1);
+    assert.ok(store !== undefined && clock !== undefined);
+    const disk = new SimDisk();
+    disk.writeNow(clusterFilePath, content);
+    const guard = new DroppedNodeGuard({
+      ...{ config, store, clock, observer: silentObserver },
+      clusterFile: await ClusterFile.open(disk.session()),
+      knownPeers: new Map(),
+      introductions: new Map(),
+      restart: (change) => change(),
+      ownIncarnation: () => 1,
+      peerIds: () => [2, 3].map(id),
+      owners: () => [],
+      groupsChecksum: () => 0,
+    });
+    await guard.start();
+    assert.equal(guard.reportTo(id(3)).partitions?.updated, '1');
+  });
+});

@@ -62,6 +62,8 @@ interface Evidence {
 }
 
 const runbook = 'docs/operations/membership.md#when-dropped-nodes-return';
+/** Members that refuse each other repeat their handshake within this time, even if only a probe gets through. */
+const introductionAgeMsMax = 7_000;
 
 /** Saves what an edit of the nodes file means for the list. Must run before the node serves, and rejects with a disk error. */
 export async function recordEdit(
@@ -114,6 +116,9 @@ export class DroppedNodeGuard {
   #failedAgainst: string | undefined;
   /** See `PartitionReport.updated`. */
   #updated: string | undefined;
+  /** When each member last introduced itself, in monotonic ms, unless it has connected since. */
+  readonly #introducedAtMs = new Map<NodeId, number>();
+  #isUp: (id: NodeId) => boolean = () => false;
   #isChecking = false;
   #hasLoggedFailure = false;
   #pendingSave: Promise<void> | undefined;
@@ -144,6 +149,15 @@ export class DroppedNodeGuard {
     );
     const updated = await findUpdatedPartitions(this.#options, editMs - config.timing.clockSkewMsMax);
     this.#updated = formatPartitionSet(config.partitions, updated);
+  }
+
+  /** Called for each incarnation, before it connects. */
+  watchPeers(isUp: (id: NodeId) => boolean): void {
+    this.#isUp = isUp;
+  }
+
+  onIntroduced(peerId: NodeId): void {
+    this.#introducedAtMs.set(peerId, this.#options.clock.monotonicNow());
   }
 
   /** How much longer this node must not raise a floor. An edit that is undone by then loses no plain write, so the sides can merge. */
@@ -207,6 +221,7 @@ export class DroppedNodeGuard {
   onConnected(peerId: NodeId): void {
     const { config, introductions, knownPeers, ownIncarnation } = this.#options;
     const reported = introductions.get(peerId)?.report?.dropped ?? [];
+    this.#introducedAtMs.delete(peerId);
     const hasRunWithoutPeer = this.#findOwnEdit(peerId) !== undefined;
     if (isAway(config.id, this.#entries) && isAway(peerId, reported) && !hasRunWithoutPeer) return;
     this.#update(
@@ -288,11 +303,17 @@ export class DroppedNodeGuard {
     return peerIds().every((id) => {
       if (isAway(id, entries)) return true;
       const [member, known] = [introductions.get(id), knownPeers.get(id)];
-      if (member === undefined) return false;
+      if (member === undefined || !this.#isInReach(id)) return false;
       const isSameDisk = known === undefined || known.log.generation === member.log.generation;
       const isBack = entries.some((entry) => entry.id === id);
       return isSameDisk || isBack || member.report?.partitions?.authoritative !== undefined;
     });
+  }
+
+  /** A member that is out of reach may have run with an edited file since its introduction, and have made updates that no report shows. */
+  #isInReach(id: NodeId): boolean {
+    const ageMs = this.#options.clock.monotonicNow() - (this.#introducedAtMs.get(id) ?? -Infinity);
+    return this.#isUp(id) || ageMs <= introductionAgeMsMax;
   }
 
   #collectEvidence(): Evidence {
@@ -362,7 +383,7 @@ export class DroppedNodeGuard {
   #logFailure({ entries }: Evidence): void {
     const { config, introductions, peerIds, observer } = this.#options;
     if (this.#hasLoggedFailure) return;
-    if (!peerIds().every((id) => introductions.has(id) || isAway(id, entries))) return;
+    if (!peerIds().every((id) => this.#isInReach(id) || isAway(id, entries))) return;
     const remaining = peerIds().filter((id) => this.#mustCheckFor(id));
     // A member that still runs with the edited file has yet to report its partitions.
     const isStillEdited = (id: NodeId): boolean => {

@@ -159,6 +159,7 @@ export class LineageGuard implements LineageAdmission {
   introduce(member: MemberIntroduction): void {
     const { unmergedFounders, observer } = this.#options;
     this.#introductions.set(member.id, member);
+    this.droppedNodes.onIntroduced(member.id);
     if (member.report === undefined) this.#earlierReleaseIds.add(member.id);
     else this.#earlierReleaseIds.delete(member.id);
     const requestMs = member.report?.mergeRequestMs;
