@@ -32,6 +32,7 @@ import {
   withSimCluster,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
+import { storedText } from '../../../../test/support/replica/shrunk-cluster.ts';
 import { first, withTwoRegions } from '../../../../test/support/sim/two-regions.ts';
 import { sweep } from '../../../../test/support/sweeps.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
@@ -539,3 +540,27 @@ test('a lone founder with workers stores no write that it cannot acknowledge', (
       );
     for (const number of [1, 2]) assert.equal(harness.machine(number).store?.status().keys, 0);
   }));
+
+for (const past of [grownToThree, grownToFive]) {
+  test(`${past.name}: a founder that resumes still yields to older data that others have fetched meanwhile [slow]`, () =>
+    withOlderData(past, async (harness) => {
+      const { network } = harness.cluster;
+      const others = numbersTo(past.size).slice(2);
+      const otherIds = others.map(id);
+      await start(harness, [2, ...others], 2);
+      network.partition([id(1)], otherIds);
+      await start(harness, [1]);
+      network.partition([id(2)], [id(1), ...otherIds]);
+      network.rejoin([id(1)], otherIds);
+      await harness.world.sleep(8 * second);
+      const texts = await Promise.all(others.map((number) => storedText(harness, number)));
+      assert.match(texts.join(), /old/);
+      harness.machine(1).replaceDisk();
+      network.partition([id(1)], otherIds);
+      network.rejoin([id(1)], [id(2)]);
+      await start(harness, [1], 8);
+      assert.equal(harness.node(2).provisionalLineage?.phase, 'founded');
+      network.heal();
+      await assertMerged(harness, { invoice: texts.join().includes('7000') ? '7000' : 'missing' });
+    }));
+}

@@ -212,6 +212,8 @@ export class LineageGuard implements LineageAdmission {
     const [own, peer] = [this.#lineage, this.#reportOf(peerId)];
     if (this.#isChanging) return false;
     if (own?.phase === 'fenced' && this.#isOlderDataGone(own)) {
+      // The former cofounders may have joined the older lineage since, so they must be met again.
+      this.#admittedPeers.clear();
       this.#change(() => this.#options.restart(() => this.#commit({ ...own, phase: 'founded' })));
       return false;
     }
