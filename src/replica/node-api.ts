@@ -21,6 +21,7 @@ import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } fr
 import type { AdmissionStatus, WaitingClient } from './requests/admission/admission-gate.ts';
 import type { Lineage } from '../core/ring/lineage.ts';
 import type { Divergence } from './peers/identity/lineage-guard.ts';
+import type { UnmergedScripts } from './peers/identity/unmerged-scripts.ts';
 import type { AntiEntropyStatus, RepairReport } from './repair/anti-entropy-status.ts';
 import type { ScrubStatus } from './repair/scrub-loop.ts';
 import type { MessagesApi } from './pubsub/message-exchange.ts';
@@ -409,6 +410,8 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   readonly members: MembersApi;
   /** The lineage of this node's data, until all members have met. A backup must keep it. */
   readonly provisionalLineage?: Lineage | undefined;
+  /** The scripts that this node had stored as a founder, and that the lineage which it has joined still lacks. */
+  readonly unmergedScripts?: Pick<UnmergedScripts, 'saved' | 'forget'>;
   readonly local: LocalInspection;
   readonly operator: OperatorApi;
 

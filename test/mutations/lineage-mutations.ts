@@ -134,4 +134,20 @@ export const lineageMutations: readonly Mutation[] = [
     replace: 'false',
     tests,
   },
+  {
+    name: 'lineage-resume-meets-again',
+    guarantee: 'a founder that resumes still yields to older data that its cofounders have fetched',
+    file,
+    find: 'met again.\n      this.#admittedPeers.clear();',
+    replace: 'met again.',
+    tests,
+  },
+  {
+    name: 'lineage-scripts-set-aside',
+    guarantee: 'the scripts of founders do not replace those of the older side',
+    file,
+    find: 'await this.scripts.setAside();',
+    replace: '',
+    tests: ['src/frontends/redis/scripts/founder-scripts.test.ts'],
+  },
 ];

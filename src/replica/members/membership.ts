@@ -394,6 +394,7 @@ export class Membership {
         vouched: authoritativePartitions,
         lineage,
         hasJoined,
+        scripts,
         dropped,
         w,
         lowerWUpToMs,
@@ -401,6 +402,7 @@ export class Membership {
       }: ClusterState): ClusterState => ({
         ...toStoredFields(record),
         ...(lineage && { lineage, hasJoined }),
+        ...(scripts && { scripts }),
         ...(dropped && { dropped }),
         ...(w !== undefined && { w }),
         ...(lowerWUpToMs !== undefined && { lowerWUpToMs }),

@@ -12,6 +12,8 @@
  *   `lineage.json` has a copy, because a founder that forgot its lineage would overwrite a member's older data.
  * - The nodes that edits of the nodes file have dropped (`core/ring/dropped-nodes.ts`), the write quorum and workers with which the
  *   node last ran, and a bound on the timestamps of its writes with a lower W. Releases before 0.6.0 ignore and drop these.
+ * - The scripts that the node had stored as a founder, until they are stored in the lineage that it has joined. Releases before 0.7.0
+ *   ignore and drop them.
  * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
  *
  * These fields are updated atomically, since the cluster record determines the partitions for which the node is authoritative.
@@ -62,6 +64,12 @@ const clusterFile: ChecksummedFile = {
 };
 const lineageCopy: ChecksummedFile = { ...clusterFile, path: 'lineage.json', format: 1 };
 
+/** A stored value, with one character for each of its bytes. */
+export interface SavedValue {
+  readonly contentType: string;
+  readonly text: string;
+}
+
 export interface ClusterState {
   readonly vouched: ReadonlySet<number>;
   /** The cluster record; undefined as long as the nodes file defines the membership. */
@@ -72,6 +80,8 @@ export interface ClusterState {
   readonly lineage?: Lineage | undefined;
   /** True if the node has taken its lineage from a peer, instead of founding it. */
   readonly hasJoined?: boolean | undefined;
+  /** See `replica/peers/identity/unmerged-scripts.ts`. */
+  readonly scripts?: readonly SavedValue[] | undefined;
   readonly dropped?: readonly DroppedNode[] | undefined;
   readonly discarding?: PendingDiscard | undefined;
   /** The write quorum with which the node last ran. */
@@ -194,6 +204,7 @@ function serializeState({
   vote,
   lineage,
   hasJoined,
+  scripts,
   dropped,
   discarding,
   w,
@@ -215,6 +226,7 @@ function serializeState({
         ]),
     ...(lineage === undefined ? [] : [`"lineage":${JSON.stringify(lineage)}`]),
     ...(hasJoined === true ? ['"hasJoined":true'] : []),
+    ...(scripts === undefined ? [] : [`"scripts":${JSON.stringify(scripts)}`]),
     ...(dropped === undefined ? [] : [`"dropped":${JSON.stringify(dropped)}`]),
     ...(discarding === undefined ? [] : [`"discarding":${JSON.stringify(discarding)}`]),
     ...(w === undefined ? [] : [`"w":${w}`]),
@@ -236,6 +248,7 @@ function parseState(content: string): ClusterState {
     accepted,
     lineage,
     hasJoined,
+    scripts,
     dropped,
     discarding,
     w,
@@ -251,6 +264,7 @@ function parseState(content: string): ClusterState {
     readonly accepted?: unknown;
     readonly lineage?: Lineage;
     readonly hasJoined?: boolean;
+    readonly scripts?: readonly SavedValue[];
     readonly dropped?: readonly DroppedNode[];
     readonly discarding?: PendingDiscard;
     readonly w?: number;
@@ -268,6 +282,7 @@ function parseState(content: string): ClusterState {
       : { vote: { promised, ...(ballot && { accepted: { ballot, record: toRecord(accepted) } }) } }),
     ...(lineage === undefined ? {} : { lineage }),
     ...(hasJoined === undefined ? {} : { hasJoined }),
+    ...(scripts === undefined ? {} : { scripts }),
     ...(dropped === undefined ? {} : { dropped }),
     ...(discarding === undefined ? {} : { discarding }),
     ...(w === undefined ? {} : { w }),

@@ -101,7 +101,8 @@ export class ForwardedSessions {
   }
 }
 
-function withAccess(server: DatabaseContext, access: Access): DatabaseContext {
+/** A view of the server in which `access` decides on permissions. */
+export function withAccess(server: DatabaseContext, access: Access): DatabaseContext {
   const toDescriptor = (value: unknown): PropertyDescriptor => ({ value, writable: true, enumerable: true });
   const context = Object.create(server, {
     access: toDescriptor(access),

@@ -7,12 +7,12 @@
  * replaces a random stored script.
  */
 
+import { scriptsKey } from '../../../replica/peers/identity/unmerged-scripts.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import type { OperationBody } from '../engine/key-handle.ts';
 import { elementReply, argToText } from '../collections/elements.ts';
 import { pickRandom } from '../collections/random-elements.ts';
-import { internalPrefix } from '../databases/database.ts';
 import { arrayReply, okReply, type Reply } from '../protocol/reply.ts';
 import type { DatabaseContext } from '../session.ts';
 import { runOperation } from '../engine/operation.ts';
@@ -21,7 +21,7 @@ import type { Script } from './script-cache.ts';
 import { getDefaultContext } from '../databases/database-contexts.ts';
 
 /** The key of the hash that maps each script's SHA-1 to its source. */
-const storedScriptsKey = Buffer.concat([internalPrefix, Buffer.from('scripts')]);
+const storedScriptsKey = Buffer.from(scriptsKey);
 
 /**
  * Stores a script for all nodes. Resolves after the first attempt. If no quorum is available, retries in the background while `shouldRetry`

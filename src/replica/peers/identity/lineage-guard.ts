@@ -26,6 +26,7 @@ import type { Store } from '../../../storage/store.ts';
 import { DroppedNodeGuard } from './dropped-node-guard.ts';
 import type { IncarnationStore } from './incarnation-check.ts';
 import { hasUnmergeableWrite } from './unmergeable-writes.ts';
+import { UnmergedScripts } from './unmerged-scripts.ts';
 
 export interface LineageGuardOptions {
   readonly config: Pick<
@@ -58,6 +59,7 @@ const promisesPerPage = 1_000;
 export class LineageGuard implements LineageAdmission {
   /** Decides on the members that the lineage admits. */
   readonly droppedNodes: DroppedNodeGuard;
+  readonly scripts: UnmergedScripts;
   readonly #options: LineageGuardOptions;
   #lineage: Lineage | undefined;
   #hasJoined: boolean;
@@ -80,6 +82,7 @@ export class LineageGuard implements LineageAdmission {
     this.#options = options;
     this.#lineage = options.clusterFile.state?.lineage;
     this.#hasJoined = options.clusterFile.state?.hasJoined === true;
+    this.scripts = new UnmergedScripts(options);
     this.droppedNodes = new DroppedNodeGuard({
       ...options,
       introductions: this.#introductions,
@@ -291,7 +294,11 @@ export class LineageGuard implements LineageAdmission {
     const hasOwnMembership = this.#lineage?.phase === 'founded' && clusterFile.state?.record !== undefined;
     if (
       !hasOwnMembership &&
-      !(await hasUnmergeableWrite(this.#options, hasOtherGroups ? Infinity : older.floorMs))
+      !(await hasUnmergeableWrite(
+        this.#options,
+        hasOtherGroups ? Infinity : older.floorMs,
+        await this.scripts.findExemptToken(),
+      ))
     )
       return false;
     const own = this.provisional;
@@ -350,13 +357,15 @@ export class LineageGuard implements LineageAdmission {
   async #join(peerId: NodeId, { lineage }: PeerReport): Promise<void> {
     const { config, store, observer } = this.#options;
     // A promise would refuse the older value of its key, and no founder may vote in a round that clears it. It protects nothing any more:
-    // every proposer has stopped, and no founder has accepted a version.
+    // every proposer has stopped, and no founder keeps a version that it has accepted.
     await removePromises(store);
+    await this.scripts.setAside();
     const head = config.upgrade === 'manual' ? undefined : { version: initialVersion, level: firstLevel };
-    await this.#commit(lineage, ({ record, w, lowerWUpToMs }) => ({
+    await this.#commit(lineage, ({ record, w, lowerWUpToMs, scripts }) => ({
       ...(record === undefined ? { head } : { record }),
       w,
       lowerWUpToMs,
+      scripts,
       vouched: new Set(),
       hasJoined: true,
     }));

@@ -5,6 +5,7 @@
  * replaced by them. A stale value would resurrect a key whose tombstone they have purged.
  */
 
+import type { MaybePromise } from '../../../core/async/maybe-promise.ts';
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import { merkleRange, merkleRoot } from '../../../core/merkle/merkle-tree.ts';
 import type { HashedVersion } from '../../../core/merkle/range-hash.ts';
@@ -16,7 +17,14 @@ import {
   type PendingDiscard,
   type PartitionReport,
 } from '../../../core/ring/dropped-nodes.ts';
-import { allTokens, nextToken, partitionOf, type Token, type TokenRange } from '../../../core/ring/token.ts';
+import {
+  allTokens,
+  compareTokens,
+  nextToken,
+  partitionOf,
+  type Token,
+  type TokenRange,
+} from '../../../core/ring/token.ts';
 import { sleep, type Clock } from '../../../ports/clock.ts';
 import type { Store } from '../../../storage/store.ts';
 import { replicaLimits } from '../../replica-limits.ts';
@@ -53,11 +61,21 @@ export interface RemainingSide {
 
 const versionsPerPage = 1_000;
 
-/** Whether the store has a version that consensus wrote, or any write with a timestamp up to `lostUpToMs`. */
-export async function hasUnmergeableWrite(dependencies: Dependencies, lostUpToMs: number): Promise<boolean> {
+/** Whether the store has a version that consensus wrote, or any write with a timestamp up to `lostUpToMs`, except under `exemptToken`. */
+export async function hasUnmergeableWrite(
+  dependencies: Dependencies,
+  lostUpToMs: number,
+  exemptToken?: Token,
+): Promise<boolean> {
   const { store } = dependencies;
-  if (store.oldestHints().some(({ wallMs }) => wallMs <= lostUpToMs)) return true;
-  return await hasVersion(dependencies, allTokens, (version) => isUnmergeable(store, version, lostUpToMs));
+  const isExempt = (token: Token): boolean =>
+    exemptToken !== undefined && compareTokens(token, exemptToken) === 0;
+  const hasOldHint = store.oldestHints().some(({ wallMs }) => wallMs <= lostUpToMs);
+  if (hasOldHint && (await hasHint(store, ({ token, wallMs }) => wallMs <= lostUpToMs && !isExempt(token))))
+    return true;
+  const matches = (version: HashedVersion): boolean =>
+    isUnmergeable(store, version, lostUpToMs) && !isExempt(version.token);
+  return await hasVersion(dependencies, allTokens, matches);
 }
 
 /** The partitions that have a version that consensus wrote at `sinceMs` or later. */
@@ -169,7 +187,10 @@ async function holdsVersion(store: Store, { key, token, version }: StoredRecord)
   return stored !== undefined && compareDots(stored.dot, version.dot) === 0;
 }
 
-async function hasHint(store: Store, matches: (hint: StoredRecord) => Promise<boolean>): Promise<boolean> {
+async function hasHint(
+  store: Store,
+  matches: (hint: StoredRecord) => MaybePromise<boolean>,
+): Promise<boolean> {
   for (const { target } of store.hints()) {
     for (let first: Token | undefined = allTokens.first; first !== undefined;) {
       const hints = await store.readHints(target, versionsPerPage, { ...allTokens, first });
