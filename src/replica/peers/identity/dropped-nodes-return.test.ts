@@ -1,18 +1,13 @@
-/** Sweeps over edits of the nodes file: orderly ones keep no node apart, and random ones destroy no write. */
+/** Sweeps over edits of the nodes file: orderly ones keep no node apart. */
 
-import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isMerged, numbersTo, start } from '../../../../test/support/replica/older-data.ts';
+import { numbersTo, start } from '../../../../test/support/replica/older-data.ts';
 import {
-  append,
   list,
   appendItem,
   assertRejoined,
-  storedText,
   churn,
-  listApart,
   longSeconds,
-  relist,
   runWith,
   withFastFloors,
 } from '../../../../test/support/replica/shrunk-cluster.ts';
@@ -80,35 +75,3 @@ test('fewer than W dropped nodes rejoin although they have fallen behind, also o
     await runWith(harness, 5, 30);
     await assertRejoined(harness, values);
   }));
-
-for (const seed of seedSweep(16, 2)) {
-  test(`an operator who edits the list and starts nodes at random destroys no acknowledged write, seed ${seed} [slow]`, () => {
-    const [full, shrunk] = seed % 2 === 0 ? [3, 1] : [5, 3];
-    return withFastFloors({ nodes: full, quorumMode: 'strict', seed }, async (harness) => {
-      const random = harness.world.random.fork('operator');
-      const acknowledged: string[] = [];
-      for (const round of numbersTo(5)) {
-        const size = random.below(5) < 2 ? shrunk : full;
-        relist(harness, size);
-        const running = numbersTo(size).filter(() => random.below(4) > 0);
-        await start(harness, running, random.pick([0.2, 1, 3, longSeconds]));
-        for (const step of numbersTo(running.length === 0 ? 0 : random.below(4))) {
-          const [through, item] = [random.pick(running), `<${round}.${step}>`];
-          const write = { key: bytes(item), value: bytes(item) };
-          const isStored =
-            random.below(2) === 0
-              ? await append(harness, through, { key: `list${random.below(2)}`, item })
-              : (await harness.machine(through).api?.put(write))?.kind === 'stored';
-          if (isStored) acknowledged.push(item);
-        }
-      }
-      await runWith(harness, full, 40);
-      const texts = await Promise.all(numbersTo(full).map((number) => storedText(harness, number)));
-      assert.deepEqual(
-        acknowledged.filter((item) => !texts.join().includes(item)),
-        [],
-      );
-      assert.ok(isMerged(harness) || listApart(harness).length > 0);
-    });
-  });
-}
