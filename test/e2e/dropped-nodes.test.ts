@@ -87,6 +87,39 @@ test(
   },
 );
 
+test(
+  'the runbook keeps the writes of a side that lacks the quorum for an export',
+  { skip: withoutProgram('sh') },
+  async (t) => {
+    const options = { groups: ['jobs:'], partitions: 16 };
+    const cluster = await TemporaryCluster.create({ nodes: 5, settings: options });
+    t.after(() => cluster.remove());
+    const kept = ['n1', 'n4', 'n5'];
+    await bootstrap(cluster);
+    await write(cluster, 'n1', 'jobs:1?w=3');
+    await cluster.kill(...kept);
+    const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'late:1'];
+    for (const key of keys) await write(cluster, 'n2', key);
+    await runCommand(['down'], { cwd: cluster.folder });
+
+    // A new key group could hide the plain writes of n2 and n3, so they stay apart.
+    const nodes = kept.map((id) => ({ id, addr: formatAddress(cluster.node(id).address) }));
+    await writeFile(join(cluster.folder, 'three.json'), JSON.stringify({ ...options, nodes }));
+    await up(cluster, ['--config', 'three.json']);
+    const settingsArgs = ['settings', '--groups', 'jobs:,late:', '--config', 'three.json'];
+    const { code, stderr } = await runCommand(settingsArgs, { cwd: cluster.folder });
+    assert.equal(code, 0, stderr);
+    await write(cluster, 'n1', 'kept');
+    await runCommand(['down', '--config', 'three.json'], { cwd: cluster.folder });
+    await cluster.launch(...cluster.ids);
+    await until(async () => /without n2, n3\./.test(await runCli(cluster, 'status')), 'status');
+
+    await keepN1(cluster);
+    for (const key of keys) assert.equal(await request(cluster, 'n4', key), 'by n2');
+    for (const key of ['jobs:1', 'kept']) assert.equal(await request(cluster, 'n2', key), 'by n1');
+  },
+);
+
 test('a single dropped node keeps a write with w=1 that the floor has passed, and a backup of it brings the write back', async (t) => {
   const fastFloors = { partitions: 64, timing: { floorMs: 300, floorLagMs: 1_000, requestTimeoutMs: 1_000 } };
   const cluster = await TemporaryCluster.create({ nodes: 3, settings: fastFloors });

@@ -8,8 +8,9 @@ import { promisify } from 'node:util';
 
 import { formatAddress } from '../../src/program/address.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { mainPath, repositoryRoot } from './run-command.ts';
+import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 export const withoutLineages = { commit: '9ba9293b', level: 6 };
@@ -39,9 +40,15 @@ export async function request(
 export async function keepN1(cluster: TemporaryCluster): Promise<void> {
   const manual = await readFile(join(repositoryRoot, 'docs/operations/membership.md'), 'utf8');
   const [, section = ''] = /^### Keeping one side$(.*?)^#/ms.exec(manual) ?? [];
+  const [port] = await findFreePorts(1);
   const script = Array.from(section.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block)
     .join('')
     .replaceAll('mini-dynamo', `'${process.execPath}' '${mainPath}'`)
-    .replaceAll('127.0.0.1:9002', formatAddress(cluster.node('n2').address));
-  await promisify(execFile)('sh', ['-ec', script], { cwd: cluster.folder });
+    .replaceAll('127.0.0.1:9100', `127.0.0.1:${port}`);
+  try {
+    await promisify(execFile)('sh', ['-ec', script], { cwd: cluster.folder });
+  } catch (error) {
+    await runCommand(['down', '--config', 'other.json'], { cwd: cluster.folder });
+    throw error;
+  }
 }
