@@ -404,7 +404,7 @@ export class Client {
     checkOptions('once', options);
     const { ttlMs = onceTtlMs, ...rest } = options;
     const allKeys = [id, ...keys];
-    const call: TransactionCall = { method: 'once' };
+    const call: TransactionCall = {};
     return await retryWhileUnknown(this.#session, options, (remainingMs) =>
       runTransaction(
         this.#session,

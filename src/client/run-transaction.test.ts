@@ -107,6 +107,25 @@ test('a commit and a result validate a declared hash that the function reads wit
   }
 });
 
+test('an error validates a single key that the function has compared with a declared hash', async (t) => {
+  const { db } = await startClientHarness(t);
+  let runCount = 0;
+  const count = await db.transact(['count', 'seats'], async (tx) => {
+    if (++runCount === 1)
+      await db.command(
+        'EVAL',
+        "redis.call('INCR', KEYS[1]) redis.call('HSET', KEYS[2], 1, 'ada')",
+        2,
+        'count',
+        'seats',
+      );
+    const seen = Number(tx.get('count', 'text') ?? 0);
+    if ((await db.command('HLEN', 'seats')) !== seen) throw new RangeError('the count is wrong');
+    return seen;
+  });
+  assert.equal(count, 1);
+});
+
 test('a repeated once that finds the effect of the first in a hash returns the stored result', async (t) => {
   const { db, url } = await startClientHarness(t);
   const buy = (client: Client, beforeRead?: () => Promise<unknown>): Promise<string> =>
@@ -294,6 +313,25 @@ for (const staleIndex of [undefined, 7]) {
     assert.ok(bodies.some((body) => /order.*order/.test(body)));
   });
 }
+
+test('queued transactions that throw after reading only their shared key are validated together [slow]', async (t) => {
+  const { url } = await startClientHarness(t);
+  let commitCount = 0;
+  const db = connectObserved(url, (request) => request === 'POST /keys' && commitCount++, {
+    timeoutMs: 30_000,
+  });
+  let onAllRun = (): void => undefined;
+  const allRun = new Promise<void>((resolve) => (onAllRun = resolve));
+  let runCount = 0;
+  const order = (index: number): Promise<void> =>
+    db.transact([`order${index}`, 'stock'], async (tx) => {
+      if (++runCount === 12) onAllRun();
+      if (index > 0) await allRun;
+      if (tx.get('stock') === undefined) throw new RangeError('sold out');
+    });
+  await Promise.all(range(12).map((index) => assert.rejects(order(index), RangeError)));
+  assert.ok(commitCount < 12, `${commitCount} validations`);
+});
 
 test('queued transactions that return without a write are validated together [slow]', async (t) => {
   const { url } = await startClientHarness(t);

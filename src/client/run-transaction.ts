@@ -29,7 +29,6 @@ type Outcome<Result> = { readonly result: Result } | { readonly error: unknown }
 
 /** The state of one call of `transact` or `once`. A call of `once` may run several transactions. */
 export interface TransactionCall {
-  readonly method: 'transact' | 'once';
   /** The last error that the function has thrown. It becomes the `cause` if the call gives up. */
   lastError?: unknown;
 }
@@ -40,7 +39,7 @@ export async function runTransaction<Result>(
   declaredKeys: Iterable<Key>,
   change: (transaction: BufferedTransaction) => Result | Promise<Result>,
   options: TransactOptions,
-  call: TransactionCall = { method: 'transact' },
+  call: TransactionCall = {},
 ): Promise<Result> {
   const keys = uniqueKeys(declaredKeys);
   const attempt = async (remainingOptions: () => RequestOptions): Promise<Attempt<Outcome<Result>>> => {
@@ -56,9 +55,8 @@ export async function runTransaction<Result>(
     } catch (error) {
       call.lastError = error;
       const { observedReads } = transaction;
-      // A single read is a real state. But the id of `once` is validated even alone: the function may have failed on the effect of an
-      // earlier call, which it saw in a declared collection.
-      const needsValidation = (call.method === 'once' ? reads : observedReads).length > 1;
+      // Even a single observed read is validated, since the function may have compared it with a declared collection.
+      const needsValidation = reads.length > 1 && observedReads.length > 0;
       const commit = async (): Promise<Outcome<Result>> => {
         if (needsValidation && !(await isValidInBatch(session, observedReads, remainingOptions())))
           await validateReads(session, observedReads, remainingOptions());
@@ -97,7 +95,7 @@ async function isValidInBatch(
   const sharedKey = reads
     .map(({ key }) => encodeKey(key))
     .find((key) => session.updateQueues.lengthOf(key) >= batchedQueueLengthMin);
-  if (sharedKey === undefined || reads.length === 1 || isolatesRequests) return false;
+  if (sharedKey === undefined || isolatesRequests) return false;
   const batches =
     batchesBySession.get(session) ??
     new ValidationBatches((all) => sendCommit(session, new BufferedTransaction(all, undefined), {}));
