@@ -214,6 +214,9 @@ export class LuaMachine {
     if (outcome === 'paused') return outcome;
     // A call can pause only outside `pcall`, so its error ends the script.
     if (outcome === 'raise') return runtimeErrorCode;
+    // The call may have run on keys that are not loaded (long-command.ts). They are loaded only at a pause outside a call, which a loop of
+    // long calls would never reach.
+    if (outcome === 'return') this.#pauseAfter(1);
     const code = this.#lua.lua_resume(this.#threadState, outcome === 'return' ? 1 : 0);
     return this.#hasPaused ? 'paused' : code;
   }

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { runUnsliced } from '../../../core/async/time-slicing.ts';
+import { runUnsliced, type Sliced } from '../../../core/async/time-slicing.ts';
 import { noOutbox } from '../../../../test/support/redis/command-keys.ts';
 import { exactTime } from '../../../core/clock/time-bounds.ts';
 import { lazyReply } from '../collections/elements.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { KeyHandle } from '../engine/key-handle.ts';
 import { operationClock } from '../engine/time-sliced-operation.ts';
-import { CommandError, integerReply } from '../protocol/reply.ts';
+import { CommandError, integerReply, type Reply } from '../protocol/reply.ts';
 import { ScriptMachine } from './script-machine.ts';
 
 test('a script pauses within a long command or reply, except in pcall or a coroutine', (context) => {
@@ -52,16 +52,7 @@ test('a script pauses within a long command or reply, except in pcall or a corou
     ["return 'caught ' .. select(2, pcall(redis.call, 'slow', 'fail-in-reply'))", 'caught ERR lazy', 0],
     ["return '' .. coroutine.wrap(function() return #redis.call('slow', 'set') end)()", '1500', 0],
   ] as const) {
-    const script = { sha: 'sha', source: Buffer.from(source), isReadOnly: true };
-    const handle = new KeyHandle(undefined, {
-      time: exactTime(1),
-      valueBytesMax: 1,
-      random: () => 0,
-      outbox: noOutbox,
-    });
-    const work = machine.run({ script, keys: [], args: [], isReadOnly: true }, handle, {
-      bytecode: machine.compile(script),
-    });
+    const { handle, work } = startScript(machine, source);
     for (let count = 0; count < pauseCount; count++) {
       assert.equal(work.next().done, false, source);
       assert.equal(handle.operation.isInLongCommand, true, 'the command looks ahead for its keys');
@@ -75,3 +66,39 @@ test('a script pauses within a long command or reply, except in pcall or a corou
     );
   }
 });
+
+test('a loop of long commands pauses after each, so that it cannot run for ever on keys that are not loaded', (context) => {
+  let nowMs = 0;
+  context.mock.method(operationClock, 'monotonicMs', () => nowMs);
+  const slow = defineCommand('slow key', 'string readonly 1.0.0', 'Takes two time slices.', function* () {
+    nowMs += 100;
+    yield;
+    return integerReply(0);
+  });
+  const { handle, work } = startScript(
+    new ScriptMachine(() => slow),
+    "local sum = 0 for count = 1, 3 do sum = sum + count + redis.call('slow', 'key') end return sum",
+  );
+  const looksAhead: (boolean | undefined)[] = [];
+  let step = work.next();
+  for (; step.done !== true; step = work.next()) looksAhead.push(handle.operation.isInLongCommand);
+  assert.deepEqual(looksAhead, [true, false, true, false, true, false]);
+  assert.deepEqual(step.value, integerReply(6));
+});
+
+function startScript(
+  machine: ScriptMachine,
+  source: string,
+): { readonly handle: KeyHandle; readonly work: Sliced<Reply> } {
+  const script = { sha: 'sha', source: Buffer.from(source), isReadOnly: true };
+  const handle = new KeyHandle(undefined, {
+    time: exactTime(1),
+    valueBytesMax: 1,
+    random: () => 0,
+    outbox: noOutbox,
+  });
+  const work = machine.run({ script, keys: [], args: [], isReadOnly: true }, handle, {
+    bytecode: machine.compile(script),
+  });
+  return { handle, work };
+}
