@@ -51,8 +51,11 @@ export class RetryingClient implements Disposable {
    * Retries until it gets a reply that a retry would not change, and returns that reply. When the retry timeout expires, throws `KeyUnavailableError`
    * if the node is ready to serve other requests, and `CommandFailure` otherwise.
    */
-  async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<HttpReply> {
-    const deadlineMs = performance.now() + this.#retryTimeoutMs;
+  async send(
+    request: Omit<NodeRequest, 'timeoutMs' | 'agent'>,
+    { retryTimeoutMs = this.#retryTimeoutMs }: { readonly retryTimeoutMs?: number } = {},
+  ): Promise<HttpReply> {
+    const deadlineMs = performance.now() + retryTimeoutMs;
     for (let backoffMs = backoffMsMin; ; backoffMs = Math.min(2 * backoffMs, backoffMsMax)) {
       const reply = await requestNode(this.#address, {
         ...request,

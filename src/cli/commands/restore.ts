@@ -157,8 +157,17 @@ function formatMergeJson(
   { report, refused, next }: MergeBackupResult,
   { isDryRun }: { readonly isDryRun: boolean },
 ): string {
-  const { created, replaced, deleted, left, newer, deletedLater, expired } = report;
-  const tallies = { created, replaced, deleted, left, newer, deleted_later: deletedLater, expired };
+  const { created, replaced, deleted, left, newer, deletedLater, expired, unreadable } = report;
+  const tallies = {
+    created,
+    replaced,
+    deleted,
+    left,
+    newer,
+    deleted_later: deletedLater,
+    expired,
+    unreadable,
+  };
   const fields = { dry_run: isDryRun, ...tallies, refused: refused.count, resume_from: next ?? null };
   return JSON.stringify(fields, undefined, 2);
 }

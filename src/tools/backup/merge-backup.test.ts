@@ -8,6 +8,7 @@ import {
   startStoredNode,
   temporaryFolder,
 } from '../../../test/support/frontends/stored-node.ts';
+import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { buildBTreeRun } from '../../../test/support/pages/tree-run.ts';
 import { createRecord, type RecordFields } from '../../../test/support/storage/store-contract-records.ts';
@@ -57,6 +58,24 @@ test('keys that the cluster refuses are named, and all others written [slow]', a
   assert.deepEqual([counts.written, refused.count, next], [21, 10, undefined]);
   assert.match(refused.lines[0] ?? '', /^"\d+": .*5 bytes/);
   assert.equal(target.records.get('licence')?.version.expiresAtMs, farMs);
+});
+
+test('a key that the cluster cannot read is still overwritten [slow]', async (t) => {
+  const folder = await temporaryFolder(t);
+  const source = await startStoredNode(t, { id: 'n1', folder });
+  await source.store.merge(createRecord({ key: 'cart', value: 'apples' }));
+  const { backup, manifest } = await backUpNodes(folder, [source]);
+
+  const { port, node: target } = await startHarness(t);
+  target.read = () => Promise.resolve(quorumNotMet);
+  using client = new RetryingClient({ host: '127.0.0.1', port }, 0);
+  const options = { folder: backup, manifest, client, task: new LongTask(), firstPartition: 0 };
+  const { report, refused } = await mergeBackup({ ...options, overwrite: true });
+  assert.deepEqual([refused.lines, [...target.records.keys()]], [[], ['cart']]);
+  assert.match(
+    report.format({ isDryRun: false }),
+    /1 key replaced: "cart"\n {2}1 that the cluster could not read/,
+  );
 });
 
 test('a backup names its partitioner, and merges into a cluster with another one [slow]', async (t) => {

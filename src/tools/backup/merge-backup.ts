@@ -15,7 +15,7 @@ import { verifyFiles, type BackupManifest } from './backup-manifest.ts';
 import { openBackup, readCollectionParts } from './backup-folders.ts';
 import { KeySelection } from './key-selection.ts';
 import { MergeReport } from './merge-report.ts';
-import { predictOutcome, readStoredState } from './stored-state.ts';
+import { predictOutcome, readStateBeforeWrite, readStoredState } from './stored-state.ts';
 import type { LongTask } from '../long-task.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
@@ -84,7 +84,7 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
       // When a key migrates into a key group, its former record becomes a tombstone. Restoring that tombstone
       // would delete the migrated key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
-      const stored = await readStoredState(client, content);
+      const stored = await (isDryRun ? readStoredState : readStateBeforeWrite)(client, content);
       const outcome = isDryRun
         ? predictOutcome(stored, { overwrite, isDelete: tombstone })
         : await writeContent(client, content, { overwrite, isDelete });

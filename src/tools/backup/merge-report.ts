@@ -12,7 +12,7 @@ interface KeyTally {
   readonly examples: string[];
 }
 
-/** Each key has one of the first four effects. The last three tallies count some of those keys again. */
+/** Each key has one of the first four effects. The other tallies count some of those keys again. */
 export class MergeReport {
   readonly created = createTally();
   readonly replaced = createTally();
@@ -25,6 +25,8 @@ export class MergeReport {
   readonly deletedLater = createTally();
   /** Keys that are left because the backup's value has expired. */
   readonly expired = createTally();
+  /** Keys that count as replaced, although the cluster could not read them before the write. */
+  readonly unreadable = createTally();
   readonly #overwrite: boolean;
 
   constructor({ overwrite }: { readonly overwrite: boolean }) {
@@ -48,6 +50,7 @@ export class MergeReport {
     const newer = exists && age === 'newer' ? [this.newer] : [];
     switch (outcome) {
       case 'written':
+        if (age === 'unknown') return [this.replaced, this.unreadable];
         return exists ? [this.replaced, ...newer] : [this.created];
       case 'newer':
         return [this.left, ...newer];
@@ -60,7 +63,7 @@ export class MergeReport {
 
   /** The report for people, followed by advice if deleted keys were left. */
   format({ isDryRun }: { readonly isDryRun: boolean }): string {
-    const { created, replaced, deleted, left, newer, deletedLater, expired } = this;
+    const { created, replaced, deleted, left, newer, deletedLater, expired, unreadable } = this;
     const effect = (tally: KeyTally, verb: string): string =>
       withExamples(`${countKeys(tally)} ${isDryRun ? 'would be ' : ''}${verb}`, tally);
     const detail = (tally: KeyTally, text: string): readonly string[] =>
@@ -71,6 +74,7 @@ export class MergeReport {
       effect(created, 'created'),
       effect(replaced, 'replaced'),
       ...(this.#overwrite ? newerLines : []),
+      ...detail(unreadable, 'that the cluster could not read before'),
       ...(deleted.count === 0 ? [] : [effect(deleted, 'deleted, as in the backup')]),
       effect(left, 'left'),
       ...(this.#overwrite ? [] : newerLines),

@@ -11,27 +11,35 @@ import { joinStates } from '../../core/siblings/sibling-state.ts';
 import { parseLatestEntityTag } from '../../frontends/http/kv/entity-tag.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
 import { formatErrorReply } from '../../program/api-client/reply-fields.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import type { KeyContent } from '../../replica/groups/group-contents.ts';
 import { acceptHeader, currentTimeMs } from '../export-keys.ts';
 import { KeyRefusedError, type HttpReply, type RetryingClient } from '../retrying-client.ts';
 import type { ImportOutcome } from '../version-writer.ts';
 
+/** How long a read that only serves the report is retried. It outlasts a busy node, and costs little if many keys are unreadable. */
+const reportRetryTimeoutMs = 1_000;
+
 export interface StoredState {
   /** Whether the key has a value in the cluster. */
   readonly exists: boolean;
   /** How the cluster's value or tombstone relates to the backup's version. It is `older` if the cluster has neither. */
-  readonly age: 'older' | 'same' | 'newer';
+  readonly age: 'older' | 'same' | 'newer' | 'unknown';
   /** Whether the backup's value has expired. */
   readonly hasBackupExpired: boolean;
 }
 
 /** Throws `KeyRefusedError` if the key cannot be read. */
-export async function readStoredState(client: RetryingClient, content: KeyContent): Promise<StoredState> {
+export async function readStoredState(
+  client: RetryingClient,
+  content: KeyContent,
+  options: { readonly retryTimeoutMs?: number } = {},
+): Promise<StoredState> {
   const { contentType, expiresAtMs } = content.version;
   // With a range, the node reports the original version, and does not load a large collection in full.
   const headers = { accept: `${siblingsContentType}, ${acceptHeader}`, range: 'items=0-' };
   const read = (method: string): Promise<HttpReply> =>
-    client.send({ method, path: keyPath(content.key), headers });
+    client.send({ method, path: keyPath(content.key), headers }, options);
   const isAnswer = ({ status }: HttpReply): boolean => [200, 206, 404].includes(status);
   let reply = await read('HEAD');
   // Only GET returns the siblings, or the reason for an error.
@@ -43,6 +51,19 @@ export async function readStoredState(client: RetryingClient, content: KeyConten
     age: compareSiblings(reply, content) ?? compareVersions(reply, content),
     hasBackupExpired: expiresAtMs !== 0 && expiresAtMs <= currentTimeMs(reply),
   };
+}
+
+/** The state of a key that is about to be written. An unreadable key may still be writable, and is assumed to have a value. */
+export async function readStateBeforeWrite(
+  client: RetryingClient,
+  content: KeyContent,
+): Promise<StoredState> {
+  try {
+    return await readStoredState(client, content, { retryTimeoutMs: reportRetryTimeoutMs });
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    return { exists: true, age: 'unknown', hasBackupExpired: false };
+  }
 }
 
 /** The outcome that writing the backup's version would have. */
