@@ -3,15 +3,19 @@
  * output of a killed export is never mistaken for a complete one. No existing data is overwritten.
  */
 
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { link, lstat, open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 
 import { errnoOf } from '../platform/disk/disk-error.ts';
 import { syncFolder } from '../platform/disk/sync-folder.ts';
-import { CommandFailure } from '../program/command-failure.ts';
+import { CommandFailure, UsageFailure } from '../program/command-failure.ts';
 
 const partialSuffixPattern = /^\.[0-9a-f]{8}\.partial$/;
+/** The longest name that leaves space for the suffix, since file systems allow 255 bytes. */
+const stemBytesMax = 255 - '.01234567.partial'.length;
+/** The errors of a folder that may be written but not read, or whose file system cannot sync folders. */
+const unsyncableErrnos = new Set(['EACCES', 'EPERM', 'EINVAL', 'ENOTSUP']);
 
 export class ExportFile implements AsyncDisposable {
   /** The file that is being written. */
@@ -34,18 +38,17 @@ export class ExportFile implements AsyncDisposable {
 
   /** Starts a new file or, if `isResumed`, appends to the file of the interrupted export. Throws `CommandFailure` if the name is taken. */
   static async open(finalPath: string, { isResumed }: { readonly isResumed: boolean }): Promise<ExportFile> {
+    if (finalPath === '') throw new UsageFailure('The file name is empty.');
     const isTaken = await exists(finalPath);
     if (isTaken && !isResumed)
       throw new CommandFailure(`${finalPath} already exists. Choose a different file name.`);
-    const candidates = isResumed
-      ? [...(isTaken ? [finalPath] : []), ...(await listPartialFiles(finalPath))]
-      : [];
+    const candidates = isResumed ? await listResumableFiles(finalPath, { isTaken }) : [];
     if (candidates.length > 1) {
       throw new CommandFailure(
         `Several files could be resumed: ${candidates.join(', ')}. Keep only the file of the interrupted export.`,
       );
     }
-    const [path = `${finalPath}.${randomBytes(4).toString('hex')}.partial`] = candidates;
+    const [path = `${toPartialStem(finalPath)}.${randomBytes(4).toString('hex')}.partial`] = candidates;
     const handle = await open(path, candidates.length === 0 ? 'ax' : 'a');
     return new ExportFile(handle, { path, finalPath, sizeBytes: (await handle.stat()).size });
   }
@@ -90,9 +93,8 @@ export class ExportFile implements AsyncDisposable {
       }
       await rename(path, this.#finalPath);
     }
-    // A folder that may be written but not read cannot be synced.
     await syncFolder(dirname(path)).catch((error: unknown) => {
-      if (errnoOf(error) !== 'EACCES') throw error;
+      if (!unsyncableErrnos.has(errnoOf(error) ?? '')) throw error;
     });
   }
 
@@ -104,11 +106,31 @@ export class ExportFile implements AsyncDisposable {
   }
 }
 
-async function listPartialFiles(finalPath: string): Promise<readonly string[]> {
-  const [folder, name] = [dirname(finalPath), basename(finalPath)];
-  return (await readdir(folder))
+/** The path of a temporary file, without its suffix. A name that is too long is replaced with its hash. */
+function toPartialStem(finalPath: string): string {
+  const name = basename(finalPath);
+  if (Buffer.byteLength(name) <= stemBytesMax) return finalPath;
+  return join(dirname(finalPath), createHash('sha256').update(name).digest('hex'));
+}
+
+async function listResumableFiles(
+  finalPath: string,
+  { isTaken }: { readonly isTaken: boolean },
+): Promise<readonly string[]> {
+  const stem = toPartialStem(finalPath);
+  const [folder, name] = [dirname(stem), basename(stem)];
+  const names = await readdir(folder).catch((error: unknown) => {
+    if (errnoOf(error) !== 'EACCES') throw error;
+    if (isTaken) return [];
+    throw new CommandFailure(
+      `${folder} cannot be listed to find the unfinished export. Give the name of its .partial file, and rename that afterwards.`,
+      { cause: error },
+    );
+  });
+  const partialPaths = names
     .filter((other) => other.startsWith(name) && partialSuffixPattern.test(other.slice(name.length)))
     .map((other) => join(folder, other));
+  return isTaken ? [finalPath, ...partialPaths] : partialPaths;
 }
 
 async function exists(path: string): Promise<boolean> {
