@@ -24,7 +24,7 @@ import { formatKey, isStorable, toValidStoredKey, type RedisKey } from './store-
 const retryTimeoutMsDefault = 60_000;
 const retryDelayMs = 500;
 /** Transient errors: the command had no effect, and a retry may succeed. */
-const transientErrorPattern = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
+export const transientErrorPattern = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
 /**
  * Commands of an AOF that are not sent, because they change no data or are handled in this file. `XIDMPRECORD` and `XCFGSET` only configure the
  * deduplication of stream entries.

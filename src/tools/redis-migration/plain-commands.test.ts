@@ -18,6 +18,8 @@ import { CommandSender, readRespCommands } from './command-sender.ts';
 import { parseCommandText } from './command-text.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { readPlainCommands } from './plain-commands.ts';
+import { RedisClient } from './redis-client.ts';
+import { RedisError, type Arg } from './resp.ts';
 
 /** Imports the lines, and returns the errors. */
 async function importLines(
@@ -152,7 +154,7 @@ test('a login in the file applies to every database and to a resumed import, and
     'AUTH ada hunter; AUTH ada ada-token; SET a 1; SELECT 1; SET b 1; WATCH b; MULTI; SET c 1; EXEC',
   );
   assert.match(
-    (await importLines(harness, lines, { from: 5 })).join(),
+    (await importLines(harness, lines, { from: 6 })).join(),
     /its WATCH failed or was interrupted/,
   );
   assert.deepEqual([...harness.node.records.keys()], []);
@@ -173,4 +175,28 @@ test('a large transaction is imported, unless the node refuses one of its comman
   const mset = `MSET ${sets.map((_, index) => `m${index} 1`).join(' ')}`;
   assert.deepEqual(await importLines(harness, ['MULTI', 'INCR n', mset, 'INCR n', 'EXEC']), []);
   assert.deepEqual(await call(await harness.connect(), 'MGET n m12999'), ['2', '1']);
+});
+
+test('an entry has the same number whether or not the node accepts earlier entries', async (t) => {
+  const sets = Array.from({ length: 1_001 }, () => 'SET a long');
+  const lines = ['AUTH ada ada-token', 'MULTI', ...sets, 'EXEC', 'SET b 1', 'SET c 1'];
+  const anonymous = { default: { write: ['b', 'c'] } };
+  for (const users of [anonymous, { ...anonymous, ada: { write: [''] } }]) {
+    const harness = await startRedisHarness(t, { access: createAccess(users).access });
+    assert.deepEqual(await importLines(harness, lines, { from: sets.length + 3 }), []);
+    assert.deepEqual([...harness.node.records.keys()], ['c']);
+  }
+});
+
+test('a transaction is repeated if the node is too busy to queue a command [slow]', async (t) => {
+  const harness = await startRedisHarness(t);
+  const callWith = t.mock.method(RedisClient.prototype, 'callWith');
+  // The third call is the second command. A node that refuses it aborts the transaction, as it does for an unknown command.
+  callWith.mock.mockImplementationOnce(async function (this: RedisClient, args: readonly Arg[]) {
+    assert.equal(args.join(' '), 'INCR b');
+    await this.call('UNKNOWN');
+    return new RedisError('BUSY this node has no memory for the arguments of a long request');
+  }, 2);
+  assert.deepEqual(await importLines(harness, split('MULTI; INCR a; INCR b; EXEC')), []);
+  assert.deepEqual(await call(await harness.connect(), 'MGET a b'), ['1', '1']);
 });

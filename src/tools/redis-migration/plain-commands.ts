@@ -3,6 +3,8 @@
  *
  * The import uses several connections, reopens them, and can resume at any entry. So the commands that change a connection are not sent as
  * they are. Their state is kept here, and each entry carries the database, login and `WATCH` that apply to it.
+ *
+ * The number of an entry depends only on the file, not on what the node refuses, so that `--from` means the same in every run.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -30,7 +32,10 @@ import {
   type NamedCommand,
 } from './plain-transaction.ts';
 
-type UnnumberedEntry = Omit<ImportEntry, 'number'>;
+interface UnnumberedEntry extends Omit<ImportEntry, 'number'> {
+  /** How many entry numbers it takes: one for each of its commands, and at least one. */
+  readonly numberCount?: number;
+}
 
 interface OpenTransaction {
   /** The name of its `MULTI` in messages. */
@@ -61,7 +66,10 @@ export async function* readPlainCommands(
       yield { ...refusedEntry(command.name, reason), number };
       return;
     }
-    for (const entry of await connection.accept(command)) yield { ...entry, number: number++ };
+    for (const { numberCount = 1, ...entry } of await connection.accept(command)) {
+      yield { ...entry, number };
+      number += Math.max(numberCount, 1);
+    }
   }
   const { transaction } = connection;
   if (transaction !== undefined)
@@ -154,7 +162,9 @@ class FileConnection {
         if (name === 'auth' && args.length > 3) throw syntaxError();
         const credentials = name === 'auth' ? args.slice(1) : parseHello(args).credentials;
         if (credentials !== undefined) this.#sender = await this.#initialSender.logIn(toLogin(credentials));
-        return [];
+        // A refused login is an entry, so an accepted one must be an entry too.
+        const done = { key: undefined, commandCount: 0, run: () => Promise.resolve() };
+        return [{ name: command.name, bytes: 0, parse: () => done }];
       }
       default:
         return [this.#toEntry(command.name, [command], () => sender.run({ database, args }))];
@@ -173,7 +183,7 @@ class FileConnection {
         for (const part of parts) await checkTransaction(part, target);
       } catch (error) {
         if (!(error instanceof KeyRefusedError)) throw error;
-        return [refusedEntry(name, error.message)];
+        return [{ ...refusedEntry(name, error.message), numberCount: commands.length }];
       }
     }
     const runsAlone = watch !== undefined || parts.length > 1;
@@ -196,7 +206,7 @@ class FileConnection {
       return { key, otherKeys, commandCount: commands.length, run };
     };
     const bytes = commands.flatMap(({ args }) => args).reduce((sum, arg) => sum + arg.length, 0);
-    return { name, bytes, parse };
+    return { name, bytes, parse, numberCount: commands.length };
   }
 }
 

@@ -6,7 +6,7 @@
 import type { Args } from '../../frontends/redis/command/command-args.ts';
 import { argumentOverheadBytes } from '../../frontends/redis/redis-limits.ts';
 import { KeyRefusedError } from '../retrying-client.ts';
-import type { CommandSender } from './command-sender.ts';
+import { transientErrorPattern, type CommandSender } from './command-sender.ts';
 import type { RedisClient } from './redis-client.ts';
 import { RedisError, type RedisReply } from './resp.ts';
 
@@ -144,8 +144,8 @@ async function commitInHalves(
 }
 
 /**
- * Returns the reply to the final command, or throws `KeyRefusedError` if a command was not queued. All commands are written in one tick, so
- * that no other entry's command falls inside the transaction.
+ * Returns the reply to the final command. If a command was not queued, returns its error if that is transient, and otherwise throws
+ * `KeyRefusedError`. All commands are written in one tick, so that no other entry's command falls inside the transaction.
  */
 async function send(
   client: RedisClient,
@@ -159,8 +159,9 @@ async function send(
   ]);
   for (const [index, { name }] of commands.entries()) {
     const queueReply = queueReplies[index];
-    if (queueReply instanceof RedisError)
-      throw new KeyRefusedError(`nothing was written: ${name()}: ${queueReply.message}`);
+    if (!(queueReply instanceof RedisError)) continue;
+    if (transientErrorPattern.test(queueReply.message)) return queueReply;
+    throw new KeyRefusedError(`nothing was written: ${name()}: ${queueReply.message}`);
   }
   return reply;
 }
