@@ -143,7 +143,7 @@ test('every command has a permission, and each subcommand with its own permissio
   );
   for (const { name, syntax, permissions } of commands) {
     for (const [subcommand, permission] of permissions) {
-      assert.match(permission, /^(?:none|user|read|script|monitor|admin)$/, name);
+      assert.match(permission, /^(?:none|user|read|script|flush|monitor|admin)$/, name);
       assert.ok(syntax.includes(subcommand.toUpperCase()), `${name} ${subcommand}`);
     }
   }
