@@ -19,6 +19,7 @@ import type { User, Users } from '../access/users.ts';
 import type { NodeAccess } from '../operations/execute-operation.ts';
 import type { GatewayRequest } from '../operations/redis-gateway.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
+import { unmapIpv4 } from '../sockets/socket-address.ts';
 import type { StepDownCause } from '../../replica/advertised-node/master-tracker.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
@@ -234,8 +235,8 @@ export class Session implements WaitingClient {
     this.id = options.id;
     this.server = options.server;
     this.node = options.server.node;
-    this.address = options.address;
-    this.localAddress = options.localAddress;
+    this.address = unmapIpv4(options.address);
+    this.localAddress = unmapIpv4(options.localAddress);
     this.isForwarded = options.isForwarded === true;
     this.writtenVersions = this.isForwarded ? new Map() : undefined;
     this.subscriptions = new SessionSubscriptions(this);

@@ -11,6 +11,7 @@ import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { Reservation, type ReplyAccount, type ReplyOrder } from '../../memory/reservation.ts';
+import { unmapIpv4 } from '../../sockets/socket-address.ts';
 import { admitBody, BodyReader, type PendingBody } from './body-reader.ts';
 import { renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyRequestContext, FrontendLoad, BodyLimits } from '../kv/key-request-context.ts';
@@ -83,7 +84,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
   }
 
   get remoteAddress(): string {
-    return this.req.socket.remoteAddress ?? '';
+    return unmapIpv4(this.req.socket.remoteAddress ?? '');
   }
 
   /** Always undefined, because `node:http` streams the body after the headers. */

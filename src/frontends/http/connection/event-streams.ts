@@ -15,6 +15,7 @@ import { clientLimits } from '../../client-limits.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import { ReplyAccount } from '../../memory/reservation.ts';
 import { logSlowReader } from '../../sockets/slow-readers.ts';
+import { unmapIpv4 } from '../../sockets/socket-address.ts';
 import { findProgramName } from '../client-name.ts';
 import type { ClientReply } from './client-reply.ts';
 import { heapCosts, type HeapBudget } from './heap-budget.ts';
@@ -129,7 +130,7 @@ export class EventStreams {
     const isOverdrawn = this.#account.budget.isOverdrawn;
     if (reply.writableLength > (isOverdrawn ? overdrawnBacklogBytesMax : clientLimits.clientOutputBytesMax)) {
       this.#observer.count('http.disconnected.messages_not_read');
-      const address = `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`;
+      const address = `${unmapIpv4(socket.remoteAddress ?? '?')}:${socket.remotePort ?? 0}`;
       logSlowReader(this.#observer, {
         address,
         name: findProgramName(headers),

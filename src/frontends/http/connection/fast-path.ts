@@ -17,6 +17,7 @@ import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
+import { unmapIpv4 } from '../../sockets/socket-address.ts';
 import { ReadStallTimer, replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
 import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyRequestContext } from '../kv/key-request-context.ts';
@@ -73,7 +74,7 @@ export class FastPathConnection {
   }
 
   get remoteAddress(): string {
-    return this.#socket.remoteAddress ?? '';
+    return unmapIpv4(this.#socket.remoteAddress ?? '');
   }
 
   get idleSinceMs(): number | undefined {

@@ -35,5 +35,5 @@ export function redisNodeIdOf({ ids }: ClusterMember): string {
 }
 
 function parseHost(address: string): string {
-  return address.replace(/:\d+$/, '').replace(/^::ffff:/, '');
+  return address.replace(/:\d+$/, '');
 }

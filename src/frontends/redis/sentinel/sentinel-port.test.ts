@@ -15,6 +15,7 @@ import { commands } from '../command/command-table.ts';
 import { SentinelPort, type SentinelPortOptions } from './sentinel-port.ts';
 
 interface Harness {
+  readonly port: SentinelPort;
   /** The state that the node's master tracker reports. */
   readonly state: {
     named?: string;
@@ -84,7 +85,7 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
     announced = state.named;
     listener?.onHealthChange?.();
   };
-  return { state, counts, sockets, announce, connect };
+  return { port, state, counts, sockets, announce, connect };
 }
 
 function raw(client: RawRedisClient, request: string): Promise<string> {
@@ -95,6 +96,23 @@ function raw(client: RawRedisClient, request: string): Promise<string> {
 async function entries(client: RawRedisClient, request: string): Promise<readonly string[]> {
   return ((await call(client, request)) as string[][]).map((fields) => fields.join(' '));
 }
+
+test('an IPv4 client of a port that listens on IPv6 too is known by its IPv4 address', async (context) => {
+  const members = () => [{ ids: ['n2'], host: 'n2', port: 9_002 }];
+  const { connect, port } = await start(context, { members, machineHost: '172.18.0.1' });
+  const accept = port.accept.bind(port);
+  context.mock.method(port, 'accept', (socket: Socket) =>
+    accept(
+      Object.defineProperties(socket, {
+        remoteAddress: { value: '::ffff:172.18.0.1' },
+        localAddress: { value: '::ffff:172.18.0.2' },
+      }),
+    ),
+  );
+  const client = await connect();
+  assert.match(await raw(client, 'CLIENT INFO'), / addr=172\.18\.0\.1:\d+ laddr=172\.18\.0\.2:/);
+  assert.deepEqual(await call(client, 'SENTINEL get-master-addr-by-name mymaster'), ['127.0.0.1', '9002']);
+});
 
 const users = { app: { write: [''], channels: [''] }, ops: { isAdmin: true } };
 

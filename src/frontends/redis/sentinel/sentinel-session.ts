@@ -4,6 +4,7 @@ import type { SubscriptionKind } from '../../../protocol/pubsub-messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Access } from '../../access/access.ts';
 import type { User } from '../../access/users.ts';
+import { unmapIpv4 } from '../../sockets/socket-address.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { CommandError, type ProtocolVersion, type Reply } from '../protocol/reply.ts';
 import type { Sentinel, SentinelClient } from './sentinel.ts';
@@ -48,8 +49,8 @@ export class SentinelSession implements SentinelClient {
   constructor(options: Pick<SentinelSession, 'id' | 'server' | 'address' | 'localAddress'>) {
     this.id = options.id;
     this.server = options.server;
-    this.address = options.address;
-    this.localAddress = options.localAddress;
+    this.address = unmapIpv4(options.address);
+    this.localAddress = unmapIpv4(options.localAddress);
     this.connectedAtMs = options.server.node.wallNow();
   }
 
