@@ -5,7 +5,7 @@
  * and listeners, on the same addresses as the previous incarnation.
  */
 
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
@@ -150,7 +150,7 @@ export class NodeNetwork {
   async checkBindings(): Promise<void> {
     const { settings, resolver, observer } = this.#options;
     // The first worker speaks for its node, and `--peer-listen` takes that worker's port.
-    if ((settings.node.worker?.number ?? 1) > 1) return;
+    if (!isFirstWorker(settings)) return;
     const peers = this.#getNodes()
       .filter(({ id }) => id !== settings.node.id)
       .map(({ id, address, peerAddress = address }) => ({ id, host: peerAddress.host }));
@@ -290,7 +290,7 @@ export class NodeNetwork {
       flag: sharedListen === undefined ? '--listen' : '--peer-listen',
     });
     this.#listenAddress = { ...this.#listenAddress, port };
-    leftovers.start();
+    if (isFirstWorker(settings)) leftovers.start();
     if (peerListen !== undefined)
       await listenOn(peerListen, () => ({ protocols: transport.protocols }), { flag: '--peer-listen' });
     if (sharedListen !== undefined && !listensOnSharedPort(settings, observer)) return;
@@ -386,12 +386,18 @@ export class NodeNetwork {
 
   async #findRedisLeftovers(node: DynamoNode, closers: CloserStack): Promise<RedisLeftovers> {
     const { clock, observer, settings } = this.#options;
-    const { nodesFile, dataDirectory } = settings;
+    const { nodesFile, dataDirectory, sharedListen } = settings;
     const formatImport = (path: string): string =>
       nodesFile === undefined
-        ? formatCommandLine('import', path, '--addr', formatAddress(toLocalAddress(this.#listenAddress)))
+        ? formatCommandLine(
+            'import',
+            path,
+            '--addr',
+            formatAddress(toLocalAddress(sharedListen ?? this.#listenAddress)),
+          )
         : formatCommandLine('import', path, '--config', resolve(nodesFile));
-    const paths = await findRedisFiles(dataDirectory);
+    // A request to the shared port reaches any worker, so each reports the files in the node's folder (`worker-folders.ts`).
+    const paths = await findRedisFiles(isFirstWorker(settings) ? dataDirectory : dirname(dataDirectory));
     const leftovers = new RedisLeftovers({ node, paths, formatImport, clock, observer });
     closers.add(() => leftovers.stop());
     return leftovers;
@@ -495,6 +501,11 @@ function createPeerHttpClient(
     getStats: async (id, authorization) =>
       statsSchema.safeParse(await fetchJson(id, '/debug/figures', authorization)).data,
   };
+}
+
+/** Also true for a node without workers. */
+function isFirstWorker({ node }: ServeSettings): boolean {
+  return (node.worker?.number ?? 1) === 1;
 }
 
 /** If the node listens only on loopback addresses, returns its configured host names. Otherwise returns undefined. */

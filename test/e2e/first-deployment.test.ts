@@ -12,6 +12,7 @@ import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { multibulk } from '../support/redis/test-harness.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { skippedExitCode } from './faults/network-namespace.ts';
@@ -52,6 +53,33 @@ test("on a Redis server's volume, the log and status name an import that works, 
   assert.equal(imported.code, 0, imported.stderr);
   assert.equal(await (await fetch(`http://${address}/kv/cart`)).text(), 'apples');
   assert.doesNotMatch(await readStatus(), /appendonlydir/);
+});
+
+test("every worker reports Redis's files, and the log names the import once, with the shared port", async (context) => {
+  const data = await createFolder(context);
+  await writeFile(join(data, 'dump.rdb'), '');
+  const [port = 0] = await findFreePorts(1);
+  await using node = new LoggedCommand([
+    'serve',
+    '--listen',
+    `127.0.0.1:${port}`,
+    '--workers',
+    '2',
+    '-d',
+    data,
+  ]);
+  await node.waitForLog(/workers\.started/);
+  await node.waitForLog(new RegExp(`redis\\.files-ignored .* --addr 127\\.0\\.0\\.1:${port}\\b`));
+  const workerAddresses = [...node.log.matchAll(/node\.started .*bound="?([\d.:]+)/g)].map(
+    ([, address]) => address,
+  );
+  assert.equal(workerAddresses.length, 2, node.log);
+  for (const address of workerAddresses) {
+    await node.waitUntil(async () =>
+      (await (await fetch(`http://${address}/debug/persist`)).text()).includes('dump.rdb'),
+    );
+  }
+  assert.equal(node.log.match(/redis\.files-ignored/g)?.length, 1, node.log);
 });
 
 test('with OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf, a collector gets the spans as protobuf', async (context) => {

@@ -7,7 +7,11 @@ import type { Survey } from './survey.ts';
 
 /** One line for each node that reports such files. A node reports them only while the cluster has no keys. */
 export function redisFileWarnings({ members }: Survey, { config, addr }: InspectOptions): readonly string[] {
-  return members.flatMap(({ inspected: { name, address }, peers, storage }) => {
+  // All workers of a node report the same files.
+  const reporting = members.filter(({ storage }) => (storage?.redis_files?.length ?? 0) > 0);
+  const nodeNames = reporting.map(({ inspected }) => inspected.node ?? inspected.name);
+  return reporting.flatMap(({ inspected: { name, node = name, address }, peers, storage }, index) => {
+    if (nodeNames.indexOf(node) < index) return [];
     // `import` has no `--data-dir` to find the cluster by. With TLS, it needs the CA from the nodes file.
     const target = address.tls === undefined ? address : addr;
     const text = describeRedisFiles(storage?.redis_files ?? [], (path) =>
