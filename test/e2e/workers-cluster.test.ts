@@ -1,7 +1,7 @@
 /** Nodes with workers in a cluster: the commands treat a node's workers as one, and copies go to different machines. */
 
 import assert from 'node:assert/strict';
-import { writeFile } from 'node:fs/promises';
+import { chown, mkdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
@@ -77,6 +77,14 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
       `127.0.0.1:${addr2}`,
     ]);
     assert.match(backup.stdout, /not included: n1, n1-2/, backup.stderr);
+    const to = join(cluster.local.dataRoot, 'restored');
+    await mkdir(to);
+    if (process.getuid?.() === 0) await chown(to, 1_234, 1_234);
+    const backupFolder = join(cluster.local.dataRoot, 'backup');
+    const restored = await runCommand(['restore', backupFolder, 'n2', '--to', to, '--whole-cluster']);
+    assert.equal(restored.stdout, `n2: restored to ${to}\nn2-2: restored to ${join(to, 'worker-2')}\n`);
+    for (const path of ['worker-2', 'worker-2/log'])
+      assert.equal((await stat(join(to, path))).uid, (await stat(to)).uid, path);
     assert.match(await onCluster('start', 'n1'), /n1 .* started/);
 
     await onCluster('down');

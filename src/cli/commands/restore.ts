@@ -10,6 +10,7 @@ import { InvalidArgumentError } from 'commander';
 import { createInitialRecord } from '../../core/ring/cluster-record.ts';
 import { createNodeConfig, type ClusterSettings } from '../../config/cluster-settings.ts';
 import { dataDirectoryOf, openLocalCluster } from '../../server/local-cluster/local-cluster.ts';
+import { workerDirectory } from '../../server/worker-folders.ts';
 import { defaultDataRoot } from '../../config/default-nodes-file.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
@@ -210,7 +211,7 @@ async function restoreOffline(
   }
   for (const movedFolder of movedFolders)
     printDiagnostic(`The previous data was moved to ${movedFolder}; delete it when you no longer need it.`);
-  if (to !== undefined && !isWholeCluster && manifest.record.members.length > 1) {
+  if (to !== undefined && !isWholeCluster && manifest.record.members.length > targets.length) {
     printDiagnostic(
       'This node will fetch the membership from the other nodes. If you are restoring all nodes, rerun this command with --whole-cluster.',
     );
@@ -237,14 +238,15 @@ async function resolveTargets(
         `--to requires exactly one node id: one of ${manifest.nodes.map((node) => node.id).join(', ')}.`,
       );
     }
-    if (options.wholeCluster === true) {
-      requireComplete(manifest, options);
-      const missing = findMissingMembers(manifest).find((candidate) => candidate === id);
-      const dataDirectory = resolve(options.to);
-      if (missing !== undefined)
-        return [{ node: { id: missing, files: [] }, dataDirectory, startsEmpty: true }];
-    }
-    return [createTarget(id, resolve(options.to))];
+    if (options.wholeCluster === true) requireComplete(manifest, options);
+    const emptyIds = options.wholeCluster === true ? findMissingMembers(manifest) : [];
+    return listWorkerDirectories(manifest, { id, to: resolve(options.to) }).map(
+      ([workerId, dataDirectory]) => {
+        const missing = emptyIds.find((candidate) => candidate === workerId);
+        if (missing === undefined) return createTarget(workerId, dataDirectory);
+        return { node: { id: missing, files: [] }, dataDirectory, startsEmpty: true };
+      },
+    );
   }
   const cluster = await openLocalCluster(options);
   const { nodes } = cluster.settings;
@@ -267,6 +269,20 @@ async function resolveTargets(
     if (ids.length > 0 || !missing.has(node.id)) return createTarget(node.id, dataDirectory);
     return { node: { id: node.id, files: [] }, dataDirectory, startsEmpty: true };
   });
+}
+
+/** The id and the data directory of each worker of a node. The first worker has the node's id, and the others `<id>-<number>`. */
+function listWorkerDirectories(
+  { record }: BackupManifest,
+  { id, to }: { readonly id: string; readonly to: string },
+): readonly (readonly [id: string, dataDirectory: string])[] {
+  const otherIds = record.members.flatMap((member) =>
+    member.node === id && member.id !== id ? [member.id] : [],
+  );
+  return [
+    [id, to],
+    ...otherIds.map((other) => [other, workerDirectory(to, Number(other.slice(id.length + 1)))] as const),
+  ];
 }
 
 function requireComplete(manifest: BackupManifest, { partial }: RestoreOptions): void {

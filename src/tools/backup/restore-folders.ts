@@ -75,6 +75,11 @@ export async function restoreFolders(options: RestoreOptions): Promise<readonly 
         );
       }
     }
+    for (const { dataDirectory } of targets) {
+      // A worker's folder may just have been created, inside the data directory of its node.
+      if (targets.some((target) => target.dataDirectory === dirname(dataDirectory)))
+        await chownToDirectoryOwner(dirname(dataDirectory), dataDirectory);
+    }
     for (const target of targets) await stageFiles(options, target);
     const replacedFolders: string[] = [];
     for (const { dataDirectory } of targets)
