@@ -370,6 +370,19 @@ test('settings that a node accepts are rendered, also quoted numbers and boolean
   assert.deepEqual([config.quorum, config.antiEntropy], [{ n: 3, r: 2, w: 2 }, false]);
 });
 
+test('settings that the chart fills in may be left empty, but only if it fills them in', { skip }, () => {
+  const secrets = ['--set', 'tls.secretName=certificates,users.secretName=users'];
+  const expected = render(secrets);
+  for (const settings of [
+    { tls: null, peerTls: null, users: null },
+    { tls: '', peerTls: '', users: '' },
+    { tls: { ca: '', cert: null }, peerTls: {}, users: {} },
+  ])
+    assert.equal(render([...secrets, '--set-json', `settings=${JSON.stringify(settings)}`]), expected);
+  for (const name of ['tls', 'peerTls', 'users'])
+    assert.throws(() => render(['--set', `settings.${name}=null`]), new RegExp(`settings.${name} is empty`));
+});
+
 test(
   'settings that are misspelt or misread fail in Helm, as they would in a node',
   { skip },
@@ -416,6 +429,8 @@ test(
       ['n: 1', /false/],
       ['groups:\n    - bull:', /groups/],
       ['groups: [{}]', /groups/],
+      ["timing: { requestTimeoutMs: '2.000' }", /requestTimeoutMs/],
+      ["partitions: '1.000'", /partitions/],
     ] as const) {
       writeFileSync(file, `settings:\n  ${yaml}\n`);
       assert.throws(() => render(['--values', file]), message);

@@ -57,6 +57,11 @@ The selector of a StatefulSet can never change, so pods that are named after the
 {{- if .Values.users.secretName }}
 {{- $_ := set $file "users" "/etc/mini-dynamo-users/users.json" }}
 {{- end }}
+{{- range $name := list "tls" "peerTls" "users" }}
+{{- if and (hasKey $file $name) (empty (get $file $name)) }}
+{{- fail (printf "settings.%s is empty: remove it, or set tls.secretName or users.secretName" $name) }}
+{{- end }}
+{{- end }}
 {{- toPrettyJson $file }}
 {{- end }}
 
