@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
+import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.ts';
 import { judgeLiveness, statusAdvice, type MemberState } from './status-advice.ts';
 
 const ids = ['n1', 'n2', 'n3'];
@@ -177,7 +178,7 @@ test('the advice on lost nodes is a command that the cluster accepts in its stat
   );
   assert.match(
     adviseOnLoss(3, ['n2', 'n3']),
-    /not merely cut off.* remove n2 n3 --without-majority --accept-loss$/,
+    /not merely cut off.*split the cluster.* remove n2 n3 --without-majority --accept-loss$/,
   );
   assert.match(adviseOnLoss(2, ['n2']), / remove n2 --without-majority --accept-loss$/);
   assert.match(
@@ -185,6 +186,18 @@ test('the advice on lost nodes is a command that the cluster accepts in its stat
     /: mini-dynamo cancel$/,
   );
   assert.doesNotMatch(adviseOnLoss(3, ['n3'], { ring: { quorum: { n: 3, r: 1, w: 3 } } }), /remove/);
+});
+
+test('a rebalance that removes or replaces the lost nodes is not to be cancelled', () => {
+  const advise = (lost: readonly string[], wish: ClusterPage['members'][number]['wish']): string => {
+    const members = lost.map((id) => ({ id, node: id, wish: id === 'n5' ? wish : null }));
+    return adviseOnLoss(5, lost, { cluster: { changing: true, members } });
+  };
+  for (const wish of [{ go: 'remove' }, { go: 'remove', replaced_by: 'n6' }] as const) {
+    assert.match(advise(['n5'], wish), /wait for the membership change.*: mini-dynamo members$/);
+    assert.match(advise(['n4', 'n5'], wish), /: mini-dynamo cancel$/);
+  }
+  assert.match(advise(['n5'], { go: 'leave' }), /: mini-dynamo cancel$/);
 });
 
 test('the lost workers of a node get one piece of advice, on their node', () => {

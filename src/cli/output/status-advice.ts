@@ -14,6 +14,8 @@ import type { RequestFailure } from '../../program/api-client/node-client.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 import type { SafeToStopReply } from '../../program/api-client/safe-to-stop.ts';
 
+type ClusterMember = RouteReply<'GET /cluster'>['members'][number];
+
 /** The state that one member reported. A field is undefined if the member did not reply to the corresponding request. */
 export interface MemberState {
   readonly id: string;
@@ -33,7 +35,7 @@ export interface MemberState {
   readonly cluster?:
     | {
         readonly changing: boolean;
-        readonly members: readonly { readonly id: string; readonly node: string }[];
+        readonly members: readonly (Pick<ClusterMember, 'id' | 'node'> & Partial<ClusterMember>)[];
       }
     | undefined;
   readonly peers?: RouteReply<'GET /debug/peers'> | undefined;
@@ -297,13 +299,21 @@ function adviseOnLostNodes(
   const [subject, object] = nodes.length === 1 ? ['it is', 'it'] : [`${nodes.join(', ')} are`, 'them'];
   if (voters.length > 0 && voters.filter(isLost).length >= voters.length / 2) {
     return (
-      `Only if ${subject} permanently lost, and not merely cut off, give up the writes that no other node has ` +
+      `Only if ${subject} permanently lost, and not merely cut off, give up the writes that no other node has. ` +
+      'Removing a node that still runs can split the cluster for good ' +
       `(docs/operations/membership.md#without-a-majority): ${command('remove', ...nodes, '--without-majority', '--accept-loss')}`
     );
   }
   const replacement = `replace ${object} (docs/operations/runbooks.md#replace-a-dead-machine)`;
-  if (members.some(({ cluster }) => cluster?.changing === true))
-    return `If ${subject} permanently lost, cancel the membership change in progress before you ${replacement}: ${command('cancel')}`;
+  const cluster = members.find((member) => member.cluster)?.cluster;
+  if (cluster?.changing === true) {
+    // Unlike `leave`, the removal or replacement of a node that is down does not wait for it.
+    const isBeingRemoved = (node: string): boolean =>
+      cluster.members.some(({ node: other, wish }) => other === node && wish?.go === 'remove');
+    return nodes.every(isBeingRemoved)
+      ? `If ${subject} permanently lost, wait for the membership change in progress, which removes ${object}. To monitor it: ${command('members')}`
+      : `If ${subject} permanently lost, cancel the membership change in progress before you ${replacement}: ${command('cancel')}`;
+  }
   if (quorum !== undefined && ids.filter((id) => !isLost(id)).length < Math.max(quorum.r, quorum.w))
     return `If ${subject} permanently lost, ${replacement}.`;
   return `If ${subject} permanently lost, ${replacement}, or continue without ${object}: ${command('remove', ...nodes)}`;
