@@ -10,10 +10,10 @@ export function formatCommandLine(...args: readonly string[]): string {
   return [programName(process.argv[1] ?? '', process.env), ...args.map((arg) => shellQuote(arg))].join(' ');
 }
 
-/** Quotes an argument for the shell, if necessary. */
+/** Quotes an argument for the shell, if necessary. A backslash goes outside the quotes, because fish reads it as an escape inside them. */
 export function shellQuote(arg: string, platform = process.platform): string {
   if (platform === 'win32') return /^[\w./:\\-]+$/.test(arg) ? arg : `"${arg}"`;
-  return /^[\w./:@%+,-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", String.raw`'\''`)}'`;
+  return /^[\w./:@%+,-]+$/.test(arg) ? arg : `'${arg.replaceAll(/['\\]/g, String.raw`'\$&'`)}'`;
 }
 
 /** The command that invokes this program. `script` is the path of the running script, which may be a symlink. */
