@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 
 import type { StatusReport } from '../../src/cli/commands/status.ts';
+import { formatAddress } from '../../src/program/address.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
@@ -36,6 +37,24 @@ describe('--json', () => {
   }
 
   const eachNode = (fields: object): object => ({ nodes: cluster.ids.map((id) => ({ id, ...fields })) });
+
+  test('keys that differ from a followed server are listed whole and unquoted', async (context) => {
+    const server = await TemporaryCluster.create({
+      nodes: 1,
+      settings: { n: 1, r: 1, w: 1, partitions: 4, timing: patientTiming },
+    });
+    context.after(() => server.remove());
+    await server.start();
+    const key = '"long"'.repeat(40);
+    assert.ok(hasStatus(await server.client('n1').put(key, 'value'), 204));
+    assert.partialDeepStrictEqual(
+      await report(`follow redis://${formatAddress(server.node('n1').address)} --check`, 1),
+      {
+        different: 1,
+        differences: [{ database: 0, key }],
+      },
+    );
+  });
 
   test('keys are listed across pages, as text or base64', async () => {
     assert.deepEqual(await report('keys'), { keys: [], partial: false });

@@ -14,6 +14,13 @@ import { follow } from '../../tools/redis-migration/follower.ts';
 import { NodeClients, type NodeOptions } from '../../tools/redis-migration/node-clients.ts';
 import type { RedisServer } from '../../tools/redis-migration/redis-client.ts';
 import { parseRedisUrl, passwordVariable } from '../../tools/redis-migration/redis-url.ts';
+import {
+  decodeKeyId,
+  formatKey,
+  formatKeyId,
+  toKeyJson,
+  type RedisKey,
+} from '../../tools/redis-migration/store-keys.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 
@@ -93,7 +100,7 @@ async function followServer(
     copied: copiedCount,
     caught_up: isCaughtUp && unresponsiveMs === 0,
     extra: extraCount,
-    refused: [...refusedKeys].map(([key, reason]) => ({ key, reason })),
+    refused: [...refusedKeys].map(([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
   });
   if (!isSynced)
     throw new CommandFailure(
@@ -114,7 +121,7 @@ async function followServer(
     ...(refusedKeys.size === 0 ? [] : [`${refusedKeys.size} keys could not be written.`]),
     ...(extraCount === 0 ? [] : [`${extraCount} keys exist in the cluster but not on the server.`]),
   ];
-  if (refusedKeys.size > 0) for (const [key, reason] of refusedKeys) printDiagnostic(`${key}: ${reason}`);
+  for (const [keyId, reason] of refusedKeys) printDiagnostic(`${formatKeyId(keyId)}: ${reason}`);
   if (problems.length === 0) return;
   if (options.skip !== true) throw new CommandFailure(problems.join(' '));
   printDiagnostic(problems.join(' '));
@@ -127,11 +134,11 @@ function nodeOptions(options: ClientOptions): NodeOptions {
 async function check(task: LongTask, source: RedisServer, options: FollowCommandOptions): Promise<void> {
   using server = new DatabaseClients(source);
   using cluster = await NodeClients.open(nodeOptions(options));
-  const differences: { readonly key: string; readonly reason: string }[] = [];
-  const onDifference = (key: string, reason: string): void => {
+  const differences: object[] = [];
+  const onDifference = (key: RedisKey, reason: string): void => {
     if (differences.length === printedKeysMax) return;
-    differences.push({ key, reason });
-    printText(options, `${key}: ${reason}`);
+    differences.push({ ...toKeyJson(key), reason });
+    printText(options, `${formatKey(key)}: ${reason}`);
   };
   const { equal, different, inconclusive } = await compareStores({ server, cluster, task, onDifference });
   const busyNote =

@@ -20,7 +20,7 @@ import { KeySource } from './key-source.ts';
 import { scanClusterKeys, scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
 import { ConnectionLostError, KeyMovedError } from './redis-client.ts';
-import { formatKey, type RedisKey } from './store-keys.ts';
+import type { RedisKey } from './store-keys.ts';
 
 /** The default pauses between repeated comparisons of a key. They add up to 10 s. */
 const defaultPausesMs = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
@@ -43,7 +43,7 @@ export interface CompareOptions {
   readonly server: DatabaseClients;
   readonly cluster: NodeClients;
   readonly task: LongTask;
-  readonly onDifference: (key: string, reason: string) => void;
+  readonly onDifference: (key: RedisKey, reason: string) => void;
   /** The pause before each repeated comparison of the keys that differ. */
   readonly pausesMs?: readonly number[];
 }
@@ -105,7 +105,7 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
     });
   }
   const different = mismatches.filter(({ observedStates }) => observedStates.length <= pausesMs.length / 2);
-  for (const { key, difference } of different) onDifference(formatKey(key), difference);
+  for (const { key, difference } of different) onDifference(key, difference);
   const inconclusive = mismatches.length - different.length;
   return { equal: comparedCount - mismatches.length, different: different.length, inconclusive };
 }

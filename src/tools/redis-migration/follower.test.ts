@@ -14,6 +14,7 @@ import { DatabaseClients } from './database-clients.ts';
 import { toClusterExpiry, follow, type FollowResult } from './follower.ts';
 import { NodeClients } from './node-clients.ts';
 import type { RedisServer } from './redis-client.ts';
+import { formatKey } from './store-keys.ts';
 
 interface FollowerHandle {
   /** The progress that the follower shows. */
@@ -470,8 +471,8 @@ test('a key that the cluster refuses is reported until it is accepted', async (t
   await server.write('SET', 'b', '1');
   await until(() => valueIn(cluster, 'b') === '1');
   const { refused } = await stop();
-  assert.deepEqual([...refused.keys()], ['"a"']);
-  assert.match(refused.get('"a"') ?? '', /200 bytes/);
+  assert.deepEqual([...refused.keys()], ['0/a']);
+  assert.match(refused.get('0/a') ?? '', /200 bytes/);
 });
 
 test('both sides are compared key by key, and differences are named [slow]', async (t) => {
@@ -509,7 +510,7 @@ test('both sides are compared key by key, and differences are named [slow]', asy
   const found: Record<string, string> = {};
   const counts = await compareStores({
     ...{ server: there, cluster: here, task: new LongTask(), pausesMs: [0, 0] },
-    onDifference: (key, reason) => void (found[key] = reason),
+    onDifference: (key, reason) => void (found[formatKey(key)] = reason),
   });
   assert.deepEqual(counts, { equal: 3, different: 5, inconclusive: 0 });
   assert.deepEqual(found, {
@@ -547,7 +548,7 @@ test('a comparison fails over to another node when its node stops [slow]', async
   node = other;
   await ended.stop();
   for (const socket of ended.sockets) socket.destroy();
-  const onDifference = assert.fail;
+  const onDifference = (_: unknown, reason: string): void => assert.fail(reason);
   const counts = await compareStores({ server: there, cluster, task: new LongTask(), onDifference });
   assert.deepEqual(counts, { equal: 1, different: 0, inconclusive: 0 });
 });

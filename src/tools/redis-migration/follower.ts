@@ -34,14 +34,7 @@ import { CheckpointStore, type FollowerCheckpoint } from './checkpoint-store.ts'
 import { countKeys, parseInfo, type ServerState } from './server-state.ts';
 import { SettledOffsetTracker } from './settled-offset-tracker.ts';
 import { readSnapshot } from './rdb-reader.ts';
-import {
-  decodeKeyId,
-  librariesKey,
-  encodeKeyId,
-  formatKey,
-  formatKeyId,
-  type RedisKey,
-} from './store-keys.ts';
+import { decodeKeyId, librariesKey, encodeKeyId, formatKey, type RedisKey } from './store-keys.ts';
 
 const pollIntervalMs = 20;
 const retryMsMin = 300;
@@ -72,7 +65,7 @@ export interface FollowOptions extends NodeOptions {
 
 export interface FollowResult {
   readonly copiedCount: number;
-  /** The keys that the cluster rejected, each with the reason. They are missing or out of date in the cluster. */
+  /** The keys that the cluster rejected, by `encodeKeyId`, each with the reason. They are missing or out of date in the cluster. */
   readonly refused: ReadonlyMap<string, string>;
   /** The number of keys that exist only in the cluster, in the databases that were searched. */
   readonly extraCount: number;
@@ -182,10 +175,9 @@ class Follower {
       copier.stop();
       await Promise.all([copyTask, this.#saveTask, this.#loadTask.catch(() => undefined)]);
       if (this.#isInitialSyncDone) await this.#saveCheckpoint(true);
-      const refused = new Map([...copier.refusedKeys].map(([name, reason]) => [formatKeyId(name), reason]));
       return {
         copiedCount: copier.copiedCount,
-        refused,
+        refused: copier.refusedKeys,
         extraCount: this.#extraKeyFinder.retainedCount,
         lost: (lost ?? []).map(formatKey),
         isSynced,

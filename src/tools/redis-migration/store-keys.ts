@@ -9,7 +9,7 @@ import {
   toStoredKey,
 } from '../../frontends/redis/databases/database.ts';
 import { withRecordExpiry } from '../../frontends/values/field-expiry.ts';
-import { toPropertyName } from '../../frontends/values/json-key.ts';
+import { toKeyFields, toPropertyName } from '../../frontends/values/json-key.ts';
 import type { KeyVersion } from '../version-writer.ts';
 import type { SnapshotEntry } from './rdb-reader.ts';
 
@@ -93,4 +93,11 @@ export function decodeKeyId(keyId: string): CopyTarget {
 export function formatKeyId(keyId: string): string {
   const key = decodeKeyId(keyId);
   return key === librariesKey ? 'Function libraries' : formatKey(key);
+}
+
+/** Identifies a key in the output of `--json`. Unlike its name in messages, it is neither quoted nor shortened. */
+export function toKeyJson(target: CopyTarget): object {
+  return target === librariesKey
+    ? { libraries: true }
+    : { database: target.database, ...toKeyFields(target.key) };
 }
