@@ -8,7 +8,8 @@
 
 import { findFirstKey, parseStreamRead, toText } from './command-keys.ts';
 import { readEvents } from './event-stream.ts';
-import { onAbort, type ClientResponse, type ClientSession } from './failover.ts';
+import { onAbort } from './abort-listeners.ts';
+import type { ClientResponse, ClientSession } from './failover.ts';
 import type { CommandOptions } from './options.ts';
 import {
   encodeArgument,

@@ -9,7 +9,8 @@
  */
 
 import { followStream, openStream } from './event-stream.ts';
-import { onAbort, type ClientResponse, type ClientSession } from './failover.ts';
+import { onAbort } from './abort-listeners.ts';
+import type { ClientResponse, ClientSession } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { StoreError } from './store-error.ts';
 import { decodeBase64 } from './value-encoding.ts';

@@ -5,7 +5,8 @@
  * `X-Cut-Off`. Such a stream misses the events of other nodes, so it is used only while no node is ready.
  */
 
-import { onAbort, type ClientRequest, type ClientSession, type ClientResponse } from './failover.ts';
+import { onAbort } from './abort-listeners.ts';
+import type { ClientRequest, ClientSession, ClientResponse } from './failover.ts';
 
 /** compat(0.5.0): these nodes send no `X-Keep-Alive-Ms`, and a keep-alive only every 15 seconds. */
 const defaultKeepAliveMs = 20_000;

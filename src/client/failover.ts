@@ -12,6 +12,7 @@
  * - After every node has failed, the client backs off and starts again, until the call times out.
  */
 
+import { onAbort } from './abort-listeners.ts';
 import { formatError, wasNeverSent } from './fetch-errors.ts';
 import { parseNode } from './node-address.ts';
 import { NodeLiveness } from './node-liveness.ts';
@@ -613,40 +614,6 @@ function withoutForeignCredentials(
 /** The timeout of one attempt of a retryable request that sends or receives `bytes`. */
 function computeAttemptTimeoutMs(bytes: number, round: number): number {
   return (attemptTimeoutMs + bytes / slowBytesPerMs) * 2 ** round;
-}
-
-interface AbortListeners {
-  readonly callbacks: Set<() => void>;
-  readonly fire: () => void;
-}
-
-const listenersBySignal = new WeakMap<AbortSignal, AbortListeners>();
-
-/**
- * Calls back when the signal aborts, and returns a function that unregisters the callback. All calls with the same signal share one
- * listener, because Node 20 and 22 warn when a signal has more than ten listeners.
- */
-export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
-  if (signal === undefined) return () => undefined;
-  const listeners = listenersBySignal.get(signal) ?? createAbortListeners(signal);
-  const { callbacks, fire } = listeners;
-  callbacks.add(callback);
-  return () => {
-    if (!callbacks.delete(callback) || callbacks.size > 0) return;
-    signal.removeEventListener('abort', fire);
-    listenersBySignal.delete(signal);
-  };
-}
-
-function createAbortListeners(signal: AbortSignal): AbortListeners {
-  const callbacks = new Set<() => void>();
-  const fire = (): void => {
-    for (const callback of callbacks) callback();
-  };
-  signal.addEventListener('abort', fire);
-  const listeners = { callbacks, fire };
-  listenersBySignal.set(signal, listeners);
-  return listeners;
 }
 
 /** Whether the error came from a node, rather than from a proxy, a timeout or the network. */

@@ -1,7 +1,8 @@
 /** The watch loop: yields the state of each watched key, and then its changes. A watch survives failures of nodes and of single keys. */
 
 import type { ChangeFeed } from './change-feed.ts';
-import { onAbort, type ClientSession, type ClientResponse } from './failover.ts';
+import { onAbort } from './abort-listeners.ts';
+import type { ClientSession, ClientResponse } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
 import { mapSettled, type KeyOutcome } from './bulk.ts';
