@@ -56,6 +56,14 @@ export const droppedNodeMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'dropped-second-edit-is-checked',
+    guarantee: 'a second edit just after the check repeats the check',
+    file: guard,
+    find: 'this.#recordPassedCheck({ side, entries });',
+    replace: '',
+    tests,
+  },
+  {
     name: 'dropped-gives-up-authority',
     guarantee: 'a node that has missed writes is authoritative for nothing',
     file: guard,

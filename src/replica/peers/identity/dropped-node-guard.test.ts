@@ -180,6 +180,36 @@ test('nodes that passed the check repeat it after a restart, unless a remaining 
     assert.equal(await storedText(harness, 2), 'new');
   }));
 
+for (const write of ['an atomic update', 'a plain write']) {
+  test(`a second edit just after the check repeats the check, and ${write} of the dropped side survives`, (t) =>
+    withFastFloors(
+      { partitions: 8, ...(write === 'an atomic update' && { timing: {} }) },
+      async (harness) => {
+        refuseOtherNodeLists(t);
+        const { cluster, world } = harness;
+        await rollOut(harness, [1], 1);
+        await put(harness, 1, { other: 'alone' });
+        if (write === 'an atomic update') await appendItem(harness, 2, 'dropped');
+        editOwnFile(harness, 1, numbersTo(3));
+        // n1 introduces itself, but meets no later incarnation of its peers.
+        const refuse: IncarnationCheck['check'] = (peer) => ({ code: 'ID_IN_USE', known: peer });
+        const refusal = t.mock.method(IncarnationCheck.prototype, 'check', refuse);
+        cluster.start(harness.machine(1));
+        await until(harness, () => world.coverage.read('log dropped-node.rejoining') >= 2);
+        await rollOut(harness, [1], 1);
+        refusal.mock.restore();
+        await world.sleep(4 * second);
+        if (write === 'an atomic update') await appendItem(harness, 1, 'remaining');
+        else await put(harness, 2, { session: 'dropped' });
+        await world.sleep(longSeconds * second);
+        await rollOut(harness, [1], 3);
+        await world.sleep(longSeconds * second);
+        assert.match(await storedText(harness, 2), /dropped/);
+        assert.deepEqual(listApart(harness), [2, 3]);
+      },
+    ));
+}
+
 test('the former write quorum decides whether the dropped nodes may have the only copies', () =>
   withFastFloors({ nodes: 4, quorum: { n: 3, r: 3, w: 1 } }, async (harness) => {
     for (const number of [1, 2, 3]) kill(harness.machine(number));

@@ -61,6 +61,14 @@ interface Evidence {
   readonly entries: readonly DroppedNode[];
 }
 
+/** What the members had reported when this node's disk passed the check. */
+interface PassedCheck {
+  readonly memberIds: readonly NodeId[];
+  readonly floorMs: number;
+  /** The union of their `PartitionReport.updated`. */
+  readonly updated: string | undefined;
+}
+
 const runbook = 'docs/operations/membership.md#when-dropped-nodes-return';
 /** Members that refuse each other repeat their handshake within this time, even if only a probe gets through. */
 const introductionAgeMsMax = 7_000;
@@ -114,6 +122,8 @@ export class DroppedNodeGuard {
   #entries: readonly DroppedNode[];
   /** The `RemainingSide` against which the last check failed, as JSON. The check is repeated only once that changes. */
   #failedAgainst: string | undefined;
+  /** Set until one of its members has connected. Until then, a second edit drops the same incarnations, and looks like the first. */
+  #unconfirmedCheck: PassedCheck | undefined;
   /** See `PartitionReport.updated`. */
   #updated: string | undefined;
   /** When each member last introduced itself, in monotonic ms, unless it has connected since. */
@@ -224,6 +234,7 @@ export class DroppedNodeGuard {
     this.#introducedAtMs.delete(peerId);
     const hasRunWithoutPeer = this.#findOwnEdit(peerId) !== undefined;
     if (isAway(config.id, this.#entries) && isAway(peerId, reported) && !hasRunWithoutPeer) return;
+    if (this.#unconfirmedCheck?.memberIds.includes(peerId) === true) this.#unconfirmedCheck = undefined;
     this.#update(
       this.#entries.map((entry): DroppedNode => {
         if (entry.status !== 'dropped' || (entry.id !== peerId && entry.id !== config.id)) return entry;
@@ -289,12 +300,39 @@ export class DroppedNodeGuard {
     // compat(0.5.0): that release passes on the data of the remaining members without their list, so a check would blame this disk for it.
     if ([...introductions.values()].some(({ report }) => report === undefined)) return [];
     const reported = introductions.get(peerId)?.report?.dropped ?? [];
-    return findUnknownDrops({ known: this.#entries, reported }).filter(({ id, status, backAs }) => {
+    const drops = this.#hasMovedOn(peerId) ? reported : findUnknownDrops({ known: this.#entries, reported });
+    return drops.filter(({ id, status, backAs }) => {
       if (id === config.id) return status === 'dropped';
       const known = knownPeers.get(id);
       const isMarkedRemoved = known?.log.entries === logEntriesMax;
       return known !== undefined && !isMarkedRemoved && (status === 'dropped' || known.incarnation < backAs);
     });
+  }
+
+  /** True if the peer reports a floor or atomic updates that the unconfirmed check has not seen. */
+  #hasMovedOn(peerId: NodeId): boolean {
+    const passed = this.#unconfirmedCheck;
+    if (passed === undefined) return false;
+    const { dropped = [], partitions } = this.#options.introductions.get(peerId)?.report ?? {};
+    return (
+      dropped.some(({ floorMs }) => floorMs > passed.floorMs) ||
+      unitePartitionSets(passed.updated, partitions?.updated ?? '') !== passed.updated
+    );
+  }
+
+  /** Adds to an earlier unconfirmed check, so that no report calls for more than one check. */
+  #recordPassedCheck({ side, entries }: Evidence): void {
+    const { config, store } = this.#options;
+    const earlier = this.#unconfirmedCheck;
+    const floorsMs = entries.map(({ floorMs }) => floorMs);
+    this.#unconfirmedCheck = {
+      memberIds: [...(earlier?.memberIds ?? []), ...side.reports.map(({ id }) => id)],
+      floorMs: Math.max(earlier?.floorMs ?? 0, store.status().floorMaxMs, ...floorsMs),
+      updated: side.reports.reduce<string | undefined>(
+        (union, { updated = '' }) => unitePartitionSets(union, updated),
+        earlier?.updated ?? formatPartitionSet(config.partitions, new Set()),
+      ),
+    };
   }
 
   /** True if every member is up, and none has lost the disk on which it may have had the other copies. */
@@ -366,6 +404,7 @@ export class DroppedNodeGuard {
       await discardStaleVersions(this.#options, discarding);
       await clusterFile.update((state) => ({ ...state, discarding: undefined }));
       this.#update(mergeDroppedNodes({ known: this.#entries, reported: entries }));
+      this.#recordPassedCheck({ side, entries });
       // Another node may pass its check on this node's report alone.
       for (const { updated = '' } of side.reports) this.#updated = unitePartitionSets(this.#updated, updated);
       const message = `the disk has passed the check for a dropped node. It has discarded its old data in ${stalePartitions.length} partitions, and will resync`;
