@@ -211,6 +211,14 @@ test('a removed node is not to be removed again once it has returned, or during 
   assert.equal(adviceFor(member('n1', { ring: { removed: ['n4'] }, cluster })), '');
 });
 
+test('nodes with different cluster ids are sent to the runbook, and not to check their network', () => {
+  const advice = adviceFor(
+    member('n1', { ring: { cluster_id: 'a' } }, 'n2 n3'),
+    ...['n2', 'n3'].map((id) => member(id, { ring: { cluster_id: 'b' } }, 'n1')),
+  );
+  assert.match(advice, /^Nodes with different cluster ids .*#keeping-one-side$/);
+});
+
 test('only the dropped nodes are named as missing from the nodes file', () => {
   const advise = (dropped: readonly string[] | undefined): string => {
     const peers = [

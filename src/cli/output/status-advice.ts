@@ -84,7 +84,7 @@ export function statusAdvice(
   causes: readonly Finding[] = [],
 ): readonly string[] {
   // Any other advice, such as to remove an unreachable node, could cost one side its data.
-  const divergence = divergenceAdvice(members);
+  const divergence = divergenceAdvice(members) ?? clusterIdAdvice(members);
   if (divergence !== undefined) return [divergence];
   const reachability = reachabilityAdvice(members, command, causes);
   const perMember = members.flatMap((member) => [
@@ -145,6 +145,14 @@ function divergenceAdvice(members: readonly MemberState[]): string | undefined {
   return (
     `${list(sides.shrunk)} ran with a nodes file ${edit}${spread}. A merge could lose writes, so the two sides stay apart and ` +
     'keep their data. Start all members. If this persists, choose one side: docs/operations/membership.md#when-dropped-nodes-return'
+  );
+}
+
+function clusterIdAdvice(members: readonly MemberState[]): string | undefined {
+  if (new Set(members.flatMap(({ ring }) => ring?.cluster_id ?? [])).size < 2) return undefined;
+  return (
+    'Nodes with different cluster ids never merge. Check their addresses and data directories. If those are right, empty nodes have ' +
+    'founded a cluster of their own, so choose one side: docs/operations/membership.md#keeping-one-side'
   );
 }
 
