@@ -64,6 +64,14 @@ export const droppedNodeMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'dropped-lost-disk-counts',
+    guarantee: 'a dropped node keeps a write whose other copy was on a lost disk',
+    file: guard,
+    find: 'if (this.#hasReplacedDisk(peerId, this.#entries)) this.#recordLostCopies();',
+    replace: '',
+    tests,
+  },
+  {
     name: 'dropped-gives-up-authority',
     guarantee: 'a node that has missed writes is authoritative for nothing',
     file: guard,

@@ -23,7 +23,7 @@ export interface DroppedNode {
   readonly status: 'dropped' | 'undone' | 'back';
   /** The incarnation in which it came back; 0 until then. */
   readonly backAs: number;
-  /** True if it was one of at least W dropped nodes, which may have the only copies of writes from before the edit. */
+  /** True if it was one of at least W dropped nodes, or a member has lost its disk. It may then have the only copies of earlier writes. */
   readonly hasOnlyCopies: boolean;
   /** When it was dropped, in wall-clock ms. */
   readonly droppedAtMs: number;

@@ -210,6 +210,24 @@ for (const write of ['an atomic update', 'a plain write']) {
     ));
 }
 
+for (const first of [1, 2]) {
+  test(`a dropped node keeps an update whose other copy was on a lost disk, if it meets n${first} first`, () =>
+    withFastFloors({ timing: {}, partitions: 8, hintedHandoff: false }, async (harness) => {
+      kill(harness.machine(2));
+      await appendItem(harness, 1, 'dropped');
+      relist(harness, 2);
+      await start(harness, [2]);
+      harness.machine(1).replaceDisk();
+      await start(harness, [1], 8);
+      await appendItem(harness, 2, 'remaining');
+      relist(harness, 3);
+      await start(harness, [first, 3]);
+      await start(harness, [1, 2], 8);
+      assert.equal(await storedText(harness, 3), 'dropped');
+      assert.deepEqual(listApart(harness), [3]);
+    }));
+}
+
 test('the former write quorum decides whether the dropped nodes may have the only copies', () =>
   withFastFloors({ nodes: 4, quorum: { n: 3, r: 3, w: 1 } }, async (harness) => {
     for (const number of [1, 2, 3]) kill(harness.machine(number));

@@ -220,6 +220,7 @@ export class DroppedNodeGuard {
     if (isAway(peerId, findUnknownDrops({ known: reported, reported: this.#entries })))
       return this.#explain({ dropped: peerId, remaining: config.id });
     this.#update(mergeDroppedNodes({ known: this.#entries, reported }));
+    if (this.#hasReplacedDisk(peerId, this.#entries)) this.#recordLostCopies();
     // This node will get the peer's updates, and may pass them on. A peer that is still away has none from the remaining side.
     const relayed = reported.filter(({ id, status }) => id !== peerId || status === 'back');
     if (this.#listReturning().some((entry) => relayed.some((other) => isSameDrop(entry, other))))
@@ -309,6 +310,25 @@ export class DroppedNodeGuard {
     });
   }
 
+  /** True if a member that was never dropped has another disk than this node last saw. */
+  #hasReplacedDisk(id: NodeId, entries: readonly DroppedNode[]): boolean {
+    const [member, known] = [this.#options.introductions.get(id), this.#options.knownPeers.get(id)];
+    if (member === undefined || known === undefined || entries.some((entry) => entry.id === id)) return false;
+    return member.log.generation !== known.log.generation;
+  }
+
+  /** A lost disk may have had the only other copy of a dropped node's write, unless the floor has passed the edit. */
+  #recordLostCopies(): void {
+    const { floorMinMs } = this.#options.store.status();
+    this.#update(
+      this.#entries.map((entry) =>
+        entry.status === 'dropped' && entry.droppedAtMs >= floorMinMs
+          ? { ...entry, hasOnlyCopies: true }
+          : entry,
+      ),
+    );
+  }
+
   /** True if the peer reports a floor or atomic updates that the unconfirmed check has not seen. */
   #hasMovedOn(peerId: NodeId): boolean {
     const passed = this.#unconfirmedCheck;
@@ -362,10 +382,11 @@ export class DroppedNodeGuard {
     const entries = reports.flatMap(({ dropped = [] }) => dropped);
     const ownEdits = members.flatMap(({ id }) => this.#findOwnEdit(id) ?? []);
     const hasLowerW = this.lowerWWrites.boundMs !== undefined;
+    const hasLostDisk = peerIds().some((id) => this.#hasReplacedDisk(id, entries));
     const side = {
       isIntact: this.#areMembersIntact(entries),
       completeUpToMs: Math.min(
-        ...drops.map((drop) => (drop.hasOnlyCopies || hasLowerW ? 0 : drop.droppedAtMs)),
+        ...drops.map((drop) => (hasLostDisk || drop.hasOnlyCopies || hasLowerW ? 0 : drop.droppedAtMs)),
       ),
       interrupted: clusterFile.state?.discarding,
       floorMs: Math.max(...drops.map(({ floorMs }) => floorMs)),
