@@ -43,6 +43,9 @@ jobs:
       - name: Upgrades from the former releases
         if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
         run: SEEDS=25 npx node --test test/simulation/previous-release.test.ts
+      - name: 500 seeds of the random operator
+        if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
+        run: SEEDS=500 MINI_DYNAMO_TESTS=all npx node --test src/replica/peers/identity/random-operator.test.ts
 
   deployment:
     runs-on: ubuntu-24.04

@@ -50,11 +50,23 @@ class Operator {
   /** Each write has a key of its own, or appends to a list, so no write replaces another. */
   #acknowledged: string[] = [];
   #writeCount = 0;
+  /** The nodes that have had a disk without a cluster id. */
+  readonly #newcomers: Set<number>;
+  #hasNewcomerRunEdited = false;
 
   constructor(harness: SimHarness) {
     this.#harness = harness;
     this.#random = harness.world.random.fork('operator');
     this.#all = numbersTo(harness.cluster.nodes.length);
+    this.#newcomers = new Set(
+      this.#all.filter((number) => harness.machine(number).api?.members.record.id === undefined),
+    );
+  }
+
+  /** Empty nodes that start with a list of only themselves found a cluster of their own. Its id rules out a merge, even without writes. */
+  get hasFoundedSecondCluster(): boolean {
+    const ids = this.#harness.cluster.nodes.flatMap(({ api }) => api?.members.record.id ?? []);
+    return this.#hasNewcomerRunEdited && new Set(ids).size > 1;
   }
 
   async act(): Promise<void> {
@@ -78,9 +90,12 @@ class Operator {
   }
 
   async write(): Promise<void> {
-    const writes = numbersTo(this.#random.below(5)).map(async () => {
-      const [through, item] = [this.#random.pick(this.#all), `<${++this.#writeCount}>`];
-      const key = this.#random.pick([item, 'list0', 'list1']);
+    // Two sides conflict only if both update the same list, so a round that writes at all goes through every node.
+    const kinds = ['plain', 'list0', 'list1'].filter(() => this.#random.below(3) > 0);
+    const requests = kinds.flatMap((kind) => this.#all.map((through) => ({ kind, through })));
+    const writes = requests.map(async ({ kind, through }) => {
+      const item = `<${++this.#writeCount}>`;
+      const key = kind === 'plain' ? item : kind;
       const isStored =
         key === item
           ? (await this.#harness.machine(through).api?.put({ key: bytes(key), value: bytes(item) }))?.kind ===
@@ -98,9 +113,7 @@ class Operator {
   async finish(): Promise<void> {
     this.#harness.cluster.network.heal();
     this.#note('the network heals');
-    const edited = this.#all.filter(
-      (number) => this.#harness.machine(number).config.members.length < this.#all.length,
-    );
+    const edited = this.#all.filter((number) => this.#isEdited(number));
     this.#edit(edited, this.#all.length);
     await this.#start(this.#all);
   }
@@ -114,8 +127,15 @@ class Operator {
     while (waiting.length > 0) {
       const next = waiting.splice(this.#random.below(waiting.length), 1);
       this.#note(`start n${next.join()}`);
+      this.#hasNewcomerRunEdited ||= next.some(
+        (number) => this.#newcomers.has(number) && this.#isEdited(number),
+      );
       await start(this.#harness, next, this.#random.pick([0, 0, 0.05, 1.5]));
     }
+  }
+
+  #isEdited(number: number): boolean {
+    return this.#harness.machine(number).config.members.length < this.#all.length;
   }
 
   #stop(numbers: readonly number[]): void {
@@ -133,7 +153,10 @@ class Operator {
     const numbers = this.#pickSome();
     await this.assertNothingLost();
     this.#note(`wipe ${numbers.join()}`);
-    for (const number of numbers) this.#harness.machine(number).replaceDisk();
+    for (const number of numbers) {
+      this.#harness.machine(number).replaceDisk();
+      this.#newcomers.add(number);
+    }
     const missing = await this.#listMissing();
     this.#acknowledged = this.#acknowledged.filter((item) => !missing.includes(item));
   }
@@ -227,11 +250,6 @@ function reportsTwoSides({ cluster }: SimHarness): boolean {
   return cluster.nodes.some(({ api }) => api?.peers().some(({ divergence }) => divergence !== undefined));
 }
 
-/** Empty nodes that start with a list of only themselves found a cluster of their own. Its id rules out a merge, even without writes. */
-function areTwoClusters({ cluster }: SimHarness): boolean {
-  return new Set(cluster.nodes.flatMap(({ api }) => api?.members.record.id ?? [])).size > 1;
-}
-
 function describeNodes({ cluster }: SimHarness): string[] {
   return cluster.nodes.map(({ id: nodeId, api }) => {
     const peers = api?.peers().map((peer) => `${peer.id} ${peer.divergence ?? (peer.up ? 'up' : 'down')}`);
@@ -261,7 +279,7 @@ for (const seed of SEED === undefined ? seedSweep(Number(SEEDS), 2) : SEED.split
         }
         await operator.finish();
         const isSettled = (): boolean =>
-          isMerged(harness) || areTwoClusters(harness) || (hasClients && reportsTwoSides(harness));
+          isMerged(harness) || operator.hasFoundedSecondCluster || (hasClients && reportsTwoSides(harness));
         await cluster.waitUntil(isSettled, 60 * second, second / 2);
         // A floor that passes a write drops it only now.
         if (hasClients) await world.sleep(8 * second);
