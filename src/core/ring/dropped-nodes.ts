@@ -133,6 +133,21 @@ export function findUnknownDrops(lists: {
   });
 }
 
+/**
+ * Whether a remaining member has not seen a dropped node come back, and has run on without it. Its floor may then have passed a write that
+ * the node has made since. Such a write is at least `floorLagMs` above the floor against which the node's disk was checked.
+ */
+export function hasMissedReturn(
+  id: NodeId,
+  lists: { readonly dropped: readonly DroppedNode[]; readonly remaining: readonly DroppedNode[] },
+  { floorLagMs }: { readonly floorLagMs: number },
+): boolean {
+  const back = lists.dropped.find((entry) => entry.id === id && entry.status === 'back');
+  const away = lists.remaining.find((entry) => entry.id === id && entry.status === 'dropped');
+  if (back === undefined || away?.incarnation !== back.incarnation) return false;
+  return away.floorMs > back.floorMs + floorLagMs;
+}
+
 /** Adds a peer's entries to this node's. */
 export function mergeDroppedNodes(lists: {
   readonly known: readonly DroppedNode[];

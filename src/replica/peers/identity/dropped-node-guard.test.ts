@@ -210,6 +210,30 @@ for (const write of ['an atomic update', 'a plain write']) {
     ));
 }
 
+for (const hasWritten of [true, false]) {
+  test(`a member that has missed the return of a node ${hasWritten ? 'loses none of its later writes' : 'admits it if it has no later write'} [slow]`, (t) =>
+    withFastFloors({ partitions: 8 }, async (harness) => {
+      refuseOtherNodeLists(t);
+      await runWith(harness, 2, 3);
+      relist(harness, 3);
+      await start(harness, [2, 3], 3);
+      assert.ok(
+        harness
+          .node(2)
+          .peers()
+          .some((peer) => peer.id === id(3) && peer.up),
+      );
+      if (hasWritten) await put(harness, 2, { session: 'returned' });
+      relist(harness, 2);
+      harness.machine(2).replaceDisk();
+      await start(harness, [1, 2], longSeconds);
+      await runWith(harness, 3);
+      assert.deepEqual(listApart(harness), hasWritten ? [3] : []);
+      if (hasWritten) assert.match(await storedText(harness, 3), /returned/);
+      else assert.ok(isMerged(harness));
+    }));
+}
+
 for (const first of [1, 2]) {
   test(`a dropped node keeps an update whose other copy was on a lost disk, if it meets n${first} first`, () =>
     withFastFloors({ timing: {}, partitions: 8, hintedHandoff: false }, async (harness) => {

@@ -14,6 +14,7 @@ import {
   findUnknownDrops,
   formatHashes,
   formatPartitionSet,
+  hasMissedReturn,
   isAway,
   mergeDroppedNodes,
   unitePartitionSets,
@@ -182,15 +183,7 @@ export class DroppedNodeGuard {
 
   reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'partitions'> {
     if (this.#entries.length === 0) return {};
-    const { store } = this.#options;
-    const { floorMaxMs } = store.status();
-    const dropped = this.#entries
-      .filter(({ status }) => status !== 'undone')
-      .map((entry) => ({
-        ...entry,
-        floorMs: Math.max(entry.floorMs, floorMaxMs),
-        atDrop: undefined,
-      }));
+    const dropped = this.#reportedEntries;
     const returning = this.#listReturning();
     const entry =
       returning.find(({ id }) => id === peerId) ??
@@ -217,7 +210,10 @@ export class DroppedNodeGuard {
       return this.#explain({ dropped: config.id, remaining: peerId });
     }
     // The peer would refuse this node anyway, but must not start to rebuild its disk before it has seen this node's report.
-    if (isAway(peerId, findUnknownDrops({ known: reported, reported: this.#entries })))
+    if (
+      isAway(peerId, findUnknownDrops({ known: reported, reported: this.#entries })) ||
+      hasMissedReturn(peerId, { dropped: reported, remaining: this.#reportedEntries }, config.timing)
+    )
       return this.#explain({ dropped: peerId, remaining: config.id });
     this.#update(mergeDroppedNodes({ known: this.#entries, reported }));
     if (this.#hasReplacedDisk(peerId, this.#entries)) this.#recordLostCopies();
@@ -284,6 +280,18 @@ export class DroppedNodeGuard {
     });
   }
 
+  /** The list as the peers get it, with this node's present floor. */
+  get #reportedEntries(): readonly DroppedNode[] {
+    const { store } = this.#options;
+    return this.#entries
+      .filter(({ status }) => status !== 'undone')
+      .map((entry) => ({
+        ...entry,
+        floorMs: Math.max(entry.floorMs, store.status().floorMaxMs),
+        atDrop: undefined,
+      }));
+  }
+
   /** The entry of a peer that this node's own nodes file has dropped, and that is not back. */
   #findOwnEdit(peerId: NodeId): DroppedNode | undefined {
     return this.#entries.find(
@@ -301,7 +309,9 @@ export class DroppedNodeGuard {
     // compat(0.5.0): that release passes on the data of the remaining members without their list, so a check would blame this disk for it.
     if ([...introductions.values()].some(({ report }) => report === undefined)) return [];
     const reported = introductions.get(peerId)?.report?.dropped ?? [];
-    const drops = this.#hasMovedOn(peerId) ? reported : findUnknownDrops({ known: this.#entries, reported });
+    const lists = { dropped: this.#reportedEntries, remaining: reported };
+    const hasMovedOn = this.#hasMovedOn(peerId) || hasMissedReturn(config.id, lists, config.timing);
+    const drops = hasMovedOn ? reported : findUnknownDrops({ known: this.#entries, reported });
     return drops.filter(({ id, status, backAs }) => {
       if (id === config.id) return status === 'dropped';
       const known = knownPeers.get(id);
@@ -414,7 +424,7 @@ export class DroppedNodeGuard {
   }
 
   async #rejoin({ side, entries }: Evidence): Promise<void> {
-    const { clusterFile, restart, observer } = this.#options;
+    const { config, clusterFile, restart, observer } = this.#options;
     // The first check spares the clients a restart. Only the second is sure to see every write.
     if ((await this.#checkDisk(side)) === undefined) return;
     await restart(async () => {
@@ -424,7 +434,11 @@ export class DroppedNodeGuard {
       await clusterFile.update((state) => ({ ...state, vouched: new Set(), discarding }));
       await discardStaleVersions(this.#options, discarding);
       await clusterFile.update((state) => ({ ...state, discarding: undefined }));
-      this.#update(mergeDroppedNodes({ known: this.#entries, reported: entries }));
+      this.#update(
+        mergeDroppedNodes({ known: this.#entries, reported: entries }).map((entry) =>
+          entry.id === config.id ? { ...entry, floorMs: Math.max(entry.floorMs, side.floorMs) } : entry,
+        ),
+      );
       this.#recordPassedCheck({ side, entries });
       // Another node may pass its check on this node's report alone.
       for (const { updated = '' } of side.reports) this.#updated = unitePartitionSets(this.#updated, updated);
