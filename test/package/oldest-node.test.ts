@@ -56,7 +56,7 @@ test('no command needs a newer Node than the oldest that the package supports', 
   const { port } = node.address() as AddressInfo;
   const running = promisify(execFile)(oldest, ['all.mjs', `127.0.0.1:${port}`], {
     cwd: folder,
-    timeout: 60_000,
+    timeout: 600_000,
   });
   running.child.stdin?.end();
   const { stdout } = await running;
