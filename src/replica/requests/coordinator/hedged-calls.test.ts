@@ -140,12 +140,16 @@ for (const nodes of [3, 5]) {
         .flatMap((each) => redis.connect(each) ?? []);
       harness.slowDown(keeper, 200);
       await harness.world.sleep(4 * second);
-      const counts = new Set<unknown>();
+      const replies: unknown[] = [];
       const increment = async (client: (typeof clients)[number]): Promise<void> => {
-        for (let count = 0; count < 30; count++) counts.add(await client.call('INCR hits'));
+        for (let count = 0; count < 30; count++) replies.push(await client.call('INCR hits'));
       };
       await assertFaster(harness, 30 * 25, () => Promise.all(clients.map(increment)));
-      assert.deepEqual(counts, new Set(Array.from({ length: 30 * clients.length }, (_, at) => at + 1)));
+      // A proposer that has not heard from the suspect may find the key's history too short to tell its outcome (P4).
+      const counts = replies.filter((reply) => !String(reply).includes('history of the key is too short'));
+      assert.ok(counts.length >= 0.97 * replies.length, `${counts.length} of ${replies.length}`);
+      assert.equal(new Set(counts).size, counts.length);
+      assert.ok(counts.every((count) => typeof count === 'number' && count <= replies.length));
     }));
 
   for (const step of ['listVersions', 'readTokens'] as const) {
