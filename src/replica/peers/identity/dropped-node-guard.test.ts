@@ -234,9 +234,46 @@ for (const hasWritten of [true, false]) {
     }));
 }
 
-for (const first of [1, 2]) {
-  test(`a dropped node keeps an update whose other copy was on a lost disk, if it meets n${first} first`, () =>
+test('a node that passes its check does not vouch for another whose return the members have missed [slow]', (t) =>
+  withFastFloors(
+    { nodes: 5, partitions: 32, hintedHandoff: false, quorumMode: 'strict' },
+    async (harness) => {
+      refuseOtherNodeLists(t);
+      const isOwner = (key: string, number: number): boolean =>
+        harness.node(1).placementOf(bytes(key)).owners.includes(id(number));
+      const key =
+        manyKeys.find((each) => isOwner(each, 1) && isOwner(each, 5) && !isOwner(each, 4)) ?? assert.fail();
+      await runWith(harness, 3, 5);
+      relist(harness, 5);
+      await start(harness, [1, 4, 5], 3);
+      kill(harness.machine(4));
+      await start(harness, [4], 3);
+      await put(harness, 1, { [key]: 'returned' });
+      relist(harness, 3);
+      harness.machine(1).replaceDisk();
+      await start(harness, [1, 2, 3], 2 * longSeconds);
+      await runWith(harness, 5, 2 * longSeconds);
+      assert.match(await storedText(harness, 5), /returned/);
+      assert.deepEqual(listApart(harness), [5]);
+    },
+  ));
+
+for (const [first, wasDropped] of [
+  [1, false],
+  [2, false],
+  [1, true],
+] as const) {
+  test(`a dropped node keeps an update whose other copy was on a lost disk${wasDropped ? ' of a member that was once dropped' : ''}, if it meets n${first} first`, () =>
     withFastFloors({ timing: {}, partitions: 8, hintedHandoff: false }, async (harness) => {
+      if (wasDropped) {
+        kill(harness.machine(1));
+        for (const number of [2, 3]) editOwnFile(harness, number, [2, 3]);
+        await start(harness, [2, 3], 3);
+        await put(harness, 2, { other: '' });
+        for (const number of [2, 3]) editOwnFile(harness, number, numbersTo(3));
+        await start(harness, numbersTo(3), longSeconds);
+        assert.ok(isMerged(harness));
+      }
       kill(harness.machine(2));
       await appendItem(harness, 1, 'dropped');
       relist(harness, 2);
@@ -247,7 +284,7 @@ for (const first of [1, 2]) {
       relist(harness, 3);
       await start(harness, [first, 3]);
       await start(harness, [1, 2], 8);
-      assert.equal(await storedText(harness, 3), 'dropped');
+      assert.match(await storedText(harness, 3), /dropped/);
       assert.deepEqual(listApart(harness), [3]);
     }));
 }

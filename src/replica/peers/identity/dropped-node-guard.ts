@@ -320,11 +320,14 @@ export class DroppedNodeGuard {
     });
   }
 
-  /** True if a member that was never dropped has another disk than this node last saw. */
+  /** True if a member has another disk than this node last saw, unless it has been away since then. */
   #hasReplacedDisk(id: NodeId, entries: readonly DroppedNode[]): boolean {
     const [member, known] = [this.#options.introductions.get(id), this.#options.knownPeers.get(id)];
-    if (member === undefined || known === undefined || entries.some((entry) => entry.id === id)) return false;
-    return member.log.generation !== known.log.generation;
+    if (member === undefined || known === undefined) return false;
+    const wasAway = entries.some(
+      (entry) => entry.id === id && (entry.status !== 'back' || known.incarnation < entry.backAs),
+    );
+    return !wasAway && member.log.generation !== known.log.generation;
   }
 
   /** A lost disk may have had the only other copy of a dropped node's write, unless the floor has passed the edit. */
@@ -367,14 +370,12 @@ export class DroppedNodeGuard {
 
   /** True if every member is up, and none has lost the disk on which it may have had the other copies. */
   #areMembersIntact(entries: readonly DroppedNode[]): boolean {
-    const { introductions, knownPeers, peerIds } = this.#options;
+    const { introductions, peerIds } = this.#options;
     return peerIds().every((id) => {
       if (isAway(id, entries)) return true;
-      const [member, known] = [introductions.get(id), knownPeers.get(id)];
+      const member = introductions.get(id);
       if (member === undefined || !this.#isInReach(id)) return false;
-      const isSameDisk = known === undefined || known.log.generation === member.log.generation;
-      const isBack = entries.some((entry) => entry.id === id);
-      return isSameDisk || isBack || member.report?.partitions?.authoritative !== undefined;
+      return !this.#hasReplacedDisk(id, entries) || member.report?.partitions?.authoritative !== undefined;
     });
   }
 
@@ -434,8 +435,13 @@ export class DroppedNodeGuard {
       await clusterFile.update((state) => ({ ...state, vouched: new Set(), discarding }));
       await discardStaleVersions(this.#options, discarding);
       await clusterFile.update((state) => ({ ...state, discarding: undefined }));
+      // Another node whose return the members have missed must pass a check of its own, so it counts as dropped again.
+      const lists = { dropped: this.#reportedEntries, remaining: entries };
+      const known = this.#entries.filter(
+        ({ id }) => id === config.id || !hasMissedReturn(id, lists, config.timing),
+      );
       this.#update(
-        mergeDroppedNodes({ known: this.#entries, reported: entries }).map((entry) =>
+        mergeDroppedNodes({ known, reported: entries }).map((entry) =>
           entry.id === config.id ? { ...entry, floorMs: Math.max(entry.floorMs, side.floorMs) } : entry,
         ),
       );
