@@ -239,7 +239,9 @@ async function resolveTargets(
       );
     }
     if (options.wholeCluster === true) requireComplete(manifest, options);
-    const emptyIds = options.wholeCluster === true ? findMissingMembers(manifest) : [];
+    const emptyIds = findMissingMembers(manifest).filter(
+      (missing) => options.wholeCluster === true || missing !== id,
+    );
     return listWorkerDirectories(manifest, { id, to: resolve(options.to) }).map(
       ([workerId, dataDirectory]) => {
         const missing = emptyIds.find((candidate) => candidate === workerId);
