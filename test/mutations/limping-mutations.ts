@@ -14,6 +14,22 @@ export const limpingMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'limping-counts-later-heartbeats',
+    guarantee: 'the reply to an old heartbeat does not delay a step-down',
+    file: 'src/replica/peers/liveness/peer-lag.ts',
+    find: 'state.pendingProbesMs[0]',
+    replace: 'undefined',
+    tests,
+  },
+  {
+    name: 'limping-heeds-one-vote',
+    guarantee: 'a node that has one vote, and whose other peers lag, does not wait for their votes',
+    file: 'src/replica/advertised-node/limp-watchdog.ts',
+    find: ' || (hasVote && peer.isLagging)',
+    replace: '',
+    tests,
+  },
+  {
     name: 'limping-spell-doubles',
     guarantee: 'each relapse doubles the prompt spell',
     file: 'src/replica/advertised-node/limp-watchdog.ts',

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/config.ts';
+import { healthyLink } from '../../src/sim/network/link-conditions.ts';
 import { controls, sicknesses, type Trouble } from '../../src/sim/scenarios/sicknesses.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { loadPreviousRelease, withoutRelease } from '../support/releases/previous-release.ts';
@@ -49,7 +50,7 @@ test('a limping master gives up its roles, names its successor, and stays a repl
     harness.slowDown(1, 600);
     await world.sleep(4 * second);
     assert.deepEqual(listMasters(nodes), ['n2']);
-    assert.match(node(1).master.unhealthyReason() ?? '', /limping: most of its peers/);
+    assert.match(node(1).master.unhealthyReason() ?? '', /this node is limping/);
     assert.ok(node(1).master.isCutOff);
     assert.ok(node(1).readiness().ready);
     for (const { api } of nodes) {
@@ -69,6 +70,56 @@ test('a master whose heartbeats time out steps down without the verdict of its p
     assert.deepEqual(listMasters(nodes.slice(1)), ['n2']);
     assert.ok(node(2).master.isWithdrawn('n1'));
   }));
+
+/** Delays one direction of each of these links. */
+function delayLinks(
+  { cluster }: SimHarness,
+  links: readonly (readonly [from: SimNode, to: SimNode])[],
+  delayMs: number,
+): void {
+  const delay = { delayMicrosMin: delayMs * 1_000, delayMicrosMax: delayMs * 1_000 };
+  for (const [from, to] of links) cluster.network.setLink(from.id, to.id, { ...healthyLink, ...delay });
+}
+
+test('a master whose link fills up steps down at its first lost heartbeat, although earlier ones are still answered', async () => {
+  for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {
+    await withMasterN1({}, async (harness) => {
+      const { nodes, world } = harness;
+      const inbound = nodes.slice(1).map((peer) => [peer, nodes[0]] as const);
+      await world.sleep(phaseMs * 1_000);
+      delayLinks(harness, inbound, 1_550);
+      await world.sleep(second);
+      delayLinks(harness, inbound, 2_400);
+      await world.sleep(2.52 * second);
+      assert.equal(countStepDowns(harness), 1, `phase ${phaseMs} ms`);
+    });
+  }
+});
+
+test('a master steps down on one vote if its other peer lags too, before the vote of that peer arrives', () =>
+  withMasterN1({}, async (harness) => {
+    const [master, near, far] = harness.nodes;
+    delayLinks(harness, [[master, near]], 300);
+    delayLinks(harness, [[far, master]], 1_500);
+    await harness.cluster.waitUntil(() => harness.node(1).master.isCutOff, 5 * second, 10_000);
+    assert.match(harness.node(1).master.unhealthyReason() ?? '', /limping: its heartbeats/);
+  }));
+
+test('links that all answer just within `peerDownAfterMs` make no node step down [slow]', async () => {
+  for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {
+    await withMasterN1({}, async (harness) => {
+      const { cluster, nodes, world } = harness;
+      const links = nodes.flatMap((from) => nodes.map((to) => [from, to] as const));
+      await world.sleep(phaseMs * 1_000);
+      delayLinks(harness, links, 780);
+      await world.sleep(10 * second);
+      delayLinks(harness, links, 0);
+      await world.sleep(8 * second);
+      assert.equal(world.coverage.read('node.limping'), 0, `phase ${phaseMs} ms`);
+      assert.deepEqual(listMasters(cluster.nodes), ['n1']);
+    });
+  }
+});
 
 test('a node whose pauses are in step with the heartbeats steps down, and stays so, whenever they begin [slow]', async () => {
   for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {

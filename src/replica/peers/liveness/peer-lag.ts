@@ -24,8 +24,10 @@ interface PeerState {
   /** When the recent late requests, and the recent slow heartbeats, were sent. Oldest first. */
   readonly lateStrikes: number[];
   readonly slowStrikes: number[];
-  /** When the first heartbeat since the last timely reply was sent. */
+  /** When the first heartbeat after the last one with a timely reply was sent. */
   unansweredSinceMs: number | undefined;
+  /** When the heartbeats that may still get a timely reply were sent. Oldest first. */
+  pendingProbesMs: readonly number[];
   /** When the peer first came back from being down since then. */
   backUpAtMs: number | undefined;
   /** When the peer last reported a busy CPU. */
@@ -79,7 +81,10 @@ export class PeerLag {
 
   onProbeSent(peer: NodeId, nowMs: number): void {
     const state = this.#peers.get(peer);
-    if (state?.isConnected === true) state.unansweredSinceMs ??= nowMs;
+    if (state?.isConnected !== true) return;
+    state.unansweredSinceMs ??= nowMs;
+    const timedOutMs = nowMs - this.#timing.peerDownAfterMs;
+    state.pendingProbesMs = [...state.pendingProbesMs.filter((sentAtMs) => sentAtMs > timedOutMs), nowMs];
   }
 
   /** Records the reply to a heartbeat that has not timed out. */
@@ -88,7 +93,10 @@ export class PeerLag {
     if (state === undefined) return;
     const latencyMs = times.nowMs - times.sentAtMs;
     state.bestMs = Math.min(state.bestMs, latencyMs);
-    stopWaiting(state);
+    // On a link that fills up, the reply to an old heartbeat does not excuse the later ones.
+    state.pendingProbesMs = state.pendingProbesMs.filter((sentAtMs) => sentAtMs > times.sentAtMs);
+    state.unansweredSinceMs = state.pendingProbesMs[0];
+    state.backUpAtMs = undefined;
     if (isBusy) state.busyAtMs = times.nowMs;
     this.#judgeHeartbeat(state, times.sentAtMs, latencyMs);
   }
@@ -131,13 +139,15 @@ export class PeerLag {
     return !this.isLagging(peer) && (this.#peers.get(peer)?.slowStrikes.length ?? 0) < this.#strikesMin / 2;
   }
 
-  /** Whether two heartbeats in a row have timed out. A peer that comes back from an outage first gets two heartbeats to answer. */
+  /**
+   * Whether two heartbeats in a row have timed out, or one to a peer that lags. A peer that comes back from an outage first gets two
+   * heartbeats to answer.
+   */
   isTimingOut(peer: NodeId, nowMs: number): boolean {
     const { heartbeatMs, peerDownAfterMs } = this.#timing;
     const { unansweredSinceMs = nowMs, backUpAtMs = -Infinity } = this.#peers.get(peer) ?? {};
-    return (
-      nowMs - unansweredSinceMs >= peerDownAfterMs + heartbeatMs && nowMs - backUpAtMs >= 2 * heartbeatMs
-    );
+    const waitMsMax = peerDownAfterMs + (this.isLagging(peer) ? 0 : heartbeatMs);
+    return nowMs - unansweredSinceMs >= waitMsMax && nowMs - backUpAtMs >= 2 * heartbeatMs;
   }
 
   /** Whether the peer has reported a busy CPU so recently that load may explain its strikes. */
@@ -163,6 +173,7 @@ export class PeerLag {
 
 function stopWaiting(state: PeerState): void {
   state.unansweredSinceMs = state.backUpAtMs = undefined;
+  state.pendingProbesMs = [];
 }
 
 function lateAfterMs({ bestMs }: PeerState): number {
@@ -177,6 +188,7 @@ function createState(incarnation: number): PeerState {
     lateStrikes: [],
     slowStrikes: [],
     unansweredSinceMs: undefined,
+    pendingProbesMs: [],
     backUpAtMs: undefined,
     busyAtMs: -Infinity,
   };
