@@ -15,11 +15,20 @@
 import { runBlockingCommand } from './blocking-command.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { ExactNumbers } from './exact-numbers.ts';
-import { parseReadResponse, parseVersion, type Found, type Key, type Sum } from './read-result.ts';
+import {
+  parseReadResponse,
+  parseVersion,
+  toReadOutcome,
+  type Found,
+  type Key,
+  type ReadOutcome,
+  type Sum,
+} from './read-result.ts';
 import { ClientSession, type ClientResponse } from './failover.ts';
 import { withLock, type Held, type LockOptions } from './lock.ts';
 import { createLockKeyAccess } from './lock-key.ts';
 import { listPage, scanKeys, type ListPage } from './listing.ts';
+import { chooseKeyDecoder, decodeKeyAsText, decodeOutcomeKey, type KeyDecoder } from './key-decoding.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
 import { mapSettled, type KeyOutcome } from './bulk.ts';
@@ -36,6 +45,7 @@ import {
   type OnceOptions,
   type ReadOptions,
   type RequestOptions,
+  type TextKeysOptions,
   type TransactOptions,
   type UpdateOptions,
   type WatchOptions,
@@ -52,7 +62,7 @@ import {
 } from './stored-value.ts';
 import { isolatesRequests } from './runtime.ts';
 import type { Siblings, Written } from './results.ts';
-import { namingKey, StoreError, withKey } from './store-error.ts';
+import { namingKey, StoreError } from './store-error.ts';
 import { openSubscription, type Message, type SubscribeOptions, type Subscription } from './subscription.ts';
 import {
   diagnoseMergeFailure,
@@ -90,12 +100,13 @@ export type {
   OnceOptions,
   ReadOptions,
   RequestOptions,
+  TextKeysOptions,
   TransactOptions,
   UpdateOptions,
   WatchOptions,
   WriteOptions,
 } from './options.ts';
-export type { Found, Key, Sum } from './read-result.ts';
+export type { Found, Key, ReadOutcome, Sum } from './read-result.ts';
 export type { ListEntry, ListPage } from './listing.ts';
 export type { Limited } from './rate-limit.ts';
 export type { CommandArgument, CommandReply } from './redis-command.ts';
@@ -105,26 +116,40 @@ export type { NewValues, SetOptions, Transaction, ValuesOrNone } from './transac
 export type { Message, SubscribeOptions, Subscription } from './subscription.ts';
 export type { Storable } from './value-encoding.ts';
 
-/** The outcome for one key of `getMany`: either `result`, as `get` returns it, or `error`. */
-export type ReadOutcome<Value> = KeyOutcome<Key, Found<Value> | undefined>;
 /** The outcome for one key of `putMany`: either `result`, as `put` returns it, or `error`. */
-export type WriteOutcome = KeyOutcome<Key, Written>;
+export type WriteOutcome<K extends Key = Key> = KeyOutcome<K, Written>;
 
 /** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
 
+// compat(0.6.0): a test double that returns a plain `Client` must still be assignable to `typeof connect`. TypeScript erases the type
+// parameters of overloads when it compares them, so the first overload is generic. It infers a double's parameters only if all overloads
+// have the same type parameters, so the second is generic too. `ReturnType` and `Parameters` see the last overload.
+/* oxlint-disable typescript/no-unnecessary-type-parameters -- see above */
+/** Creates a client that returns every key as a string. A key that is not UTF-8 is the error `KEY_NOT_TEXT`. */
+export function connect<K extends string = string>(
+  nodes: string | readonly string[],
+  options: TextKeysOptions,
+): Client<NoInfer<K>>;
 /** Creates a client for the cluster of the given nodes. One address is enough; with several, the client fails over when a node is down. */
+export function connect<_K extends string = string>(
+  nodes: string | readonly string[],
+  options?: ConnectOptions,
+): Client;
+/* oxlint-enable typescript/no-unnecessary-type-parameters */
 export function connect(nodes: string | readonly string[], options: ConnectOptions = {}): Client {
   return new Client([nodes].flat(), options);
 }
 
-/** A client of one cluster; create it with `connect`. Failed requests reject with a `StoreError`. */
-export class Client {
+/** A client of one cluster; create it with `connect`. `K` is the type of the keys that it returns. Failed requests reject with a `StoreError`. */
+export class Client<K extends Key = Key> {
   readonly #session: ClientSession;
   readonly #changeFeed: ChangeFeed;
+  readonly #decodeKey: KeyDecoder<K>;
 
   constructor(nodes: readonly string[], options: ConnectOptions) {
     checkOptions('connect', options);
+    this.#decodeKey = chooseKeyDecoder(options.keysAs) as KeyDecoder<K>;
     this.#session = new ClientSession(nodes, options);
     this.#changeFeed = new ChangeFeed(this.#session);
   }
@@ -166,9 +191,11 @@ export class Client {
   async *watchMany<Value = unknown>(
     keys: Iterable<Key> | { readonly prefix: string },
     options: WatchOptions = {},
-  ): AsyncGenerator<ReadOutcome<Value>, void> {
+  ): AsyncGenerator<ReadOutcome<Value, K>, void> {
     checkOptions('watchMany', options);
-    yield* this.#watch<Value>('prefix' in keys ? keys : { keys: [...keys] }, options);
+    const target = 'prefix' in keys ? keys : { keys: Array.from(keys, this.#decodeKey) };
+    for await (const outcome of this.#watch<Value>(target, options))
+      yield decodeOutcomeKey(outcome, this.#decodeKey, 'prefix' in target ? target.prefix : '');
   }
 
   async *#watch<Value>(target: WatchTarget, options: WatchOptions): AsyncGenerator<ReadOutcome<Value>, void> {
@@ -181,7 +208,11 @@ export class Client {
         const headers: Record<string, string> = etag === undefined ? {} : { 'If-None-Match': etag };
         return this.#request({ method: 'GET', key, options, headers, query: { r } });
       },
-      listKeys: (prefix) => this.keys({ prefix, ...(signal === undefined ? {} : { signal }) }),
+      listKeys: (prefix) => {
+        const scan = { prefix, ...(signal === undefined ? {} : { signal }) };
+        // `keys` would throw at a key that is not text, and that one key must not end the watch.
+        return this.#decodeKey === decodeKeyAsText ? scanKeys(this.#session, scan) : this.keys(scan);
+      },
     };
     try {
       for await (const { key, result: response, error } of watchKeys(dependencies, target, {
@@ -258,9 +289,9 @@ export class Client {
   async getMany<Value = unknown>(
     keys: Iterable<Key>,
     options: ReadOptions = {},
-  ): Promise<ReadOutcome<Value>[]> {
+  ): Promise<ReadOutcome<Value, K>[]> {
     checkOptions('getMany', options);
-    const items = Array.from(keys, (key) => ({ key }));
+    const items = Array.from(keys, (key) => ({ key: this.#decodeKey(key) }));
     return await mapSettled(items, ({ key }) => this.get<Value>(key, options));
   }
 
@@ -271,9 +302,9 @@ export class Client {
   async putMany(
     entries: Iterable<readonly [key: Key, value: unknown]>,
     options: Omit<WriteOptions, 'after' | 'context' | 'ifVersion'> = {},
-  ): Promise<WriteOutcome[]> {
+  ): Promise<WriteOutcome<K>[]> {
     checkOptions('putMany', options);
-    const items = Array.from(entries, ([key, value]) => ({ key, value }));
+    const items = Array.from(entries, ([key, value]) => ({ key: this.#decodeKey(key), value }));
     const paths = new Set(items.map(({ key }) => encodeKey(key)));
     if (paths.size < items.length) throw new TypeError('putMany was given the same key twice');
     return await mapSettled(items, ({ key, value }) => this.put(key, value, options));
@@ -577,23 +608,24 @@ export class Client {
 
   /**
    * Lists all keys, or the keys with a `prefix`, in no particular order. A key that exists during the whole scan appears exactly once; a
-   * key that is written or deleted meanwhile may or may not appear. Keys that are not UTF-8 are returned as bytes.
+   * key that is written or deleted meanwhile may or may not appear. A key that is not UTF-8 is returned as bytes; with `keysAs: 'text'`,
+   * it ends the scan with `KEY_NOT_TEXT`.
    */
-  async *keys(options: RequestOptions & { readonly prefix?: Key } = {}): AsyncGenerator<Key, void> {
+  async *keys(options: RequestOptions & { readonly prefix?: Key } = {}): AsyncGenerator<K, void> {
     checkOptions('keys', options);
-    yield* scanKeys(this.#session, options);
+    for await (const key of scanKeys(this.#session, options)) yield this.#decodeKey(key);
   }
 
   /**
    * Lists one page of the keys of a key group in byte order, with their values and versions. A page is a snapshot, and its cost does not
    * depend on the size of the group. Rejects with `BAD_REQUEST` unless all keys with the prefix are in one group.
    */
-  list<Value = unknown>(options: ListOptions): Promise<ListPage<Value>>;
-  async list<Value>(options: ListOptions, ignored?: unknown): Promise<ListPage<Value>> {
+  list<Value = unknown>(options: ListOptions): Promise<ListPage<Value, K>>;
+  async list<Value>(options: ListOptions, ignored?: unknown): Promise<ListPage<Value, K>> {
     if (typeof ignored === 'object')
       warnOnce('list ignores its second argument', 'pass all options beside prefix');
     checkOptions('list', options);
-    return (await listPage(this.#session, options)) as ListPage<Value>;
+    return (await listPage(this.#session, options, this.#decodeKey)) as ListPage<Value, K>;
   }
 
   /**
@@ -641,16 +673,6 @@ export class Client {
 
   #request(request: KeyRequest): Promise<ClientResponse> {
     return sendKeyRequest(this.#session, request);
-  }
-}
-
-/** Decodes the response for one watched key. A decoding error is returned in the outcome, so that it does not affect other keys. */
-function toReadOutcome<Value>(key: Key, response: ClientResponse, as: ReadOptions['as']): ReadOutcome<Value> {
-  try {
-    return { key, result: parseReadResponse(response, as) as Found<Value> | undefined };
-  } catch (error) {
-    if (error instanceof StoreError) return { key, error: withKey(error, key) };
-    throw error;
   }
 }
 

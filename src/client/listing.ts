@@ -1,6 +1,7 @@
 /** The two listings of `GET /keys`: all keys in no particular order, and the keys of one key group in order, with their values. */
 
 import type { ClientSession } from './failover.ts';
+import type { KeyDecoder } from './key-decoding.ts';
 import { compareKeys, encodeKey } from './key-path.ts';
 import type { ListOptions, RequestOptions } from './options.ts';
 import type { Found, Key } from './read-result.ts';
@@ -9,14 +10,14 @@ import { parseValueEntry, type ValueEntry } from './stored-siblings.ts';
 import { decodeValue, parseKeyFields, type KeyFields } from './value-encoding.ts';
 import { warnOnce } from './warnings.ts';
 
-/** A key with its value and version. A key that is not UTF-8 is returned as bytes. */
-export interface ListEntry<Value> extends Omit<Found<Value>, 'context'> {
-  readonly key: Key;
+/** A key with its value and version. A key that is not UTF-8 is returned as bytes, unless `K` is `string`. */
+export interface ListEntry<Value, K extends Key = Key> extends Omit<Found<Value>, 'context'> {
+  readonly key: K;
 }
 
 /** One page of `list`. All its entries are from one moment. */
-export interface ListPage<Value> {
-  readonly entries: ListEntry<Value>[];
+export interface ListPage<Value, K extends Key = Key> {
+  readonly entries: ListEntry<Value, K>[];
   /** Pass it to `list`, with the same other options, for the next page. Undefined on the last page. */
   readonly cursor: string | undefined;
 }
@@ -43,7 +44,11 @@ export async function* scanKeys(
 }
 
 /** Implements `Client.list`. */
-export async function listPage(session: ClientSession, options: ListOptions): Promise<ListPage<unknown>> {
+export async function listPage<K extends Key>(
+  session: ClientSession,
+  options: ListOptions,
+  decodeKey: KeyDecoder<K>,
+): Promise<ListPage<unknown, K>> {
   const { prefix, start, end, reverse, limit, cursor, as, signal, timeoutMs } =
     options as Partial<ListOptions>;
   if (prefix === undefined) throw new TypeError("list needs a prefix, as in list({ prefix: '{ada}order/' })");
@@ -69,7 +74,7 @@ export async function listPage(session: ClientSession, options: ListOptions): Pr
   });
   const page = decodeValue(response, 'json') as KeysPage<KeyFields & ValueEntry>;
   const entries = page.keys.map((entry) => {
-    const key = parseKeyFields(entry) ?? '';
+    const key = decodeKey(parseKeyFields(entry) ?? '');
     const { version, expiresAtMs, ...stored } = parseValueEntry(entry);
     const value = namingKey(key, () => decodeValue(stored, as));
     return { key, value, version, ...(expiresAtMs === undefined ? {} : { expiresAtMs }) };

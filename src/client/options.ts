@@ -20,8 +20,15 @@ export interface ConnectOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** Set to false to use only the given addresses, instead of sending each request directly to a replica of its key. */
   readonly routeToReplicas?: boolean;
+  /** With `text`, every returned key is a string, and a key that is not UTF-8 is an error. By default, such a key is returned as bytes. */
+  readonly keysAs?: 'text';
   /** For tests: replaces the platform's `fetch`, clocks and randomness. */
   readonly environment?: ClientEnvironment;
+}
+
+/** The options of a `Client<string>`. */
+export interface TextKeysOptions extends ConnectOptions {
+  readonly keysAs: 'text';
 }
 
 export interface RequestOptions {
@@ -174,6 +181,7 @@ const connectOptionNames: OptionNames<ConnectOptions> = {
   password: true,
   headers: true,
   routeToReplicas: true,
+  keysAs: true,
   environment: true,
 };
 const lockOptionNames: OptionNames<LockOptions> = { ttlMs: true, waitMs: true, signal: true };

@@ -1,7 +1,8 @@
 /** The types of keys and read results, and the decoding of read responses. */
 
+import type { KeyOutcome } from './bulk.ts';
 import type { ClientResponse } from './failover.ts';
-import { StoreError } from './store-error.ts';
+import { StoreError, withKey } from './store-error.ts';
 import { parseEtag } from './stored-siblings.ts';
 import { decodeValue, type Decoding } from './value-encoding.ts';
 
@@ -18,6 +19,9 @@ export interface Found<Value> {
   /** The causal context, present only for keys that keep siblings. To replace this value, pass it as `context` to the next write. */
   readonly context?: string;
 }
+
+/** The outcome for one key of `getMany`: either `result`, as `get` returns it, or `error`. */
+export type ReadOutcome<Value, K extends Key = Key> = KeyOutcome<K, Found<Value> | undefined>;
 
 /** The result of `add`. */
 export interface Sum<Value> extends Found<Value> {
@@ -40,6 +44,20 @@ export function parseReadResponse(
     ...parseVersion(response),
     ...(expiresAt === null ? {} : { expiresAtMs: Number(expiresAt) }),
   };
+}
+
+/** Decodes the response for one watched key. A decoding error is returned in the outcome, so that it does not affect other keys. */
+export function toReadOutcome<Value>(
+  key: Key,
+  response: ClientResponse,
+  as: Decoding | undefined,
+): ReadOutcome<Value> {
+  try {
+    return { key, result: parseReadResponse(response, as) as Found<Value> | undefined };
+  } catch (error) {
+    if (error instanceof StoreError) return { key, error: withKey(error, key) };
+    throw error;
+  }
 }
 
 /** Whether a read found no value. Throws `SIBLINGS` if it found several. */

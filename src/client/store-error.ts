@@ -1,5 +1,7 @@
 /** The error class of the client. */
 
+import { encodeKey } from './key-path.ts';
+
 /**
  * What happened to a failed write.
  * - `unknown`: it may have been applied, or may be applied later.
@@ -53,11 +55,17 @@ const shownKeyLengthMax = 200;
 
 function mentionKey(message: string, key: StoreError['key']): string {
   if (key === undefined) return message;
-  const text = typeof key === 'string' ? key : new TextDecoder().decode(key);
+  const text = typeof key === 'string' ? key : showBytes(key);
   const quoted = JSON.stringify(
     text.length > shownKeyLengthMax ? `${text.slice(0, shownKeyLengthMax)}…` : text,
   );
   return message.includes(quoted) ? message : `${message} (key ${quoted})`;
+}
+
+/** A key as text, or percent-encoded if it is not UTF-8. */
+function showBytes(key: Uint8Array): string {
+  const text = new TextDecoder().decode(key);
+  return text.includes('\uFFFD') ? encodeKey(key) : text;
 }
 
 function copyError(error: StoreError, changes: Partial<StoreError>): StoreError {

@@ -18,7 +18,7 @@ import { lookup } from 'node:dns/promises';
 import { hostname, networkInterfaces } from 'node:os';
 import { join as joinPath, resolve } from 'node:path';
 
-import { connect, type Client, type ConnectOptions } from '../client/client.ts';
+import { connect, type Client, type ConnectOptions, type TextKeysOptions } from '../client/client.ts';
 import { StoreError } from '../core/errors.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { SystemClock } from '../platform/system-clock.ts';
@@ -62,8 +62,12 @@ export interface NodeOptions {
 export interface ApplicationNode extends AsyncDisposable {
   /** The node's base URL. Its `/ready` endpoint reports whether the node can serve reads and writes. */
   readonly url: string;
+  /* oxlint-disable typescript/no-unnecessary-type-parameters -- compat(0.6.0): as for `connect` */
+  /** Like the overload below, but the client returns every key as a string. */
+  client<K extends string = string>(options: TextKeysOptions): Client<NoInfer<K>>;
   /** Creates a client that sends requests to this node. If this node does not respond, the client fails over to the other nodes. */
-  client(options?: ConnectOptions): Client;
+  client<_K extends string = string>(options?: ConnectOptions): Client;
+  /* oxlint-enable typescript/no-unnecessary-type-parameters */
   /** Finishes the requests in flight, closes the store and stops the node's process. */
   stop(): Promise<void>;
 }
@@ -139,7 +143,7 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
   };
   return {
     url,
-    client: (clientOptions) => connect([url, ...peerUrls], clientOptions),
+    client: (clientOptions?: ConnectOptions) => connect([url, ...peerUrls], clientOptions),
     stop,
     [Symbol.asyncDispose]: stop,
   };

@@ -30,7 +30,7 @@ import { findFreePorts, findFreePortsFrom } from '../server/local-cluster/free-p
 import { openLocalCluster, findProcesses, type LocalCluster } from '../server/local-cluster/local-cluster.ts';
 import { waitUntil } from '../program/wait-until.ts';
 import { KeyClient } from '../program/api-client/key-client.ts';
-import { connect, type Client, type ConnectOptions } from '../client/client.ts';
+import { connect, type Client, type ConnectOptions, type TextKeysOptions } from '../client/client.ts';
 import { waitForReadiness } from './cluster-readiness.ts';
 import type { SidecarReply, Link, SidecarRequest } from './sidecar.ts';
 
@@ -133,7 +133,12 @@ export class TestCluster implements AsyncDisposable {
     return `redis://127.0.0.1:${this.#getNode(node).address.port}`;
   }
 
+  /* oxlint-disable typescript/no-unnecessary-type-parameters -- compat(0.6.0): as for `connect` */
+  /** Like the overload below, but the client returns every key as a string. */
+  client<K extends string = string>(node: string | undefined, options: TextKeysOptions): Client<NoInfer<K>>;
   /** Creates a client for the given node, or by default for all nodes. */
+  client<_K extends string = string>(node?: string, options?: ConnectOptions): Client;
+  /* oxlint-enable typescript/no-unnecessary-type-parameters */
   client(node?: string, options: ConnectOptions = {}): Client {
     return connect(node === undefined ? this.nodes.map((name) => this.url(name)) : this.url(node), options);
   }
