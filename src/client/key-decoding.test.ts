@@ -5,7 +5,7 @@ import { startClientHarness } from '../../test/support/frontends/client-harness.
 import { connect, StoreError } from './client.ts';
 
 const binaryKey = Uint8Array.of(...Buffer.from('{a}/'), 255);
-const notText = { code: 'KEY_NOT_TEXT', key: binaryKey, message: /\(key "%7Ba%7D%2F%FF"\)$/ };
+const notText = { code: 'KEY_NOT_TEXT', key: binaryKey, message: /\(key "\{a\}\/%FF"\)$/ };
 
 test('with keysAs text, every call returns its keys as strings, also those that were passed as bytes', async (t) => {
   const db = connect((await startClientHarness(t)).url, { keysAs: 'text' });

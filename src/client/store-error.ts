@@ -1,7 +1,5 @@
 /** The error class of the client. */
 
-import { encodeKey } from './key-path.ts';
-
 /**
  * What happened to a failed write.
  * - `unknown`: it may have been applied, or may be applied later.
@@ -62,10 +60,13 @@ function mentionKey(message: string, key: StoreError['key']): string {
   return message.includes(quoted) ? message : `${message} (key ${quoted})`;
 }
 
-/** A key as text, or percent-encoded if it is not UTF-8. */
+/** A key as text. If it is not UTF-8, the bytes beyond ASCII are percent-encoded. */
 function showBytes(key: Uint8Array): string {
   const text = new TextDecoder().decode(key);
-  return text.includes('\uFFFD') ? encodeKey(key) : text;
+  if (!text.includes('\uFFFD')) return text;
+  const showByte = (byte: number): string =>
+    byte < 0x80 ? String.fromCharCode(byte) : `%${byte.toString(16).toUpperCase()}`;
+  return Array.from(key, showByte).join('');
 }
 
 function copyError(error: StoreError, changes: Partial<StoreError>): StoreError {
