@@ -2,6 +2,8 @@
 
 import { basename, dirname } from 'node:path';
 
+import type { Command } from 'commander';
+
 import { requestNode } from '../../program/api-client/node-client.ts';
 import { replyFields } from '../../program/api-client/reply-fields.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
@@ -10,7 +12,6 @@ import { killNode, stopNode, type StopOutcome } from '../../server/local-cluster
 import {
   selectNodes,
   findLocalNode,
-  openLocalCluster,
   findProcesses,
   findProcess,
   type ClusterLocation,
@@ -18,6 +19,8 @@ import {
 } from '../../server/local-cluster/local-cluster.ts';
 import type { RunningProcess } from '../../server/pid-file.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
+import { chooseCluster } from '../dev/choose-cluster.ts';
+import type { RunningDev } from '../dev/dev-registry.ts';
 import { clusterCommand, waitOption, withExamples } from '../options/command-options.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
@@ -38,7 +41,7 @@ export const downCommand = withExamples(
     .addOption(waitOption('how long to wait before SIGKILL', defaultStopWaitMs))
     .action(down),
   [
-    ['down', 'the whole cluster; data stays in ./data'],
+    ['down', 'the whole cluster; data stays in ./data. For dev, the same as Ctrl+C'],
     ['down n2', 'one node, cleanly'],
   ],
 );
@@ -54,8 +57,9 @@ export const killCommand = withExamples(
   ],
 );
 
-async function down(ids: readonly string[], options: DownOptions): Promise<void> {
-  const cluster = await openLocalCluster(options);
+async function down(ids: readonly string[], options: DownOptions, command: Command): Promise<void> {
+  const cluster = await chooseCluster(command);
+  if (cluster.dev !== undefined && ids.length === 0) return await stopDev(cluster, cluster.dev, options.wait);
   const seconds = Math.round(options.wait / 1000);
   await stopAll(cluster, selectNodes(cluster, ids), {
     command: 'down',
@@ -64,8 +68,18 @@ async function down(ids: readonly string[], options: DownOptions): Promise<void>
   });
 }
 
-async function kill(ids: readonly string[], options: ClusterLocation): Promise<void> {
-  const cluster = await openLocalCluster(options);
+/** Asks `dev` to stop its nodes and exit, as Ctrl+C does, and waits for all of them. */
+async function stopDev(cluster: LocalCluster, dev: RunningDev, waitMs: number): Promise<void> {
+  const nodes = await Promise.all(selectNodes(cluster, []).map((node) => findProcesses(cluster, node)));
+  const outcome = await stopNode([dev.process, ...nodes.flat()], waitMs);
+  if (outcome === 'still-running') throw new CommandFailure('dev did not exit even after SIGKILL');
+  const how =
+    outcome === 'killed' ? `did not stop within ${Math.round(waitMs / 1000)} s and was killed` : 'stopped';
+  printLine(`dev ${how}; its data is ${dev.keepsData ? `kept in ${dev.folder}` : 'deleted'}`);
+}
+
+async function kill(ids: readonly string[], _options: ClusterLocation, command: Command): Promise<void> {
+  const cluster = await chooseCluster(command);
   const nodes = [...new Set(ids)].map((id) => findLocalNode(cluster, id));
   const notFound = await stopAll(cluster, nodes, {
     command: 'kill',

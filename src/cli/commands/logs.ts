@@ -1,10 +1,12 @@
 /** `mini-dynamo logs`: shows the logs of background nodes. */
 
+import type { Command } from 'commander';
+
+import { chooseCluster } from '../dev/choose-cluster.ts';
 import { clusterCommand, parseInteger, withExamples } from '../options/command-options.ts';
 import {
   selectNodes,
   dataDirectoryOf,
-  openLocalCluster,
   type ClusterLocation,
 } from '../../server/local-cluster/local-cluster.ts';
 import { readLastLines, logPathOf, readNewLines, fileSize } from '../../server/local-cluster/node-log.ts';
@@ -32,8 +34,8 @@ export const logsCommand = withExamples(
   ],
 );
 
-async function logs(ids: readonly string[], options: LogsOptions): Promise<void> {
-  const cluster = await openLocalCluster(options);
+async function logs(ids: readonly string[], options: LogsOptions, command: Command): Promise<void> {
+  const cluster = await chooseCluster(command);
   const files = selectNodes(cluster, ids).map((node) => ({
     id: node.id,
     path: logPathOf(dataDirectoryOf(cluster, node)),

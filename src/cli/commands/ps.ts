@@ -1,14 +1,12 @@
 /** `mini-dynamo ps`: lists the nodes with their processes, health and readiness. */
 
+import type { Command } from 'commander';
+
 import { formatAddresses } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
+import { chooseCluster } from '../dev/choose-cluster.ts';
 import { clusterCommand, withExamples } from '../options/command-options.ts';
-import {
-  openLocalCluster,
-  findProcess,
-  type ClusterLocation,
-  type LocalCluster,
-} from '../../server/local-cluster/local-cluster.ts';
+import { findProcess, type LocalCluster } from '../../server/local-cluster/local-cluster.ts';
 import { checkHealth, checkReadiness } from '../../program/api-client/health-check.ts';
 import { formatDuration } from '../../core/text/format-duration.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
@@ -22,8 +20,8 @@ export const psCommand = withExamples(
   [['ps', '']],
 );
 
-async function ps(options: ClusterLocation & JsonOptions): Promise<void> {
-  const cluster = await openLocalCluster(options);
+async function ps(options: JsonOptions, command: Command): Promise<void> {
+  const cluster = await chooseCluster(command);
   const nodes = await Promise.all(cluster.settings.nodes.map((node) => inspectNode(cluster, node)));
   const rows = nodes.map(({ id, address, pid, uptime_ms: uptimeMs, message }) => [
     id,

@@ -3,13 +3,14 @@
  * node, it waits until the other nodes can meet the quorums, so clients see no downtime.
  */
 
-import { bringUp, waitUntilReady } from '../../server/local-cluster/bring-up.ts';
+import type { Command } from 'commander';
+
+import { waitUntilReady } from '../../server/local-cluster/bring-up.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { stopNode } from '../../server/local-cluster/stop-process.ts';
 import {
   selectNodes,
   findMainProcess,
-  openLocalCluster,
   findProcesses,
   type ClusterLocation,
   type LocalCluster,
@@ -19,6 +20,7 @@ import { fetchSafeToStop, type SafeToStopReply } from '../../program/api-client/
 import { CommandFailure } from '../../program/command-failure.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
+import { chooseCluster, startNodes, type ChosenCluster } from '../dev/choose-cluster.ts';
 import { clusterCommand, secondsOption, withExamples } from '../options/command-options.ts';
 
 /** Time allowed for a clean stop, which drains requests and writes a checkpoint. After this time the node is killed; no data is lost. */
@@ -50,8 +52,8 @@ export const restartCommand = withExamples(
   ],
 );
 
-async function restart(ids: readonly string[], options: RestartOptions): Promise<void> {
-  const cluster = await openLocalCluster(options);
+async function restart(ids: readonly string[], options: RestartOptions, command: Command): Promise<void> {
+  const cluster = await chooseCluster(command);
   cluster.settings.warnings.forEach(printDiagnostic);
   if (cluster.driftWarning !== undefined) printDiagnostic(cluster.driftWarning);
   const nodes = selectNodes(cluster, ids);
@@ -65,19 +67,23 @@ async function stop(cluster: LocalCluster, node: ClusterNode): Promise<void> {
   if (outcome === 'still-running') throw new CommandFailure(`${node.id} did not exit even after SIGKILL`);
 }
 
-async function start(cluster: LocalCluster, nodes: readonly ClusterNode[], timeoutMs: number): Promise<void> {
-  const { started } = await bringUp(cluster, nodes, timeoutMs);
+async function start(
+  cluster: ChosenCluster,
+  nodes: readonly ClusterNode[],
+  timeoutMs: number,
+): Promise<void> {
+  const { started } = await startNodes(cluster, nodes, timeoutMs);
   for (const { node, pid } of started) printLine(`${node.id} restarted, pid ${pid}`);
 }
 
 class RollingRestart {
-  readonly #cluster: LocalCluster;
+  readonly #cluster: ChosenCluster;
   readonly #timeoutMs: number;
   /** Whether Ctrl+C was pressed. If so, the command finishes restarting the current node and then exits. */
   #isInterrupted = false;
   #currentNode: ClusterNode | undefined;
 
-  constructor(cluster: LocalCluster, timeoutMs: number) {
+  constructor(cluster: ChosenCluster, timeoutMs: number) {
     this.#cluster = cluster;
     this.#timeoutMs = timeoutMs;
   }

@@ -30,6 +30,7 @@ import {
   parseDurability,
 } from '../../config/cluster-settings.ts';
 import { CommandFailure, exitCodes } from '../../program/command-failure.ts';
+import { watchDev } from '../dev/dev-lifetime.ts';
 import {
   parseInteger,
   parseNodeAddress,
@@ -177,6 +178,10 @@ async function runServer(options: ServeOptions): Promise<void> {
     write: logFile.write,
     nowMs: Date.now,
     fields: logFields,
+  });
+  watchDev(() => {
+    observer.log('error', 'node.orphaned', 'the dev command that ran this node has exited; exiting');
+    process.exit(exitCodes.failed);
   });
   const sighup = new SighupHandler(logFile, observer);
   const context = { observer, sighup };

@@ -3,21 +3,23 @@
 import { mkdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 
+import type { Command } from 'commander';
+
 import { errorMessageOf } from '../../core/errors.ts';
 import type { ClusterMember } from '../../core/ring/cluster-record.ts';
 import { isLoopbackName } from '../../frontends/http/access/cross-origin-guard.ts';
 import { parseAddress } from '../../program/address.ts';
-import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../../server/local-cluster/bring-up.ts';
+import { defaultStartWaitMs, waitUntilConnected } from '../../server/local-cluster/bring-up.ts';
 import { formatNode, findNode } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { addUserOption } from '../../program/api-client/credentials.ts';
 import { checkReadiness } from '../../program/api-client/health-check.ts';
 import { joinLocalNode, type JoinOptions } from '../../server/local-cluster/join-local-node.ts';
+import { chooseDev, openCluster, startNodes, type ChosenCluster } from '../dev/choose-cluster.ts';
 import { clusterCommand, parseWeight, waitOption, withExamples } from '../options/command-options.ts';
 import {
   selectNodes,
   findMainProcess,
-  openLocalCluster,
   type ClusterLocation,
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
@@ -54,23 +56,29 @@ export const startCommand = withExamples(
   ],
 );
 
-async function start(ids: readonly string[], options: StartOptions): Promise<void> {
-  const createdFolders = await recreateFolders(ids, options);
-  const joinedIds = options.join === true ? await joinAll(ids, options) : [];
-  const cluster = withRemovedMembers(await openLocalCluster(options), ids);
+async function start(ids: readonly string[], options: StartOptions, command: Command): Promise<void> {
+  const dev = await chooseDev(command);
+  const open = (): Promise<ChosenCluster> => openCluster(dev, options);
+  const createdFolders = await recreateFolders(ids, await open());
+  const joinedIds = options.join === true ? await joinAll(ids, open, options) : [];
+  const cluster = withRemovedMembers(await open(), ids);
   cluster.settings.warnings.forEach(printDiagnostic);
   if (joinedIds.length === 0 && cluster.driftWarning !== undefined) printDiagnostic(cluster.driftWarning);
   rejectUnknownNodes(cluster, ids);
-  const { started, alreadyRunning } = await bringUp(cluster, selectNodes(cluster, ids), options.wait).catch(
-    async (error: unknown) => {
-      // Startup failed, so remove the empty folders that were just created. A leftover folder would mark its node as local, although the
-      // node may be running from another data directory.
-      for (const folder of createdFolders) await rmdir(folder).catch(() => undefined);
-      throw error;
-    },
-  );
+  const { started, alreadyRunning } = await startNodes(
+    cluster,
+    selectNodes(cluster, ids),
+    options.wait,
+  ).catch(async (error: unknown) => {
+    // Startup failed, so remove the empty folders that were just created. A leftover folder would mark its node as local, although the
+    // node may be running from another data directory.
+    for (const folder of createdFolders) await rmdir(folder).catch(() => undefined);
+    throw error;
+  });
+  // `plan` does not look for a `dev`.
+  const planArgs = dev === undefined ? cluster.cliArgs : ['--config', cluster.configPath];
   for (const { node, pid } of started) {
-    const planHint = `. It owns nothing yet. To plan a rebalance: ${formatCommandLine('plan', ...cluster.cliArgs)}`;
+    const planHint = `. It owns nothing yet. To plan a rebalance: ${formatCommandLine('plan', ...planArgs)}`;
     printLine(`${formatNode(node)} started, pid ${pid}${joinedIds.includes(node.id) ? planHint : ''}`);
   }
   for (const node of alreadyRunning) printLine(`${formatNode(node)} is already running`);
@@ -90,7 +98,7 @@ async function waitForPeers(cluster: LocalCluster): Promise<void> {
  * Adds the removed members listed in `ids` to the cluster's nodes. The user may start a removed member so that it can hand over its
  * unreplicated records.
  */
-function withRemovedMembers(cluster: LocalCluster, ids: readonly string[]): LocalCluster {
+function withRemovedMembers(cluster: ChosenCluster, ids: readonly string[]): ChosenCluster {
   const { settings, fileSettings, record } = cluster;
   const isRequested = ({ id, node = id }: ClusterMember): boolean =>
     ids.includes(node) && !settings.nodes.some((known) => known.id === id);
@@ -115,9 +123,11 @@ function rejectUnknownNodes({ settings, fileSettings, cliArgs }: LocalCluster, i
  * Recreates the missing data folders of local members, and returns their paths. A member that is not in the nodes file is treated as local
  * only if its folder exists. Once started, such a member fetches the membership and its data from the other members.
  */
-async function recreateFolders(ids: readonly string[], options: ClusterLocation): Promise<readonly string[]> {
+async function recreateFolders(
+  ids: readonly string[],
+  { settings, record, dataRoot }: LocalCluster,
+): Promise<readonly string[]> {
   const createdFolders: string[] = [];
-  const { settings, record, dataRoot } = await openLocalCluster(options);
   for (const { id, address, node = id } of record?.members ?? []) {
     const isMissing = ids.includes(id) && !settings.nodes.some((known) => known.id === id);
     const parsed = parseAddress(address);
@@ -130,10 +140,14 @@ async function recreateFolders(ids: readonly string[], options: ClusterLocation)
 }
 
 /** Joins the nodes that are not members yet, and returns their ids. They join one at a time, so that each gets a different port. */
-async function joinAll(ids: readonly string[], options: StartOptions): Promise<readonly string[]> {
+async function joinAll(
+  ids: readonly string[],
+  open: () => Promise<LocalCluster>,
+  options: JoinOptions,
+): Promise<readonly string[]> {
   const joinedIds: string[] = [];
   for (const id of new Set(ids)) {
-    const cluster = await openLocalCluster(options);
+    const cluster = await open();
     if (cluster.settings.nodes.some((node) => node.id === id)) continue;
     await joinLocalNode(cluster, id, options);
     joinedIds.push(id);

@@ -6,9 +6,13 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
+import type { Command } from 'commander';
+
 import { defaultDataRoot } from '../../config/default-nodes-file.ts';
 import { formatAddress } from '../../program/address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
+import { chooseDev } from '../dev/choose-cluster.ts';
+import { locateDevNode } from '../dev/dev-registry.ts';
 import { withExamples } from '../options/command-options.ts';
 import {
   floorCell,
@@ -25,7 +29,7 @@ import { formatHotKeys } from '../output/hot-keys-text.ts';
 import { judgeLiveness, statusAdvice, type Liveness } from '../output/status-advice.ts';
 import { listProblems, type MemberReport } from '../output/status-problems.ts';
 import { inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { formatAdvisedCommand } from '../status/advised-command.ts';
+import { formatAdvisedCommand, formatAdvisedDevCommand } from '../status/advised-command.ts';
 import { redisFileWarnings } from '../status/redis-files.ts';
 import { surveyCluster, type Survey } from '../status/survey.ts';
 import { logPathOf } from '../../server/local-cluster/node-log.ts';
@@ -74,7 +78,9 @@ export interface StatusReport {
   readonly advice: readonly string[];
 }
 
-async function status(options: InspectOptions & JsonOptions): Promise<void> {
+async function status(given: InspectOptions & JsonOptions, command: Command): Promise<void> {
+  const dev = await chooseDev(command, { followsNodesFile: true });
+  const options = { ...given, ...(dev && locateDevNode(dev)) };
   const survey = await surveyCluster(options);
   const { traffic } = survey;
   const rows = toRows(survey, options);
@@ -83,7 +89,9 @@ async function status(options: InspectOptions & JsonOptions): Promise<void> {
   const causes = findings.filter(({ kind }) => kind !== 'unresponsive-node');
   const problems = listProblems(rows, causes, Date.now());
   const warnings = [...redisFileWarnings(survey, options), ...problems.warnings];
-  const advice = statusAdvice(rows, (...args) => formatAdvisedCommand(options, ...args), Date.now(), causes);
+  const formatCommand = (...args: readonly string[]): string =>
+    dev === undefined ? formatAdvisedCommand(options, ...args) : formatAdvisedDevCommand(dev, ...args);
+  const advice = statusAdvice(rows, formatCommand, Date.now(), causes);
   if (options.json === true) {
     const report: StatusReport = {
       nodes: rows.map((row) => toNodeJson(row, traffic)),

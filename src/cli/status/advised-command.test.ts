@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { formatAdvisedCommand } from './advised-command.ts';
+import { formatAdvisedCommand, formatAdvisedDevCommand } from './advised-command.ts';
 
 test('an advised command gets the options that it accepts, and no password', () => {
   const options = { config: 'c.json', dataDir: 'd', user: 'ops:se:cret' };
@@ -11,4 +11,12 @@ test('an advised command gets the options that it accepts, and no password', () 
   assert.equal(advise('logs', 'n3'), 'logs n3 --config c.json --data-dir d');
   assert.equal(advise('why', 'k'), 'why k --user ops --config c.json');
   assert.equal(advise('why', '-k'), 'why --user ops --config c.json -- -k');
+});
+
+test('the advice for a dev cluster acts on that cluster', () => {
+  const nodes = [1, 2].map((port) => ({ id: `n${port}`, port }));
+  const dev = { workingFolder: '', folder: '', keepsData: false, nodes };
+  assert.match(formatAdvisedDevCommand(dev, 'up'), / start n1 n2$/);
+  assert.match(formatAdvisedDevCommand(dev, 'logs', 'n2'), / logs n2$/);
+  assert.match(formatAdvisedDevCommand(dev, 'repair'), / repair --config nodes-n1\.json$/);
 });

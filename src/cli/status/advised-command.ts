@@ -1,6 +1,7 @@
 /** Formats the commands that `status` advises. Each gets those options of `status` that it accepts, so that it can be pasted as it is. */
 
-import { shellQuote } from '../../program/command-line.ts';
+import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
+import { locateDevNode, type DevCluster } from '../dev/dev-registry.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
 import type { InspectOptions } from '../options/inspect-command.ts';
 
@@ -16,4 +17,12 @@ export function formatAdvisedCommand(
   return key.startsWith('-')
     ? `${formatClusterCommand(target, name, ...login)} -- ${shellQuote(key)}`
     : formatClusterCommand(target, ...args, ...login);
+}
+
+/** The same for the cluster of `dev`. `start` and `logs` find it without options, and `up` would start another cluster. */
+export function formatAdvisedDevCommand(dev: DevCluster, ...args: readonly string[]): string {
+  const [name] = args;
+  if (name === 'up') return formatCommandLine('start', ...dev.nodes.map(({ id }) => id));
+  if (name === 'start' || name === 'logs') return formatCommandLine(...args);
+  return formatAdvisedCommand({ config: locateDevNode(dev).config }, ...args);
 }
