@@ -28,8 +28,10 @@ async function run(commandLine: readonly string[]): Promise<number> {
     const translated = translateGoFlags(commandLine);
     if (translated[0] === 'serve') execWithHeapOptions();
     const program = await createProgram(translated[0]);
-    // Otherwise the root command would take a value such as `-verbose` for its own `-v`, and exit with 0.
-    if (translated[0] === 'put') program.enablePositionalOptions();
+    // Otherwise the root command would take a value such as `-verbose` for its own `-v`, and exit with 0. An exact `-v` or
+    // `--version` prints the version after any command but `put`.
+    const asksForVersion = translated.includes('-v') || translated.includes('--version');
+    if (translated[0] === 'put' || !asksForVersion) program.enablePositionalOptions();
     redactUsageErrors(program, translated);
     await program.parseAsync(translated, { from: 'user' });
     return exitCodes.ok;

@@ -39,3 +39,15 @@ test('a value that starts with a dash is never taken for an option that stores n
     assert.equal(await stored(), expected);
   }
 });
+
+test('a key that starts with -v is not taken for the version option [slow]', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  await db.put('-v1', 'kept');
+  for (const name of ['get', 'delete']) {
+    const { code, stdout, stderr } = await runCommand([name, '--addr', url, '-v1']);
+    assert.deepEqual([code, stdout], [2, '']);
+    assert.match(stderr, /unknown option '-v1'/);
+  }
+  assert.equal((await runCommand(['get', '--addr', url, '--', '-v1'])).stdout, 'kept');
+  assert.match((await runCommand(['get', '--version'])).stdout, /^\d+\.\d+\.\d+/);
+});
