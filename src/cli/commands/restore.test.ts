@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
 import { runCommand, type CommandResult } from '../../../test/e2e/run-command.ts';
@@ -7,6 +8,7 @@ import {
   startStoredNode,
   temporaryFolder,
 } from '../../../test/support/frontends/stored-node.ts';
+import { memoryMembers } from '../../../test/support/frontends/memory-members.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { createRecord, type RecordFields } from '../../../test/support/storage/store-contract-records.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
@@ -138,4 +140,29 @@ test('a selection or dry run requires --merge, and an empty prefix is refused [s
     assert.match(stderr, /require --merge|must not be empty/);
     assert.equal(code, 2);
   }
+});
+
+test('--to restores a node although the backup lacks one of its workers, which starts empty [slow]', async (t) => {
+  const folder = await temporaryFolder(t);
+  const { record: plain } = memoryMembers(['n1', 'n1-2', 'n2']);
+  const [first] = plain.members;
+  assert.ok(first !== undefined);
+  const members = plain.members.map((member) =>
+    member.id === 'n2' ? member : { ...member, node: first.id },
+  );
+  const source = await startStoredNode(t, { id: 'n1', folder, record: { ...plain, members } });
+  await source.store.merge(createRecord({ key: 'a', ...backedUp }));
+  const { backup } = await backUpNodes(folder, [source]);
+  const restore = (id: string): Promise<CommandResult> =>
+    runCommand(['restore', backup, id, '--to', join(folder, id), '--json']);
+
+  const { code, stdout, stderr } = await restore('n1');
+  assert.equal(code, 0, stderr);
+  assert.partialDeepStrictEqual(JSON.parse(stdout), {
+    nodes: [
+      { id: 'n1', starts_empty: false },
+      { id: 'n1-2', starts_empty: true },
+    ],
+  });
+  assert.match((await restore('n2')).stderr, /The backup has n1, but not n2\./);
 });
