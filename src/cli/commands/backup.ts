@@ -12,7 +12,7 @@ import { SystemClock } from '../../platform/system-clock.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
-import { toReachableNodes } from '../../config/record-nodes.ts';
+import { listReachableNodes } from '../options/reachable-nodes.ts';
 import { callRoute } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { requestNode } from '../../program/api-client/node-client.ts';
@@ -262,7 +262,8 @@ async function locateMembers(
     // Resolve addresses through the nodes file, so that they use its TLS certificates. The certificates also apply to members that joined
     // after the file was written.
     const file = await readNodesFileOrDefault(options.config);
-    for (const { id, address } of toReachableNodes(options.record.members, file)) addresses.set(id, address);
+    for (const { id, address } of listReachableNodes(options.record.members, file, seed.address))
+      addresses.set(id, address);
   }
   return await Promise.all(
     members.map(async ({ id, url, state }) => {

@@ -7,11 +7,12 @@
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
-import { emptyFileNodes, toReachableNodes, type FileNodes } from '../../config/record-nodes.ts';
+import { emptyFileNodes, type FileNodes } from '../../config/record-nodes.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.ts';
 import { tryCallRoute } from '../../program/api-client/typed-request.ts';
 import type { RouteReply, RouteName } from '../../program/api-client/routes.ts';
+import { listReachableNodes } from './reachable-nodes.ts';
 
 export class ClusterAdminClient {
   readonly #nodesFile: FileNodes;
@@ -36,8 +37,9 @@ export class ClusterAdminClient {
 
   /** Fetches the members and their state, and remembers their addresses for later failover. */
   async fetchCluster(): Promise<{ readonly page: ClusterPage; readonly nodes: readonly ClusterNode[] }> {
-    const page = await this.request('GET /cluster');
-    const nodes = toReachableNodes(parseClusterRecord(JSON.stringify(page.record)).members, this.#nodesFile);
+    const { reply: page, source } = await this.#send('GET /cluster');
+    const { members } = parseClusterRecord(JSON.stringify(page.record));
+    const nodes = listReachableNodes(members, this.#nodesFile, source);
     const known = new Set(this.#addresses.map(formatAddress));
     const discovered = nodes
       .map(({ address }) => address)
@@ -48,12 +50,19 @@ export class ClusterAdminClient {
 
   /** Sends a request and returns the reply. Throws `CommandFailure` if no member responds, or if a member rejects the request. */
   async request<Name extends RouteName>(route: Name, body?: unknown): Promise<RouteReply<Name>> {
+    return (await this.#send(route, body)).reply;
+  }
+
+  async #send<Name extends RouteName>(
+    route: Name,
+    body?: unknown,
+  ): Promise<{ readonly reply: RouteReply<Name>; readonly source: Address }> {
     const failures: string[] = [];
     for (const address of this.#addresses) {
       const result = await tryCallRoute(address, route, { body });
       if (result.kind === 'ok') {
         this.#addresses = [address, ...this.#addresses.filter((other) => other !== address)];
-        return result.value;
+        return { reply: result.value, source: address };
       }
       if (result.kind === 'refused') throw new CommandFailure(result.message);
       const name = formatAddress(address);

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { readNodesFileOrDefault } from '../../config/default-nodes-file.ts';
-import { toReachableNodes, type FileNodes } from '../../config/record-nodes.ts';
+import type { FileNodes } from '../../config/record-nodes.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { TrafficPage } from '../../frontends/http/console/traffic-schemas.ts';
 import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.ts';
@@ -20,6 +20,7 @@ import type { NodeRequest } from '../../program/api-client/node-client.ts';
 import { fetchSafeToStop } from '../../program/api-client/safe-to-stop.ts';
 import { callRouteOrUndefined, toInspectedNode } from '../../program/api-client/typed-request.ts';
 import type { InspectOptions } from '../options/inspect-command.ts';
+import { listReachableNodes } from '../options/reachable-nodes.ts';
 
 /** The time from the start of the process at which all requests end. The rest of 4 s is for the launcher, and for printing and exiting. */
 const deadlineMs = 3_000;
@@ -68,8 +69,8 @@ export async function surveyCluster({ addr, config, dataDir }: InspectOptions): 
   };
   const pendingCluster = fetchCluster(listed, deadline);
   const fetchMembers = async (): Promise<Survey['members']> => {
-    const cluster = await pendingCluster;
-    const current = file && cluster ? listMembers(cluster, file) : listed;
+    const reply = await pendingCluster;
+    const current = file && reply ? listMembers(reply, file) : listed;
     return await Promise.all(
       current.map(async (inspected) => ({ ...(await fetchOnce(inspected)), inspected })),
     );
@@ -84,7 +85,7 @@ export async function surveyCluster({ addr, config, dataDir }: InspectOptions): 
       .filter(({ name }) => !listed.some((node) => node.name === name));
     return {
       members,
-      cluster: await pendingCluster,
+      cluster: (await pendingCluster)?.page,
       traffic: traffic ?? (await fetchDiagnosis(unlisted, deadline)),
     };
   } finally {
@@ -96,24 +97,30 @@ function toInspected({ id, address, worker }: ClusterNode): InspectedNode {
   return { name: id, address, node: worker?.node };
 }
 
-function listMembers({ record }: ClusterPage, file: FileNodes): readonly InspectedNode[] {
-  return toReachableNodes(parseClusterRecord(JSON.stringify(record)).members, file).map(toInspected);
+interface ClusterReply {
+  readonly page: ClusterPage;
+  readonly source: Address;
+}
+
+function listMembers({ page, source }: ClusterReply, file: FileNodes): readonly InspectedNode[] {
+  const { members } = parseClusterRecord(JSON.stringify(page.record));
+  return listReachableNodes(members, file, source).map(toInspected);
 }
 
 async function fetchCluster(
   listed: readonly InspectedNode[],
   deadline: Deadline,
-): Promise<Survey['cluster']> {
+): Promise<ClusterReply | undefined> {
   const replies = listed.map(async ({ address }) => {
     const page = await callRouteOrUndefined(address, 'GET /cluster', deadline(address));
     if (page === undefined) throw new Error(`${formatAddress(address)} did not list the members`);
-    return page;
+    return { page, source: address };
   });
   const earliest = Promise.any(replies).catch(() => undefined);
   const late = sleep(inOrderWaitMs, undefined, { ref: false }).then(() => earliest);
   for (const reply of replies) {
-    const page = await Promise.race([reply.catch(() => undefined), late]);
-    if (page !== undefined) return page;
+    const chosen = await Promise.race([reply.catch(() => undefined), late]);
+    if (chosen !== undefined) return chosen;
   }
   return undefined;
 }
