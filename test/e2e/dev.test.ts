@@ -20,6 +20,7 @@ import { runCommand, startCommand, type CommandResult, type RunningCommand } fro
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 const options = { skip: withoutPosix };
+const patiently = ['--wait', String(waitTimeoutMs / 1000)];
 
 interface Project {
   readonly folder: string;
@@ -104,7 +105,7 @@ test('the nodes of dev fail over, come back, and end with it on down [slow]', op
   assert.equal((await run('down', 'n1')).stdout, 'n1 stopped\n');
 
   const processes = await Promise.all(['n2', 'n3', 'n4'].map((id) => findNodeProcess(dev, id)));
-  assert.equal((await run('down')).stdout, 'dev stopped; its data is deleted\n');
+  assert.equal((await run('down', ...patiently)).stdout, 'dev stopped; its data is deleted\n');
   assert.deepEqual(await Promise.all(processes.map(isStillRunning)), [false, false, false]);
   assert.equal((await dev.result).code, 0);
   assert.deepEqual([existsSync(dev.folder), await readdir(folder)], [false, []]);
@@ -136,12 +137,15 @@ test(
     const [second] = await Promise.all([runCommand(['dev', '--keep', 'kept'], { cwd: folder }), dev.ready()]);
     assert.equal(second.code, 1);
     assert.match(second.stderr, /Another dev \(pid \d+\) keeps its data in /);
-    assert.equal((await run('down')).stdout, `dev stopped; its data is kept in ${dev.folder}\n`);
+    assert.equal(
+      (await run('down', ...patiently)).stdout,
+      `dev stopped; its data is kept in ${dev.folder}\n`,
+    );
     assert.ok(existsSync(join(locateDevNode(dev).dataDir, 'n1')));
 
     const starting = await launchDev('--nodes', '1');
     const exited = once(starting.child, 'exit');
-    assert.equal((await run('down')).stdout, 'dev stopped; its data is deleted\n');
-    assert.deepEqual(await exited, [0, null]);
+    assert.equal((await run('down', ...patiently)).stdout, 'dev stopped; its data is deleted\n');
+    assert.deepEqual([await exited, existsSync(starting.folder)], [[0, null], false]);
   },
 );

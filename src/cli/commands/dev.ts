@@ -1,7 +1,7 @@
 /** `mini-dynamo dev`: runs a temporary cluster for development until Ctrl+C or `down`. Other commands find it by `dev-registry.ts`. */
 
 import { mkdir, realpath } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 
 import { Command } from 'commander';
 
@@ -15,6 +15,8 @@ import { describeCause } from '../../program/system-error.ts';
 import { formatTable, printDiagnostic, printLine } from '../../program/terminal.ts';
 import { findProcesses, openLocalCluster } from '../../server/local-cluster/local-cluster.ts';
 import { killNode, stopNode } from '../../server/local-cluster/stop-process.ts';
+import { findRunningProcess } from '../../server/pid-file.ts';
+import { waitUntil } from '../../program/wait-until.ts';
 import { tieNodesToDev } from '../dev/dev-lifetime.ts';
 import { listRunningDevs, locateDevNode, registerDev, type DevCluster } from '../dev/dev-registry.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
@@ -63,7 +65,8 @@ async function dev({ nodes, keep }: DevOptions): Promise<void> {
   try {
     const started = cluster.start(...cluster.nodes);
     isStarting = (await Promise.race([started, stopRequested.promise])) === 'stop';
-    if (!isStarting) printFirstSteps(cluster, dataFolder);
+    if (isStarting) await Promise.race([started.catch(() => undefined), waitForPidFiles(description)]);
+    else printFirstSteps(cluster, dataFolder);
     await stopRequested.promise;
     await stopMembers(description);
   } finally {
@@ -85,6 +88,16 @@ async function prepareFolder(keep: string): Promise<string> {
   throw new CommandFailure(
     `Another dev (pid ${other.process.pid}) keeps its data in ${folder}. Stop it, or choose another folder.`,
   );
+}
+
+/** A node without a pid file cannot be stopped yet, and would create its data folder again after the cleanup. */
+async function waitForPidFiles(description: DevCluster): Promise<void> {
+  const { dataDir } = locateDevNode(description);
+  for (const { id } of description.nodes) {
+    const hasPidFile = async (): Promise<boolean> =>
+      (await findRunningProcess(join(dataDir, id))) !== undefined;
+    await waitUntil(hasPidFile, { timeoutMs: stopWaitMs });
+  }
 }
 
 /** Stops the nodes, including those that joined later. They need a clean stop only if their data is kept. */
