@@ -43,29 +43,29 @@ export function defineCodec<Message extends { readonly kind: string }>(
   return { kind, kindNumber, encode, decode };
 }
 
-/** Looks up a codec by message kind, or by the kind number in a frame. */
-export class CodecTable<Message extends { readonly kind: string }> {
-  readonly #byKind: ReadonlyMap<string, MessageCodec<Message>>;
-  readonly #byKindNumber: readonly (MessageCodec<Message> | undefined)[];
+/** Looks up a codec by message kind, or by the kind number in a frame. A message that none of the codecs covers is a type error. */
+export class CodecTable<Codec extends MessageCodec<{ readonly kind: string }>> {
+  readonly #byKind: ReadonlyMap<string, Codec>;
+  readonly #byKindNumber: readonly (Codec | undefined)[];
 
-  constructor(codecs: readonly MessageCodec<Message>[]) {
+  constructor(codecs: readonly Codec[]) {
     this.#byKind = new Map(codecs.map((codec) => [codec.kind, codec]));
     this.#byKindNumber = Array.from({ length: 256 }, (_, kindNumber) =>
       codecs.find((codec) => codec.kindNumber === kindNumber),
     );
   }
 
-  encode(header: MessageHeader, message: Message): Uint8Array {
+  encode(header: MessageHeader, message: ReturnType<Codec['decode']>): Uint8Array {
     const codec = this.#byKind.get(message.kind);
     assert(codec !== undefined, 'every message kind must have a codec');
     return codec.encode(header, message);
   }
 
   /** Throws the same errors as `MessageCodec.decode`. */
-  decode(frame: Uint8Array, partitioner: Partitioner): Message {
+  decode(frame: Uint8Array, partitioner: Partitioner): ReturnType<Codec['decode']> {
     const codec = this.#byKindNumber[frame[1] ?? 0];
     if (codec === undefined) throw invalidFrame(`message kind ${frame[1]} is unknown`);
-    return codec.decode(frame, partitioner);
+    return codec.decode(frame, partitioner) as ReturnType<Codec['decode']>;
   }
 }
 

@@ -16,7 +16,7 @@ import { arrivalPaths } from './key-trace-messages.ts';
 import { decodeMessage, encodeReply, encodeRequest } from './message-codec.ts';
 import type { MessageHeader } from './message-frame.ts';
 import type { Reply, Request } from './messages.ts';
-import { largeTail } from './request-codec.ts';
+import { largeReplyTail, largeTail } from './request-codec.ts';
 
 const uint32 = fc.integer({ min: 0, max: 0xffff_ffff });
 const headers: fc.Arbitrary<MessageHeader> = fc.record({
@@ -588,11 +588,10 @@ test('a large record is sent without a copy: frame and tail together are the mes
   });
   for (const record of [short, long]) {
     const [put, got] = [putOf(record), replyOf(record)];
-    for (const [message, frame] of [
-      [put, encodeRequest(header, put)],
-      [got, encodeReply(header, got)],
+    for (const [frame, tail] of [
+      [encodeRequest(header, put), largeTail(put)],
+      [encodeReply(header, got), largeReplyTail(got)],
     ] as const) {
-      const tail = largeTail(message);
       assert.equal(tail !== undefined, record === long);
       const whole = Buffer.concat(tail === undefined ? [frame] : [frame, tail]);
       const decoded = decodeMessage(new Uint8Array(whole), murmur3);
@@ -602,5 +601,5 @@ test('a large record is sent without a copy: frame and tail together are the mes
       assert.ok(arrived !== undefined && Buffer.compare(arrived.bytes, record.bytes) === 0);
     }
   }
-  assert.equal(largeTail({ kind: 'pong' }), undefined);
+  assert.equal(largeReplyTail({ kind: 'pong' }), undefined);
 });

@@ -36,7 +36,7 @@
  */
 
 import type { NodeId } from '../core/config.ts';
-import { isErrorCode } from '../core/errors.ts';
+import { isErrorCode, type ErrorCode } from '../core/errors.ts';
 import { shortText } from '../core/bytes/field-codecs.ts';
 import { limits } from '../core/limits.ts';
 import { emptyRangeHash, type RangeHash } from '../core/merkle/range-hash.ts';
@@ -99,7 +99,7 @@ type RefusedReply = Reply & { readonly kind: 'refused' };
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-const requestCodecs = new CodecTable<Request>([
+const requestCodecs = new CodecTable([
   ...dataRequestCodecs,
   defineCodec('ping', kinds.ping, encodePing, decodePing),
   prepareCodec,
@@ -115,7 +115,7 @@ const requestCodecs = new CodecTable<Request>([
   ...forwardRequestCodecs,
 ]);
 
-const replyCodecs = new CodecTable<Reply>([
+const replyCodecs = new CodecTable([
   ...dataReplyCodecs,
   defineCodec('pong', kinds.pong, encodePong, decodePong),
   defineCodec('refused', kinds.refused, encodeRefused, decodeRefused),
@@ -137,7 +137,7 @@ export function encodeRequest(header: MessageHeader, request: Request & TraceCon
   return request.traceparent === undefined ? frame : withTraceparent(frame, request.traceparent);
 }
 
-/** Encodes a reply as one frame. A large payload (`largeTail`) is omitted, and must be sent after the frame. */
+/** Encodes a reply as one frame. A large payload (`largeReplyTail`) is omitted, and must be sent after the frame. */
 export function encodeReply(header: MessageHeader, reply: Reply): Uint8Array {
   return replyCodecs.encode(header, reply);
 }
@@ -152,6 +152,10 @@ export function decodeMessage(bytes: Uint8Array, partitioner: Partitioner): Mess
   }
   if (kind < 128) return { type: 'request', header, request: requestCodecs.decode(bytes, partitioner) };
   return { type: 'reply', header, reply: replyCodecs.decode(bytes, partitioner) };
+}
+
+export function createRefusal(code: ErrorCode, message: string): RefusedReply {
+  return { kind: 'refused', code, message };
 }
 
 function encodePing(header: MessageHeader, { logEntries, sharedHash, suspects }: Ping): Uint8Array {
@@ -348,5 +352,5 @@ function decodeRefused(bytes: Uint8Array): RefusedReply {
   const reader = bodyReader(bytes);
   const code = decoder.decode(reader.bytes(reader.uint8()));
   const message = decoder.decode(reader.bytes(Math.min(reader.remainingBytes, refusalTextMax)));
-  return { kind: 'refused', code: isErrorCode(code) ? code : 'INTERNAL', message };
+  return createRefusal(isErrorCode(code) ? code : 'INTERNAL', message);
 }

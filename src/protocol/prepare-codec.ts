@@ -14,7 +14,7 @@ import type { Partitioner } from '../core/ring/partitioner.ts';
 import { defineCodec, defineCodecs, timeoutMs, tokenKey } from './codec-table.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
 import type { PromiseReply, PrepareRequest, RefusedRecord, LeaseRequest, LeaseReply } from './messages.ts';
-import { largeTail, readRecord, readRefusal, encodeRefusal } from './request-codec.ts';
+import { largeReplyTail, readRecord, readRefusal, encodeRefusal } from './request-codec.ts';
 import { flag } from '../core/bytes/field-codecs.ts';
 
 const kinds = { prepare: 5, promise: 133 } as const;
@@ -50,7 +50,7 @@ function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
   const encodedRefusals = new Map(
     refusals.map(({ index, code, message }) => [index, encodeRefusal(code, message)]),
   );
-  const hasLargeTail = largeTail(reply) !== undefined;
+  const hasLargeTail = largeReplyTail(reply) !== undefined;
   let length = records.length * (entryBytes + (cutoffsMs === undefined ? 0 : cutoffBytes));
   for (const refusal of encodedRefusals.values()) length += refusal.length;
   if (!hasLargeTail) for (const record of records) length += record?.length ?? 0;

@@ -9,8 +9,7 @@
  */
 
 import type { NodeId } from '../core/config.ts';
-import { errorCodeOf, errorMessageOf, type ErrorCode } from '../core/errors.ts';
-import type { HlcTime } from '../core/clock/hybrid-logical-clock.ts';
+import { errorCodeOf, errorMessageOf } from '../core/errors.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -18,11 +17,12 @@ import type { Observer } from '../ports/observer.ts';
 import type { Span, Tracing } from '../ports/tracing.ts';
 import type { PeerIdentity, Transport } from '../ports/transport.ts';
 import { anyEpoch } from '../protocol/pubsub-messages.ts';
-import { decodeMessage, encodeReply } from '../protocol/message-codec.ts';
+import { createRefusal, decodeMessage, encodeReply } from '../protocol/message-codec.ts';
 import type { MessageHeader } from '../protocol/message-frame.ts';
-import type { Message, NodeStatus, PutRequest, Reply, Request, PutReply } from '../protocol/messages.ts';
+import type { NodeStatus, PutRequest, Reply, Request, PutReply } from '../protocol/messages.ts';
 import type { ClusterRecordRequest } from '../protocol/cluster-record-messages.ts';
-import { largeTail } from '../protocol/request-codec.ts';
+import { largeReplyTail } from '../protocol/request-codec.ts';
+import { hasTrait, type KindWith } from '../protocol/request-traits.ts';
 import type { AntiEntropyRequests } from './repair/anti-entropy-requests.ts';
 import type { LeaseKeeper } from './consensus/lease-keeper.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
@@ -82,6 +82,15 @@ interface RequestHandlerOptions {
   readonly isReturningMember?: (peer: NodeId) => boolean;
 }
 
+/** The sender of each `no-epoch` request, and its replies. Senders number their calls separately, so a reply is routed by its kind. */
+const noEpochCalls = Object.values<readonly ['messages' | 'keyWatch' | 'workers', ...Reply['kind'][]]>({
+  publish: ['messages', 'published'],
+  subscriptions: ['messages', 'subscriptions'],
+  watch: ['keyWatch', 'fingerprints'],
+  forward: ['workers', 'forwarded', 'declined'],
+  'forward-end': ['workers', 'forwarded', 'declined'],
+} as const satisfies Record<KindWith<'no-epoch'>, unknown>);
+
 export class RequestHandler {
   readonly #options: RequestHandlerOptions;
   #isStopping = false;
@@ -99,20 +108,20 @@ export class RequestHandler {
       // Keeps the clocks of communicating nodes close. A timestamp too far ahead is not adopted.
       if (!nodeClock.observePeer(from.id, message.header.clock)) observer.count('clock.refused');
       if (message.type === 'reply') {
-        this.#findRequester(message).onReply(from, message.header, message.reply);
+        this.#findRequester(message.header, message.reply).onReply(from, message.header, message.reply);
         return;
       }
       const { header, request, traceparent } = message;
       if (header.epoch > epoch) {
         crossEpoch.onNewerEpoch(from.id);
-        if (request.kind !== 'ping' && request.kind !== 'record') {
+        if (!hasTrait(request, 'any-epoch')) {
           crossEpoch.defer(from, frame);
           return;
         }
       }
       // Measure the transit time of heartbeats too, so that a baseline is known even when there is little other traffic.
       const ageMs = requestAge.measure(from.id, header, clock.monotonicNow());
-      if (isExpired(request, ageMs)) {
+      if (hasTrait(request, 'expires') && ageMs > request.timeoutMs + ageErrorMs) {
         observer.count('requests.expired');
         return;
       }
@@ -134,14 +143,10 @@ export class RequestHandler {
   }
 
   /** The component that sent the request to which this reply belongs. */
-  #findRequester({
-    header,
-    reply,
-  }: Extract<Message, { readonly type: 'reply' }>): Pick<RemoteCalls, 'onReply'> {
-    if (header.epoch !== anyEpoch) return this.#options.rpc;
-    const { keyWatch, messages, workers } = this.#options;
-    if (workers !== undefined && (reply.kind === 'forwarded' || reply.kind === 'declined')) return workers;
-    return reply.kind === 'fingerprints' ? keyWatch : messages;
+  #findRequester({ epoch }: MessageHeader, reply: Reply): Pick<RemoteCalls, 'onReply'> {
+    if (epoch !== anyEpoch) return this.#options.rpc;
+    const requester = noEpochCalls.find((call) => call.includes(reply.kind))?.[0] ?? 'messages';
+    return this.#options[requester] ?? this.#options.messages;
   }
 
   /** Refuses all requests of this epoch from now on. */
@@ -183,9 +188,8 @@ export class RequestHandler {
   ): boolean {
     span?.end({ problem: describeFailure(reply) });
     const { nodeClock, transport, observer } = this.#options;
-    const clockReading: HlcTime = nodeClock.last;
-    const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: clockReading }, reply);
-    const isSent = transport.send(from.id, frame, largeTail(reply));
+    const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: nodeClock.last }, reply);
+    const isSent = transport.send(from.id, frame, largeReplyTail(reply));
     if (!isSent) observer.count('replies.dropped');
     return isSent;
   }
@@ -197,24 +201,21 @@ export class RequestHandler {
     ageMs: number,
   ): Reply | Promise<Reply> {
     const { replica, antiEntropy, leases, epoch, status } = this.#options;
-    if (request.kind === 'ping') {
-      if (request.suspects !== undefined) this.#options.onSuspectGossip?.(from.id, request.suspects);
-      const pong = antiEntropy.onPing(from, request, header.epoch === epoch);
-      return status === undefined ? pong : { ...pong, status: status() };
-    }
-    if (request.kind === 'record') return this.#options.crossEpoch.handleRecordRequest(request);
-    if (request.kind === 'publish' || request.kind === 'subscriptions') {
-      return this.#options.messages.handle(from, request);
-    }
-    if (request.kind === 'watch') return this.#options.keyWatch.handle(request);
-    if (this.#isStopping) return createRefusal('STOPPING', 'this node is stopping');
-    if (header.epoch < epoch || this.#isEpochEnded) {
-      return createRefusal(
-        'PLACEMENT_MISMATCH',
-        `this node no longer serves placement epoch ${header.epoch}`,
-      );
-    }
+    const refusal = hasTrait(request, 'same-epoch') ? this.#findRefusal(header) : undefined;
+    if (refusal !== undefined) return refusal;
     switch (request.kind) {
+      case 'ping': {
+        if (request.suspects !== undefined) this.#options.onSuspectGossip?.(from.id, request.suspects);
+        const pong = antiEntropy.onPing(from, request, header.epoch === epoch);
+        return status === undefined ? pong : { ...pong, status: status() };
+      }
+      case 'record':
+        return this.#options.crossEpoch.handleRecordRequest(request);
+      case 'publish':
+      case 'subscriptions':
+        return this.#options.messages.handle(from, request);
+      case 'watch':
+        return this.#options.keyWatch.handle(request);
       case 'put':
         return this.#put(from, request, ageMs);
       case 'claim':
@@ -254,14 +255,20 @@ export class RequestHandler {
       case 'raise-floors':
         return this.#options.floor.handle(request);
       case 'forward':
-      case 'forward-end':
-        return createRefusal(
-          'BAD_REQUEST',
-          'forwarded client requests are accepted only from other regions and workers',
-        );
+      case 'forward-end': {
+        const message = 'forwarded client requests are accepted only from other regions and workers';
+        return this.#findRefusal(header) ?? createRefusal('BAD_REQUEST', message);
+      }
       default:
+        // A kind that has no case, and is no `AntiEntropyRequest`, is a type error here.
         return antiEntropy.handle(from.id, request);
     }
+  }
+
+  #findRefusal({ epoch }: MessageHeader): Reply | undefined {
+    if (this.#isStopping) return createRefusal('STOPPING', 'this node is stopping');
+    if (epoch >= this.#options.epoch && !this.#isEpochEnded) return undefined;
+    return createRefusal('PLACEMENT_MISMATCH', `this node no longer serves placement epoch ${epoch}`);
   }
 
   /**
@@ -294,32 +301,4 @@ function mapToReply<Result>(
   toReply: (result: Result) => MaybePromise<Reply>,
 ): MaybePromise<Reply> {
   return result instanceof Promise ? result.then(toReply) : toReply(result);
-}
-
-function createRefusal(code: ErrorCode, message: string): Reply {
-  return { kind: 'refused', code, message };
-}
-
-/** True for a request whose sender has timed out. A request that carries values is never too late. */
-function isExpired(request: Request, ageMs: number): boolean {
-  switch (request.kind) {
-    case 'get':
-    case 'get-fingerprints':
-    case 'get-mixed':
-    case 'get-pages':
-    case 'claim':
-    case 'take-turn':
-    case 'partition-sums':
-    case 'range-sums':
-    case 'list-versions':
-    case 'list-filtered':
-    case 'list-branches':
-    case 'fetch-range':
-    case 'fetch-tokens':
-    case 'trace-key':
-    case 'subscriptions':
-      return ageMs > request.timeoutMs + ageErrorMs;
-    default:
-      return false;
-  }
 }

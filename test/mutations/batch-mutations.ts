@@ -41,8 +41,8 @@ export const batchMutations: readonly Mutation[] = [
     name: 'refetch-has-its-own-message',
     guarantee: 'a record that is fetched again does not compete with other records for the space of a reply',
     file: 'src/replica/peers/rpc/joined-request.ts',
-    find: "if (kind === 'get') return request.isJoinable === true;",
-    replace: "if (kind === 'get') return true;",
+    find: 'request.isJoinable === true',
+    replace: 'true',
     tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
   },
   {

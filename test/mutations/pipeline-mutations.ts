@@ -134,8 +134,8 @@ export const pipelineMutations: readonly Mutation[] = [
     name: 'simulator-finds-failing-large-reads',
     guarantee: 'the simulator sees reads fail on a healthy cluster while large values are rewritten',
     file: 'src/replica/peers/rpc/joined-request.ts',
-    find: "if (kind === 'get') return request.isJoinable === true;",
-    replace: "if (kind === 'get') return true;",
+    find: 'request.isJoinable === true',
+    replace: 'true',
     tests: ['src/sim/scenarios/pipelines.test.ts'],
   },
   {

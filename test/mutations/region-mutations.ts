@@ -83,8 +83,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-votes-stay-inside',
     guarantee: 'the members of a region alone decide on its record',
     file: 'src/replica/regions/region-peers.ts',
-    find: ` && request.step === 'ask'`,
-    replace: '',
+    find: `request.step === 'ask'`,
+    replace: 'true',
     tests: ['src/replica/regions/region-peers.test.ts'],
   },
   {

@@ -395,8 +395,8 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'epoch-mismatch-refused',
     guarantee: 'a request of an earlier placement epoch is refused',
     file: 'src/replica/request-handler.ts',
-    find: 'if (header.epoch < epoch || this.#isEpochEnded) {',
-    replace: 'if (header.epoch < 0) {',
+    find: 'if (epoch >= this.#options.epoch && !this.#isEpochEnded)',
+    replace: 'if (epoch >= 0)',
     tests: ['src/replica/request-handler.test.ts'],
   },
   {

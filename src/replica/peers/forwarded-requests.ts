@@ -4,11 +4,12 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import { assert, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
+import { assert, errorMessageOf } from '../../core/errors.ts';
 import { serialNumberRange, unwrapSerial } from '../../core/clock/serial-number.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
 import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
+import { createRefusal } from '../../protocol/message-codec.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { regionLimits } from '../regions/region-limits.ts';
 import type { WaitingClient } from '../requests/admission/admission-gate.ts';
@@ -238,8 +239,4 @@ function toForwardOutcome(peer: NodeId, result: CallResult): ForwardOutcome {
     return { kind: 'answered', content: result.content };
   }
   return { kind: 'unknown', message: `the request was forwarded to ${peer}, but its reply was lost` };
-}
-
-function createRefusal(code: ErrorCode, message: string): Reply {
-  return { kind: 'refused', code, message };
 }

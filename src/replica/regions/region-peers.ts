@@ -11,7 +11,7 @@
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
-import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
+import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import {
   markRegionRemoved,
@@ -35,16 +35,14 @@ import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import { anyEpoch } from '../../protocol/pubsub-messages.ts';
-import type { FloorRequest } from '../../protocol/floor-messages.ts';
 import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
-import { decodeMessage, encodeReply } from '../../protocol/message-codec.ts';
+import { createRefusal, decodeMessage, encodeReply } from '../../protocol/message-codec.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
-import type { NodeStatus, PutRequest, RegionLag, Reply, Request } from '../../protocol/messages.ts';
-import type { GetPagesRequest } from '../../protocol/page-messages.ts';
+import type { NodeStatus, RegionLag, Reply, Request } from '../../protocol/messages.ts';
 import type { ClusterRecordRequest } from '../../protocol/cluster-record-messages.ts';
-import { largeTail } from '../../protocol/request-codec.ts';
+import { largeReplyTail } from '../../protocol/request-codec.ts';
+import { hasTrait, type RequestWith } from '../../protocol/request-traits.ts';
 import type { OnPeerLogLength } from '../repair/anti-entropy-requests.ts';
-import type { MerkleRequest } from '../repair/merkle-responder.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import { Heartbeat, type Pong } from '../peers/liveness/heartbeat.ts';
 import { PeerHealth } from '../peers/liveness/peer-health.ts';
@@ -56,15 +54,8 @@ import { combineLag } from './region-lag.ts';
 import { regionLimits } from './region-limits.ts';
 import type { RegionStatus } from './regions-api.ts';
 
-/**
- * The requests that replicas serve for other regions: anti-entropy requests, reads of the pages of large collections, tombstone GC queries,
- * and puts. The puts are handled like hinted handoff.
- */
-export type RegionRequest =
-  | PutRequest
-  | MerkleRequest
-  | GetPagesRequest
-  | Extract<FloorRequest, { readonly kind: 'floor-report' }>;
+/** The requests that replicas serve for other regions. The puts are handled like hinted handoff. */
+export type RegionRequest = RequestWith<'any-region' | 'same-epoch'>;
 
 export interface RegionPeersOptions {
   readonly config: Pick<NodeConfig, 'id' | 'timing' | 'quorum'>;
@@ -494,7 +485,7 @@ export class RegionPeers {
     if (reply === undefined) return;
     const { epoch, incarnation, sequence, sentTick } = header;
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: clockReading() }, reply);
-    for (let attempt = 1; !transport.send(from.id, frame, largeTail(reply)); attempt++) {
+    for (let attempt = 1; !transport.send(from.id, frame, largeReplyTail(reply)); attempt++) {
       observer.count('replies.dropped');
       // A forwarded client request is never resent, so retry sending its reply. Other replies can be dropped, because the peer repeats the
       // request.
@@ -509,6 +500,8 @@ export class RegionPeers {
     request: Request,
   ): Promise<Reply | undefined> {
     const { status, onPeerLog, handleRecordRequest, handleRequest } = this.#options;
+    if (!isAcceptedFromRegion(request))
+      return createRefusal('BAD_REQUEST', `this ${request.kind} request is not accepted from another region`);
     if (request.kind === 'ping') {
       onPeerLog(from, request.logEntries);
       if (request.suspects !== undefined) this.onSuspectGossip(from.id, request.suspects);
@@ -517,10 +510,7 @@ export class RegionPeers {
     if (request.kind === 'forward' || request.kind === 'forward-end') {
       return await this.forwarder.handle(from, request);
     }
-    // Only members may vote on the cluster record. Other regions have read-only access.
-    if (request.kind === 'record' && request.step === 'ask') return await handleRecordRequest(request);
-    if (!isRegionRequest(request))
-      return createRefusal('BAD_REQUEST', `this ${request.kind} request is not accepted from another region`);
+    if (request.kind === 'record') return await handleRecordRequest(request);
     if (epoch !== this.#configFingerprint)
       return createRefusal(
         'PLACEMENT_MISMATCH',
@@ -620,24 +610,9 @@ export function regionIdField(
   return id === undefined || level < featureLevels.clusterIds ? {} : { id };
 }
 
-function isRegionRequest(request: Request): request is RegionRequest {
-  switch (request.kind) {
-    case 'put':
-      return request.hintFor === undefined && request.path === 'handoff';
-    case 'partition-sums':
-    case 'range-sums':
-    case 'list-versions':
-    case 'fetch-range':
-    case 'fetch-tokens':
-    case 'testify':
-    case 'get-pages':
-    case 'floor-report':
-      return true;
-    default:
-      return false;
-  }
-}
-
-function createRefusal(code: ErrorCode, message: string): Reply {
-  return { kind: 'refused', code, message };
+function isAcceptedFromRegion(request: Request): request is RequestWith<'any-region'> {
+  if (!hasTrait(request, 'any-region')) return false;
+  if (request.kind === 'put') return request.hintFor === undefined && request.path === 'handoff';
+  // Only members may vote on the cluster record. Other regions have read-only access.
+  return request.kind !== 'record' || request.step === 'ask';
 }

@@ -13,20 +13,17 @@ import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
 import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import type {
-  PrepareRequest,
-  GetFingerprintsRequest,
-  GetRequest,
   ReplicaRecords,
-  PutRequest,
   RefusedRecord,
   Reply,
   Request,
   TraceContext,
 } from '../../../protocol/messages.ts';
+import { hasTrait, type RequestWith } from '../../../protocol/request-traits.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { CallResult } from './remote-calls.ts';
 
-export type JoinableRequest = PutRequest | PrepareRequest | GetRequest | GetFingerprintsRequest;
+export type JoinableRequest = RequestWith<'joinable'>;
 
 export interface JoinOptions {
   readonly checksum: Checksum;
@@ -41,10 +38,8 @@ const toleranceMs = 2;
 
 /** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span. */
 export function isJoinable(request: Request & TraceContext): request is JoinableRequest {
-  if (request.traceparent !== undefined) return false;
-  const { kind } = request;
-  if (kind === 'get') return request.isJoinable === true;
-  return kind === 'put' || kind === 'claim' || kind === 'get-fingerprints';
+  if (request.traceparent !== undefined || !hasTrait(request, 'joinable')) return false;
+  return request.kind !== 'get' || request.isJoinable === true;
 }
 
 export class JoinedRequest {

@@ -17,6 +17,7 @@ import { encodeRequest } from '../../../protocol/message-codec.ts';
 import type { MessageHeader } from '../../../protocol/message-frame.ts';
 import type { Reply, Request, TraceContext } from '../../../protocol/messages.ts';
 import { largeTail } from '../../../protocol/request-codec.ts';
+import { hasTrait } from '../../../protocol/request-traits.ts';
 import { CallTable } from './call-table.ts';
 import type { PeerSuspicion } from '../liveness/peer-suspicion.ts';
 import { toTick } from './request-age.ts';
@@ -175,7 +176,7 @@ export class RemoteCalls {
       this.#isEpochStale = true;
       this.#onStaleEpoch?.(from.id);
     }
-    if (isLatencySample(call.kind, reply)) {
+    if (isLatencySample(call, reply)) {
       this.#suspicion?.onReply(from.id, { sentAtMs: call.sentAtMs, nowMs: this.#clock.monotonicNow() });
     }
     this.#finish(call, from.id, reply);
@@ -203,7 +204,7 @@ export class RemoteCalls {
     this.#suspicion?.detectLocalStall({ dueAtMs: sentAtMs + timeoutMs, nowMs });
     if (call.onLateReply !== undefined) this.#awaitLateReplies(call, call.onLateReply);
     for (const { id } of [...call.pendingTargets]) {
-      if (isForeground(call.kind)) this.#suspicion?.onTimeout(id, { sentAtMs, nowMs });
+      if (!hasTrait(call, 'background')) this.#suspicion?.onTimeout(id, { sentAtMs, nowMs });
       this.#finish(call, id, { kind: 'timeout' });
     }
   }
@@ -286,22 +287,10 @@ function noop(): void {
   // A no-op `CancelTimer` for calls without a timer.
 }
 
-/**
- * True for heartbeats, and for requests on which a client is waiting. Other requests may legitimately be slow, so their timeouts don't
- * count against the peer.
- */
-function isForeground(kind: Request['kind']): boolean {
-  return kind === 'put' || kind === 'claim' || isShortRead(kind);
-}
-
 /** True if this reply's latency is a valid sample of the peer's read latency: it is a small reply to a read or a heartbeat. */
-function isLatencySample(kind: Request['kind'], reply: Reply): boolean {
-  if (reply.kind !== 'got' && reply.kind !== 'got-mixed') return isShortRead(kind);
+function isLatencySample(call: Call, reply: Reply): boolean {
+  if (reply.kind !== 'got' && reply.kind !== 'got-mixed') return hasTrait(call, 'short-read');
   return reply.records.every(
     (record) => record === undefined || record.length <= limits.sampledReplyBytesMax,
   );
-}
-
-function isShortRead(kind: Request['kind']): boolean {
-  return kind === 'get' || kind === 'ping' || kind === 'get-fingerprints' || kind === 'get-mixed';
 }
