@@ -29,6 +29,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { CacheMeasurement, StoreCaches } from '../../storage/caches/store-caches.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi } from '../node-api.ts';
+import { InternalChannel } from '../pubsub/internal-channel.ts';
 import { futureRate } from '../peers/clock/node-clock.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
 
@@ -74,7 +75,7 @@ interface ReceivedReport extends CacheReport {
   readonly atTimestampMs: number;
 }
 
-const channel = new TextEncoder().encode('caches');
+const channel = new InternalChannel<CacheReport>('caches');
 const idleMs = 1_000;
 const intervalMs = { min: 1_000, max: 5_000 };
 /**
@@ -96,11 +97,7 @@ export class CacheTrimmer implements CachesApi {
   readonly #options: CacheTrimmerOptions;
   readonly #task: BackgroundTask;
   readonly #reports = new Map<string, ReceivedReport>();
-  readonly #subscriber = {
-    receive: ({ content }: { readonly content: Uint8Array }): void => {
-      this.#onReport(JSON.parse(new TextDecoder().decode(content)) as CacheReport);
-    },
-  };
+  #unsubscribe: (() => void) | undefined;
   /** The size in bytes of each cache after its last check, by prefix. */
   readonly #lastSizes = new Map<string, number>();
   #trimmedAtMs = Number.NEGATIVE_INFINITY;
@@ -121,12 +118,12 @@ export class CacheTrimmer implements CachesApi {
   async start(initialLimits: readonly CacheLimit[] = []): Promise<void> {
     const { node, caches } = this.#options;
     await caches.applySettings({ caches: initialLimits, setAtMs: 0 });
-    node.messages.subscribe('nodes', channel, this.#subscriber);
+    this.#unsubscribe = channel.subscribe(node.messages, (report) => this.#onReport(report));
     this.#task.start();
   }
 
   async stop(): Promise<void> {
-    this.#options.node.messages.unsubscribe('nodes', channel, this.#subscriber);
+    this.#unsubscribe?.();
     await this.#task.stop();
   }
 
@@ -325,15 +322,9 @@ export class CacheTrimmer implements CachesApi {
 
   async #publish(fields: Partial<CacheReport>, recipients?: ReadonlySet<string>): Promise<void> {
     const { node, caches } = this.#options;
-    const report: CacheReport = {
-      node: node.id,
-      settings: caches.settings,
-      cuts: caches.cuts.all,
-      ...fields,
-    };
-    const content = new TextEncoder().encode(JSON.stringify(report));
+    const report = { node: node.id, settings: caches.settings, cuts: caches.cuts.all, ...fields };
     // This node receives its own report too.
-    await node.messages.publish({ channel, content, isSharded: false, isInternal: true }, recipients);
+    await channel.publish(node.messages, report, recipients);
   }
 
   #onReport(report: CacheReport): void {

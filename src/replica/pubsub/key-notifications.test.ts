@@ -103,7 +103,11 @@ test('a gap reaches back to the tombstone floor at which its peer was last heard
     incarnation: 1,
     clock,
     floorMs: () => floorMs,
-    messages: { publish: () => Promise.resolve(0), subscribe: (_, __, given) => void (subscriber = given) },
+    messages: {
+      publish: () => Promise.resolve(0),
+      subscribe: (_, __, given) => void (subscriber = given),
+      unsubscribe: () => undefined,
+    },
   });
   const hear = (node: string): void => {
     const content = encoder.encode(

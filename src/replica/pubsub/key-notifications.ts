@@ -29,15 +29,8 @@ import {
   type WriteRequest,
 } from '../requests/api/client-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { ChannelMessage } from '../../protocol/pubsub-messages.ts';
 import type { EvictionListener } from '../../storage/caches/store-caches.ts';
-import type { Subscriber } from './subscriptions.ts';
-
-/** The pub/sub transport between nodes. */
-interface MessageBus {
-  publish(message: ChannelMessage, recipients?: ReadonlySet<string>): Promise<number>;
-  subscribe(kind: 'nodes', name: Uint8Array, subscriber: Subscriber): void;
-}
+import { InternalChannel, type MessageBus } from './internal-channel.ts';
 
 export interface KeyChangeListener {
   /** Called when a key is written or deleted. `expiresAtMs` is the key's expiry time, 0 for no expiry, or undefined for a delete. */
@@ -75,7 +68,7 @@ interface PeerProgress extends Pick<Notification, 'incarnation' | 'number'> {
   readonly atMs: number;
 }
 
-const channel = new TextEncoder().encode('key-news');
+const channel = new InternalChannel<Notification>('key-news');
 const heartbeatMs = 1_000;
 /** If a node is silent for this long, some of its notifications may have been lost. */
 const silenceTimeoutMs = 2_500;
@@ -122,10 +115,7 @@ export class KeyNotifications {
     this.#clock = options.clock;
     this.#messages = options.messages;
     this.#readFloorMs = options.floorMs;
-    this.#messages.subscribe('nodes', channel, {
-      receive: ({ content }) =>
-        this.#onNotification(JSON.parse(new TextDecoder().decode(content)) as Notification),
-    });
+    channel.subscribe(this.#messages, (notification) => this.#onNotification(notification));
   }
 
   /** Adds a listener. Resolves once every peer has started to notify this node, or has timed out. */
@@ -271,13 +261,12 @@ export class KeyNotifications {
       wants: this.#listeners.size > 0,
       changed: changes,
     };
-    const content = new TextEncoder().encode(JSON.stringify(notification));
     const nowMs = this.#clock.monotonicNow();
     for (const [node, untilMs] of this.#interestUntilMsByPeer)
       if (untilMs <= nowMs) this.#interestUntilMsByPeer.delete(node);
     const recipients =
       isHeartbeat && notification.wants ? undefined : new Set(this.#interestUntilMsByPeer.keys());
-    return this.#messages.publish({ channel, content, isSharded: false, isInternal: true }, recipients);
+    return channel.publish(this.#messages, notification, recipients);
   }
 
   async #sendHeartbeat(): Promise<void> {

@@ -31,6 +31,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { channelBit, hasFilterBit } from './channel-filter.ts';
 import { FilterUpdates } from './filter-updates.ts';
+import { toInternalMessage } from './internal-channel.ts';
 import { KeyNotifications } from './key-notifications.ts';
 import { ReorderBuffer } from './reorder-buffer.ts';
 import { SubscriberCounter } from './subscriber-counter.ts';
@@ -239,7 +240,7 @@ export class MessageExchange implements MessagesApi {
     const previous = this.#outboundStreams.get(peer.id);
     previous?.filterUpdates.close();
     const send = async (content: Uint8Array): Promise<boolean> => {
-      const message = { channel: filterChannel, content, isSharded: false, isInternal: true };
+      const message = toInternalMessage(filterChannel, content);
       const deliveries = await new Promise((resolve) => this.#send(peer.id, outbound, message, resolve));
       if (deliveries === undefined) await sleep(this.#clock, replicaLimits.publishTimeoutMs);
       return deliveries !== undefined;

@@ -6,6 +6,7 @@
  */
 
 import type { NodeApi } from '../../../replica/node-api.ts';
+import { InternalChannel } from '../../../replica/pubsub/internal-channel.ts';
 
 export interface ReplaceableStream {
   /** A random id, which only the stream's client knows. */
@@ -14,7 +15,7 @@ export interface ReplaceableStream {
   onReplaced(successorId: string): void;
 }
 
-const channel = Buffer.from('watch-handover');
+const channel = new InternalChannel<string>('watch-handover', { stringify: String, parse: String });
 
 export class WatchHandover {
   readonly #node: Pick<NodeApi, 'messages' | 'peers'>;
@@ -22,9 +23,7 @@ export class WatchHandover {
 
   constructor(node: Pick<NodeApi, 'messages' | 'peers'>) {
     this.#node = node;
-    node.messages.subscribe('nodes', channel, {
-      receive: ({ content }) => void this.#onAnnouncement(Buffer.from(content).toString()),
-    });
+    channel.subscribe(node.messages, (text) => void this.#onAnnouncement(text));
   }
 
   /** Makes a stream replaceable, and returns a function that undoes this. */
@@ -59,7 +58,6 @@ export class WatchHandover {
 
   async #broadcast(text: string): Promise<boolean> {
     const peers = new Set(this.#node.peers().map(({ id }) => id));
-    const message = { channel, content: Buffer.from(text), isSharded: false, isInternal: true };
-    return (await this.#node.messages.publish(message, peers)) > peers.size;
+    return (await channel.publish(this.#node.messages, text, peers)) > peers.size;
   }
 }

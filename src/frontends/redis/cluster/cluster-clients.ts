@@ -16,6 +16,7 @@
 
 import { slotOf } from '../../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
+import { InternalChannel } from '../../../replica/pubsub/internal-channel.ts';
 import type { Database } from '../databases/database.ts';
 import type { DeclaredMode } from './declared-mode.ts';
 import {
@@ -113,7 +114,7 @@ const connectionsPerNode: Readonly<Record<string, number>> = { Lettuce: 2 };
 const fanOutWindowMs = 50;
 /** Whether the client is listing or counting keys, and whether it has a working connection. */
 const questions = { listing: 'listing', working: 'working' } as const;
-const channel = Buffer.from('cluster-clients');
+const channel = new InternalChannel<ClientMessage>('cluster-clients');
 
 export class ClusterClients {
   readonly slotMap: SlotMapTracker;
@@ -126,9 +127,7 @@ export class ClusterClients {
   constructor(server: Server) {
     this.#server = server;
     this.slotMap = new SlotMapTracker(server);
-    server.node.messages.subscribe('nodes', channel, {
-      receive: ({ content }) => this.#onMessage(JSON.parse(Buffer.from(content).toString()) as ClientMessage),
-    });
+    channel.subscribe(server.node.messages, (message) => this.#onMessage(message));
   }
 
   /** The ids of all workers of this node. */
@@ -323,11 +322,7 @@ export class ClusterClients {
 
   /** Resolves to the number of nodes, including this one, whose `#onMessage` returned true. */
   #publish(message: ClientMessage, recipients?: ReadonlySet<string>): Promise<number> {
-    const content = Buffer.from(JSON.stringify(message));
-    return this.#server.node.messages.publish(
-      { channel, content, isSharded: false, isInternal: true },
-      recipients,
-    );
+    return channel.publish(this.#server.node.messages, message, recipients);
   }
 
   #onMessage(message: ClientMessage): boolean {

@@ -14,6 +14,7 @@ import { literalPrefix } from '../../../core/keys/glob.ts';
 import { slotOf } from '../../../core/ring/partitioner.ts';
 import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
+import { InternalChannel } from '../../../replica/pubsub/internal-channel.ts';
 import type { ClusterClients, Connection } from '../cluster/cluster-clients.ts';
 
 /** A subscription of an undeclared connection that may receive keyspace notifications. */
@@ -40,7 +41,7 @@ interface Announcement {
 
 const keyspacePrefix = '__key';
 const sameClientWindowMs = 2_000;
-const channel = Buffer.from('event-subscriptions');
+const channel = new InternalChannel<Announcement>('event-subscriptions');
 
 interface Server {
   readonly node: NodeApi;
@@ -55,10 +56,7 @@ export class EventPartitioner {
 
   constructor(server: Server) {
     this.#server = server;
-    server.node.messages.subscribe('nodes', channel, {
-      receive: ({ content }) =>
-        this.#onAnnouncement(JSON.parse(Buffer.from(content).toString()) as Announcement),
-    });
+    channel.subscribe(server.node.messages, (announcement) => this.#onAnnouncement(announcement));
   }
 
   /**
@@ -83,7 +81,7 @@ export class EventPartitioner {
     };
     sessionSubscriptions.set(subscriptionName, { identity, subscribedAtMs: wallNow(), cohort: new Map() });
     this.#subscriptions.set(session, sessionSubscriptions);
-    this.#announce({ kind: 'subscribed', identity });
+    void channel.publish(this.#server.node.messages, { kind: 'subscribed', identity });
   }
 
   remove(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
@@ -92,7 +90,10 @@ export class EventPartitioner {
     if (sessionSubscriptions === undefined || subscription === undefined) return;
     sessionSubscriptions.delete(subscription.identity.name);
     if (sessionSubscriptions.size === 0) this.#subscriptions.delete(session);
-    this.#announce({ kind: 'unsubscribed', identity: subscription.identity });
+    void channel.publish(this.#server.node.messages, {
+      kind: 'unsubscribed',
+      identity: subscription.identity,
+    });
   }
 
   /**
@@ -126,11 +127,6 @@ export class EventPartitioner {
     });
   }
 
-  #announce(announcement: Announcement): void {
-    const content = Buffer.from(JSON.stringify(announcement));
-    void this.#server.node.messages.publish({ channel, content, isSharded: false, isInternal: true });
-  }
-
   #onAnnouncement({ kind, identity }: Announcement): void {
     const matching = this.#findMatching(identity);
     if (kind === 'unsubscribed') {
@@ -144,7 +140,7 @@ export class EventPartitioner {
     if (kind === 'reply') return;
     // Two subscriptions on one node already prevent the division, so more need not reply.
     for (const earlier of recent.filter((each) => each.identity.id !== identity.id).slice(0, 2))
-      this.#announce({ kind: 'reply', identity: earlier.identity });
+      void channel.publish(this.#server.node.messages, { kind: 'reply', identity: earlier.identity });
   }
 }
 

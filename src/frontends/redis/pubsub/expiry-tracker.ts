@@ -14,6 +14,7 @@
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
+import { InternalChannel } from '../../../replica/pubsub/internal-channel.ts';
 import type { ScanOutcome, ScanPosition } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { KeyDeadlines } from './key-deadlines.ts';
@@ -34,7 +35,7 @@ export interface ExpiryTrackerOptions {
   readonly emit: (key: Uint8Array) => void;
 }
 
-const channel = Buffer.from('expired-keys');
+const channel = new InternalChannel<readonly [key: string, atMs: number]>('expired-keys');
 /** Before a replica raises the event itself, it waits this long for each live replica that precedes it in the key's preference list. */
 const delayPerRankMs = 1_000;
 const retryMs = 500;
@@ -67,11 +68,8 @@ export class ExpiryTracker implements KeyChangeListener {
         void this.#confirmExpiry(keyText, atMs);
       },
     });
-    server.node.messages.subscribe('nodes', channel, {
-      receive: ({ content }) => {
-        const [key, atMs] = JSON.parse(Buffer.from(content).toString()) as [string, number];
-        if ((this.#dueKeys.get(key) ?? this.#deadlines.get(key)) === atMs) this.#untrack(key);
-      },
+    channel.subscribe(server.node.messages, ([key, atMs]) => {
+      if ((this.#dueKeys.get(key) ?? this.#deadlines.get(key)) === atMs) this.#untrack(key);
     });
   }
 
@@ -150,8 +148,7 @@ export class ExpiryTracker implements KeyChangeListener {
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const emit = (): void => {
       if (this.#dueKeys.get(keyText) !== atMs) return;
-      const content = Buffer.from(JSON.stringify([keyText, atMs]));
-      void node.messages.publish({ channel, content, isSharded: false, isInternal: true });
+      void channel.publish(node.messages, [keyText, atMs]);
       this.#options.emit(key);
     };
     if (rank === 0 && !isLate) emit();

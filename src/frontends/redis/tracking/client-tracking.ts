@@ -10,6 +10,7 @@ import { appendAll } from '../../../core/append.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import type { KeyChangeListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
+import { InternalChannel } from '../../../replica/pubsub/internal-channel.ts';
 import type { Users } from '../../access/users.ts';
 import { nextFieldExpiryMs } from '../../values/field-expiry.ts';
 import { databases, toKeyName } from '../databases/database.ts';
@@ -81,7 +82,7 @@ interface RedirectedInvalidation {
   readonly names: readonly string[] | null;
 }
 
-const redirectChannel = Buffer.from('redirected-keys');
+const redirectChannel = new InternalChannel<RedirectedInvalidation>('redirected-keys');
 /** The maximum number of tracked keys. When it is exceeded, the oldest key is invalidated, as with Redis' `tracking-table-max-keys`. */
 const trackedKeysMax = 200_000;
 
@@ -108,14 +109,9 @@ export class ClientTracking implements KeyChangeListener {
       after: (delayMs, callback) => server.after(delayMs, callback),
       onDue: (key) => this.#invalidate(key),
     });
-    server.node.messages.subscribe('nodes', redirectChannel, {
-      receive: ({ content }) => {
-        const { to, names } = JSON.parse(Buffer.from(content).toString()) as RedirectedInvalidation;
-        return this.#deliverLocally(
-          to,
-          names?.map((name) => Buffer.from(name, 'latin1')),
-        );
-      },
+    redirectChannel.subscribe(server.node.messages, ({ to, names }) => {
+      const keys = names?.map((name) => Buffer.from(name, 'latin1'));
+      return this.#deliverLocally(to, keys);
     });
   }
 
@@ -297,16 +293,9 @@ export class ClientTracking implements KeyChangeListener {
       return;
     }
     if (this.#deliverLocally(redirect, names)) return;
-    const message: RedirectedInvalidation = {
+    const delivery = redirectChannel.publish(this.#server.node.messages, {
       to: redirect,
       names: names?.map((name) => name.toString('latin1')) ?? null,
-    };
-    const content = Buffer.from(JSON.stringify(message));
-    const delivery = this.#server.node.messages.publish({
-      channel: redirectChannel,
-      content,
-      isSharded: false,
-      isInternal: true,
     });
     void delivery.then((receiverCount) => {
       if (receiverCount > 0) return;
