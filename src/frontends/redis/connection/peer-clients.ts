@@ -5,6 +5,7 @@
 
 import { createDeferred } from '../../../core/async/deferred.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
+import { InternalChannel } from '../../../replica/pubsub/internal-channel.ts';
 
 /** Lines of `CLIENT LIST`, or the number of clients affected. */
 export type ClientQueryResult = string | number;
@@ -18,7 +19,7 @@ interface Server {
   readonly after: (delayMs: number, callback: () => void) => () => void;
 }
 
-const channel = Buffer.from('clients');
+const channel = new InternalChannel<QueryMessage>('clients');
 /** How long to wait for the other nodes. Replies that arrive after this timeout are omitted from the result. */
 const replyTimeoutMs = 250;
 
@@ -33,9 +34,7 @@ export class PeerClients {
   constructor(server: Server, runQuery: (args: readonly Buffer[]) => ClientQueryResult) {
     this.#server = server;
     this.#runQuery = runQuery;
-    server.node.messages.subscribe('nodes', channel, {
-      receive: ({ content }) => this.#onMessage(JSON.parse(Buffer.from(content).toString()) as QueryMessage),
-    });
+    channel.subscribe(server.node.messages, (message) => this.#onMessage(message));
   }
 
   /** Sends a `CLIENT` command to all other live nodes, or only to `recipients`, and collects their replies. */
@@ -72,16 +71,7 @@ export class PeerClients {
   }
 
   async #publish(message: QueryMessage, recipients?: ReadonlySet<string>): Promise<number> {
-    const content = Buffer.from(JSON.stringify(message));
-    return await this.#server.node.messages.publish(
-      {
-        channel,
-        content,
-        isSharded: false,
-        isInternal: true,
-      },
-      recipients,
-    );
+    return await channel.publish(this.#server.node.messages, message, recipients);
   }
 
   /** Handles a message from a node; returns whether this node replies to it. */
