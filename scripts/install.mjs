@@ -13,13 +13,15 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const isInstalled = existsSync(`${root}node_modules/.package-lock.json`);
 if (isInstalled && process.argv.includes('--if-missing')) process.exit(0);
 const hasTooling = existsSync(`${root}node_modules/mini-dynamo-tooling`);
-const workspaces =
-  hasTooling || process.argv.includes('--tooling') ? [] : ['--workspace=runtime', '--include-workspace-root'];
+const filter = hasTooling || process.argv.includes('--tooling') ? [] : ['--workspace=runtime'];
 // `npm ci` would first empty node_modules, from which the nodes of `make up` may be running.
 const subcommand = isInstalled ? ['install', '--no-save'] : ['ci'];
 const args = [
   ...subcommand,
-  ...workspaces,
+  // `.npmrc` turns the workspaces off.
+  '--workspaces',
+  '--include-workspace-root',
+  ...filter,
   '--include=dev',
   '--ignore-scripts',
   '--no-audit',

@@ -4,8 +4,7 @@
  * npm 11 creates this link itself. npm 10 and older, which come with Node 20 and 22, create it and then remove it. They delete the runtime
  * packages for other platforms together with those packages' links, which are also named `node`.
  *
- * Where the pinned runtime cannot run, npm's link would hide the machine's own Node, so it is removed. The `prepare` script
- * then has to start this file with the Node that runs npm.
+ * Where the pinned runtime cannot run, npm's link would hide the machine's own Node, so it is removed.
  */
 
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

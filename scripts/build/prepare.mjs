@@ -2,15 +2,20 @@
  * npm's `prepare` script, which compiles `dist/`. It is needed for installs from a git URL, which do not run `prepack`, and for projects
  * that link this folder. In a checkout, the CLI runs from the sources, but the package's exports point to `dist/`.
  *
+ * After `npm install` or `npm ci` in a checkout, it first installs the workspaces, which `.npmrc` leaves out. A package that is prepared as
+ * another project's dependency does without them, so the build must run on every Node that the package supports.
+ *
  * Types are not checked, because a user who installs the package cannot fix them.
  */
 
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { npmCommand } from '../../bin/runtime.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
+
+if (isInstallingCheckout()) run(process.execPath, ['scripts/install.mjs', '--tooling']);
 
 // Build only if the sources have changed, because npm runs `prepare` both after installing in a clone and before packing. Check `dist/cli`
 // rather than `dist`, which may contain only the output of `build:site`.
@@ -18,11 +23,28 @@ if (
   process.env['npm_command'] !== 'exec' &&
   latestMtimeMs('dist/cli') < Math.max(latestMtimeMs('src'), latestMtimeMs('console'))
 ) {
-  const { status } = spawnSync(...npmCommand(['run', '--silent', 'build', '--', '--noCheck']), {
-    cwd: root,
-    stdio: 'inherit',
-  });
-  process.exitCode = status ?? 1;
+  run(...npmCommand(['run', '--silent', 'build', '--', '--noCheck']));
+}
+
+/** Whether a user started `npm install` or `npm ci` in this folder, as opposed to a package manager that prepares a dependency. */
+function isInstallingCheckout() {
+  const { npm_command: command, INIT_CWD: startedIn = root, npm_config_user_agent: agent = '' } = process.env;
+  // In the clone of a git dependency, npm marks its own nested install, and pnpm and Yarn pass their user agent on to the npm that they start.
+  const isNested = process.env['_PACOTE_NO_PREPARE_'] !== undefined || !agent.startsWith('npm/');
+  const isStartedHere = `${realpathSync(startedIn)}${path.sep}`.startsWith(`${root}${path.sep}`);
+  return (
+    ['install', 'ci', 'install-test', 'install-ci-test'].includes(command ?? '') && isStartedHere && !isNested
+  );
+}
+
+/**
+ * Runs a program in the checkout, and exits if it fails.
+ * @param {string} program
+ * @param {string[]} args
+ */
+function run(program, args) {
+  const { status } = spawnSync(program, args, { cwd: root, stdio: 'inherit' });
+  if (status !== 0) process.exit(status ?? 1);
 }
 
 /**

@@ -13,11 +13,12 @@ import { run } from './run-program.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 
-test('a package installed from a git URL is compiled and runs', (t) => {
+test('a package installed from a git URL is compiled without the workspaces, and runs', (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-from-git-'));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const source = path.join(folder, 'source');
   for (const name of [
+    '.npmrc',
     'bin',
     'console',
     'scripts',
@@ -50,10 +51,17 @@ test('a package installed from a git URL is compiled and runs', (t) => {
   const devDependencies = Object.fromEntries(
     wanted.map((name) => [name, `file:${path.join(repository, 'node_modules', name)}`]),
   );
-  writeFileSync(
-    path.join(source, 'package.json'),
-    JSON.stringify({ ...manifest, devDependencies, workspaces: [] }),
-  );
+  // npm links each workspace that it installs.
+  const isLinked = manifest.workspaces.map((name) => `fs.existsSync('node_modules/${name}')`).join(' || ');
+  const scripts = {
+    ...manifest.scripts,
+    prepare: `${manifest.scripts.prepare} && node -e "process.exit(+(${isLinked}))"`,
+  };
+  writeFileSync(path.join(source, 'package.json'), JSON.stringify({ ...manifest, devDependencies, scripts }));
+  for (const name of manifest.workspaces) {
+    mkdirSync(path.join(source, name));
+    writeFileSync(path.join(source, name, 'package.json'), JSON.stringify({ name }));
+  }
   const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.invalid'];
   run('git', ['init', '--quiet'], source);
   run('git', ['add', '.'], source);
