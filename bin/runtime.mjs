@@ -13,6 +13,9 @@ import path from 'path';
 /** The first major version that runs TypeScript sources directly. */
 export const nodeMajorMin = 24;
 
+/** The oldest version that runs the compiled program. */
+export const oldestPackageNode = '20.16.0';
+
 /**
  * The package that holds the pinned runtime, by `${process.platform}-${process.arch}`.
  * @type {Record<string, string>}
@@ -35,13 +38,14 @@ export function isSupported(version) {
 }
 
 /**
- * Whether a Node version can run the compiled program in the published package.
+ * Whether a Node version can run the compiled program in the published package. The program needs `process.getBuiltinModule`, which was
+ * added in Node 22.3 and backported to 20.16, but not to 21.
  * @param {string} version
  * @returns {boolean}
  */
 export function canRunPackage(version) {
   const [major = 0, minor = 0] = version.split('.').map(Number);
-  return major > 20 || (major === 20 && minor >= 16);
+  return major > 22 || (major === 22 && minor >= 3) || (major === 20 && minor >= 16);
 }
 
 /**
@@ -83,7 +87,7 @@ export function npmCommand(args, platform = process.platform) {
  */
 export function tooOldMessage(version, isCheckout = true) {
   if (!isCheckout) {
-    return `mini-dynamo needs Node 20.16 or newer; this is Node ${version} (${process.execPath}).`;
+    return `mini-dynamo needs Node 22.3 or newer, or Node 20 from 20.16 on; this is Node ${version} (${process.execPath}).`;
   }
   return [
     `mini-dynamo needs Node ${nodeMajorMin} or newer; this is Node ${version} (${process.execPath}).`,

@@ -4,17 +4,18 @@
  *
  *   cli, client, ...   ES modules, laid out like their sources; common chunks are in `shared`
  *   require            the exports as CommonJS, for Jest and other tools that can't load ES modules
- *   types              type declarations, marked as CommonJS so that both module formats can import them
+ *   types              type declarations, marked as CommonJS; a `.d.ts` file beside each exported ES module re-exports them
  *   lua, static        the Lua VM, the console and the playground
  */
 
 import { execFileSync } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build, stop } from 'esbuild';
-import manifest from '../../package.json' with { type: 'json' };
+import { oldestPackageNode } from '../../bin/runtime.mjs';
 import { rewritePlugin } from './bundle-cli.mjs';
 import { writePage } from './bundle-pages.mjs';
+import { selectPublicDeclarations } from './public-declarations.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
 const source = path.join(root, 'src');
@@ -32,9 +33,12 @@ const common = {
   bundle: true,
   legalComments: 'none',
   logLevel: 'warning',
+  // Names and short lines keep stack traces readable.
   minifySyntax: true,
+  minifyWhitespace: true,
+  lineLimit: 200,
   platform: 'node',
-  target: manifest.engines.node.replace('>=', 'node'),
+  target: `node${oldestPackageNode}`,
   external: ['@opentelemetry/*'],
 };
 
@@ -56,6 +60,7 @@ export async function compile(folder, compilerOptions) {
     format: 'esm',
     plugins: [builtinsPlugin, rewritePlugin(rewriteImportMeta)],
   });
+  for (const name of exportEntries) writeModuleTypes(name, folder);
   const commonJsFolder = path.join(folder, 'require');
   for (const name of exportEntries) await bundleForRequire(name, commonJsFolder);
   writeFileSync(path.join(commonJsFolder, 'package.json'), commonJs);
@@ -122,9 +127,6 @@ async function bundleForRequire(name, folder) {
     entryPoints: [path.join(source, `${name}.ts`)],
     outdir: folder,
     format: 'cjs',
-    // Three of these bundles each contain the whole store. Names and short lines keep their stack traces readable.
-    minifyWhitespace: true,
-    lineLimit: 200,
     define: { 'import.meta.url': 'bundleUrl' },
     banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
     plugins: [sharedClientPlugin, rewritePlugin(rewriteImportMeta)],
@@ -140,18 +142,30 @@ function writeTypes(folder, compilerOptions) {
   const compiler = path.join(root, 'node_modules/typescript/bin/tsc');
   const args = [compiler, '--project', path.join(root, 'tsconfig.build.json'), '--outDir', folder];
   execFileSync(process.execPath, [...args, ...compilerOptions], { stdio: 'inherit' });
-  const needed = new Set(exportEntries.map((name) => path.join(folder, `${name}.d.ts`)));
-  // Iterating a `Set` also visits elements added during the iteration, so this follows imports transitively.
-  for (const file of needed) {
-    for (const [, name = ''] of readFileSync(file, 'utf8').matchAll(/(?:from |import\()'(\..*?)\.[jt]s'/g)) {
-      needed.add(path.join(path.dirname(file), `${name}.d.ts`));
-    }
-  }
-  for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    const file = path.join(folder, name);
-    if (name.endsWith('.d.ts') && !needed.has(file)) rmSync(file);
+  const declarations = selectPublicDeclarations(
+    exportEntries.map((name) => `${name}.d.ts`),
+    (name) => readFileSync(path.join(folder, name), 'utf8'),
+  );
+  rmSync(folder, { recursive: true });
+  for (const [name, text] of declarations) {
+    mkdirSync(path.dirname(path.join(folder, name)), { recursive: true });
+    writeFileSync(path.join(folder, name), text);
   }
   writeFileSync(path.join(folder, 'package.json'), commonJs);
+}
+
+/**
+ * Declares an exported ES module. Under the CommonJS declarations, a default import would compile and then fail at run time. They are
+ * re-exported rather than copied, because two copies of a class with private fields are incompatible types.
+ * @param {string} name
+ * @param {string} folder
+ */
+function writeModuleTypes(name, folder) {
+  const lines = [`export * from '../types/${name}.js';`];
+  // An application that emits declarations can name the inferred type of `cluster.client()` only if it has loaded the client's module.
+  if (name === 'testing/test-cluster' || name === 'server/start-node')
+    lines.push("import '../client/client.js';");
+  writeFileSync(path.join(folder, `${name}.d.ts`), `${lines.join('\n')}\n`);
 }
 
 /**

@@ -15,7 +15,7 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 
 import { unsupported } from '../support/skips.ts';
-import manifest from '../../package.json' with { type: 'json' };
+import { oldestPackageNode } from '../../bin/runtime.mjs';
 import { bundle } from '../../scripts/build/bundle-cli.mjs';
 import { downloadNode } from '../support/releases/node-versions.ts';
 
@@ -44,7 +44,7 @@ process.exit();
 `;
 
 test('no command needs a newer Node than the oldest that the package supports', async (context) => {
-  const oldest = await downloadNode(`${manifest.engines.node.replace('>=', '')}.0`);
+  const oldest = await downloadNode(oldestPackageNode);
   if (oldest === undefined) return context.skip(unsupported('npm has no Node for this platform'));
   const folder = await mkdtemp(path.join(tmpdir(), 'mini-dynamo-oldest-'));
   context.after(() => rm(folder, { recursive: true, force: true }));

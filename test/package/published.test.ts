@@ -1,7 +1,7 @@
 /** What `npm publish` would send, installed in an empty folder and run there. */
 
 import assert from 'node:assert/strict';
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import {
   existsSync,
@@ -17,11 +17,13 @@ import path from 'node:path';
 
 import { after, before, test } from 'node:test';
 import * as z from 'zod';
+import { oldestPackageNode } from '../../bin/runtime.mjs';
 import manifest from '../../package.json' with { type: 'json' };
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
+import { installCached, npm } from '../support/releases/install-cache.ts';
 import { downloadNode } from '../support/releases/node-versions.ts';
 import { run } from './run-program.ts';
 
@@ -32,7 +34,12 @@ const [, example = ''] =
 /** As the README says for a Node that runs no TypeScript. */
 const withoutTypes = example.replace('<{ apples: number }>', '');
 
+/** The second brings TypeScript 5, which still has the module resolution `node10`. */
+const linters = ['publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
+const compiler = path.join(repository, 'node_modules/typescript/bin/tsc');
+
 let folder = '';
+let tarball = '';
 let files: readonly string[] = [];
 /** What npm said. */
 let installed = '';
@@ -44,6 +51,7 @@ before(async () => {
   folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-published-'));
   // `npm run lint` checks the types of the same sources.
   const filename = run('npm', ['run', '--silent', 'package', '--', folder, '--noCheck'], repository).trim();
+  tarball = path.join(folder, filename);
   const entries = run('tar', ['-tzf', filename], folder).trim().split('\n');
   files = entries.map((entry) => entry.replace(/^package\//, ''));
   writeFileSync(path.join(folder, 'package.json'), '{}');
@@ -56,11 +64,10 @@ before(async () => {
   // The oldest Node that the package names runs all of its programs here.
   // Macs with Apple's processors have no such package.
   if (process.platform === 'darwin' && process.arch === 'arm64') return;
-  const version = `${manifest.engines.node.replace('>=', '')}.0`;
-  const oldest = await downloadNode(version);
+  const oldest = await downloadNode(oldestPackageNode);
   if (oldest === undefined) return;
   node = oldest;
-  assert.equal(run(node, ['-p', 'process.versions.node'], folder).trim(), version);
+  assert.equal(run(node, ['-p', 'process.versions.node'], folder).trim(), oldestPackageNode);
 });
 after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 
@@ -147,20 +154,12 @@ test('an installation is small: one package, no scripts and no warnings', (conte
   const names = Object.keys(packages);
   context.diagnostic(`${names.length} packages, ${(modulesBytes / 1e6).toFixed(1)} MB`);
   assert.deepEqual(names, ['node_modules/mini-dynamo']);
-  assert.ok(modulesBytes < 10_500_000, `${modulesBytes} bytes`);
+  assert.ok(modulesBytes < 8_300_000, `${modulesBytes} bytes`);
   assert.deepEqual(
     names.filter((name) => packages[name]?.hasInstallScript === true),
     [],
   );
-  // yarn installs no package that asks for a later Node than there is, and npm warns of it.
-  const [, oldest = ''] = /^>=(\d+)/.exec(manifest.engines.node) ?? [];
-  assert.deepEqual(
-    names.filter((name) => {
-      const [, wanted = oldest] = /^>=\s*(\d+)/.exec(packages[name]?.engines?.node ?? '') ?? [];
-      return Number(wanted) > Number(oldest);
-    }),
-    [],
-  );
+  assert.equal(packages['node_modules/mini-dynamo']?.engines?.node, manifest.engines.node);
 });
 
 test("the README's commands work even after a node was killed, and so do CommonJS tests, as in Jest", () => {
@@ -287,10 +286,130 @@ test('an application that installed the package uses the client, and tests itsel
     '--lib',
     'es2024,dom',
   ];
-  const compiler = path.join(repository, 'node_modules/.bin/tsc');
-  run(compiler, ['--ignoreConfig', ...options, '--types', '', 'application.mts', 'readme.mts'], folder);
+  run(
+    process.execPath,
+    [compiler, '--ignoreConfig', ...options, '--types', '', 'application.mts', 'readme.mts'],
+    folder,
+  );
   assert.equal(run(process.execPath, ['application.mts'], folder), 'one apple function function TIMEOUT\n');
 });
+
+test('publint and attw find no problem in the tarball', async () => {
+  const modules = await installLinters();
+  run(path.join(modules, '.bin/publint'), ['run', '--strict', tarball], folder);
+  run(path.join(modules, '.bin/attw'), ['--no-definitely-typed', tarball], folder);
+});
+
+test('the package declares no internals', () => {
+  const text = files
+    .filter((file) => file.endsWith('.d.ts'))
+    .map((file) => readFileSync(path.join(folder, 'node_modules/mini-dynamo', file), 'utf8'))
+    .join('');
+  assert.deepEqual(Array.from(text.matchAll(/\bdeclare class (\w+)/g), ([, name = '']) => name).toSorted(), [
+    'Client',
+    'SimulatedClient',
+    'SimulatedCluster',
+    'StoreError',
+    'TestCluster',
+  ]);
+  assert.deepEqual(
+    files.filter((file) => /^dist\/types\/(?:replica|storage|protocol|core\/btree|sim\/kernel)\//.test(file)),
+    [],
+  );
+});
+
+test('a default import of any entry point does not compile, since it would fail at run time', () => {
+  const entryPoints = ['', '/testing', '/node', '/simulation'];
+  const imports = entryPoints.map((name, index) => `import entry${index} from 'mini-dynamo${name}';\n`);
+  writeFileSync(path.join(folder, 'default.mts'), imports.join(''));
+  const args = [
+    compiler,
+    '--ignoreConfig',
+    '--noEmit',
+    '--skipLibCheck',
+    '--module',
+    'nodenext',
+    'default.mts',
+  ];
+  const { stdout } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' });
+  assert.deepEqual(
+    stdout.match(/TS\d+/g),
+    entryPoints.map(() => 'TS1192'),
+    stdout,
+  );
+});
+
+test('ES modules and CommonJS share one set of types, under every module resolution', async () => {
+  const library = `
+    import { connect, type Client } from 'mini-dynamo';
+    import { startNode } from 'mini-dynamo/node';
+    import { simulate } from 'mini-dynamo/simulation';
+    import { startCluster } from 'mini-dynamo/testing';
+    declare module 'mini-dynamo' { interface Client { tag?: string } }
+    export const db = connect('http://127.0.0.1:9001');
+    export const readTag = (client: Client): string | undefined => client.tag;
+    export const entryPoints = { startNode, simulate, startCluster };
+  `;
+  const sources = {
+    'library.ts': library,
+    'library.cts': library,
+    'library.mts': library,
+    'mixed.mts': `
+      import * as commonJs from './library.cjs';
+      import * as esModule from './library.mjs';
+      export const both: [typeof commonJs.entryPoints, typeof esModule.entryPoints] = [esModule.entryPoints, commonJs.entryPoints];
+      commonJs.readTag(esModule.db);
+      esModule.readTag(commonJs.db);
+    `,
+    // The declarations of these two must name `Client`, although neither imports it.
+    'cluster.mts':
+      "import { startCluster } from 'mini-dynamo/testing'; export const db = (await startCluster()).client();",
+    'node.mts':
+      "import type { ApplicationNode } from 'mini-dynamo/node'; export const open = (node: ApplicationNode) => node.client();",
+  };
+  for (const [name, text] of Object.entries(sources)) writeFileSync(path.join(folder, name), text);
+  const oldCompiler = path.join(await installLinters(), 'typescript/bin/tsc');
+  const common = [
+    '--strict',
+    '--declaration',
+    '--emitDeclarationOnly',
+    '--outDir',
+    'declared',
+    '--target',
+    'es2022',
+  ];
+  for (const [program, module, resolution, file] of [
+    [compiler, 'nodenext', 'nodenext', 'mixed.mts'],
+    [compiler, 'nodenext', 'nodenext', 'cluster.mts'],
+    [compiler, 'nodenext', 'nodenext', 'node.mts'],
+    [compiler, 'node16', 'node16', 'mixed.mts'],
+    [compiler, 'preserve', 'bundler', 'mixed.mts'],
+    [oldCompiler, 'commonjs', 'node10', 'library.ts'],
+  ] as const) {
+    const options = [
+      ...common,
+      '--lib',
+      'es2022,esnext.disposable,dom',
+      '--module',
+      module,
+      '--moduleResolution',
+      resolution,
+    ];
+    run(process.execPath, [program, ...options, file], folder);
+  }
+});
+
+/** Returns the `node_modules` folder that holds the linters. */
+async function installLinters(): Promise<string> {
+  const cached = await installCached(
+    `package-linters/${linters.join('+').replaceAll('/', '-')}`,
+    async (target) => {
+      writeFileSync(path.join(target, 'package.json'), '{}');
+      await npm(target, 'install', '--ignore-scripts', '--no-audit', '--no-fund', ...linters);
+    },
+  );
+  return path.join(cached, 'node_modules');
+}
 
 function bytesIn(place: string): number {
   return readdirSync(place, { recursive: true, encoding: 'utf8' })

@@ -56,7 +56,10 @@ export class SimulatedClient {
   readonly #client: SimClient;
   readonly #pickNode: () => SimNode;
 
-  /** `pickNode` chooses the node to which each request is sent. */
+  /**
+   * `pickNode` chooses the node to which each request is sent.
+   * @internal
+   */
   constructor(client: SimClient, pickNode: () => SimNode) {
     this.#client = client;
     this.#pickNode = pickNode;

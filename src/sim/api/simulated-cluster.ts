@@ -23,6 +23,7 @@ export class SimulatedCluster {
   readonly #client: SimClient;
   readonly #random: SimRandom;
 
+  /** @internal */
   constructor(options: { readonly world: World; readonly cluster: SimCluster; readonly client: SimClient }) {
     this.#world = options.world;
     this.#cluster = options.cluster;
