@@ -133,13 +133,27 @@ const slowColumns: readonly Column<RequestRow>[] = [
   {
     title: 'Took',
     className: 'n',
-    cell: (request) => `${Math.round(request.took_ms).toLocaleString('en')} ms`,
+    cell: (request) => formatMs(request.took_ms),
   },
   client,
-  requestColumn((request) => request.cause),
+  requestColumn((request) => [request.reason, request.cause].filter(Boolean).join('. ')),
+  { title: 'Reason', className: 'wide', cell: (request) => <Reason {...request} /> },
+  { title: 'Queued', className: 'n wide', cell: ({ queued_ms: ms }) => (ms === undefined ? '' : formatMs(ms)) },
+  { title: 'Runs', className: 'n wide', cell: ({ runs }) => runs ?? '' },
+  { title: 'Rounds', className: 'n wide', cell: ({ rounds }) => rounds ?? '' },
   node,
   cause,
 ];
+
+function formatMs(ms: number): string {
+  return `${Math.round(ms).toLocaleString('en')} ms`;
+}
+
+/** The phase that took longest. Its tooltip lists all phases. Nodes of earlier releases report none. */
+function Reason({ reason, phases_ms: phases = {} }: RecentRequest): JSX.Element {
+  const lines = Object.entries(phases).map(([phase, ms]) => `${phase}: ${formatMs(ms)}`);
+  return <code title={lines.join('\n')}>{reason}</code>;
+}
 
 function Requests({
   requests,

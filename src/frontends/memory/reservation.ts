@@ -6,6 +6,7 @@
  * to the kernel, or its connection closes.
  */
 
+import type { RequestTimeline } from '../../core/latency/request-timeline.ts';
 import { StoreError } from '../../core/errors.ts';
 import { formatExactSize } from '../../core/text/format-size.ts';
 import type { CancelTimer } from '../../ports/clock.ts';
@@ -72,6 +73,7 @@ export class Reservation {
    */
   upfrontBytes = 0;
   readonly #replyOrder: ReplyOrder;
+  readonly #request: { readonly timeline: RequestTimeline } | undefined;
   #mainBytes = 0;
   #spareBytes = 0;
   /** The place in the queue and the monotonic deadline, set by the first wait. */
@@ -79,7 +81,13 @@ export class Reservation {
   #deadlineMs = 0;
   #lastWait: Promise<void> | undefined;
 
-  constructor(account: ReplyAccount, replyOrder: ReplyOrder) {
+  /** Waits are recorded in the timeline of `request`. */
+  constructor(
+    account: ReplyAccount,
+    replyOrder: ReplyOrder,
+    request?: { readonly timeline: RequestTimeline },
+  ) {
+    this.#request = request;
     this.account = account;
     this.#replyOrder = replyOrder;
   }
@@ -144,9 +152,11 @@ export class Reservation {
     const { budget } = this.account;
     const hasUpfront = this.upfrontBytes > 0 && this.#mainBytes > 0;
     if (!hasUpfront) this.resize(retainedBytes);
+    const timeline = this.#request?.timeline;
+    timeline?.enter('memory');
     while (!(await this.#waitForTurn()))
       if (this.#replyOrder.hasAdvanced?.() !== true) throw outOfMemoryError();
-    if (this.tryGrow(bytes)) return;
+    if (this.tryGrow(bytes)) return timeline?.enter('replicas');
     if (this.#ticket === 0) {
       this.#ticket = budget.nextTicket();
       this.#deadlineMs = budget.eventLoop.monotonicNow() + (timeoutMs ?? budget.limits.waitMsMax);
@@ -155,6 +165,7 @@ export class Reservation {
       budget.refusalCount++;
       throw outOfMemoryError();
     }
+    timeline?.enter('replicas');
   }
 
   /** Resolves to false if the request's turn has not come within `waitMsMax`. */

@@ -109,15 +109,29 @@ export function executeOperation<Result>(
   operation: Operation<Result>,
 ): Promise<UpdateOutcome<Result>> {
   switch (operation.mode) {
-    case 'update':
-      return (operation.retryOf?.length ?? 0) > 0
-        ? retryUpdate(access, operation)
-        : access.node.updateKeys(operation);
+    case 'update': {
+      const update = withClientTimeline(operation);
+      return (update.retryOf?.length ?? 0) > 0 ? retryUpdate(access, update) : access.node.updateKeys(update);
+    }
     case 'read':
       return executeSnapshotRead(access, operation);
     default:
       return executeByQuorum(access, operation);
   }
+}
+
+/** An operation with a timeline of its own counts its runs itself. Any other uses its client's timeline. */
+function withClientTimeline<Result>(operation: Operation<Result>): Operation<Result> {
+  const timeline = operation.timeline === undefined ? operation.client?.timeline : undefined;
+  if (timeline === undefined) return operation;
+  let isPaused = false;
+  const decide: typeof operation.decide = (current, time) => {
+    if (!isPaused) timeline.runs++;
+    const decision = operation.decide(current, time);
+    isPaused = decision === 'unfinished';
+    return decision;
+  };
+  return { ...operation, timeline, decide };
 }
 
 async function retryUpdate<Result>(
@@ -141,8 +155,8 @@ async function executeSnapshotRead<Result>(
   access: NodeAccess,
   operation: Operation<Result>,
 ): Promise<UpdateOutcome<Result>> {
-  const { key, keys = [], client } = operation;
-  const read = await access.node.readSnapshot({ key, keys, client, memory: operation.options?.memory });
+  const { key, keys = [], client, timeline, options } = operation;
+  const read = await access.node.readSnapshot({ key, keys, client, timeline, memory: options?.memory });
   if (read.kind === 'unavailable') return { ...read, kind: 'refused' };
   const decision = await runDecide(access, operation, read);
   return decision === undefined ? pagesUnavailableOutcome : toDoneOutcome(decision);
@@ -213,12 +227,12 @@ function readEach(
   operation: Operation<unknown>,
   keys: readonly Uint8Array[],
 ): Promise<readonly ReadOutcome[]> {
-  const { client, options } = operation;
+  const { client, timeline, options } = operation;
   const reads = new Array<ReadOutcome>(keys.length);
   let pendingCount = keys.length;
   return new Promise((resolve, onThrown) => {
     for (const [index, key] of keys.entries()) {
-      const read = createRead(node.partitioner, { key, client, ...options }, (outcome) => {
+      const read = createRead(node.partitioner, { key, client, timeline, ...options }, (outcome) => {
         reads[index] = operation.onRead?.(outcome) ?? outcome;
         if (--pendingCount === 0) resolve(reads);
       });
@@ -258,14 +272,15 @@ function writeEach(
 
 function createPlainWrite(
   { node: { partitioner }, wallNow }: NodeAccess,
-  { client, options }: Operation<unknown>,
+  { client, timeline, options }: Operation<unknown>,
   { key, mutation }: KeyMutation,
   read: ReadOutcome | undefined,
   onOutcome: (outcome: WriteOutcome) => void,
 ): WriteRequest {
   // The context makes the write supersede the version that was read, even if the clocks are skewed.
   const context = options?.context ?? (read && newestVersionOf(read)?.dot);
-  if (mutation.kind === 'delete') return createDelete(partitioner, { key, client, context }, onOutcome);
+  if (mutation.kind === 'delete')
+    return createDelete(partitioner, { key, client, timeline, context }, onOutcome);
   // Only a `touch` writes a value after a read, and it rewrites the value that it read.
   const { version, record } = read?.kind === 'found' ? read : {};
   const writeTimes =
@@ -275,7 +290,7 @@ function createPlainWrite(
   const [{ value, contentType }, { expiresAtMs }, originalVersion] = [content, mutation, version?.dot];
   return createWrite(
     partitioner,
-    { key, client, context, value, contentType, expiresAtMs, originalVersion, writeTimes },
+    { key, client, timeline, context, value, contentType, expiresAtMs, originalVersion, writeTimes },
     onOutcome,
   );
 }
@@ -303,7 +318,7 @@ function getLocalTime({ node, wallNow }: NodeAccess, mode: AccessMode): TimeBoun
  */
 async function runDecide<Result>(
   access: NodeAccess,
-  { decide, canLookAhead, mode, options }: Operation<Result>,
+  { decide, canLookAhead, mode, options, timeline }: Operation<Result>,
   { stored, pages }: { readonly stored: KeyValues; readonly pages: PageLoader | undefined },
 ): Promise<MultiKeyDecision<Result> | undefined> {
   let loadCount = 0;
@@ -323,9 +338,13 @@ async function runDecide<Result>(
     });
     return decide(versionedValues, getLocalTime(access, mode));
   };
+  timeline?.enter('execution');
   for (;;) {
     const result = (await withPages(loader, run))?.result;
-    if (result !== 'unfinished') return result;
+    if (result !== 'unfinished') {
+      timeline?.enter('replicas');
+      return result;
+    }
     await access.nextSlice();
   }
 }

@@ -5,6 +5,7 @@
  * failures are counted, but only the first `failuresPerSecondMax` in each second are stored.
  */
 
+import type { RequestExplanation } from '../../core/latency/request-timeline.ts';
 import { formatRoundedSize } from '../../core/text/format-size.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { User } from '../access/users.ts';
@@ -12,6 +13,8 @@ import type { User } from '../access/users.ts';
 /** A request that has finished, as a frontend describes it. */
 export interface FinishedRequest {
   readonly tookMs: number;
+  /** Where that time went; undefined if the request was not timed. */
+  readonly explanation?: RequestExplanation | undefined;
   /** The client's address, as `host:port` if the port is known. */
   readonly address: string;
   /** The client's display name: the name that it set, its user name, or the name of its client library. */

@@ -93,12 +93,12 @@ export class PaxosPhases {
   /**
    * Runs the prepare phase. Resolves to the combined promises once a quorum has promised. Resolves to undefined if there is no quorum, or
    * if the key is configured to keep siblings. If siblings remain from an earlier configuration, the newest sibling is
-   * used as the value.
+   * used as the value. `onIntent` is called before the prepare waits for the outcome of another transaction.
    */
   prepare(
     ballotRecord: StoredRecord,
     replicaSet: ReplicaSet,
-    span?: Span,
+    { span, onIntent }: { readonly span?: Span | undefined; readonly onIntent?: () => void } = {},
   ): Promise<PrepareResult | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
     if (siblingKeys.has(ballotRecord)) return Promise.resolve(undefined);
@@ -159,7 +159,7 @@ export class PaxosPhases {
           shadowedIntent,
         };
         if (!readableTally.isMet() && !promiseTally.isMet()) resolve(undefined);
-        else resolve(newestIntent === undefined ? prepareResult : this.#resolveBase(prepareResult));
+        else resolve(newestIntent === undefined ? prepareResult : this.#resolveBase(prepareResult, onIntent));
       };
       if (
         this.#queuedPrepares.push({
@@ -177,10 +177,14 @@ export class PaxosPhases {
    * Replaces an intent with its before or after image. If the intent's transaction is undecided, aborts it first (T3). Resolves to
    * undefined if the transaction's state can't be determined.
    */
-  async #resolveBase(prepareResult: PrepareResult): Promise<PrepareResult | undefined> {
+  async #resolveBase(
+    prepareResult: PrepareResult,
+    onIntent?: () => void,
+  ): Promise<PrepareResult | undefined> {
     const { newest, shadowedIntent, ...rest } = prepareResult;
     const intent = newest?.isIntent === true ? newest : shadowedIntent;
     if (intent === undefined) return prepareResult;
+    onIntent?.();
     const resolution = await this.#resolveIntent(intent);
     if (resolution === undefined) return undefined;
     return { ...rest, newest: intent === newest ? decodeIntent(intent)[resolution] : newest };

@@ -7,6 +7,7 @@
  * must first migrate its key could finish late, and overwrite a later write.
  */
 
+import { RequestTimeline } from '../../core/latency/request-timeline.ts';
 import { countFitting } from '../../core/bytes/bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
@@ -64,6 +65,7 @@ export class GroupWrites {
         write.onOutcome({ kind: 'refused', ...problem });
         continue;
       }
+      write.timeline?.enter('key-queue');
       const queueKey = this.#options.isMigrated() ? (write.client ?? write) : this;
       const queue = queues.get(queueKey);
       if (queue !== undefined) queue.push(toQueuedWrite(write, queuedAtMs));
@@ -103,15 +105,21 @@ export class GroupWrites {
     const [first] = writes;
     if (first === undefined) return;
     const client = writes.every((write) => write.client === first.client) ? first.client : undefined;
+    const timeline = new RequestTimeline(this.#options.clock.nowMs, 'replicas');
     const outcome = await this.#options
       .update({
         key: keyView(first),
         decide: (getValue, _, dot) => decideWrites(getValue, writes, dot),
         client,
+        timeline,
         timeoutMs: first.options?.timeoutMs,
       })
       .catch((error: unknown) => ({ kind: 'refused', ...toRefusal(error) }) as const);
-    for (const [index, write] of writes.entries()) write.onOutcome(toWriteOutcome(outcome, index));
+    timeline.update();
+    for (const [index, write] of writes.entries()) {
+      write.timeline?.include(timeline);
+      write.onOutcome(toWriteOutcome(outcome, index));
+    }
   }
 }
 

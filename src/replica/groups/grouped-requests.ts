@@ -107,6 +107,7 @@ export class GroupedRequests implements ClientRequests {
       ...first.options,
       key: keyView(first),
       memory: reads.length === 1 ? first.memory : undefined,
+      timeline: first.timeline,
       ...(isSingleClient ? { client: first.client } : {}),
     });
     if (snapshot.kind === 'unavailable') return reads.map(() => snapshot);

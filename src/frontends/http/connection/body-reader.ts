@@ -13,6 +13,7 @@
  */
 
 import type { IncomingMessage } from 'node:http';
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { freeBytes } from '../../../core/bytes/byte-pool.ts';
 import { StoreError } from '../../../core/errors.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
@@ -27,6 +28,7 @@ export interface PendingBody {
 
 /** The parts of the request's reply object that the body reader uses. */
 export interface BodyReply {
+  readonly timeline?: RequestTimeline;
   /** Whether the client is waiting for `100 Continue` before it sends the body. */
   awaitsContinue: boolean;
   writeContinue(): void;
@@ -85,6 +87,7 @@ export class BodyReader implements PendingBody {
    * connection aborts the body, rejects with `REQUEST_TIMEOUT` or `BAD_REQUEST`.
    */
   read(): Promise<Uint8Array | undefined> {
+    this.#reply.timeline?.enter('upload');
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -134,6 +137,7 @@ export class BodyReader implements PendingBody {
 
   /** Marks the read as finished. The listeners stay attached: removing them is slower than letting them fire and return early. */
   #settle(): void {
+    if (!this.#isSettled) this.#reply.timeline?.enter('replicas');
     this.#isSettled = true;
     this.#reply.clientConnection?.setPendingBody(undefined);
   }

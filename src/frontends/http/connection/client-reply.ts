@@ -6,6 +6,8 @@
  */
 
 import type { IncomingMessage, OutgoingHttpHeader } from 'node:http';
+import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
+import { processEventLoop } from '../../operations/event-loop.ts';
 import { assert } from '../../../core/errors.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
@@ -65,6 +67,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
   isRecorded = false;
   /** When the request started running, on the monotonic clock. */
   startedAtMs = 0;
+  #timeline: RequestTimeline | undefined;
   /** The error that was sent, if any. */
   failure: ErrorReply | undefined = undefined;
 
@@ -105,10 +108,18 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
     return new BodyReader(this.req, this, load, bodyLimits);
   }
 
+  get timeline(): RequestTimeline {
+    return (this.#timeline ??= new RequestTimeline(
+      processEventLoop.monotonicNow,
+      'replicas',
+      this.startedAtMs,
+    ));
+  }
+
   get reservation(): Reservation {
     const account = this.clientConnection?.account;
     assert(account !== undefined, 'expected a connection before a request runs');
-    return (this.activeReservation ??= new Reservation(account, this));
+    return (this.activeReservation ??= new Reservation(account, this, this));
   }
 
   /** `node:http` assigns the socket to a pipelined reply once the earlier replies have been flushed. */

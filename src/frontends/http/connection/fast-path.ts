@@ -12,6 +12,8 @@
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type { Socket } from 'node:net';
+import { processEventLoop } from '../../operations/event-loop.ts';
+import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { assert } from '../../../core/errors.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
@@ -44,7 +46,6 @@ export class FastPathConnection {
   readonly #reader = new FastPathRequestReader();
   #exchange: FastPathExchange | undefined;
   /** When the current request began, on the monotonic clock. */
-  #startedAtMs = 0;
   /** Whether a packet has arrived that needs `node:http`. The connection is handed over once the current reply is flushed. */
   #needsHandOver = false;
   /** Whether a reply has been written but not flushed yet. */
@@ -101,7 +102,7 @@ export class FastPathConnection {
     // A request counts even if its client has given up.
     if (!exchange.isRecorded)
       replyRecorder.record(exchange, {
-        tookMs: performance.now() - this.#startedAtMs,
+        tookMs: performance.now() - exchange.startedAtMs,
         bodyBytes: body.length,
         failure,
       });
@@ -167,7 +168,6 @@ export class FastPathConnection {
     const { load } = context;
     const exchange = new FastPathExchange(this, request);
     this.#exchange = exchange;
-    this.#startedAtMs = performance.now();
     load.requests++;
     this.#bodyBytes = request.body.length;
     load.bodyBytes += this.#bodyBytes;
@@ -247,6 +247,8 @@ class FastPathExchange implements KeyRequestContext {
   isRecorded = false;
   /** The reply's reservation, once it has needed one. */
   activeReservation: Reservation | undefined = undefined;
+  readonly startedAtMs = performance.now();
+  #timeline: RequestTimeline | undefined;
   readonly #connection: FastPathConnection;
   readonly #request: FastPathRequest;
 
@@ -287,8 +289,16 @@ class FastPathExchange implements KeyRequestContext {
     assert(false, 'receiveBody must not be called on the fast path; use bufferedBody');
   }
 
+  get timeline(): RequestTimeline {
+    return (this.#timeline ??= new RequestTimeline(
+      processEventLoop.monotonicNow,
+      'replicas',
+      this.startedAtMs,
+    ));
+  }
+
   get reservation(): Reservation {
-    return (this.activeReservation ??= new Reservation(this.#connection.account, alwaysNext));
+    return (this.activeReservation ??= new Reservation(this.#connection.account, alwaysNext, this));
   }
 
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = ''): void {

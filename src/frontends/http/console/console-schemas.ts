@@ -100,6 +100,14 @@ const requestSchema = z.object({
   required: z.number().optional(),
   outcome: z.string().describe('the human-readable outcome'),
   cause: z.string(),
+  reason: z
+    .string()
+    .optional()
+    .describe('the phase in which the request spent most of its time, such as `contention`'),
+  queued_ms: z.number().optional(),
+  runs: z.number().optional().describe('1, unless the request had to start again'),
+  rounds: z.number().optional().describe('Paxos rounds'),
+  phases_ms: z.record(z.string(), z.number()).optional(),
 });
 export const requestsSchema = z.object({
   failed_last_minute: z.number(),

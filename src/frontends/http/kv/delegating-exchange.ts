@@ -27,6 +27,10 @@ export class DelegatingExchange implements KeyRequestContext {
     this.refuse = overrides.refuse ?? exchange.refuse.bind(exchange);
   }
 
+  get timeline(): KeyRequestContext['timeline'] {
+    return this.#exchange.timeline;
+  }
+
   get isDisconnected(): boolean {
     return this.#exchange.isDisconnected;
   }

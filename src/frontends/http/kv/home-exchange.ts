@@ -4,6 +4,7 @@
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
+import { RequestTimeline, type TimelineTotals } from '../../../core/latency/request-timeline.ts';
 import { assert, isErrorCode } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type {
@@ -45,6 +46,8 @@ interface ReplyHead {
   readonly failure?: Failure | undefined;
   /** See `ForwardedContext`. Older releases neither send nor read this field. */
   readonly effects?: ForwardedContext['effects'];
+  /** Where the time went on another worker. Regions and older releases omit this field. */
+  readonly timeline?: TimelineTotals | undefined;
 }
 
 export interface ForwardedContext extends KeyRequestContext {
@@ -52,12 +55,17 @@ export interface ForwardedContext extends KeyRequestContext {
   effects?: readonly Mutation['kind'][] | undefined;
 }
 
+type Sender = 'region' | 'worker';
+
 interface Failure {
   readonly error: ErrorReply;
   readonly further: readonly OutgoingHttpHeader[];
 }
 
-export type ForwardableRequest = Pick<KeyRequestContext, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
+export type ForwardableRequest = Pick<
+  KeyRequestContext,
+  'method' | 'requestHeaders' | 'timeline' | 'send' | 'refuse'
+>;
 
 /** The region to forward a request to; undefined if the request is served locally. */
 export function findForwardRegion(
@@ -101,6 +109,7 @@ export async function forwardToHome(
   { region, target, changes: writes, body }: HomeRequest,
 ): Promise<void> {
   const { key } = writes[0] ?? { key: noBody };
+  exchange.timeline.enter('forwarding');
   const result = await node.members.regions.home.send(region, {
     service: httpService,
     key: node.groupOf(key) ?? key,
@@ -138,7 +147,8 @@ export function relayReply(exchange: ForwardableRequest, result: ForwardOutcome)
   switch (result.kind) {
     case 'answered': {
       const { header: replyHead, parts } = decodeForwarded<ReplyHead>(result.content);
-      const { failure } = replyHead;
+      const { failure, timeline } = replyHead;
+      if (timeline !== undefined) exchange.timeline.include(timeline);
       if (failure !== undefined && isErrorCode(failure.error.code))
         return exchange.refuse(failure.error, failure.further);
       return exchange.send(replyHead.status, replyHead.headers, parts[0]);
@@ -161,17 +171,19 @@ export function serveForwardedRequests(
   budget: ReplyBudget,
   handler: (exchange: ForwardedContext, target: RequestTarget) => void,
 ): void {
-  const serve: ForwardHandler = (content, client) => {
-    const { header, parts } = decodeForwarded<RequestHead>(content);
-    return new Promise((resolve) => {
-      handler(
-        new ForwardedExchange({ ...header, body: parts[0] ?? noBody, client, budget, resolve }),
-        header.target,
-      );
-    });
-  };
-  node.members.regions.home.serve(httpService, serve);
-  node.workers?.serve(httpService, serve);
+  const serve =
+    (sender: Sender): ForwardHandler =>
+    (content, client) => {
+      const { header, parts } = decodeForwarded<RequestHead>(content);
+      return new Promise((resolve) => {
+        handler(
+          new ForwardedExchange({ ...header, body: parts[0] ?? noBody, client, sender, budget, resolve }),
+          header.target,
+        );
+      });
+    };
+  node.members.regions.home.serve(httpService, serve('region'));
+  node.workers?.serve(httpService, serve('worker'));
 }
 
 /** A request forwarded from another region or worker. Neither its body nor its reply is streamed. */
@@ -181,7 +193,9 @@ class ForwardedExchange implements ForwardedContext {
   readonly requestHeaders: IncomingHttpHeaders;
   readonly bufferedBody: Uint8Array;
   readonly remoteAddress = '';
+  readonly timeline: RequestTimeline;
   readonly reservation: Reservation;
+  readonly #sender: Sender;
   readonly #client: RemoteClient;
   readonly #resolve: (content: Uint8Array) => void;
   #failure: Failure | undefined;
@@ -191,6 +205,7 @@ class ForwardedExchange implements ForwardedContext {
     readonly headers: IncomingHttpHeaders;
     readonly body: Uint8Array;
     readonly client: RemoteClient;
+    readonly sender: Sender;
     readonly budget: ReplyBudget;
     readonly resolve: (content: Uint8Array) => void;
   }) {
@@ -198,7 +213,9 @@ class ForwardedExchange implements ForwardedContext {
     this.requestHeaders = request.headers;
     this.bufferedBody = request.body;
     this.#client = request.client;
-    this.reservation = new Reservation(new ReplyAccount(request.budget), alwaysNext);
+    this.#sender = request.sender;
+    this.timeline = new RequestTimeline(request.budget.eventLoop.monotonicNow, 'replicas');
+    this.reservation = new Reservation(new ReplyAccount(request.budget), alwaysNext, this);
     this.#resolve = request.resolve;
   }
 
@@ -216,7 +233,8 @@ class ForwardedExchange implements ForwardedContext {
 
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = noBody): void {
     const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-    const header: ReplyHead = { status, headers, failure: this.#failure, effects: this.effects };
+    const timeline = this.#sender === 'worker' ? this.timeline.toTotals() : undefined;
+    const header: ReplyHead = { status, headers, failure: this.#failure, effects: this.effects, timeline };
     this.reservation.account.close();
     this.#resolve(encodeForwarded({ header, parts: [bytes] }));
   }

@@ -340,6 +340,10 @@ class BatchedKeyRequest implements BatchedRead, BatchedWrite {
     this.tombstone = exchange.method === 'DELETE';
   }
 
+  get timeline(): KeyRequestContext['timeline'] {
+    return this.client.timeline;
+  }
+
   get memory(): ReadMeter {
     return (this.#meter ??= new ReadMeter(this.client.reservation));
   }

@@ -4,6 +4,7 @@
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import type { User } from '../../access/users.ts';
@@ -48,6 +49,8 @@ export interface KeyRequestContext {
   token?: Token | undefined;
   /** The trace span, if the request is traced. */
   readonly span?: Span | undefined;
+  /** Created on first use, which most plain reads and writes never make. */
+  readonly timeline: RequestTimeline;
   readonly method: string | undefined;
   readonly requestHeaders: IncomingHttpHeaders;
   /** The client's address; empty after it has disconnected. */

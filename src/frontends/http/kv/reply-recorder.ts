@@ -1,6 +1,7 @@
 /** Records each HTTP request of an application when its reply is sent: in `MONITOR`, in the statistics, and in the request history. */
 
 import type { IncomingHttpHeaders } from 'node:http';
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { User } from '../../access/users.ts';
@@ -24,6 +25,7 @@ export interface RecordableRequest {
   readonly url: string;
   readonly requestHeaders: IncomingHttpHeaders;
   readonly remoteAddress: string;
+  readonly timeline: RequestTimeline;
   readonly user?: User | undefined;
   readonly token?: Token | undefined;
   /** The keys and the Redis commands in the body of a transaction. */
@@ -178,6 +180,7 @@ function describe(request: RecordableRequest, reply: RecordedReply): FinishedReq
   const target = Buffer.concat([subject, Buffer.from(options.length === 0 ? '' : `?${options.join('&')}`)]);
   return {
     tookMs: reply.tookMs,
+    explanation: isLongPoll(request) ? undefined : request.timeline.explain(),
     address: remoteAddress,
     client: findClientName(request),
     name: '',

@@ -1,6 +1,7 @@
 /** Tracing of `/kv` requests: one span per sampled request, which ends with the reply. */
 
-import type { Tracing } from '../../../ports/tracing.ts';
+import type { SpanFields, Tracing } from '../../../ports/tracing.ts';
+import { toSpanFields } from '../../recent/explanation-fields.ts';
 import { httpStatusOf } from '../connection/error-reply.ts';
 import type { KeyRequestContext } from './key-request-context.ts';
 import { DelegatingExchange } from './delegating-exchange.ts';
@@ -16,6 +17,8 @@ export function withTracing(exchange: KeyRequestContext, tracing: Tracing): KeyR
     fields: { 'http.request.method': method, 'http.route': route },
   });
   if (span === undefined) return exchange;
+  const explain = (): SpanFields =>
+    requestHeaders['prefer'] === undefined ? toSpanFields(exchange.timeline.explain()) : {};
   const traceError =
     (sendMethod: 'sendError' | 'refuse'): KeyRequestContext['refuse'] =>
     (error, extraHeaders) => {
@@ -24,11 +27,14 @@ export function withTracing(exchange: KeyRequestContext, tracing: Tracing): KeyR
       const { status } = httpStatusOf(code);
       // By OpenTelemetry's conventions, only a 5xx status marks a server span as failed.
       const problem = status < 500 ? undefined : `${code}: ${message}`;
-      span.end({ fields: { 'http.response.status_code': status, 'error.type': code }, problem });
+      span.end({
+        fields: { ...explain(), 'http.response.status_code': status, 'error.type': code },
+        problem,
+      });
     };
   const send: KeyRequestContext['send'] = (status, headers, body) => {
     exchange.send(status, headers, body);
-    span.end({ fields: { 'http.response.status_code': status } });
+    span.end({ fields: { ...explain(), 'http.response.status_code': status } });
   };
   return new DelegatingExchange(exchange, {
     span,

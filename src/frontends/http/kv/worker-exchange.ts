@@ -51,12 +51,14 @@ export async function tryForwardToWorker(
 ): Promise<boolean> {
   if (node.workers === undefined || exchange.isDisconnected) return false;
   const content = encodeRequest(exchange, target, body);
+  exchange.timeline.enter('forwarding');
   const outcome = await node.workers.send(worker, {
     service: httpService,
     content,
     updateCount: 1,
     client: exchange,
   });
-  if (outcome.kind !== 'declined') relayReply(exchange, outcome);
+  if (outcome.kind === 'declined') exchange.timeline.enter('replicas');
+  else relayReply(exchange, outcome);
   return outcome.kind !== 'declined';
 }

@@ -2,6 +2,7 @@
 
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
+import { toJsonFields } from '../../recent/explanation-fields.ts';
 import {
   recentWindowMs,
   redactSecrets,
@@ -49,7 +50,7 @@ function requestJson(
   request: RecordedRequest,
   viewer: User | undefined,
 ): RequestsPage['slow'][number] {
-  const { startedAtMs, tookMs, client, address, keys, failure, cause } = request;
+  const { startedAtMs, tookMs, client, address, keys, failure, cause, explanation } = request;
   const { code = '', outcome = 'done', acknowledged, required } = failure ?? {};
   return {
     node,
@@ -63,6 +64,7 @@ function requestJson(
     ...(acknowledged === undefined ? { result: outcome } : { result: outcome, acknowledged, required }),
     outcome: formatOutcome(failure),
     cause,
+    ...(explanation && toJsonFields(explanation)),
   };
 }
 

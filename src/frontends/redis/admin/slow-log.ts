@@ -1,6 +1,6 @@
 /**
- * `SLOWLOG`: slow requests, timed from their start to their reply. Unlike in Redis, the time includes waiting for other nodes, and HTTP
- * requests are listed too.
+ * `SLOWLOG`: slow requests, timed from their arrival to their reply. Unlike in Redis, the time includes waiting in queues and for other
+ * nodes, and HTTP requests are listed too.
  */
 
 import { getVisibleArgs } from '../../recent/recent-requests.ts';

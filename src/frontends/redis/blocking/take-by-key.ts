@@ -102,6 +102,7 @@ export async function takeWithoutBlocking(
       // Only `XREADGROUP` has a dry run here, which returns before it delivers anything.
       sharesValues: mode === 'dry run',
       keys: [key],
+      timeline: meter.timeline,
       options: mode === 'update' ? undefined : { memory: meter },
       work: (handle) => {
         if (meter.isDeferred) return deferredReply;

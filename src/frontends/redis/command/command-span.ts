@@ -7,7 +7,9 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { RequestExplanation } from '../../../core/latency/request-timeline.ts';
 import type { Span, Tracing } from '../../../ports/tracing.ts';
+import { toSpanFields } from '../../recent/explanation-fields.ts';
 import type { Reply } from '../protocol/reply.ts';
 
 const spanStorage = new AsyncLocalStorage<Span | undefined>();
@@ -30,8 +32,9 @@ export function beginSpan(tracing: Tracing, command: string, database: number): 
 }
 
 /** Ends a span with the command's reply. For an error, only the code is recorded. */
-export function endSpan(span: Span, reply: Reply): void {
-  if (reply.kind !== 'error') return span.end();
+export function endSpan(span: Span, reply: Reply, explanation: RequestExplanation | undefined): void {
+  const fields = explanation === undefined ? {} : toSpanFields(explanation);
+  if (reply.kind !== 'error') return span.end({ fields });
   const [code = 'ERR'] = /^[A-Z][A-Z_]*(?= )/.exec(reply.text) ?? [];
-  span.end({ fields: { 'db.response.status_code': code, 'error.type': code }, problem: code });
+  span.end({ fields: { ...fields, 'db.response.status_code': code, 'error.type': code }, problem: code });
 }

@@ -1,5 +1,6 @@
 /** Records every command, whether it arrives on a Redis connection or over HTTP: in the statistics, and in the request history. */
 
+import type { RequestExplanation } from '../../../core/latency/request-timeline.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { extractKeys, type Call } from '../command/command.ts';
 import type { ErrorReply, Reply } from '../protocol/reply.ts';
@@ -26,6 +27,9 @@ interface FinishedCall {
   readonly reply: Reply;
   /** Undefined for a blocking command, which is slow on purpose. */
   readonly tookMs: number | undefined;
+  /** The wait before the command started. It counts for the slow log, but not for the command's statistics. */
+  readonly queuedMs: number;
+  readonly request: { explain(queuedMs: number): RequestExplanation };
   readonly requestBytes: number;
   readonly replyBytes: number;
   /** Set for `EXEC`. */
@@ -89,7 +93,7 @@ export function recordCall(session: Session, finished: FinishedCall): void {
     if (token !== undefined) activity.recordWriter(token, session.label);
     if (token === undefined || activity.isWatching) recordChange(session, getCall());
   }
-  if (tookMs === undefined || tookMs <= recent.slowerThanMs) return;
+  if (tookMs === undefined || finished.queuedMs + tookMs <= recent.slowerThanMs) return;
   recent.recordSlow(toFinishedRequest(session, finished), error && classifyFailure(error, reply, getCall()));
 }
 
@@ -169,12 +173,13 @@ export function recordChange(session: Session, call: Call): void {
 }
 
 function toFinishedRequest(session: Session, finished: DescribedCall): FinishedRequest {
-  const { tookMs = 0, requestBytes = 0, replyBytes = 0 } = finished;
+  const { tookMs, queuedMs = 0, requestBytes = 0, replyBytes = 0 } = finished;
   const { command, args } = finished.getCall();
   const keys = extractKeys(command, args);
   const { users } = session.server.access;
   return {
-    tookMs,
+    tookMs: tookMs === undefined ? 0 : queuedMs + tookMs,
+    explanation: tookMs === undefined ? undefined : finished.request?.explain(queuedMs),
     address: session.address,
     client: session.label,
     name: session.name,

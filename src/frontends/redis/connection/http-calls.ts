@@ -3,6 +3,7 @@
  * set, the commands of a request run as one transaction.
  */
 
+import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { StoreError } from '../../../core/errors.ts';
 import type { GatewayRequest } from '../../operations/redis-gateway.ts';
 import { TimeSlices } from '../../operations/time-slices.ts';
@@ -11,7 +12,7 @@ import { authorizeCall } from '../command/authorize-call.ts';
 import { lookupCommand } from '../command/command-table.ts';
 import { extractKeys, type Call, type Command } from '../command/command.ts';
 import { toKeyword } from '../command/command-args.ts';
-import type { MeteredRequest } from '../memory/operation-meter.ts';
+import { RequestPart, type MeteredRequest } from '../memory/operation-meter.ts';
 import { moveOffHeap } from '../memory/reply-builder.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, measureReply, type Reply } from '../protocol/reply.ts';
@@ -100,7 +101,7 @@ async function runOne(
     // Return the error instead of throwing it. A thrown error would be reported as an unknown outcome, though the command never ran.
     return reject(session, lookupCommand(args).name, error);
   }
-  return await runRecorded(session, call, () => runNestedCall(session, call, request));
+  return await runRecorded(session, { call, request }, (part) => runNestedCall(session, call, part));
 }
 
 function reject(session: Session, name: string, error: unknown): Reply {
@@ -119,18 +120,28 @@ function announce(session: Session, call: Call): void {
 
 async function runRecorded(
   session: Session,
-  call: Call,
-  run: () => Promise<Reply>,
-  transaction?: Transaction,
+  {
+    call,
+    request,
+    transaction,
+  }: {
+    readonly call: Call;
+    readonly request: MeteredRequest | undefined;
+    readonly transaction?: Transaction;
+  },
+  run: (request: MeteredRequest | undefined) => Promise<Reply>,
 ): Promise<Reply> {
   const { name, flags, isBlocking } = call.command;
   announce(session, call);
   const startedAtMs = session.server.monotonicNow();
-  const reply = await run();
+  const timeline = new RequestTimeline(session.server.monotonicNow, 'replicas', startedAtMs);
+  const reply = await run(request && new RequestPart(request, timeline));
   recordCall(session, {
     name,
     reply,
     tookMs: isBlocking ? undefined : session.server.monotonicNow() - startedAtMs,
+    queuedMs: 0,
+    request: timeline,
     requestBytes: (transaction?.calls ?? [call]).reduce((sum, each) => sum + measureArgs(each), 0),
     replyBytes: measureReply(reply),
     transaction,
@@ -163,8 +174,9 @@ async function runTransaction(
     );
   for (const call of [createBareCall('MULTI'), ...resolvedCalls]) announce(session, call);
   const transaction = new Transaction(0, resolvedCalls);
-  const run = (): Promise<Reply> => transaction.runAndRecord(session, request).catch(errorToReply);
-  return await runRecorded(session, createBareCall('EXEC'), run, transaction);
+  return await runRecorded(session, { call: createBareCall('EXEC'), request, transaction }, (part) =>
+    transaction.runAndRecord(session, part).catch(errorToReply),
+  );
 }
 
 /**

@@ -6,6 +6,7 @@
  * does.
  */
 
+import { RequestTimeline, type RequestExplanation } from '../../../core/latency/request-timeline.ts';
 import { limits } from '../../../core/limits.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import type {
@@ -76,6 +77,14 @@ export class PendingRequest
   span: Span | undefined = undefined;
   /** When the request started, on the monotonic clock. */
   startedAtMs = 0;
+  /** When the request began to wait for its start, on the monotonic clock; 0 if it started at once. */
+  queuedAtMs = 0;
+  /** The request's timeline, once it has needed one. Most plain reads and writes never do. */
+  existingTimeline: RequestTimeline | undefined = undefined;
+  /** Whether the command returned its reply without waiting for anything. */
+  isImmediate = false;
+  /** The refused merges in which the request has run. */
+  mergeCount = 0;
   order = 0;
   usedBytes = 0;
   /** The request's reservation, once it has needed one. */
@@ -106,6 +115,25 @@ export class PendingRequest
 
   get reservation(): Reservation {
     return (this.existingReservation ??= this.#requester.reserve(this));
+  }
+
+  get timeline(): RequestTimeline {
+    const { monotonicNow } = this.#requester.session.server;
+    return (this.existingTimeline ??= new RequestTimeline(monotonicNow, 'replicas', this.startedAtMs));
+  }
+
+  /** `queuedMs` is the wait before `startedAtMs`. */
+  explain(queuedMs: number): RequestExplanation {
+    const { monotonicNow } = this.#requester.session.server;
+    const timeline = this.isImmediate
+      ? new RequestTimeline(monotonicNow, 'execution', this.startedAtMs)
+      : this.timeline;
+    const explanation = timeline.explain(queuedMs);
+    return { ...explanation, runs: explanation.runs + this.mergeCount };
+  }
+
+  markQueued(): void {
+    this.queuedAtMs ||= this.#requester.session.server.monotonicNow();
   }
 
   get memory(): ReadMemoryBudget {

@@ -3,6 +3,7 @@
  * for `EXEC`. It then runs when the scheduler (pipeline/scheduler.ts) allows, singly or as a member of a merge.
  */
 
+import type { RequestExplanation } from '../../../core/latency/request-timeline.ts';
 import type { Tracing } from '../../../ports/tracing.ts';
 import { formatCall } from '../admin/monitors.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
@@ -37,6 +38,10 @@ export class RequestRunner {
   /** The transaction of an `EXEC` that takes it from the session. Such an `EXEC` is a barrier, so only one runs at a time. */
   #barrierTransaction: ExecutedTransaction | undefined;
   #acceptedCount = 0;
+  /** When the latest blocking command finished. The wait behind such a command is intended, and does not make a request slow. */
+  #unblockedAtMs = 0;
+  /** When the latest request finished that was slow only because it had waited for its start. */
+  #slowWaitEndedAtMs = 0;
   /** Whether requests are being started. A request that finishes meanwhile must not start later ones ahead of them. */
   #isStarting = false;
   #isClosed = false;
@@ -120,6 +125,7 @@ export class RequestRunner {
       this.#barrierTransaction = { calls: transaction.calls, watched: this.#session.watched };
     pending.order = this.#acceptedCount++;
     if (this.#scheduler.add(pending)) this.#start(pending);
+    else pending.markQueued();
   }
 
   /** Starts the requests that have become ready. */
@@ -142,7 +148,8 @@ export class RequestRunner {
 
   /** Called when a request has its reply. */
   finish(pending: PendingRequest, reply: Reply, replyBytes = measureReply(reply)): void {
-    if (pending.span !== undefined) endSpan(pending.span, reply);
+    if (pending.span !== undefined)
+      endSpan(pending.span, reply, pending.command?.isBlocking === true ? undefined : this.#explain(pending));
     pending.span = undefined;
     this.#recordStats(pending, reply, replyBytes);
     if (!this.#isClosed) this.#scheduler.finish(pending);
@@ -162,12 +169,15 @@ export class RequestRunner {
   async #startMerge(members: readonly PendingRequest[]): Promise<void> {
     const { observer } = this.#session.server;
     for (const member of members) this.#recordStart(member);
+    const timeline = members[0]?.timeline;
     const run = (): ReturnType<typeof runMerge> => runMerge(this.#session, members);
     const replies = await (
       this.#context.tracing === undefined ? run() : withinSpan(members[0]?.span, run)
     ).catch((error: unknown) => members.map(() => writeErrorToReply(error)));
+    for (const member of members) member.existingTimeline = timeline;
     if (replies === 'refused') {
       observer.count('redis.merges_refused');
+      for (const member of members) requeue(member);
       this.#scheduler.onMergeRefused(members);
       return this.startReady();
     }
@@ -218,7 +228,10 @@ export class RequestRunner {
         // If the command (`CLIENT REPLY` or `RESET`) changed the reply mode, the new mode applies to its own reply.
         if (this.#session.replySuppression !== replySuppression)
           pending.isSilent = this.#session.replySuppression !== undefined;
-        if (!(reply instanceof Promise)) return this.#requester.settle(pending, reply);
+        if (!(reply instanceof Promise)) {
+          pending.isImmediate = true;
+          return this.#requester.settle(pending, reply);
+        }
         reply.then(
           (result) => this.#requester.settle(pending, result),
           (error: unknown) => pending.onThrown(error),
@@ -250,10 +263,15 @@ export class RequestRunner {
       this.#barrierTransaction = undefined;
     }
     const isWrite = plainAccess === 'write' || command?.flags.includes('write') === true;
+    const nowMs = this.#session.server.monotonicNow();
+    const isBlocking = command?.isBlocking === true;
+    if (isBlocking) this.#unblockedAtMs = nowMs;
     recordCall(this.#session, {
       name,
       reply,
-      tookMs: command?.isBlocking === true ? undefined : this.#session.server.monotonicNow() - startedAtMs,
+      tookMs: isBlocking ? undefined : nowMs - startedAtMs,
+      queuedMs: pending.queuedAtMs === 0 ? 0 : this.#reportQueuedMs(pending, nowMs),
+      request: pending,
       requestBytes,
       replyBytes,
       transaction,
@@ -262,6 +280,34 @@ export class RequestRunner {
       getCall: () => toCall(pending),
     });
   }
+
+  #explain(pending: PendingRequest): RequestExplanation {
+    return pending.explain(this.#measureQueuedMs(pending));
+  }
+
+  #measureQueuedMs({ queuedAtMs, startedAtMs }: PendingRequest): number {
+    return queuedAtMs === 0 ? 0 : Math.max(0, startedAtMs - Math.max(queuedAtMs, this.#unblockedAtMs));
+  }
+
+  /**
+   * The wait that counts for the slow log. If several requests are slow only because they waited together, it counts for the first.
+   * Otherwise a pipeline would push the request that delayed it out of the log, and a bulk load would pay for recording every request.
+   */
+  #reportQueuedMs(pending: PendingRequest, nowMs: number): number {
+    const { slowerThanMs } = this.#session.server.history.recent;
+    const [queuedMs, tookMs] = [this.#measureQueuedMs(pending), nowMs - pending.startedAtMs];
+    if (tookMs > slowerThanMs || queuedMs + tookMs <= slowerThanMs) return queuedMs;
+    if (pending.queuedAtMs < this.#slowWaitEndedAtMs) return 0;
+    this.#slowWaitEndedAtMs = nowMs;
+    return queuedMs;
+  }
+}
+
+/** The member of a refused merge waits to start again. The merge's time counts as part of that wait. */
+function requeue(member: PendingRequest): void {
+  member.queuedAtMs ||= member.startedAtMs;
+  member.existingTimeline = undefined;
+  member.mergeCount++;
 }
 
 function isAllowedForSubscriber(command: Command | undefined): boolean {

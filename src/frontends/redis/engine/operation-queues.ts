@@ -8,6 +8,7 @@
  * An update is rejected if it has not started within `limits.queueWaitMsMax`.
  */
 
+import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { append } from '../../../core/append.ts';
 import { limits } from '../../../core/limits.ts';
 import { mapSliced, type MaybeSliced } from '../../../core/async/time-slicing.ts';
@@ -28,7 +29,7 @@ import {
 import { errorToReply, isRefusal, toRefusalReply } from './store-replies.ts';
 
 /** One client's request in a batch. */
-interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work'> {
+interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeline'> {
   readonly session: Session;
   readonly span: Span | undefined;
   readonly resolve: (reply: Reply) => void;
@@ -60,14 +61,17 @@ export function isQueueBusy(server: DatabaseContext, queueName: string): boolean
 export function enqueueUpdate(
   session: Session,
   queueName: string,
-  { keys, work }: Pick<OperationRequest, 'keys' | 'work'>,
+  { keys, work, timeline }: Pick<OperationRequest, 'keys' | 'work' | 'timeline'>,
 ): Promise<Reply> {
   const { server } = session;
   let queues = queuesByDatabase.get(server);
   if (queues === undefined) queuesByDatabase.set(server, (queues = new ShortLivedMap()));
   const queue = queues.get(queueName) ?? new UpdateQueue(server, queues, queueName);
   const span = server.isTraced ? currentSpan() : undefined;
-  return new Promise((resolve) => queue.add({ session, keys, work, resolve, span, queuedAtMs: queue.ageMs }));
+  timeline?.enter('key-queue');
+  return new Promise((resolve) =>
+    queue.add({ session, keys, work, timeline, resolve, span, queuedAtMs: queue.ageMs }),
+  );
 }
 
 /** A queue exists while it has requests. It runs one `RedisOperation` at a time, for which it provides the keys and the work. */
@@ -75,6 +79,8 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   readonly mode = 'update';
   /** The keys that the requests of the current batch declare. */
   keys: readonly Buffer[] = noKeys;
+  /** The timeline of the current batch. Each request includes it in its own when the batch ends. */
+  timeline: RequestTimeline | undefined = undefined;
   /** A coarse clock for queue timeouts. It starts when the first request has to wait, and advances by `tickMs`. */
   ageMs = 0;
   readonly #server: DatabaseContext;
@@ -110,6 +116,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     this.keys =
       soleRequest?.keys ?? requests.flatMap(({ keys }, index) => (index === 0 ? keys : keys.slice(1)));
     this.#sessions = requests.map(sessionOf);
+    this.timeline = new RequestTimeline(this.#server.monotonicNow, 'key-queue');
     new RedisOperation(this.#server, this.#sessions, this).start(this);
   }
 
@@ -135,10 +142,19 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   resolve(result: readonly Reply[] | ErrorReply): void {
+    this.#shareTimeline('kind' in result ? this.#sessions.length : result.length);
     if ('kind' in result) return void this.#failBatch(result);
     // Requests that did not fit into the time slice come first in the next batch.
     for (const reply of result) this.#requests.shift()?.resolve(reply);
     this.#endBatch();
+  }
+
+  #shareTimeline(requestCount: number): void {
+    const { timeline } = this;
+    if (timeline === undefined) return;
+    const nowMs = timeline.update();
+    for (let index = 0; index < requestCount; index++)
+      this.#requests[index]?.timeline?.include(timeline, nowMs);
   }
 
   reject(error: unknown): void {

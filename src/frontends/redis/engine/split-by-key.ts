@@ -113,6 +113,7 @@ async function runBatches(
       mode,
       keys: extractKeys(command, batchArgs),
       work,
+      timeline: meter?.timeline,
       options: meter && { memory: meter },
     });
     const progressNote =

@@ -6,6 +6,7 @@
  * keep their order. They resume one at a time.
  */
 
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
 import type { MaybeSliced } from '../../../core/async/time-slicing.ts';
 import type { Token } from '../../../core/ring/token.ts';
@@ -30,6 +31,30 @@ export interface MeteredRequest {
   readonly order: number;
   /** The bytes that the request's operations have charged. */
   usedBytes: number;
+  readonly timeline?: RequestTimeline | undefined;
+}
+
+/** One of several commands that share the memory of `request`. Each is timed on its own. */
+export class RequestPart implements MeteredRequest {
+  readonly reservation: Reservation;
+  readonly order: number;
+  readonly timeline: RequestTimeline;
+  readonly #request: MeteredRequest;
+
+  constructor(request: MeteredRequest, timeline: RequestTimeline) {
+    this.reservation = request.reservation;
+    this.order = request.order;
+    this.timeline = timeline;
+    this.#request = request;
+  }
+
+  get usedBytes(): number {
+    return this.#request.usedBytes;
+  }
+
+  set usedBytes(bytes: number) {
+    this.#request.usedBytes = bytes;
+  }
 }
 
 /** The part of a session that its meters use. */
@@ -80,6 +105,10 @@ export class OperationMeter implements ReadMemoryBudget {
     return this.#client.protocol;
   }
 
+  get timeline(): RequestTimeline | undefined {
+    return this.#request?.timeline;
+  }
+
   get hasClientConnection(): boolean {
     return this.#request !== undefined;
   }
@@ -124,6 +153,7 @@ export class OperationMeter implements ReadMemoryBudget {
     this.releaseReads();
     this.resetRunCharges();
     this.#updateUsage();
+    this.timeline?.enter('memory');
     try {
       while (this.#client.deferredMeters[0] !== this) await new Promise<void>((wake) => (this.#wake = wake));
       const { usedBytes = 0, reservation } = request ?? {};
@@ -136,6 +166,7 @@ export class OperationMeter implements ReadMemoryBudget {
       throw error;
     }
     this.isDeferred = false;
+    this.timeline?.enter('replicas');
     return await this.run(attempt);
   }
 

@@ -79,7 +79,14 @@ async function runMergedCalls(
     ).catch((error: unknown) => toRefusalReply(errorToReply(error)));
   const { workers } = session.node;
   if (workers === undefined) return await runHere();
-  return await routeUpdate(session, workers, { keys, calls, watched: [], isMerge: true, runHere });
+  return await routeUpdate(session, workers, {
+    keys,
+    calls,
+    watched: [],
+    isMerge: true,
+    timeline: request?.timeline,
+    runHere,
+  });
 }
 
 function toUnknownReply(reply: Reply): Reply {

@@ -4,6 +4,7 @@
  * message that the updates have published.
  */
 
+import type { TimelineTotals } from '../../../core/latency/request-timeline.ts';
 import type { RequestHeader } from '../home/forwarded-call-format.ts';
 
 /** The name changes with the format or its handling. A worker of another release then declines the updates, and their sender runs them. */
@@ -32,4 +33,6 @@ export interface ResultsHeader {
   readonly sharded: readonly boolean[];
   /** The indexes of the parts that are errors of scripts. Earlier releases omit the field. */
   readonly scriptErrors?: readonly number[];
+  /** Where each update's time went, if the updates were slow or traced. Earlier releases omit the field. */
+  readonly timelines?: readonly TimelineTotals[] | undefined;
 }

@@ -6,6 +6,7 @@
  * before it changes anything. It then runs on the client's own worker, which knows whether the client reads its replies.
  */
 
+import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { StoreError } from '../../../core/errors.ts';
 import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import { clientLimits } from '../../client-limits.ts';
@@ -17,6 +18,7 @@ import {
   findScriptErrors,
   ForwardedSessions,
 } from '../home/serve-forwarded-calls.ts';
+import { RequestPart } from '../memory/operation-meter.ts';
 import { runForwardedMerge } from '../pipeline/run-merge.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import type { Reply } from '../protocol/reply.ts';
@@ -52,11 +54,18 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
     const reservation = new SmallReservation(session, header.steps.length);
     const request = { reservation, order: 0, usedBytes: 0 };
     const messages: ChannelMessage[] = (session.returnedMessages = []);
-    const pendingResults = decodeCalls(session, header, parts).map(({ run, listCalls }, index) =>
-      (header.merges.includes(index) ? runForwardedMerge(session, listCalls(), request) : run(request))
+    const startedAtMs = server.monotonicNow();
+    const timelines: RequestTimeline[] = [];
+    const pendingResults = decodeCalls(session, header, parts).map(({ run, listCalls }, index) => {
+      const part = new RequestPart(
+        request,
+        new RequestTimeline(server.monotonicNow, 'replicas', startedAtMs),
+      );
+      timelines.push(part.timeline);
+      return (header.merges.includes(index) ? runForwardedMerge(session, listCalls(), part) : run(part))
         .catch((error: unknown) => (error === needsMemoryError ? ('declined' as const) : errorToReply(error)))
-        .finally(() => reservation.pendingCount--),
-    );
+        .finally(() => reservation.pendingCount--);
+    });
     const replies: Reply[] = [];
     const results = (await Promise.all(pendingResults)).map((result, index): UpdateResult => {
       if (typeof result === 'string') return result;
@@ -73,6 +82,7 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
         results,
         sharded: messages.map(({ isSharded }) => isSharded),
         scriptErrors: findScriptErrors(replies),
+        timelines: mayBeReported(server, startedAtMs) ? timelines.map((each) => each.toTotals()) : undefined,
       },
       parts: [
         ...encodeReplies(encoder, replies, header),
@@ -80,6 +90,11 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
       ],
     });
   });
+}
+
+/** Whether the sender may need the timelines. If the updates are slow although they took less here, the reason is the forwarding. */
+function mayBeReported({ isTraced, history, monotonicNow }: DatabaseContext, startedAtMs: number): boolean {
+  return isTraced || monotonicNow() - startedAtMs > history.recent.slowerThanMs / 2;
 }
 
 /** A reservation that never waits for memory. It rejects with `needsMemoryError` instead. */

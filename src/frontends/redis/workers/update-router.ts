@@ -7,6 +7,7 @@
  */
 
 import { setMaxListeners } from 'node:events';
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { NodeId } from '../../../core/config.ts';
 import { outOfRange, StoreError } from '../../../core/errors.ts';
@@ -30,6 +31,7 @@ export interface RoutedUpdate {
   readonly watched?: readonly WatchedKey[];
   /** Whether the transaction is a merge of pipelined requests (pipeline/run-merge.ts). */
   readonly isMerge?: boolean;
+  readonly timeline?: RequestTimeline | undefined;
   /** Runs the update on this worker. */
   readonly runHere: () => Reply | Promise<Reply>;
 }
@@ -105,6 +107,7 @@ class UpdateRouter {
       waiting: [],
     };
     this.#routes.set(mapKey, route);
+    if (route.inFlightCount > 0) update.timeline?.enter('key-queue');
     return new Promise((resolve, reject) => {
       if (route.waiting.push({ update, route, resolve, reject }) === 1) this.#startWaiting(route);
     });
@@ -173,7 +176,8 @@ class UpdateRouter {
     entry: QueuedUpdate,
     { calls, bytes }: { readonly calls: readonly Call[]; readonly bytes: number },
   ): void {
-    const { watched } = entry.update;
+    const { watched, timeline } = entry.update;
+    timeline?.enter('forwarding');
     message.updates.push({ entry, calls, ...(watched && { watched }) });
     message.bytes += bytes;
     if (message.bytes > forwardedBytesMax) this.#openMessages.delete(message.worker);
@@ -217,11 +221,12 @@ class UpdateRouter {
     if (response.kind === 'unknown')
       return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${response.message}`));
     const {
-      header: { acknowledged, results, scriptErrors, sharded },
+      header: { acknowledged, results, scriptErrors, sharded, timelines = [] },
       parts: responseParts,
     } = decodeForwarded<ResultsHeader>(response.content);
     if (results.length !== updates.length)
       throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
+    for (const [index, totals] of timelines.entries()) updates[index]?.entry.update.timeline?.include(totals);
     if (acknowledged !== undefined) session.recordAckCount(acknowledged);
     const declinedCount = results.filter((result) => result === 'declined').length;
     if (declinedCount > 0) session.server.observer.count('redis.updates_handed_back', declinedCount);
@@ -249,6 +254,7 @@ class UpdateRouter {
   }
 
   async #runHere({ update, route, resolve, reject }: QueuedUpdate): Promise<void> {
+    update.timeline?.enter('replicas');
     try {
       // Await even a synchronous error, since `#finish` must not run inside `#startWaiting`.
       resolve(await (async () => await update.runHere())());

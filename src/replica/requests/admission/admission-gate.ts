@@ -23,6 +23,7 @@
  * since their latency does not reflect the load.
  */
 
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { AdmissionLimit } from '../../../core/latency/admission-limit.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { CancelTimer, Clock } from '../../../ports/clock.ts';
@@ -45,6 +46,8 @@ export interface WaitingClient {
   readonly stallCountAtSend?: number | undefined;
   /** The trace span of the client's current request, if the request is traced. It is copied into each new request object. */
   readonly span?: Span | undefined;
+  /** Set if the client has only one request, as over HTTP. */
+  readonly timeline?: RequestTimeline | undefined;
 }
 
 export type Admission =

@@ -6,6 +6,7 @@
  * All requests of one event-loop tick are submitted as one list. Each request has its own outcome.
  */
 
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { Span } from '../../../ports/tracing.ts';
@@ -22,6 +23,8 @@ export interface ClientRequest<Outcome> extends TokenKey {
   readonly client?: WaitingClient | undefined;
   /** The trace span, if the request is traced. */
   readonly span?: Span | undefined;
+  /** A frontend may create it on first use, so access it only when the request has to wait. */
+  readonly timeline?: RequestTimeline | undefined;
   /** Per-request overrides of the cluster's settings. */
   readonly options?: RequestOptions | undefined;
   /** Called once, possibly before `get` or `put` returns. Must not throw. */
@@ -69,6 +72,7 @@ export function createRead(
     token,
     client,
     span: client?.span,
+    timeline: options.timeline ?? client?.timeline,
     options,
     memory: options.memory,
     onOutcome,
@@ -98,6 +102,7 @@ export function createWrite(
     token,
     client,
     span,
+    timeline: options.timeline ?? client?.timeline,
     options,
     value,
     contentType,
@@ -120,8 +125,8 @@ export function createDelete(
  * may have getters, which a spread would lose.
  */
 export function withReadCallback(read: ReadRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
-  const { source, keyStart, keyLength, token, client, span, options, memory } = read;
-  return { source, keyStart, keyLength, token, client, span, options, memory, onOutcome };
+  const { source, keyStart, keyLength, token, client, span, timeline, options, memory } = read;
+  return { source, keyStart, keyLength, token, client, span, timeline, options, memory, onOutcome };
 }
 
 /** Copies a write request, replacing its callback with `onOutcome`; see `withReadCallback`. */
@@ -129,8 +134,8 @@ export function withWriteCallback(
   write: WriteRequest,
   onOutcome: (outcome: WriteOutcome) => void,
 ): WriteRequest {
-  const { source, keyStart, keyLength, token, client, span, options } = write;
+  const { source, keyStart, keyLength, token, client, span, timeline, options } = write;
   const { value, tombstone = false, contentType, expiresAtMs } = write;
-  const base = { source, keyStart, keyLength, token, client, span, options };
+  const base = { source, keyStart, keyLength, token, client, span, timeline, options };
   return { ...base, value, tombstone, contentType, expiresAtMs, onOutcome };
 }

@@ -5,6 +5,7 @@
  * replica applied it.
  */
 
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import type { KeyRange } from '../../../core/btree/btree.ts';
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import type { ErrorCode } from '../../../core/errors.ts';
@@ -48,6 +49,8 @@ export interface RequestOptions {
   readonly onDotAssigned?: (dot: Dot) => void;
   /** The client that is waiting for the result. If it disconnects while its request is queued, the request is dropped. */
   readonly client?: WaitingClient | undefined;
+  /** Records where the request's time goes. By default the client's timeline. */
+  readonly timeline?: RequestTimeline | undefined;
   /** If set, reads the record stored under this exact key, even if the key's value has moved into a key group. */
   readonly isRawRecord?: true;
   /** Asked before a large record is fetched. If it is absent, every record is fetched. */

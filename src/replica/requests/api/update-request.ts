@@ -147,7 +147,7 @@ export interface Decision<Result> {
   readonly result: Result;
 }
 
-export interface UpdateRequest<Result> extends Pick<RequestOptions, 'timeoutMs' | 'client'> {
+export interface UpdateRequest<Result> extends Pick<RequestOptions, 'timeoutMs' | 'client' | 'timeline'> {
   readonly key: Uint8Array;
   readonly decide: UpdateFunction<CurrentValue | undefined, Decision<Result>>;
   /** The ids of earlier attempts at the same update. If one of them was applied, this request does nothing. */
@@ -206,7 +206,7 @@ export interface MultiKeyDecision<Result> {
 /** An atomic update of several keys. */
 export interface MultiKeyUpdateRequest<Result>
   extends
-    Pick<RequestOptions, 'timeoutMs' | 'client'>,
+    Pick<RequestOptions, 'timeoutMs' | 'client' | 'timeline'>,
     Pick<UpdateRequest<Result>, 'retryOf' | 'graceMs' | 'needsLatestTimestamp' | 'isRewrite'> {
   /** The first key. Per-key fields of the outcome refer to this key. */
   readonly key: Uint8Array;

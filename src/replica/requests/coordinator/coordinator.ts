@@ -265,8 +265,10 @@ export class Coordinator implements ClientRequests {
       refuse(reason);
       this.#largeWriteLimiter.release(length);
     };
+    write.timeline?.enter('overload');
     this.#largeWriteLimiter.acquire(write, {
       start: () => {
+        write.timeline?.enter('replicas');
         if (this.gate.tryEnter()) this.#startWrites([write], 0);
         else this.#waitForAdmission(this.#writeQueue, { ...waiter, refuse: refuseAndRelease });
       },
@@ -317,6 +319,7 @@ export class Coordinator implements ClientRequests {
     const { request } = waiter;
     const timeoutMs = request.options?.timeoutMs ?? this.#nodeContext.config.timing.requestTimeoutMs;
     queue.add(waiter);
+    request.timeline?.enter('overload');
     void this.gate
       .wait({ client: request.client, waitMsMax: admissionWaitFraction * timeoutMs })
       .then((admission) => {
@@ -331,6 +334,7 @@ export class Coordinator implements ClientRequests {
           dequeued.refuse(this.#noPeersRefusal);
           return;
         }
+        dequeued?.request.timeline?.enter('replicas');
         if (dequeued !== undefined) queue.admitted.push(dequeued.request);
         queue.waitedMs = Math.max(queue.waitedMs, admission.waitedMs);
         if (this.#isStartScheduled) return;
