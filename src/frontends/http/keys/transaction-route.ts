@@ -4,7 +4,8 @@
  *   {"changes":[{"key":"{shop}stock","value":"11","if_match":"1797…"},{"key":"{shop}cart","delete":true}]}
  *
  * `operations` are additions and Redis commands, which commit with the changes (redis/transactions/commit-operations.ts). Older releases
- * refuse the unknown field, also in a forwarded request, so no node commits the changes without them.
+ * refuse the unknown field, also in a forwarded request, so no node commits the changes without them. The same holds for the
+ * `ttl` of an addition.
  *
  * Replies and retries work as for a conditional write (`atomic-writes.ts`). All keys get the same version.
  */
@@ -62,7 +63,11 @@ const changeSchema = z.strictObject({
   if_absent: z.literal(true).exactOptional(),
 });
 const operationSchema = z.union([
-  z.strictObject({ ...keyFieldsSchema, add: z.union([z.int(), z.string().regex(/^-?\d+$/)]) }),
+  z.strictObject({
+    ...keyFieldsSchema,
+    add: z.union([z.int(), z.string().regex(/^-?\d+$/)]),
+    ttl: changeSchema.shape.ttl,
+  }),
   z.strictObject({ command: commandSchema }),
 ]);
 const bodySchema = z.strictObject({
@@ -70,6 +75,7 @@ const bodySchema = z.strictObject({
   operations: z.array(operationSchema).max(keysMax).exactOptional(),
 });
 type ChangeFields = z.infer<typeof changeSchema>;
+type OperationFields = z.infer<typeof operationSchema>;
 type Body = z.infer<typeof bodySchema>;
 
 type TransactionExchange = UpdateClient & Pick<ForwardedContext, 'requestHeaders' | 'send' | 'reservation'>;
@@ -82,6 +88,7 @@ export interface TransactionServices {
 
 const target = { path: '/keys', query: '' };
 const noBytes = new Uint8Array(0);
+const noTtls: Transaction['counterTtls'] = new Map();
 
 interface KeyUpdate extends KeyMutation {
   readonly meetsCondition: (current: CurrentValue | undefined) => boolean;
@@ -93,6 +100,8 @@ interface KeyUpdate extends KeyMutation {
 interface Transaction {
   readonly updates: readonly KeyUpdate[];
   readonly operations: PreparedOperations | undefined;
+  /** The TTL for each counter that the operations may create, by `toName` of its key. */
+  readonly counterTtls: ReadonlyMap<string, number | undefined>;
   /** The keys of `updates` in their order, followed by the other keys of `operations`. */
   readonly keys: readonly Uint8Array[];
 }
@@ -189,9 +198,11 @@ function parseTransaction(
   const updatesByName = new Map(updates.map((update) => [toName(update.key), update]));
   if (updatesByName.size < updates.length) throw badRequest('a key appears twice in the transaction');
   const keys = updates.map(({ key }) => key);
-  if (operationFields.length === 0) return { updates, operations: undefined, keys };
+  if (operationFields.length === 0) return { updates, operations: undefined, counterTtls: noTtls, keys };
   if (redis === undefined) throw badRequest('operations: this node does not run Redis commands');
-  const operations = redis.prepareOperations(operationFields.map(parseOperation), exchange.reservation);
+  const prepare = (list: readonly CommitOperation[]): PreparedOperations =>
+    redis.prepareOperations(list, exchange.reservation);
+  const operations = prepare(operationFields.map(parseOperation));
   for (const key of operations.keys) {
     const update = updatesByName.get(toName(key));
     if (update === undefined) keys.push(key);
@@ -201,10 +212,34 @@ function parseTransaction(
       );
   }
   if (keys.length > keysMax) throw badRequest(`a transaction may use at most ${keysMax} keys`);
-  return { updates, operations, keys };
+  return { updates, operations, counterTtls: parseCounterTtls(operationFields, prepare), keys };
 }
 
-function parseOperation(fields: z.infer<typeof operationSchema>, index: number): CommitOperation {
+/**
+ * The first addition to a missing key creates the counter, so only its `ttl` counts. Throws `BAD_REQUEST` if a command uses a key that is
+ * added to with a `ttl`, because the command could create, delete or rename the counter.
+ */
+function parseCounterTtls(
+  operationFields: readonly OperationFields[],
+  prepare: (operations: readonly CommitOperation[]) => PreparedOperations,
+): Transaction['counterTtls'] {
+  if (!operationFields.some((fields) => 'ttl' in fields)) return noTtls;
+  const commands = operationFields.map(parseOperation).filter(({ kind }) => kind === 'command');
+  const commandKeys = new Set(prepare(commands).keys.map(toName));
+  const ttls = new Map<string, number | undefined>();
+  for (const fields of operationFields) {
+    if ('command' in fields) continue;
+    const key = parseKeyFields(fields, '');
+    if (fields.ttl !== undefined && commandKeys.has(toName(key)))
+      throw badRequest(
+        `the transaction adds to ${quoteKey(key)} with a TTL, so it cannot also run a command on that key`,
+      );
+    if (!ttls.has(toName(key))) ttls.set(toName(key), fields.ttl);
+  }
+  return ttls;
+}
+
+function parseOperation(fields: OperationFields, index: number): CommitOperation {
   return 'command' in fields
     ? { kind: 'command', args: toCommandArgs(fields.command, `operations.${index}.command`) }
     : { kind: 'add', key: parseKeyFields(fields, `operations.${index}.`), amount: String(fields.add) };
@@ -247,7 +282,7 @@ async function runTransaction(
 }
 
 function decideTransaction(
-  { updates, operations }: Transaction,
+  { updates, operations, counterTtls }: Transaction,
   current: UpdateInput,
   time: TimeBounds,
 ): MultiKeyDecision<TransactionResult> | 'unfinished' {
@@ -269,7 +304,12 @@ function decideTransaction(
   }
   // A key that is only checked may also be the key of an operation, and each key may have only one mutation.
   const writes = updates.filter(({ mutation }) => mutation.kind !== 'keep');
-  const mutations = [...writes.map((update) => withExpiry(update, time)), ...(computed?.mutations ?? [])];
+  const computedWrites = (computed?.mutations ?? []).map(({ key, mutation }) => {
+    const ttlMs =
+      counterTtls.size > 0 && current(key) === undefined ? counterTtls.get(toName(key)) : undefined;
+    return { key, mutation, ttlMs };
+  });
+  const mutations = [...writes, ...computedWrites].map((write) => withExpiry(write, time));
   return { mutations, result: { kind: 'applied', mutations, onCommitted: computed?.onCommitted } };
 }
 
@@ -278,7 +318,10 @@ function abort(key: Uint8Array, error: ErrorReply): MultiKeyDecision<Transaction
   return { mutations: [], result: { kind: 'aborted', error: { ...error, details } } };
 }
 
-function withExpiry({ key, mutation, ttlMs }: KeyUpdate, time: TimeBounds): KeyMutation {
+function withExpiry(
+  { key, mutation, ttlMs }: Pick<KeyUpdate, 'key' | 'mutation' | 'ttlMs'>,
+  time: TimeBounds,
+): KeyMutation {
   if (mutation.kind !== 'put' || ttlMs === undefined) return { key, mutation };
   return { key, mutation: { ...mutation, expiresAtMs: ttlStartMs(time) + ttlMs } };
 }

@@ -32,8 +32,13 @@ export type AtomicWrite = Partial<Precondition> & {
   readonly request: PutRequest & Pick<KeyRequestOptions, 'ttlMs'>;
 } & (
     | { readonly kind: 'put' | 'delete' }
-    /** An increment. It is refused if the result would be below `minimum`. The request's expiry applies only if the key is new. */
-    | { readonly kind: 'add'; readonly amount: Int64; readonly minimum: Int64 | undefined }
+    /** An increment. It is refused if the result would be out of its bounds. The request's expiry applies only if the key is new. */
+    | {
+        readonly kind: 'add';
+        readonly amount: Int64;
+        readonly minimum: Int64 | undefined;
+        readonly maximum: Int64 | undefined;
+      }
   );
 
 interface WriteResult {
@@ -150,8 +155,9 @@ function decideWrite(
   const expiresAtMs = ttlMs === undefined ? (write.request.expiresAtMs ?? 0) : ttlStartMs(time) + ttlMs;
   if (write.kind !== 'add') return { mutation: { kind: 'put', value, contentType, expiresAtMs }, result };
   const sum = computeSum(current, write.amount);
-  if (write.minimum !== undefined && BigInt(sum) < BigInt(write.minimum)) {
-    const reason = `adding ${write.amount} would leave ${sum}, which is below the minimum ${write.minimum}`;
+  const violation = describeViolatedBound(sum, write);
+  if (violation !== undefined) {
+    const reason = `adding ${write.amount} would leave ${sum}, which is ${violation}`;
     return { mutation: { kind: 'keep' }, result: { ...result, isConditionMet: false, reason } };
   }
   const metadata = current ?? { contentType: numberContentType, expiresAtMs };
@@ -164,6 +170,14 @@ function decideWrite(
     },
     result: { ...result, sum },
   };
+}
+
+function describeViolatedBound(
+  sum: string,
+  { minimum, maximum }: Extract<AtomicWrite, { readonly kind: 'add' }>,
+): string | undefined {
+  if (minimum !== undefined && BigInt(sum) < BigInt(minimum)) return `below the minimum ${minimum}`;
+  return maximum !== undefined && BigInt(sum) > BigInt(maximum) ? `above the maximum ${maximum}` : undefined;
 }
 
 /** Adds `amount` to the stored integer; a missing key counts as 0. Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */

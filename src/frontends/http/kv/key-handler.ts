@@ -73,6 +73,7 @@ export interface KeyHandlerOptions extends NodeAccess, BodyBudget {
 }
 
 type Mutable<Type> = { -readonly [Field in keyof Type]: Type[Field] };
+type AdditionOptions = Pick<KeyRequestOptions, 'add' | 'least' | 'most' | 'ttlMs'>;
 
 /** The methods that read or write a key. */
 const keyMethods: readonly string[] = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'];
@@ -266,7 +267,7 @@ export class KeyHandler {
   /** Increments a number, or appends items to a collection. Throws for an invalid request. */
   #post(
     exchange: KeyRequestContext,
-    { add, least: minimum, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'>,
+    { add, least: minimum, most: maximum, ...request }: PutRequest & AdditionOptions,
   ): void {
     const { requestHeaders: headers } = exchange;
     if (headers['content-range'] !== undefined) {
@@ -283,15 +284,19 @@ export class KeyHandler {
     if (add === undefined || hasBody(headers))
       throw badRequest('POST increments a number: pass the amount as ?add=5, without a body');
     checkAtomicOptions(request);
-    const write = { kind: 'add', request, amount: add, minimum, ...parsePrecondition(headers) } as const;
+    const write = {
+      kind: 'add',
+      request,
+      amount: add,
+      minimum,
+      maximum,
+      ...parsePrecondition(headers),
+    } as const;
     void receiveAndWrite(exchange, undefined, () => writeAtomically(this.#options, exchange, write));
   }
 
   /** Parses the key and options of a request. `value` is left empty; only a PUT needs it, and sets it later. */
-  #parseRequest(
-    exchange: KeyRequestContext,
-    target: RequestTarget,
-  ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'> {
+  #parseRequest(exchange: KeyRequestContext, target: RequestTarget): Mutable<PutRequest> & AdditionOptions {
     const request: Mutable<PutRequest> = { key: parseKeyPath(target.path), value: noValue, client: exchange };
     if (target.query !== '') {
       const rules = {

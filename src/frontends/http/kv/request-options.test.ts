@@ -85,11 +85,14 @@ test('an unknown, repeated or misplaced parameter is named', () => {
     [
       'POST',
       'add=5&w=2',
-      /"w" is not valid for POST; valid parameters are add, least, ttl, timeout, regions$/,
+      /"w" is not valid for POST; valid parameters are add, least, most, ttl, timeout, regions$/,
     ],
     ['POST', 'add=1&add=1', /"add" is given twice/],
     ['POST', 'add=1&least=0&least=0', /"least" is given twice/],
     ['POST', 'add=1&least=none', /"least" is "none"; expected a 64-bit integer/],
+    ['POST', 'add=1&most=0&most=0', /"most" is given twice/],
+    ['POST', 'add=1&most=1.5', /"most" is "1.5"; expected a 64-bit integer/],
+    ['PUT', 'most=0', /"most" is not valid for PUT/],
     ['PUT', 'least=0', /"least" is not valid for PUT/],
   ] as const) {
     assert.throws(() => parseRequestOptions(query, { ...rules, method }), message);

@@ -3,7 +3,7 @@
  *
  * - GET, PUT and DELETE accept `r`, `w`, `mode` and `timeout`.
  * - GET also accepts `read=home`, and PUT accepts `ttl` or `expires_at`.
- * - POST accepts `add`, `least`, `ttl` and `timeout`. A valid `method` has been removed by now (`method-override.ts`).
+ * - POST accepts `add`, `least`, `most`, `ttl` and `timeout`. A valid `method` has been removed by now (`method-override.ts`).
  * - All writes accept `regions`.
  *
  * An unknown or repeated parameter is refused instead of ignored. Otherwise a misspelt `?W=3` would silently use the default quorum, a
@@ -31,11 +31,13 @@ export interface KeyRequestOptions {
   readonly add?: Int64;
   /** The minimum allowed result of the addition. */
   readonly least?: Int64;
+  /** The maximum allowed result of the addition. */
+  readonly most?: Int64;
 }
 
 /** A parameter whose value is a number. */
 interface NumericParameter {
-  readonly field: Exclude<keyof KeyRequestOptions, 'quorumMode' | 'ttlMs' | 'add' | 'least'>;
+  readonly field: Exclude<keyof KeyRequestOptions, 'quorumMode' | 'ttlMs' | 'add' | 'least' | 'most'>;
   readonly max: number;
   readonly unit: string;
   /** If this parameter excludes another one, the names of both, for error messages. */
@@ -47,7 +49,7 @@ const commonParameters = ['r', 'w', 'mode', 'timeout'];
 const getParameters = [...commonParameters, 'read'];
 const deleteParameters = [...commonParameters, 'regions'];
 const putParameters = [...commonParameters, 'ttl', 'expires_at', 'regions'];
-const postParameters = ['add', 'least', 'ttl', 'timeout', 'regions'];
+const postParameters = ['add', 'least', 'most', 'ttl', 'timeout', 'regions'];
 const allParameters = new Set([...getParameters, ...putParameters, ...postParameters]);
 
 export interface RequestParseContext {
@@ -74,7 +76,7 @@ export function parseRequestOptions(query: string, context: RequestParseContext)
         : `unknown query parameter ${text}`;
       throw badRequest(`${problem}; valid parameters are ${allowed.join(', ')}`);
     }
-    if (name === 'add' || name === 'least') {
+    if (name === 'add' || name === 'least' || name === 'most') {
       if (options[name] !== undefined) throw duplicateError(name);
       options[name] = parseInt64Option(name, value);
       continue;

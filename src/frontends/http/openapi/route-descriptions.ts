@@ -128,6 +128,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
         add: optionalString.describe('required without `method`'),
         method: optionalString.describe('PUT or DELETE, whose parameters and body then apply'),
         least: optionalString.describe('the minimum allowed result; a lower result fails with 412'),
+        most: optionalString.describe('the maximum allowed result; a higher result fails with 412'),
         ttl: optionalInt,
         timeout: writeParameters.timeout,
       }),
