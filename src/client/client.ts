@@ -27,7 +27,7 @@ import {
 import { ClientSession, type ClientResponse } from './failover.ts';
 import { withLock, type Held, type LockOptions } from './lock.ts';
 import { createLockKeyAccess } from './lock-key.ts';
-import { listPage, scanKeys, type ListPage } from './listing.ts';
+import { listEntries, listPage, scanKeys, type ListEntry, type ListPage } from './listing.ts';
 import { chooseKeyDecoder, decodeKeyAsText, decodeOutcomeKey, type KeyDecoder } from './key-decoding.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
@@ -39,6 +39,7 @@ import {
   type CommandOptions,
   type ConnectOptions,
   type DeleteOptions,
+  type EntriesOptions,
   type LimitOptions,
   type ListOptions,
   type MergeOptions,
@@ -48,6 +49,7 @@ import {
   type TextKeysOptions,
   type TransactOptions,
   type UpdateOptions,
+  type WatchManyOptions,
   type WatchOptions,
   type WriteOptions,
 } from './options.ts';
@@ -61,9 +63,16 @@ import {
   type NewValue,
 } from './stored-value.ts';
 import { isolatesRequests } from './runtime.ts';
-import type { Siblings, Written } from './results.ts';
+import { parseWriteResponse, type Siblings, type Written } from './results.ts';
 import { namingKey, StoreError } from './store-error.ts';
-import { openSubscription, type Message, type SubscribeOptions, type Subscription } from './subscription.ts';
+import {
+  openSubscription,
+  publishMessage,
+  type DisposableSubscription,
+  type Message,
+  type SubscribeOptions,
+  type Subscription,
+} from './subscription.ts';
 import {
   diagnoseMergeFailure,
   equalsStored,
@@ -73,6 +82,7 @@ import {
 import type { NewValues, Transaction, ValuesOrNone } from './transaction.ts';
 import { readForUpdate, retryOnConflict } from './optimistic-retry.ts';
 import { runTransaction, type TransactionCall } from './run-transaction.ts';
+import { explainRefusal, upperBound } from './upgrade-needed.ts';
 import { warnOnce } from './warnings.ts';
 import type { WatchTarget } from './watch-request.ts';
 import { watchKeys, type WatchDependencies } from './watch.ts';
@@ -94,6 +104,7 @@ export type {
   CommandOptions,
   ConnectOptions,
   DeleteOptions,
+  EntriesOptions,
   LimitOptions,
   ListOptions,
   MergeOptions,
@@ -103,6 +114,7 @@ export type {
   TextKeysOptions,
   TransactOptions,
   UpdateOptions,
+  WatchManyOptions,
   WatchOptions,
   WriteOptions,
 } from './options.ts';
@@ -112,8 +124,14 @@ export type { Limited } from './rate-limit.ts';
 export type { CommandArgument, CommandReply } from './redis-command.ts';
 export type { Sibling, Siblings, Written } from './results.ts';
 export type { Held, LockOptions } from './lock.ts';
-export type { NewValues, SetOptions, Transaction, ValuesOrNone } from './transaction.ts';
-export type { Message, SubscribeOptions, Subscription } from './subscription.ts';
+export type {
+  NewValues,
+  SetOptions,
+  Transaction,
+  TransactionAddOptions,
+  ValuesOrNone,
+} from './transaction.ts';
+export type { DisposableSubscription, Message, SubscribeOptions, Subscription } from './subscription.ts';
 export type { Storable } from './value-encoding.ts';
 
 /** The outcome for one key of `putMany`: either `result`, as `put` returns it, or `error`. */
@@ -190,15 +208,19 @@ export class Client<K extends Key = Key> {
    */
   async *watchMany<Value = unknown>(
     keys: Iterable<Key> | { readonly prefix: string },
-    options: WatchOptions = {},
+    options: WatchManyOptions = {},
   ): AsyncGenerator<ReadOutcome<Value, K>, void> {
     checkOptions('watchMany', options);
     const target = 'prefix' in keys ? keys : { keys: Array.from(keys, this.#decodeKey) };
-    for await (const outcome of this.#watch<Value>(target, options))
+    for await (const outcome of this.#watch<Value>(target, options, options.onReady))
       yield decodeOutcomeKey(outcome, this.#decodeKey, 'prefix' in target ? target.prefix : '');
   }
 
-  async *#watch<Value>(target: WatchTarget, options: WatchOptions): AsyncGenerator<ReadOutcome<Value>, void> {
+  async *#watch<Value>(
+    target: WatchTarget,
+    options: WatchOptions,
+    onReady?: () => void,
+  ): AsyncGenerator<ReadOutcome<Value>, void> {
     const { r, as, signal, everyMs = 1_000 } = options;
     if (!(everyMs >= 1)) throw new RangeError('everyMs must be at least 1 ms');
     const dependencies: WatchDependencies = {
@@ -215,12 +237,9 @@ export class Client<K extends Key = Key> {
       },
     };
     try {
-      for await (const { key, result: response, error } of watchKeys(dependencies, target, {
-        everyMs,
-        signal,
-      })) {
+      const outcomes = watchKeys(dependencies, target, { everyMs, signal, onReady });
+      for await (const { key, result: response, error } of outcomes)
         yield error === undefined ? toReadOutcome<Value>(key, response, as) : { key, error };
-      }
     } catch (error) {
       if (signal?.aborted !== true) throw error;
     }
@@ -337,8 +356,8 @@ export class Client<K extends Key = Key> {
   add(key: Key, by: bigint, options?: AddOptions): Promise<Sum<bigint>>;
   async add(key: Key, by: number | bigint = 1, options: AddOptions = {}): Promise<Sum<number | bigint>> {
     checkOptions('add', options);
-    const query = { add: by, least: options.least, ttl: toTtlParameter(options.ttlMs) };
-    const response = await this.#request({ method: 'POST', key, options, query });
+    const query = { add: by, least: options.least, most: options.most, ttl: toTtlParameter(options.ttlMs) };
+    const response = await explainRefusal(upperBound, this.#request({ method: 'POST', key, options, query }));
     const text = new TextDecoder().decode(response.body);
     const value = typeof by === 'bigint' ? BigInt(text) : Number(text);
     // A missing header means that this request was a retry of an addition that had already been applied. The node then returns the current
@@ -489,20 +508,20 @@ export class Client<K extends Key = Key> {
   }
 
   /**
-   * A fixed-window rate limiter. Each call counts one use, such as a visitor's request, and reports whether the use is allowed. A window
-   * starts with its first use, lasts `perMs` milliseconds and allows `count` uses. Rejected uses are not counted.
+   * A fixed-window rate limiter. Each call counts `cost` uses, by default one, and reports whether they are allowed. A window starts with
+   * its first use, lasts `perMs` milliseconds and allows `count` uses. A refused call consumes nothing.
    */
   async limit(key: Key, options: LimitOptions): Promise<Limited> {
     checkOptions('limit', options);
-    const { count, perMs, signal, timeoutMs } = options;
+    const { signal, timeoutMs } = options;
     const deadline = this.#session.deadlineAfter(timeoutMs);
     const remainingOptions = (): RequestOptions => ({
       timeoutMs: Math.max(1, this.#session.remainingMs(deadline)),
       ...(signal === undefined ? {} : { signal }),
     });
     const counter: LimitCounter = {
-      decrement: async (min, ttlMs) =>
-        (await this.add(key, -1, { ...remainingOptions(), least: min, ttlMs })).value,
+      decrement: async (amount, bounds) =>
+        (await this.add(key, -amount, { ...remainingOptions(), ...bounds })).value,
       read: () => this.get(key, { ...remainingOptions(), as: 'text' }),
       expireAt: ({ value: body, version: ifVersion }, expiresAtMs) =>
         this.#write(
@@ -512,7 +531,7 @@ export class Client<K extends Key = Key> {
         ),
       remove: ({ version: ifVersion }) => this.#delete(key, { ...remainingOptions(), ifVersion }),
     };
-    return await checkRateLimit(counter, this.#session, { count, perMs });
+    return await checkRateLimit(counter, this.#session, options);
   }
 
   /**
@@ -625,7 +644,13 @@ export class Client<K extends Key = Key> {
     if (typeof ignored === 'object')
       warnOnce('list ignores its second argument', 'pass all options beside prefix');
     checkOptions('list', options);
-    return (await listPage(this.#session, options, this.#decodeKey)) as ListPage<Value, K>;
+    return await listPage<Value, K>(this.#session, options, this.#decodeKey);
+  }
+
+  /** Like `list`, but yields the entries of all pages. Each page is a snapshot, and has its own timeout. */
+  async *entries<Value = unknown>(options: EntriesOptions): AsyncGenerator<ListEntry<Value, K>, void> {
+    checkOptions('entries', options);
+    yield* listEntries<Value, K>(this.#session, options, this.#decodeKey);
   }
 
   /**
@@ -638,45 +663,35 @@ export class Client<K extends Key = Key> {
     options: Pick<RequestOptions, 'signal' | 'timeoutMs'> = {},
   ): Promise<number> {
     checkOptions('publish', options);
-    const { signal, timeoutMs } = options;
-    const path = `/messages?channel=${encodeKey(channel)}`;
-    const { body } = encodeValue(message);
-    const response = await this.#session.send({
-      method: 'POST',
-      path,
-      body,
-      signal,
-      timeoutMs,
-      isPublish: true,
-    });
-    return (decodeValue(response, 'json') as { readonly delivered: number }).delivered;
+    return await publishMessage(this.#session, channel, message, options);
   }
 
+  /* oxlint-disable typescript/no-unnecessary-type-parameters -- compat(0.6.0): as for `connect`, so that an override may return a plain `Subscription` */
   /**
    * Subscribes to pub/sub channels, and calls `listener` for each message published from now on. Delivery is at most
    * once, and in order per publisher. The subscription moves to another node if its node fails.
    */
+  subscribe<S extends Subscription = DisposableSubscription>(
+    channels: Key | readonly Key[],
+    listener: (message: Message) => void,
+    options?: SubscribeOptions,
+  ): Promise<NoInfer<S>>;
+  subscribe<_S extends Subscription = DisposableSubscription>(
+    channels: Key | readonly Key[],
+    listener: (message: Message) => void,
+    options?: SubscribeOptions,
+  ): Promise<Subscription>;
+  /* oxlint-enable typescript/no-unnecessary-type-parameters */
   async subscribe(
     channels: Key | readonly Key[],
     listener: (message: Message) => void,
     options: SubscribeOptions = {},
   ): Promise<Subscription> {
     checkOptions('subscribe', options);
-    const channelList =
-      typeof channels === 'string' || channels instanceof Uint8Array ? [channels] : channels;
-    const parameters = [
-      ...channelList.map((name) => `channel=${encodeKey(name)}`),
-      ...(options.patterns ?? []).map((pattern) => `pattern=${encodeKey(pattern)}`),
-    ];
-    return await openSubscription(this.#session, `/messages?${parameters.join('&')}`, listener, options);
+    return await openSubscription(this.#session, channels, listener, options);
   }
 
   #request(request: KeyRequest): Promise<ClientResponse> {
     return sendKeyRequest(this.#session, request);
   }
-}
-
-function parseWriteResponse(response: ClientResponse): Written {
-  const acknowledged = Number(response.headers.get('x-replicas-answered') ?? 0);
-  return { ...parseVersion(response), acknowledged };
 }

@@ -17,12 +17,13 @@ test('with keysAs text, every call returns its keys as strings, also those that 
   for (const outcome of await db.getMany([bytes])) returned.push(outcome.key);
   for await (const each of db.keys()) returned.push(each);
   for (const entry of (await db.list({ prefix: '\uFEFF{a}/' })).entries) returned.push(entry.key);
+  for await (const entry of db.entries({ prefix: '\uFEFF{a}/' })) returned.push(entry.key);
   for (const target of [[bytes], { prefix: '\uFEFF' }]) {
     const watch = db.watchMany(target);
     returned.push((await watch.next()).value?.key ?? '');
     await watch.return();
   }
-  assert.deepEqual(returned, [key, key, key, key, key, key]);
+  assert.deepEqual(returned, [key, key, key, key, key, key, key]);
 });
 
 test('with keysAs text, a key that is not UTF-8 is an error that holds its bytes', async (t) => {
@@ -31,6 +32,7 @@ test('with keysAs text, a key that is not UTF-8 is an error that holds its bytes
   await plain.put(binaryKey, 1);
   await assert.rejects(db.keys().next(), notText);
   await assert.rejects(db.list({ prefix: '{a}/' }), notText);
+  await assert.rejects(db.entries({ prefix: '{a}/' }).next(), notText);
   await assert.rejects(db.getMany([binaryKey]), notText);
   await assert.rejects(db.watchMany([binaryKey]).next(), notText);
   const entries = new Map<string | Uint8Array, number>().set('other', 1).set(binaryKey, 2);

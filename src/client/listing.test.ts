@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { createAccess } from '../../test/support/access/known-users.ts';
-import { startClientHarness, until } from '../../test/support/frontends/client-harness.ts';
+import {
+  collect,
+  connectObserved,
+  startClientHarness,
+  until,
+} from '../../test/support/frontends/client-harness.ts';
 import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
 import { createBudget, exhaust } from '../../test/support/frontends/reply-budgets.ts';
 import { waitTimeoutMs } from '../../test/e2e/wait-timeout.ts';
@@ -125,4 +130,29 @@ test('list is refused unless one group holds every key with the prefix, and says
     if (message === undefined) assert.deepEqual(await listPages(db, { prefix }), [[`${prefix}1`]]);
     else await assert.rejects(db.list({ prefix }), { code: 'BAD_REQUEST', message });
   }
+});
+
+test('entries walks all pages, requests them as needed, and its limit is the total', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  const prefix = '{a}';
+  const keys = Array.from({ length: 1_005 }, (_, index) => prefix + String(index).padStart(4, '0'));
+  await db.command('MSET', ...keys.flatMap((key) => [key, key]));
+  let requestCount = 0;
+  const observed = connectObserved(url, (request) => request === 'GET /keys' && requestCount++);
+  const walk = async (options: Omit<ListOptions, 'prefix'>): Promise<readonly unknown[]> => {
+    requestCount = 0;
+    const entries = await collect(observed.entries({ prefix, as: 'text', ...options }));
+    assert.ok(entries.every(({ key, value }) => key === value));
+    return [entries.map(({ key }) => key), requestCount];
+  };
+  assert.deepEqual(await walk({}), [keys, 2]);
+  assert.deepEqual(await walk({ limit: 1_002, reverse: true }), [keys.slice(3).reverse(), 2]);
+  assert.deepEqual(await walk({ limit: 1_000 }), [keys.slice(0, 1_000), 1]);
+  assert.deepEqual(await walk({ start: keys[2], end: keys[4], limit: Infinity }), [keys.slice(2, 4), 1]);
+  const { cursor } = await db.list({ prefix, limit: 3 });
+  assert.deepEqual(await walk({ cursor, limit: 2 }), [keys.slice(3, 5), 1]);
+  assert.deepEqual(await walk({ limit: 0 }), [[], 0]);
+  await observed.entries({ prefix }).next();
+  assert.equal(requestCount, 1);
+  for (const limit of [-1, 1.5, NaN]) await assert.rejects(walk({ limit }), RangeError);
 });

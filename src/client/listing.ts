@@ -3,7 +3,7 @@
 import type { ClientSession } from './failover.ts';
 import type { KeyDecoder } from './key-decoding.ts';
 import { compareKeys, encodeKey } from './key-path.ts';
-import type { ListOptions, RequestOptions } from './options.ts';
+import type { EntriesOptions, ListOptions, RequestOptions } from './options.ts';
 import type { Found, Key } from './read-result.ts';
 import { namingKey } from './store-error.ts';
 import { parseValueEntry, type ValueEntry } from './stored-siblings.ts';
@@ -27,6 +27,9 @@ interface KeysPage<Entry> {
   readonly cursor: string | null;
 }
 
+/** The largest `limit` that a node accepts for one page. */
+const pageEntriesMax = 1_000;
+
 /** Implements `Client.keys`. */
 export async function* scanKeys(
   session: ClientSession,
@@ -44,11 +47,11 @@ export async function* scanKeys(
 }
 
 /** Implements `Client.list`. */
-export async function listPage<K extends Key>(
+export async function listPage<Value, K extends Key>(
   session: ClientSession,
   options: ListOptions,
   decodeKey: KeyDecoder<K>,
-): Promise<ListPage<unknown, K>> {
+): Promise<ListPage<Value, K>> {
   const { prefix, start, end, reverse, limit, cursor, as, signal, timeoutMs } =
     options as Partial<ListOptions>;
   if (prefix === undefined) throw new TypeError("list needs a prefix, as in list({ prefix: '{ada}order/' })");
@@ -76,10 +79,30 @@ export async function listPage<K extends Key>(
   const entries = page.keys.map((entry) => {
     const key = decodeKey(parseKeyFields(entry) ?? '');
     const { version, expiresAtMs, ...stored } = parseValueEntry(entry);
-    const value = namingKey(key, () => decodeValue(stored, as));
+    const value = namingKey(key, () => decodeValue(stored, as)) as Value;
     return { key, value, version, ...(expiresAtMs === undefined ? {} : { expiresAtMs }) };
   });
   return { entries, cursor: page.cursor ?? undefined };
+}
+
+/** Implements `Client.entries`. A page is requested only once the caller has consumed the previous one. */
+export async function* listEntries<Value, K extends Key>(
+  session: ClientSession,
+  options: EntriesOptions,
+  decodeKey: KeyDecoder<K>,
+): AsyncGenerator<ListEntry<Value, K>, void> {
+  let { cursor } = options;
+  let remaining = options.limit ?? Infinity;
+  if (remaining !== Infinity && !(Number.isInteger(remaining) && remaining >= 0))
+    throw new RangeError(`limit must be a non-negative integer, not ${String(remaining)}`);
+  while (remaining > 0) {
+    const limit = Math.min(remaining, pageEntriesMax);
+    const page = await listPage<Value, K>(session, { ...options, limit, cursor }, decodeKey);
+    yield* page.entries;
+    if (page.cursor === undefined) return;
+    cursor = page.cursor;
+    remaining -= page.entries.length;
+  }
 }
 
 /** Warns of bounds that select all keys or none. */

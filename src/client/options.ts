@@ -52,6 +52,14 @@ export interface WatchOptions extends ReadOptions {
   readonly everyMs?: number;
 }
 
+export interface WatchManyOptions extends WatchOptions {
+  /**
+   * Called once, when the loop has received the first value of every key, or at once if there are no keys. A read that fails in an outage
+   * delays the call until the read has succeeded.
+   */
+  readonly onReady?: () => void;
+}
+
 export interface DeleteOptions extends RequestOptions {
   /** The write quorum: how many replicas must have the write on disk. Default: the cluster's setting. */
   readonly w?: number;
@@ -82,6 +90,8 @@ export interface AddOptions extends Omit<RequestOptions, 'mode'> {
    * rejects with the outcome `conflict`.
    */
   readonly least?: number | bigint;
+  /** An upper bound for the new value, such as a quota. It works like `least`, and needs nodes of release 0.7.0 or later. */
+  readonly most?: number | bigint;
 }
 
 export interface UpdateOptions extends Omit<RequestOptions, 'mode'> {
@@ -118,6 +128,8 @@ export interface LimitOptions extends Omit<RequestOptions, 'mode'> {
   readonly count: number;
   /** The length of the window in milliseconds, counted from the first use. With `Infinity` the count never resets. */
   readonly perMs: number;
+  /** The number of uses that this call counts, from 0 to `count`. Default: 1. */
+  readonly cost?: number | undefined;
 }
 
 export interface CommandOptions extends Omit<RequestOptions, 'mode'> {
@@ -147,6 +159,11 @@ export interface ListOptions extends Omit<RequestOptions, 'mode'> {
   readonly cursor?: string | null | undefined;
   /** How to decode the values, as for `get`. */
   readonly as?: Decoding | undefined;
+}
+
+export interface EntriesOptions extends ListOptions {
+  /** The maximum number of entries of all pages together. Default: no limit. */
+  readonly limit?: number | undefined;
 }
 
 /** The names of all options of a type. The compiler reports a missing or an extra name. */
@@ -217,13 +234,13 @@ const optionNamesByMethod = {
   siblings: readOptionNames,
   getMany: readOptionNames,
   watch: { everyMs: true, ...readOptionNames },
-  watchMany: { everyMs: true, ...readOptionNames },
-  limit: { count: true, perMs: true, ...baseOptionNames },
+  watchMany: { everyMs: true, onReady: true, ...readOptionNames },
+  limit: { count: true, perMs: true, cost: true, ...baseOptionNames },
   tryLock: { ttlMs: true, signal: true },
   put: writeOptionNames,
   putMany: writeOptionNames,
   delete: deleteOptionNames,
-  add: { ttlMs: true, least: true, ...baseOptionNames },
+  add: { ttlMs: true, least: true, most: true, ...baseOptionNames },
   update: updateOptionNames,
   updateTogether: { as: true, ttlMs: true, ...baseOptionNames },
   transact: { as: true, ...baseOptionNames },
@@ -232,6 +249,7 @@ const optionNamesByMethod = {
   lock: lockOptionNames,
   keys: { prefix: true, ...requestOptionNames },
   list: listOptionNames,
+  entries: listOptionNames,
   publish: baseOptionNames,
   // `block` is not listed, because existing programs may pass a field such as `BLOCK`, which must not become an error.
   command: { as: true, ...baseOptionNames },
@@ -242,6 +260,8 @@ const optionNamesByMethod = {
 const allOptionNames: ReadonlySet<string> = new Set(
   Object.values(optionNamesByMethod).flatMap((names) => Object.keys(names)),
 );
+/** compat(0.6.0): programs of that release may pass a field that resembles one of these later options, so it causes only a warning. */
+const laterOptionNames: ReadonlySet<string> = new Set(['keysAs', 'onReady', 'cost', 'most']);
 /** Only option names of at least this length are checked for typos: shorter names are one letter away from too many other words. */
 const typoLengthMin = 6;
 
@@ -260,8 +280,10 @@ export function checkOptions(method: keyof typeof optionNamesByMethod, options: 
     const intended = Object.keys(optionNamesByMethod[method]).find((optionName) =>
       isNearMiss(name, optionName),
     );
-    if (intended !== undefined && fields[intended] === undefined)
+    if (intended === undefined || fields[intended] !== undefined) continue;
+    if (!laterOptionNames.has(intended))
       throw new TypeError(`${method} has no option "${name}"; did you mean "${intended}"?`);
+    warnOnce(`${method} ignores a field that resembles "${intended}"`, `check the spelling of "${name}"`);
   }
 }
 

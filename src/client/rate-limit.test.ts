@@ -76,3 +76,32 @@ test('a rule may be given as strings, and a missing or non-numeric rule is rejec
     [allowed(0), refused(Infinity)],
   );
 });
+
+test('a call counts its cost, and a refused cost consumes nothing', async (t) => {
+  const { db, pass } = await createHarness(t);
+  const use = (cost: number): Promise<unknown> => db.limit('ada', { count: 10, perMs: 1_000, cost });
+  assert.deepEqual(await use(7), allowed(3));
+  pass(400);
+  assert.deepEqual(await use(4), { ...refused(600), left: 3 });
+  assert.equal((await db.get('ada'))?.value, -7, 'the counter counts down, as in earlier releases');
+  assert.deepEqual([await use(3), await use(0), await use(1)], [allowed(0), allowed(0), refused(600)]);
+  pass(601);
+  assert.deepEqual(await use(10), allowed(0));
+});
+
+test('a cost starts the window of a counter that was reset by put', async (t) => {
+  const { db } = await createHarness(t);
+  await db.put('ada', 0);
+  await db.limit('ada', { count: 10, perMs: 1_000, cost: 5 });
+  assert.notEqual((await db.get('ada'))?.expiresAtMs, undefined);
+});
+
+test('a cost must be an integer from 0 to count, and may be given as a string', async (t) => {
+  const { db } = await createHarness(t);
+  const use = (cost: unknown): Promise<unknown> =>
+    db.limit('ada', { count: 10, perMs: 1_000, cost } as LimitOptions);
+  for (const cost of [11, -1, 0.5, NaN, Infinity, '', 'much', null])
+    await assert.rejects(use(cost), { name: 'RangeError', message: /^cost/ });
+  assert.equal(await db.has('ada'), false);
+  assert.deepEqual([await use('2'), await use(undefined)], [allowed(8), allowed(7)]);
+});

@@ -1,5 +1,8 @@
 /** The results of the client's writes, and of its reads of siblings. */
 
+import type { ClientResponse } from './failover.ts';
+import { parseVersion } from './read-result.ts';
+
 /** The result of a write or delete. */
 export interface Written {
   /** The new version; see `Found.version`. */
@@ -24,4 +27,9 @@ export interface Sibling<Value> {
   readonly version: string;
   /** Unix time in milliseconds, by the clock of the node that coordinated the write. */
   readonly writtenAtMs: number;
+}
+
+export function parseWriteResponse(response: ClientResponse): Written {
+  const acknowledged = Number(response.headers.get('x-replicas-answered') ?? 0);
+  return { ...parseVersion(response), acknowledged };
 }

@@ -71,3 +71,19 @@ test('a stream that always closes at once is reopened once a second', async () =
   await subscription.ended;
   assert.ok(asked() <= 12, `${asked()} connections in ten seconds`);
 });
+
+test('using ends a subscription, and await using also waits for its end', async () => {
+  const { db } = createClient(['', '']);
+  const ends: Promise<unknown>[] = [];
+  let hasEnded = false;
+  {
+    using subscription = await db.subscribe('news', () => undefined);
+    ends.push(subscription.ended);
+  }
+  {
+    await using subscription = await db.subscribe('news', () => undefined);
+    ends.push(subscription.ended.then(() => void (hasEnded = true)));
+  }
+  assert.ok(hasEnded);
+  assert.deepEqual(await Promise.all(ends), [undefined, undefined]);
+});

@@ -1,13 +1,15 @@
 /**
- * Pub/sub subscriptions, over server-sent events from one node, with failover to the next node.
+ * Pub/sub: publishing, and subscriptions over server-sent events from one node, with failover to the next node.
  *
  * Messages that are published while the client is disconnected are lost; `onReconnect` reports such a gap.
  */
 
 import { followStream, openStream } from './event-stream.ts';
-import type { ClientSession, ClientResponse } from './failover.ts';
+import type { ClientRequest, ClientSession, ClientResponse } from './failover.ts';
+import { encodeKey } from './key-path.ts';
+import type { Key } from './read-result.ts';
 import { StoreError } from './store-error.ts';
-import { decodeBase64 } from './value-encoding.ts';
+import { decodeBase64, decodeValue, encodeValue } from './value-encoding.ts';
 
 export interface Message {
   readonly channel: string;
@@ -34,6 +36,16 @@ export interface Subscription {
   readonly ended: Promise<StoreError | undefined>;
 }
 
+/** The type of a well-known symbol; `never` if the application's TypeScript libraries do not declare it. */
+type WellKnownSymbol<Name extends string> = SymbolConstructor[Name & keyof SymbolConstructor] & symbol;
+
+/** A subscription that `using` ends when its block is left. `await using` also waits for `ended`. */
+export interface DisposableSubscription
+  extends
+    Subscription,
+    Record<WellKnownSymbol<'dispose'>, () => void>,
+    Record<WellKnownSymbol<'asyncDispose'>, () => Promise<void>> {}
+
 /** The fields of an event. Channels and messages that are not UTF-8 are in base64. */
 interface EventFields {
   readonly channel?: string;
@@ -48,13 +60,32 @@ const reconnectMsMin = 1_000;
 const permanentPattern =
   /^(?:BAD_REQUEST|FOREIGN_PAGE|KEY_TOO_LARGE|LOGIN_REQUIRED|NOT_FOUND|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
+/** Implements `Client.publish`. */
+export async function publishMessage(
+  session: ClientSession,
+  channel: Key,
+  message: unknown,
+  { signal, timeoutMs }: Pick<ClientRequest, 'signal' | 'timeoutMs'>,
+): Promise<number> {
+  const path = `/messages?channel=${encodeKey(channel)}`;
+  const { body } = encodeValue(message);
+  const response = await session.send({ method: 'POST', path, body, signal, timeoutMs, isPublish: true });
+  return (decodeValue(response, 'json') as { readonly delivered: number }).delivered;
+}
+
 /** Opens a subscription, and resolves once it is active. From then on, the listener receives messages published on any node. */
 export async function openSubscription(
   session: ClientSession,
-  path: string,
+  channels: Key | readonly Key[],
   listener: (message: Message) => void,
-  { signal, onReconnect }: SubscribeOptions,
-): Promise<Subscription> {
+  { signal, onReconnect, patterns }: SubscribeOptions,
+): Promise<DisposableSubscription> {
+  const channelList = typeof channels === 'string' || channels instanceof Uint8Array ? [channels] : channels;
+  const parameters = [
+    ...channelList.map((name) => `channel=${encodeKey(name)}`),
+    ...(patterns ?? []).map((pattern) => `pattern=${encodeKey(pattern)}`),
+  ];
+  const path = `/messages?${parameters.join('&')}`;
   signal?.throwIfAborted();
   const controller = new AbortController();
   const end = (): void => controller.abort();
@@ -86,7 +117,7 @@ export async function openSubscription(
   };
   try {
     const firstStream = await open();
-    return { end, ended: consume(firstStream).finally(removeAbortListener) };
+    return makeDisposable({ end, ended: consume(firstStream).finally(removeAbortListener) });
   } catch (error) {
     removeAbortListener();
     throw error;
@@ -96,6 +127,18 @@ export async function openSubscription(
 /** Whether an error is permanent: a retry on any node would fail in the same way. */
 export function isPermanentError(error: unknown): error is StoreError {
   return error instanceof StoreError && permanentPattern.test(error.code);
+}
+
+function makeDisposable(subscription: Subscription): DisposableSubscription {
+  // If the runtime lacks these symbols, as some browsers do, bundlers compile `using` to the registered ones.
+  const { dispose = Symbol.for('Symbol.dispose'), asyncDispose = Symbol.for('Symbol.asyncDispose') } =
+    Symbol as { readonly dispose?: symbol; readonly asyncDispose?: symbol };
+  Reflect.set(subscription, dispose, () => subscription.end());
+  Reflect.set(subscription, asyncDispose, async () => {
+    subscription.end();
+    await subscription.ended;
+  });
+  return subscription as DisposableSubscription;
 }
 
 function parseMessage(data: string): Message {

@@ -169,3 +169,68 @@ test('a commit whose reply is lost is never applied twice', async (t) => {
     assert.deepEqual(await readTotals(db), [2 * (index + 1), index + 1]);
   }
 });
+
+test('the TTL of an addition applies only to the counter that it creates', async (t) => {
+  const { db, node } = await startClientHarness(t);
+  const createdAtMs = node.wallMs;
+  await db.put('lasting', 1);
+  const keys = ['new', '{a}grouped', 'lasting', 'second', 'forever'];
+  const count = (tx: Transaction): void => {
+    tx.add('second');
+    tx.add('forever', 1, { ttlMs: Infinity });
+    for (const key of keys) tx.add(key, 1, { ttlMs: 999.5 });
+    tx.add('new', 0, { ttlMs: 5 });
+    tx.command('RPUSH', 'log', 1);
+  };
+  const read = async (): Promise<unknown[]> =>
+    (await db.getMany(keys)).map(({ result }) => [
+      result?.value,
+      result?.expiresAtMs && result.expiresAtMs - createdAtMs,
+    ]);
+  await db.once('once/1', [], count);
+  node.wallMs += 600;
+  await db.transact([], count);
+  assert.deepEqual(await read(), [
+    [2, 1_000],
+    [2, 1_000],
+    [3, undefined],
+    [4, undefined],
+    [4, undefined],
+  ]);
+  assert.equal(await db.command('PTTL', 'log'), -1);
+  node.wallMs += 600;
+  await db.transact([], count);
+  assert.deepEqual((await read()).slice(0, 2), [
+    [1, 2_200],
+    [1, 2_200],
+  ]);
+});
+
+test('an addition refuses other options, an invalid TTL, and a TTL beside a command on its key', async (t) => {
+  const { db } = await startClientHarness(t);
+  const add = (options: unknown): Promise<void> => db.transact([], (tx) => tx.add('n', 1, options as object));
+  for (const options of [{ least: 0 }, { most: 5 }, { ttl: 5 }, 5])
+    await assert.rejects(add(options), TypeError);
+  for (const ttlMs of [0, -1, NaN, '5']) await assert.rejects(add({ ttlMs }), RangeError);
+  await assert.rejects(add({ ttlMs: 1e15 }), { code: 'BAD_REQUEST', message: /ttl: must be <=/ });
+  const withCommand = db.transact(
+    [],
+    (tx) => (tx.command('DEL', 'other', 'n'), tx.add('n', 1, { ttlMs: 5 })),
+  );
+  await assert.rejects(withCommand, { code: 'BAD_REQUEST', message: /cannot also run a command/ });
+  assert.deepEqual(await collect(db.keys()), []);
+});
+
+test('add refuses a sum above most, also beside least and beyond 53 bits', async (t) => {
+  const { db } = await startClientHarness(t);
+  const conflict = { code: 'CONDITION_FAILED', outcome: 'conflict' };
+  await assert.rejects(db.add('n', 1, { most: 0 }), { ...conflict, message: /above the maximum 0/ });
+  assert.equal(await db.has('n'), false);
+  const bounds = { least: 0, most: 3 };
+  const sums = await Promise.allSettled(Array.from({ length: 5 }, () => db.add('n', 1, bounds)));
+  assert.equal(sums.filter(({ status }) => status === 'fulfilled').length, 3);
+  await assert.rejects(db.add('n', -4, bounds), conflict);
+  assert.equal((await db.get('n'))?.value, 3);
+  assert.equal((await db.add('large', 2n ** 60n, { most: 2n ** 60n })).value, 2n ** 60n);
+  await assert.rejects(db.add('large', 1n, { most: 2n ** 60n }), conflict);
+});

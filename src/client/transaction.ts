@@ -38,7 +38,7 @@ export interface Transaction {
    * Adds to a 64-bit integer when the transaction commits. A missing key counts as 0. Leave the key out of the transaction's keys, so that
    * other clients' additions cause no retry. The transaction must not also set or delete it.
    */
-  add(key: Key, by?: number | bigint): void;
+  add(key: Key, by?: number | bigint, options?: TransactionAddOptions): void;
   /**
    * Runs a Redis command, such as `XADD`, when the transaction commits, and discards its reply. It must be a non-blocking write to named
    * keys, to which the rules of `add` apply. If it fails, nothing is written.
@@ -52,6 +52,14 @@ export interface SetOptions {
   /** The value expires after this many milliseconds; `Infinity` removes the expiry. Default: the old value's expiry. */
   readonly ttlMs?: number | undefined;
   readonly contentType?: string | undefined;
+}
+
+export interface TransactionAddOptions {
+  /**
+   * The TTL in milliseconds. It applies only if this addition creates the counter; an existing counter keeps its expiry. The transaction
+   * must not also run a command on the key. Needs nodes of release 0.7.0 or later.
+   */
+  readonly ttlMs?: number | undefined;
 }
 
 /** The values of several keys; undefined for a key that does not exist. */
@@ -83,6 +91,7 @@ export class BufferedTransaction implements Transaction {
   readonly #exactNumbers = new ExactNumbers();
   /** How `get` last decoded each key. */
   readonly #readDecodings = new Map<string, Decoding | undefined>();
+  #hasAdditionWithTtl = false;
   #isClosed = false;
 
   /** `as` is the default decoding for `get`. */
@@ -126,14 +135,14 @@ export class BufferedTransaction implements Transaction {
     this.#writes.set(encodeKey(key), { kind: 'delete', key });
   }
 
-  add(key: Key, by: number | bigint = 1, ...options: readonly unknown[]): void {
+  add(key: Key, by: number | bigint = 1, options: TransactionAddOptions = {}): void {
     this.#warnIfClosed('add');
-    if (options.length > 0)
-      throw new TypeError('add takes no options in a transaction: check a limit with get and set');
+    const ttl = parseAddOptions(options);
     encodeKey(key); // Throws for an invalid key.
     if (typeof by !== 'bigint' && !Number.isSafeInteger(by))
       throw new TypeError(`the amount to add to ${formatKey(key)} must be a safe integer or a bigint`);
-    this.#operations.push({ key, fields: { ...toKeyFields(key), add: String(by) } });
+    this.#operations.push({ key, fields: { ...toKeyFields(key), add: String(by), ttl } });
+    this.#hasAdditionWithTtl ||= ttl !== undefined;
   }
 
   command(...args: readonly CommandArgument[]): void {
@@ -189,6 +198,10 @@ export class BufferedTransaction implements Transaction {
   /** Whether a key was set or deleted. */
   hasWrite(key: Key): boolean {
     return this.#writes.has(encodeKey(key));
+  }
+
+  get hasAdditionWithTtl(): boolean {
+    return this.#hasAdditionWithTtl;
   }
 
   get isChanged(): boolean {
@@ -251,6 +264,16 @@ export class BufferedTransaction implements Transaction {
     const advice = 'the write may miss the commit, so await all work inside the function';
     warnOnce(`${method} was called after the transaction's function had returned`, advice);
   }
+}
+
+/** Returns the `ttl` field of an addition. Throws for any other option, because an ignored bound such as `least` would go unnoticed. */
+function parseAddOptions(options: TransactionAddOptions): number | undefined {
+  const { ttlMs, ...others } = options;
+  if (typeof options !== 'object' || Object.values(others).some((value) => value !== undefined))
+    throw new TypeError('add takes only the option ttlMs in a transaction: check a bound with get and set');
+  if (ttlMs !== undefined && !(typeof ttlMs === 'number' && ttlMs > 0))
+    throw new RangeError(`ttlMs must be a positive number, not ${String(ttlMs)}`);
+  return toTtlParameter(ttlMs);
 }
 
 function encodeWrite(

@@ -27,6 +27,14 @@ const conditions: IgnoredOptions = [
   conditionNames,
   'check the value in your function, or use put with a condition',
 ];
+const listings: readonly IgnoredOptions[] = [
+  ['order orderby sort direction desc descending rev scanindexforward', 'use reverse'],
+  ['gt gte from min since startat startkey', 'use start, which is inclusive'],
+  ['lt lte to max until before endat endbefore endkey', 'use end, which is exclusive'],
+  ['after startafter exclusivestartkey offset skip page', 'use the cursor of the previous page'],
+  ['count take pagesize maxkeys', 'use limit'],
+  ['match pattern filter where delimiter', 'use prefix, or filter the entries'],
+];
 
 /** Options of other libraries and of other methods, which would restrict a call if they were supported. */
 const ignoredOptionsByMethod: Readonly<Partial<Record<string, readonly IgnoredOptions[]>>> = {
@@ -36,24 +44,18 @@ const ignoredOptionsByMethod: Readonly<Partial<Record<string, readonly IgnoredOp
     ['xx', 'use ifVersion'],
     ['keepttl', 'use update, which keeps the expiry'],
   ],
-  add: [expiries, ['min minimum', 'use least'], [`max maximum most ${conditionNames}`, 'use update']],
+  add: [expiries, ['min minimum', 'use least'], ['max maximum', 'use most'], [conditionNames, 'use update']],
   update: [expiries, conditions],
   merge: [expiries],
-  transact: [[`${expiryNames} ttlms`, 'pass ttlMs to set'], conditions],
+  transact: [[`${expiryNames} ttlms`, 'pass ttlMs to set or add'], conditions],
   once: [expiries, conditions],
   set: [[`${expiryNames} ttl`, expiries[1]], conditions],
   keys: [
     ['match pattern', 'use prefix'],
     ['limit cursor reverse start end', 'use list'],
   ],
-  list: [
-    ['order orderby sort direction desc descending rev scanindexforward', 'use reverse'],
-    ['gt gte from min since startat startkey', 'use start, which is inclusive'],
-    ['lt lte to max until before endat endbefore endkey', 'use end, which is exclusive'],
-    ['after startafter exclusivestartkey offset skip page', 'use the cursor of the previous page'],
-    ['count take pagesize maxkeys', 'use limit'],
-    ['match pattern filter where delimiter', 'use prefix, or filter the entries'],
-  ],
+  list: listings,
+  entries: listings,
 };
 
 export function warnOfIgnoredOptions(method: string, options: object): void {

@@ -31,6 +31,12 @@ interface KeyState {
   readonly expiryDeadline?: number;
 }
 
+interface WatchSettings {
+  readonly everyMs: number;
+  readonly signal: AbortSignal | undefined;
+  readonly onReady: (() => void) | undefined;
+}
+
 /**
  * Maximum interval between checks for expired values. The client must poll its clock, because nodes send no event for an expiry, and timers
  * stop while the machine sleeps.
@@ -47,7 +53,7 @@ const expiryCheckMsMax = 1_000;
 export async function* watchKeys(
   dependencies: WatchDependencies,
   target: WatchTarget,
-  { everyMs, signal }: { readonly everyMs: number; readonly signal: AbortSignal | undefined },
+  { everyMs, signal, onReady }: WatchSettings,
 ): AsyncGenerator<KeyOutcome<Key, ClientResponse>, void> {
   const { session, changeFeed } = dependencies;
   const watch = new Watch(dependencies, target, signal);
@@ -55,10 +61,15 @@ export async function* watchKeys(
   // A generator that nobody resumes never reaches `finally`.
   const removeAbortListener = onAbort(signal, unsubscribe);
   try {
-    for (;;) {
+    for (let isReady = false; ;) {
       const nextReadAt = session.deadlineAfter(everyMs);
       yield* watch.markAllDirtyIfNeeded();
       yield* watch.readDirtyKeys();
+      // The generator resumes only when the caller asks for more, so the caller has processed all outcomes by now.
+      if (!isReady && watch.hasReadInitialKeys && signal?.aborted !== true) {
+        isReady = true;
+        if (onReady !== undefined) session.callSafely(onReady);
+      }
       await session.sleep(session.remainingMs(nextReadAt), signal);
       await watch.waitForChange();
     }
@@ -76,6 +87,8 @@ class Watch {
   readonly #states = new Map<string, KeyState>();
   /** The keys to read next, indexed by their URL-encoded form. */
   readonly #dirtyKeys = new Map<string, Key>();
+  /** The keys of the first complete listing whose reads have yet to succeed or fail permanently. Undefined before that listing. */
+  #unreadInitialKeys: Set<string> | undefined;
   #needsFullRead = true;
   #isFirstListing = true;
   #wake = (): void => undefined;
@@ -88,6 +101,10 @@ class Watch {
     const prefix = 'prefix' in target ? encodeKey(target.prefix) : undefined;
     this.#isWatched = (encodedKey) =>
       prefix === undefined ? encodedKeys.has(encodedKey) : encodedKey.startsWith(prefix);
+  }
+
+  get hasReadInitialKeys(): boolean {
+    return this.#unreadInitialKeys?.size === 0;
   }
 
   /** Schedules a read of a key that may have changed. `undefined` means that any key may have changed. */
@@ -111,6 +128,7 @@ class Watch {
     try {
       for await (const key of 'keys' in target ? target.keys : this.#dependencies.listKeys(target.prefix))
         this.#dirtyKeys.set(encodeKey(key), key);
+      this.#unreadInitialKeys ??= new Set(this.#dirtyKeys.keys());
     } catch (error) {
       if (!isTransient(error) || 'keys' in target) throw error;
       this.#needsFullRead = true;
@@ -153,6 +171,7 @@ class Watch {
   #recordOutcome({ key, result: response, error }: KeyOutcome<Key, ClientResponse>): boolean {
     const encodedKey = encodeKey(key);
     const previous = this.#states.get(encodedKey);
+    if (!isTransient(error)) this.#unreadInitialKeys?.delete(encodedKey);
     if (error !== undefined) {
       const shouldReport = previous === undefined || !isTransient(error);
       if (shouldReport) this.#states.set(encodedKey, { key });

@@ -61,7 +61,7 @@ export function connectThrough(
       fetch: send,
       now,
       after: (delayMs, callback) => {
-        const timer = setTimeout(callback, delayMs);
+        const timer = setTimeout(callback, Math.max(0, Math.min(delayMs, 2 ** 31 - 1)));
         return () => clearTimeout(timer);
       },
       random: () => 0,

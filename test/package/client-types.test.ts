@@ -1,0 +1,94 @@
+/** The client's types keep a program of 0.6.0 compiling, with its subclasses and test doubles, and need no `esnext.disposable`. */
+
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { pathToFileURL } from 'node:url';
+
+import { startClientHarness } from '../support/frontends/client-harness.ts';
+import { withoutRelease } from '../support/releases/previous-release.ts';
+import { run } from './previous-programs/3243355c.ts';
+
+const root = path.join(import.meta.dirname, '../..');
+const release = { commit: '3243355c', level: 6 };
+const program = `test/package/previous-programs/${release.commit}.ts`;
+const sourceOptions = {
+  noEmit: true,
+  // The library's own sources need it.
+  exactOptionalPropertyTypes: true,
+  lib: ['esnext'],
+  types: ['node'],
+  typeRoots: [path.join(root, 'node_modules/@types')],
+  allowImportingTsExtensions: true,
+  skipLibCheck: true,
+};
+
+function createFolder(t: TestContext): string {
+  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-types-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  writeFileSync(path.join(folder, 'package.json'), '{"type":"module"}');
+  return folder;
+}
+
+function compile(folder: string, file: string, options: object): void {
+  const compilerOptions = { strict: true, target: 'es2022', module: 'nodenext', ...options };
+  writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: [file] }));
+  const compiler = path.join(root, 'node_modules/typescript/bin/tsc');
+  const { stdout, status } = spawnSync(process.execPath, [compiler], { cwd: folder, encoding: 'utf8' });
+  assert.deepEqual([stdout, status], ['', 0]);
+}
+
+test('a program of 0.6.0 compiles and runs with the present library [slow]', async (t) => {
+  compile(createFolder(t), path.join(root, program), sourceOptions);
+  t.mock.method(console, 'warn', () => undefined);
+  await run((await startClientHarness(t)).url);
+});
+
+test(
+  'that program compiles and runs with the library of 0.6.0',
+  { skip: withoutRelease(release) },
+  async (t) => {
+    const folder = createFolder(t);
+    const input = execFileSync('git', ['archive', release.commit, 'src'], { cwd: root, maxBuffer: 2 ** 28 });
+    execFileSync('tar', ['-x'], { cwd: folder, input });
+    symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'), 'junction');
+    cpSync(path.join(root, program), path.join(folder, program));
+    compile(folder, program, sourceOptions);
+    const copy = (await import(pathToFileURL(path.join(folder, program)).href)) as {
+      readonly run: typeof run;
+    };
+    await copy.run((await startClientHarness(t)).url);
+  },
+);
+
+test('the declarations compile with and without esnext.disposable, and give string keys only with keysAs [slow]', (t) => {
+  const folder = createFolder(t);
+  const emit = { noEmit: false, declaration: true, emitDeclarationOnly: true, outDir: 'types' };
+  const rootDir = path.join(root, 'src');
+  compile(folder, path.join(rootDir, 'client/client.ts'), { ...sourceOptions, ...emit, rootDir });
+  const application = `
+    import { connect, type Client, type Subscription } from './types/client/client.js';
+    const db = connect('http://a', { keysAs: 'text' });
+    const keys: string[] = [];
+    for (const { key } of await db.getMany(['a'])) keys.push(key);
+    for (const { key } of await db.putMany([['a', 1]])) keys.push(key);
+    for (const { key } of (await db.list({ prefix: '{a}' })).entries) keys.push(key);
+    for await (const { key } of db.entries({ prefix: '{a}' })) keys.push(key);
+    for await (const { key } of db.watchMany({ prefix: 'a' })) keys.push(key);
+    for await (const key of db.keys()) keys.push(key);
+    const anyClient: Client = db;
+    // @ts-expect-error
+    const textClient: Client<string> = connect('http://a');
+    const subscription: Subscription = await db.subscribe('a', () => {});`;
+  const disposing = `
+    using first = await db.subscribe('a', () => {});
+    await using second = await anyClient.subscribe('a', () => {});`;
+  const options = { noEmit: true, types: [], skipLibCheck: false, skipDefaultLibCheck: true };
+  writeFileSync(path.join(folder, 'plain.ts'), application);
+  compile(folder, 'plain.ts', { ...options, lib: ['es2022', 'dom'] });
+  writeFileSync(path.join(folder, 'disposing.ts'), application + disposing);
+  compile(folder, 'disposing.ts', { ...options, lib: ['es2022', 'dom', 'esnext.disposable'] });
+});
