@@ -8,7 +8,7 @@
 import { connect } from 'mini-dynamo';
 
 const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,http://127.0.0.1:9003';
-export const db = connect(nodes.split(','));
+export const db = connect(nodes.split(','), { keysAs: 'text' });
 const amountAtFirst = 100;
 
 // Keys that share a {tag} form a key group. Transactions are fastest when all their keys are in one group.

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, StoreError, type Subscription } from 'mini-dynamo';
 
 const nodes = process.env['STORE'] ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,http://127.0.0.1:9003';
-const db = connect(nodes.split(','));
+const db = connect(nodes.split(','), { keysAs: 'text' });
 
 export interface Message {
   readonly number: number;

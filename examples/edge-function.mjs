@@ -13,7 +13,7 @@ let db;
 
 export default {
   async fetch(request, { STORE = nodes } = {}) {
-    db ??= connect(STORE.split(','), { timeoutMs: 1_000 });
+    db ??= connect(STORE.split(','), { keysAs: 'text', timeoutMs: 1_000 });
     const visitor = request.headers.get('x-forwarded-for') ?? 'somebody';
     try {
       const limit = await db.limit(`requests/${visitor}`, { count: 20, perMs: 60_000 });

@@ -23,7 +23,8 @@ const page = `<!doctype html>
 
   const lines = new Map();
   // One connection watches all keys, which leaves the browser's other connections free.
-  for await (const { key, result } of connect(location.origin + '/store').watchMany({ prefix: 'stock/' })) {
+  const db = connect(location.origin + '/store', { keysAs: 'text' });
+  for await (const { key, result } of db.watchMany({ prefix: 'stock/' })) {
     const line = lines.get(key) ?? document.querySelector('ul').appendChild(document.createElement('li'));
     lines.set(key, line);
     line.textContent = key.slice('stock/'.length) + ': ' + (result?.value ?? 'sold out');

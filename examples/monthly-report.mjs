@@ -7,7 +7,7 @@
 import { connect, StoreError } from 'mini-dynamo';
 
 const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,http://127.0.0.1:9003';
-export const db = connect(nodes.split(','));
+export const db = connect(nodes.split(','), { keysAs: 'text' });
 
 /** Returns whether this call wrote the report. */
 export async function reportOf(month) {

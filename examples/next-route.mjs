@@ -8,7 +8,7 @@
 import { connect } from 'mini-dynamo';
 
 const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,http://127.0.0.1:9003';
-const db = connect(nodes.split(','));
+const db = connect(nodes.split(','), { keysAs: 'text' });
 
 /** Places an order. The page generates the order id and reuses it when it retries, so the order is placed only once. */
 export async function POST(request) {

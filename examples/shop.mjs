@@ -16,7 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, StoreError } from 'mini-dynamo';
 
 const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,http://127.0.0.1:9003';
-export const db = connect(nodes.split(','));
+export const db = connect(nodes.split(','), { keysAs: 'text' });
 const dayMs = 24 * 60 * 60 * 1000;
 
 const isConflict = (error) => error instanceof StoreError && error.outcome === 'conflict';

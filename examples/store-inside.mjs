@@ -22,7 +22,7 @@ const node = await startNode({
   addr: process.env.ADDR ?? `localhost:${port + 1000}`,
   data: process.env.DATA ?? `./data/${port}`,
 });
-const db = node.client();
+const db = node.client({ keysAs: 'text' });
 
 const server = createServer(async (request, response) => {
   try {

@@ -15,7 +15,8 @@ const pages = [
   'docs/guides/data-modelling.md',
 ];
 /** Examples that go on from the first ones of their page. */
-const beginning = "import { connect } from 'mini-dynamo';\nconst db = connect(['http://127.0.0.1:9001']);\n";
+const beginning =
+  "import { connect } from 'mini-dynamo';\nconst db = connect(['http://127.0.0.1:9001'], { keysAs: 'text' });\n";
 
 const compilerOptions = {
   strict: true,
@@ -48,7 +49,8 @@ test('every TypeScript example compiles in strict TypeScript [slow]', (context) 
     }
   }
   assert.ok(count > 15);
-  copyFileSync(path.join(root, 'examples/chat.mts'), path.join(folder, 'chat.mts'));
+  for (const name of ['chat.mts', 'flags.mts'])
+    copyFileSync(path.join(root, 'examples', name), path.join(folder, name));
   writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.mts'] }));
   const { stdout } = spawnSync(process.execPath, [path.join(root, 'node_modules/typescript/bin/tsc')], {
     cwd: folder,
