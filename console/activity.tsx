@@ -138,7 +138,11 @@ const slowColumns: readonly Column<RequestRow>[] = [
   client,
   requestColumn((request) => [request.reason, request.cause].filter(Boolean).join('. ')),
   { title: 'Reason', className: 'wide', cell: (request) => <Reason {...request} /> },
-  { title: 'Queued', className: 'n wide', cell: ({ queued_ms: ms }) => (ms === undefined ? '' : formatMs(ms)) },
+  {
+    title: 'Queued',
+    className: 'n wide',
+    cell: ({ queued_ms: ms }) => (ms === undefined ? '' : formatMs(ms)),
+  },
   { title: 'Runs', className: 'n wide', cell: ({ runs }) => runs ?? '' },
   { title: 'Rounds', className: 'n wide', cell: ({ rounds }) => rounds ?? '' },
   node,

@@ -96,7 +96,10 @@ test('replicas: every kind of request waits for slow peers, in one run', () =>
 
 test('replicas: rounds that fail for lack of a quorum are not blamed on contention', () =>
   withWorkers(1, {}, async (harness) => {
-    harness.cluster.network.partition([harness.machine(1).id], [harness.machine(2).id, harness.machine(3).id]);
+    harness.cluster.network.partition(
+      [harness.machine(1).id],
+      [harness.machine(2).id, harness.machine(3).id],
+    );
     assert.equal((await overRedis('INCR n')(harness, harness.machine(1))).reason, 'replicas');
   }));
 
@@ -132,7 +135,10 @@ test('pipeline: of many writes that wait in the scheduler, few are recorded', ()
     const calls = Array.from({ length: 30 }, () => [client.call('INCR n'), client.call('GET n')]);
     await Promise.all(calls.flat());
     const slow = listSlow(client);
-    assert.ok(slow.length > 0 && slow.length < 10 && slow.every((line) => line.endsWith('pipeline')), slow.join());
+    assert.ok(
+      slow.length > 0 && slow.length < 10 && slow.every((line) => line.endsWith('pipeline')),
+      slow.join(),
+    );
   }));
 
 test('a blocked command is not slow, and neither is a request that waits behind it', () =>
@@ -193,9 +199,15 @@ for (const [api, increment] of increments) {
       const other = harness.workers.find((worker) => worker !== replica) ?? assert.fail();
       const { node, replyBudget } = harness.connect(replica).session.server;
       const handler = createKeyHandler(harness, replica);
-      serveForwardedRequests(node, replyBudget, (exchange, target) => handler.handleLocally(exchange, target));
+      serveForwardedRequests(node, replyBudget, (exchange, target) =>
+        handler.handleLocally(exchange, target),
+      );
       const delay = (peers: readonly SimNode[], delayMs: number): void => {
-        const link = { ...healthyLink, delayMicrosMin: delayMs * millisecond, delayMicrosMax: delayMs * millisecond };
+        const link = {
+          ...healthyLink,
+          delayMicrosMin: delayMs * millisecond,
+          delayMicrosMax: delayMs * millisecond,
+        };
         for (const { id } of harness.nodes) harness.cluster.network.setLink(replica.id, id, undefined);
         for (const { id } of peers) harness.cluster.network.setLink(replica.id, id, link);
       };
@@ -213,7 +225,8 @@ test('undeclared-keys: a script that follows a chain of keys on other nodes runs
     const client = harness.connect(harness.machine(1));
     for (let index = 0; index < 8; index++) await client.call(`SET k${index} k${index + 1}`);
     harness.slowDown(1, 30);
-    const script = "local key = KEYS[1] for i = 1, 8 do key = redis.call('GET', key) end redis.call('SET', key, 1)";
+    const script =
+      "local key = KEYS[1] for i = 1, 8 do key = redis.call('GET', key) end redis.call('SET', key, 1)";
     const { reason, runs, rounds } = await overRedis(`EVAL "${script}" 1 k0`)(harness, harness.machine(1));
     assert.equal(reason, 'undeclared-keys');
     assert.ok(runs > 2 && rounds > 1);

@@ -12,11 +12,14 @@ import {
   second,
   type SimHarness,
 } from '../../../test/support/replica/sim-harness.ts';
+import type { NodeId } from '../../core/config.ts';
+import { keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { ancestorsMax } from '../../core/record/history.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
 import { seedSweep } from '../../../test/support/sweeps.ts';
+import { LeaseKeeper } from './lease-keeper.ts';
 
 const hits = bytes('hits');
 
@@ -83,4 +86,32 @@ test('a transaction succeeds while nodes that hold none of its keys are down [sl
       const outcome = await node.updateKeys({ key, keys: both, decide: () => ({ mutations, result: 0 }) });
       assert.equal(outcome.kind, 'done');
     }
+  }));
+
+test('while a transaction waits for its leases, its node starts no other that competes for them [slow]', (context) =>
+  withSimCluster({}, async (harness) => {
+    const acquire = Reflect.get(LeaseKeeper.prototype, 'acquire');
+    const waiting = new Set<string>();
+    const duplicates: string[] = [];
+    context.mock.method(
+      LeaseKeeper.prototype,
+      'acquire',
+      function (this: LeaseKeeper, key: KeyBytes, id: NodeId) {
+        const name = `${id} ${keyToString(key)}`;
+        if (waiting.has(name)) duplicates.push(name);
+        waiting.add(name);
+        return acquire.call(this, key, id).finally(() => waiting.delete(name));
+      },
+    );
+    // Rounds are as slow as on nodes that have just started, so the turns of two other nodes outlast a lease.
+    for (const number of [1, 2]) harness.slowDown(number, 40);
+    const redis = new SimulatedRedis(harness.world);
+    const script = `EVAL "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return 1" 3 a b c`;
+    const replies: Promise<unknown>[] = [];
+    for (let index = 0; index < 30; index++) {
+      replies.push(redis.connect(harness.machine(1 + (index % 3)))?.call(script) ?? assert.fail());
+      await harness.world.sleep(70_000);
+    }
+    assert.deepEqual(new Set(await Promise.all(replies)), new Set([1]));
+    assert.deepEqual(duplicates, []);
   }));
