@@ -214,8 +214,9 @@ test("the span of a Redis command reports its error, and contains none of the cl
   assert.equal(attributeOf(failed, 'db.system.name'), 'redis');
   assert.equal(attributeOf(failed, 'db.operation.name'), 'LPUSH');
   assert.equal(attributeOf(failed, 'db.response.status_code'), 'WRONGTYPE');
+  const names = new Set(failed.attributes.map(({ key }) => key));
   for (const name of ['reason', 'queued_ms', 'runs', 'rounds'])
-    assert.notEqual(attributeOf(failed, `mini_dynamo.${name}`), undefined, name);
+    assert.ok(names.has(`mini_dynamo.${name}`), name);
   const raised = await spanOfRedis(['EVAL', "return redis.error_reply('my-secret')", '0']);
   assert.equal(attributeOf(raised, 'error.type'), 'ERR');
   assert.doesNotMatch(sent, /my-secret/);

@@ -25,7 +25,15 @@ async function start(context: TestContext, node = new MemoryNode()) {
   const readSlow = async (): Promise<RequestsPage['slow']> =>
     (JSON.parse(String((await http.request('GET', '/debug/requests')).body)) as RequestsPage).slow;
   const listReasons = async (): Promise<readonly unknown[]> => (await readSlow()).map(({ reason }) => reason);
-  return { node, redis, http, replyBudget, readSlow, listReasons, skipTime: () => void (skippedMs += 120_000) };
+  return {
+    node,
+    redis,
+    http,
+    replyBudget,
+    readSlow,
+    listReasons,
+    skipTime: () => void (skippedMs += 120_000),
+  };
 }
 
 test('upload: a client sends its body slowly', async (context) => {
@@ -49,7 +57,8 @@ test('memory: a large value waits for the reply budget', async (context) => {
   skipTime();
   free();
   await reading;
-  const [{ reason, queued_ms: queuedMs = 0, runs, rounds, phases_ms: phases } = assert.fail()] = await readSlow();
+  const [{ reason, queued_ms: queuedMs = 0, runs, rounds, phases_ms: phases } = assert.fail()] =
+    await readSlow();
   assert.deepEqual([reason, runs, rounds, phases?.['memory']], ['memory', 1, 0, queuedMs]);
   assert.ok(queuedMs >= 120_000);
 });
