@@ -34,3 +34,18 @@ export interface ClusterSnapshot {
   /** Since when every reply has had remarks; undefined if the latest had none. */
   readonly remarksSinceMs: number | undefined;
 }
+
+const notResponding = 'not responding';
+
+/** The members' states once the page's own node is unreachable. That node was the only source of the others' states. */
+export function markUnreachable(members: readonly Member[], localId: string): Member[] {
+  return members.map((member) => {
+    if (member.id === localId) return { ...member, state: notResponding };
+    return member.state === 'down' ? member : { ...member, state: 'unknown' };
+  });
+}
+
+/** Whether a member serves no requests, as far as the page knows. */
+export function isAway({ state }: Member): boolean {
+  return state === 'down' || state === notResponding;
+}

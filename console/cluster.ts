@@ -9,7 +9,7 @@ import type {
 } from '../src/frontends/http/console/console-schemas.ts';
 import type { TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import { UnreachableError, fetchJson, ApiError } from './api-client.ts';
-import type { ClusterSnapshot } from './cluster-snapshot.ts';
+import { markUnreachable, type ClusterSnapshot } from './cluster-snapshot.ts';
 import { applyFindings, listFindings } from './traffic.ts';
 import { sleepUntilVisible, usePolling } from './use-polling.ts';
 
@@ -53,11 +53,10 @@ export function useCluster(): ClusterSnapshot {
     trafficIntervalMs,
   );
   if (cluster === undefined) return snapshot;
-  return {
-    ...snapshot,
-    traffic,
-    cluster: { ...cluster, members: applyFindings(cluster.members, listFindings(traffic)) },
-  };
+  const members = snapshot.isUnreachable
+    ? markUnreachable(cluster.members, cluster.id)
+    : applyFindings(cluster.members, listFindings(traffic));
+  return { ...snapshot, traffic, cluster: { ...cluster, members } };
 }
 
 async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot> {
@@ -76,7 +75,9 @@ async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot> {
   } catch (error) {
     // The user's permissions have changed, or the user must authenticate again.
     if (error instanceof ApiError && error.status < 500) return { ...last, user: undefined };
-    return error instanceof UnreachableError ? { ...last, isUnreachable: true } : last;
+    // A proxy answers for a dead node with an error of its own, such as 502.
+    const isUnreachable = error instanceof UnreachableError || Date.now() - last.atMs > timeoutMs;
+    return isUnreachable ? { ...last, isUnreachable } : last;
   }
 }
 

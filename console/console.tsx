@@ -14,6 +14,7 @@ import { toDisplayName } from './key-names.ts';
 import { KeyView } from './key-view.tsx';
 import { Keys, useKeyTree } from './keys.tsx';
 import { Overview } from './overview.tsx';
+import { useRingLayout } from './ring-view.tsx';
 import { detectIncident } from './incident.ts';
 
 /** The panes of the console. On a phone, only one is shown at a time. */
@@ -41,16 +42,14 @@ function Console(): JSX.Element {
   const detailsKey = selected === openQueue ? `${selected}:meta` : selected;
   const activity = useActivity(detailsKey, isUnsaved);
   const tree = useKeyTree();
+  const ring = useRingLayout(snapshot);
   const queueScan = useQueues(tab);
-  const incident = detectIncident(snapshot);
   const isHome = selected === '';
   const hasFailures = snapshot.requests.failed_last_minute > 0;
   /** True until the user first selects or types something. */
   const isPristine = useRef(true);
 
-  useEffect(() => {
-    document.title = incident === undefined ? 'mini-dynamo' : `${incident.cause.title} – mini-dynamo`;
-  }, [incident?.cause.title]);
+  useIncidentTitle(detectIncident(snapshot)?.cause.title);
   useEffect(() => {
     // Switch to the Failed tab, unless the user has already interacted with the page.
     if (!isPristine.current || !hasFailures) return;
@@ -80,10 +79,16 @@ function Console(): JSX.Element {
       <Header snapshot={snapshot} onHome={isHome ? undefined : () => select('')} />
       <Alarm snapshot={snapshot} />
       <main>
-        <Keys tree={tree} queues={queueScan.queues} selected={selected} onSelect={select} />
+        <Keys
+          tree={tree}
+          queues={queueScan.queues}
+          selected={selected}
+          canCreate={snapshot.user?.writes === true}
+          onSelect={select}
+        />
         <section class="value" aria-label={isHome ? 'Overview' : 'Value'}>
           {isHome ? (
-            <Overview snapshot={snapshot} onOpen={select} />
+            <Overview snapshot={snapshot} ring={ring} onOpen={select} />
           ) : (
             <KeyView
               key={selected}
@@ -104,6 +109,8 @@ function Console(): JSX.Element {
             key={detailsKey}
             name={detailsKey}
             activity={activity}
+            ring={ring}
+            snapshot={snapshot}
             failures={snapshot.requests.failed.filter(
               (request) =>
                 (request.key ?? request.key_base64) !== undefined && toDisplayName(request) === selected,
@@ -121,15 +128,36 @@ function Console(): JSX.Element {
           onOpen={select}
         />
       </main>
-      <nav class="parts" aria-label="Console panes">
-        {(isHome ? homePanes : panes).map(([name, title]) => (
-          <button key={name} type="button" aria-current={name === pane} onClick={() => openPane(name)}>
-            {title}
-          </button>
-        ))}
-      </nav>
+      <PaneBar isHome={isHome} current={pane} onOpen={openPane} />
     </div>
   );
+}
+
+/** The bar that selects a pane on a phone. */
+function PaneBar({
+  isHome,
+  current,
+  onOpen,
+}: {
+  readonly isHome: boolean;
+  readonly current: Pane;
+  readonly onOpen: (pane: Pane) => void;
+}): JSX.Element {
+  return (
+    <nav class="parts" aria-label="Console panes">
+      {(isHome ? homePanes : panes).map(([name, title]) => (
+        <button key={name} type="button" aria-current={name === current} onClick={() => onOpen(name)}>
+          {title}
+        </button>
+      ))}
+    </nav>
+  );
+}
+
+function useIncidentTitle(title: string | undefined): void {
+  useEffect(() => {
+    document.title = title === undefined ? 'mini-dynamo' : `${title} – mini-dynamo`;
+  }, [title]);
 }
 
 /** Listens for changes of the key in the URL, and for keyboard shortcuts. */

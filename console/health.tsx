@@ -25,11 +25,7 @@ export function Header({ snapshot, onHome }: HeaderProps): JSX.Element {
         <>
           <button class="nodes" popovertarget="nodes" title="Node details">
             {cluster.members.slice(0, 9).map((member) => (
-              <span key={member.id} class={isUp(member) ? '' : 'trouble'}>
-                <StateIcon member={member} />
-                {member.id}
-                {isUp(member) ? '' : ` ${member.state}`}
-              </span>
+              <MemberLabel key={member.id} member={member} />
             ))}
           </button>
           <Nodes cluster={cluster} snapshot={snapshot} />
@@ -50,13 +46,25 @@ export function Header({ snapshot, onHome }: HeaderProps): JSX.Element {
   );
 }
 
-/** Shows a node's state as a shape, so that it can be read without relying on colour. */
-export function StateIcon({ member }: { readonly member: Pick<Member, 'state'> }): JSX.Element {
-  return <i class={isUp(member) ? 'mark' : 'mark down'} />;
+/** A node's name, with its state unless it is up. */
+export function MemberLabel({ member }: { readonly member: Member }): JSX.Element {
+  const { id, state } = member;
+  return (
+    <span class={isInTrouble(member) ? 'trouble' : ''}>
+      <StateIcon member={member} />
+      {id}
+      {state !== 'up' && <span class={state === 'unknown' ? 'unseen' : ''}> {state}</span>}
+    </span>
+  );
 }
 
-export function isUp({ state }: Pick<Member, 'state'>): boolean {
-  return state === 'up';
+/** Shows a node's state as a shape, so that it can be read without relying on colour. */
+export function StateIcon({ member }: { readonly member: Pick<Member, 'state'> }): JSX.Element {
+  return <i class={`mark ${isInTrouble(member) ? 'down' : member.state}`} />;
+}
+
+function isInTrouble({ state }: Pick<Member, 'state'>): boolean {
+  return state !== 'up' && state !== 'unknown';
 }
 
 function Health({ snapshot }: { readonly snapshot: ClusterSnapshot }): JSX.Element {
@@ -125,7 +133,7 @@ function Nodes({
             },
             {
               title: 'State',
-              cell: (member) => <span class={isUp(member) ? '' : 'trouble'}>{member.state}</span>,
+              cell: (member) => <span class={isInTrouble(member) ? 'trouble' : ''}>{member.state}</span>,
             },
             {
               title: 'Requests/s',

@@ -65,7 +65,9 @@ export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined 
   const diagnosis = chooseCause(cluster, findings) ?? describeSymptoms(cluster, snapshot);
   if (diagnosis === undefined && requests.failed_last_minute === 0) return undefined;
   const failures = describeImpact(requests, cluster);
-  const impact = traffic === undefined || findings.length === 0 ? failures : addSlowdown(failures, traffic);
+  const impact =
+    describeUnavailability(requests, cluster) ??
+    (traffic === undefined || findings.length === 0 ? failures : addSlowdown(failures, traffic));
   const otherNodes: Incident['otherNodes'] =
     cluster.alone === true ? toLinks(cluster.members.filter(({ state }) => state === 'down')) : [];
   if (diagnosis !== undefined) return { ...diagnosis, impact, otherNodes };
@@ -181,7 +183,7 @@ function detectIncidentWithoutStats({ ready, requests }: ClusterSnapshot): Incid
       failureTitle === ''
         ? { title: 'Requests have failed', text: toSentence(requests.failed[0]?.cause ?? '') }
         : { title: failureTitle, text: 'This node reaches too few replicas.' },
-    impact: describeImpact(requests, undefined),
+    impact: describeUnavailability(requests, ready) ?? describeImpact(requests, undefined),
     action: {
       title: 'Tell an operator',
       text: failureTitle === '' ? '' : toSentence(ready?.message ?? ''),
@@ -316,12 +318,26 @@ function adviseNextStep(remarks: readonly string[]): Incident['action'] {
   };
 }
 
+/** Says what awaits clients while the node lacks a quorum, if no request has failed yet. An empty list of failures is no good news then. */
+function describeUnavailability(
+  { failed_last_minute: failedCount }: RequestsPage,
+  readiness: Pick<Readiness, 'read' | 'write'> | undefined,
+): Incident['impact'] | undefined {
+  if (failedCount > 0 || readiness === undefined || (readiness.read && readiness.write)) return undefined;
+  const kinds = readiness.read ? 'writes' : readiness.write ? 'reads' : 'reads and writes';
+  return {
+    title: `Clients must expect ${kinds} to fail`,
+    text: 'This page cannot count the requests that clients send to unreachable nodes.',
+    clients: [],
+  };
+}
+
 function describeImpact(page: RequestsPage, cluster: ClusterStats | undefined): Incident['impact'] {
   const { failed, failed_last_minute: count } = page;
   if (count === 0)
     return {
       title: 'No request failed in the last minute',
-      text: cluster?.read === true && cluster.write ? 'Clients are not affected.' : '',
+      text: 'Clients are not affected.',
       clients: [],
     };
   const nowMs = Date.now();

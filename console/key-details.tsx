@@ -1,14 +1,16 @@
-/** The right pane: the key's last writer, its replicas, its recent writes, and who else has it open. */
+/** The right pane: the key's last writer, its replicas, its place on the ring, its recent writes, and who else has it open. */
 
 import type { JSX } from 'preact';
 import type { ActivityPage } from '../src/frontends/http/console/console-schemas.ts';
-import { toBase64, toKeyBytes } from './key-names.ts';
+import { toKeyQuery } from './key-names.ts';
 import { fetchJson } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 import { StateIcon } from './health.tsx';
 import { Table } from './table.tsx';
 import { formatDuration, formatTime } from './format.ts';
-import type { RecentRequest } from './cluster-snapshot.ts';
+import type { ClusterSnapshot, RecentRequest } from './cluster-snapshot.ts';
+import type { RingLayout } from './ring-layout.ts';
+import { RingView, useKeyPlacement } from './ring-view.tsx';
 
 interface ReplicaCopy {
   readonly deleted: boolean;
@@ -48,14 +50,19 @@ export function useActivity(name: string, isChanged: boolean): ActivityPage | un
 export function KeyDetails({
   name,
   activity,
+  ring,
+  snapshot: { cluster, isUnreachable },
   failures,
 }: {
   readonly name: string;
   readonly activity: ActivityPage | undefined;
+  readonly ring: RingLayout | undefined;
+  readonly snapshot: ClusterSnapshot;
   /** Requests for this key that failed recently. */
   readonly failures: readonly RecentRequest[];
 }): JSX.Element {
   const diagnosis = useDiagnosis(name);
+  const placement = useKeyPlacement(name, ring);
   const otherViewers = activity?.viewers.filter(({ window }) => window !== windowId) ?? [];
   const [failure] = failures;
   return (
@@ -68,7 +75,13 @@ export function KeyDetails({
           <strong>{failure.outcome}.</strong>
         </p>
       )}
-      {diagnosis !== undefined && <Replicas diagnosis={diagnosis} />}
+      {diagnosis !== undefined && !isUnreachable && <Replicas diagnosis={diagnosis} />}
+      {ring !== undefined && placement !== undefined && (
+        <>
+          <h2>Ring</h2>
+          <RingView layout={ring} members={cluster?.members ?? []} placement={placement} />
+        </>
+      )}
       <h2>Recent writes</h2>
       {activity === undefined || activity.changes.length === 0 ? (
         <p class="faint">No writes since you opened this key.</p>
@@ -187,8 +200,4 @@ function useDiagnosis(name: string): KeyDiagnosis | undefined {
     pollIntervalMs,
   );
   return errorText === '' ? value : undefined;
-}
-
-function toKeyQuery(name: string): string {
-  return `key_base64=${encodeURIComponent(toBase64(toKeyBytes(name)))}`;
 }

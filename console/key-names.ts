@@ -41,6 +41,11 @@ export function toKeyPath(name: string): string {
   return `kv/${percentEncode(name)}`;
 }
 
+/** The query parameter that identifies a key. */
+export function toKeyQuery(name: string): string {
+  return `key_base64=${encodeURIComponent(toBase64(toKeyBytes(name)))}`;
+}
+
 /** Percent-encodes every byte of a key, for use in a URL path or query. */
 export function percentEncode(name: string): string {
   return Array.from(toKeyBytes(name), (byte) => `%${byte.toString(16).padStart(2, '0')}`).join('');

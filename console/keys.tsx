@@ -6,6 +6,7 @@ import { isIdle } from './user-activity.ts';
 import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
 import { KeyTree, type Row } from './key-tree.ts';
 import { toKeyFields, toDisplayName } from './key-names.ts';
+import { NewKey } from './new-key.tsx';
 import { post } from './api-client.ts';
 import type { QueueCounts } from './queues.ts';
 import { formatCount, formatDuration } from './format.ts';
@@ -36,6 +37,7 @@ interface KeysProps {
   readonly tree: KeyTree;
   readonly queues: readonly QueueCounts[];
   readonly selected: string;
+  readonly canCreate: boolean;
   readonly onSelect: (name: string) => void;
 }
 
@@ -51,7 +53,7 @@ export function useKeyTree(): KeyTree {
 }
 
 export function Keys(props: KeysProps): JSX.Element {
-  const { tree, queues, onSelect } = props;
+  const { tree, queues, canCreate, onSelect } = props;
   const [text, setText] = useState('');
   const [type, setType] = useState('');
   useEffect(() => {
@@ -64,19 +66,24 @@ export function Keys(props: KeysProps): JSX.Element {
   };
   return (
     <section class="keys" aria-label="Keys">
-      <form class="find" role="search" aria-label="All keys" onSubmit={open}>
-        <input
-          id="key"
-          class="field"
-          type="search"
-          aria-label="Find keys; use * as a wildcard"
-          placeholder="*cart*"
-          autocomplete="off"
-          autocapitalize="off"
-          spellcheck={false}
-          value={text}
-          onInput={({ currentTarget }) => setText(currentTarget.value)}
-        />
+      <div class="find">
+        <form role="search" aria-label="All keys" onSubmit={open}>
+          <input
+            id="key"
+            class="field"
+            type="search"
+            aria-label="Find keys; use * as a wildcard"
+            placeholder="*cart*"
+            autocomplete="off"
+            autocapitalize="off"
+            spellcheck={false}
+            value={text}
+            onInput={({ currentTarget }) => setText(currentTarget.value)}
+          />
+          <button id="read" title="Opens the key with exactly this name, or creates it">
+            Open
+          </button>
+        </form>
         <select
           class="field"
           aria-label="Type"
@@ -90,10 +97,8 @@ export function Keys(props: KeysProps): JSX.Element {
             </option>
           ))}
         </select>
-        <button id="read" title="Opens the key with exactly this name, or creates it">
-          Open
-        </button>
-      </form>
+        {canCreate && <NewKey suggestion={text.includes('*') ? '' : text} onOpen={onSelect} />}
+      </div>
       <Tree {...props} rows={tree.rows.map((row) => toQueueRow(row, queues) ?? row)} />
       <p class="small faint">
         <span role="status">{tree.status}</span>
@@ -133,7 +138,10 @@ function Tree({ rows, queues, selected, onSelect, tree }: TreeProps): JSX.Elemen
   const rowPx = matchMedia('(max-width: 45rem)').matches ? 40 : 26;
   const first = Math.max(0, Math.floor(top / rowPx) - overscanRows);
   const visibleRows = rows.slice(first, first + Math.ceil(height / rowPx) + 2 * overscanRows);
-  const metadata = useKeyMetadata(visibleRows.flatMap((row) => (row.kind === 'key' ? row.name : [])));
+  const metadata = useKeyMetadata(
+    visibleRows.flatMap((row) => (row.kind === 'key' ? row.name : [])),
+    selected,
+  );
   const queueMetadata = new Map(
     queues.map(({ name, failed }) => [name, { type: 'queue', failedJobs: failed }]),
   );
@@ -261,13 +269,18 @@ function lastSegment(name: string): string {
   return /[^/:]*[/:]$/.exec(name)?.[0] ?? name;
 }
 
-/** Fetches the type, TTL and sibling count of the visible keys in one batched request. Stale entries are fetched again. */
-function useKeyMetadata(names: readonly string[]): ReadonlyMap<string, KeyMetadata> {
+/**
+ * Fetches the type, TTL and sibling count of the visible keys in one batched request. Stale entries are fetched again, and
+ * the selected key's sooner, since the user may change it.
+ */
+function useKeyMetadata(names: readonly string[], selected: string): ReadonlyMap<string, KeyMetadata> {
   const [metadata, setMetadata] = useState<ReadonlyMap<string, KeyMetadata & { readonly atMs: number }>>(
     new Map(),
   );
   const staleNames = names
-    .filter((name) => (metadata.get(name)?.atMs ?? 0) < Date.now() - 5 * refreshMs)
+    .filter(
+      (name) => (metadata.get(name)?.atMs ?? 0) < Date.now() - (name === selected ? 0.5 : 5) * refreshMs,
+    )
     .slice(0, 100);
   const list = staleNames.join('\n');
   useEffect(() => {

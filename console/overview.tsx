@@ -1,16 +1,19 @@
-/** The home pane: charts of the last 15 minutes, the hot keys, and each node's resources. */
+/** The home pane: charts of the last 15 minutes, the hot keys, each node's resources, and the ring. */
 
 import type { JSX } from 'preact';
 import type { TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import { Chart, type ChartDefinition } from './chart.tsx';
-import type { ClusterSnapshot, Member } from './cluster-snapshot.ts';
+import { isAway, type ClusterSnapshot, type Member } from './cluster-snapshot.ts';
 import { formatCount, formatLatency, formatRate, formatSize, joinNames } from './format.ts';
-import { isUp, StateIcon } from './health.tsx';
+import { MemberLabel } from './health.tsx';
 import { toDisplayName } from './key-names.ts';
+import type { RingLayout } from './ring-layout.ts';
+import { RingView } from './ring-view.tsx';
 import { Table, type Column } from './table.tsx';
 
 interface OverviewProps {
   readonly snapshot: ClusterSnapshot;
+  readonly ring: RingLayout | undefined;
   readonly onOpen: (name: string) => void;
 }
 
@@ -45,7 +48,7 @@ const rankings = [
 ] as const;
 const rankedKeysMax = 5;
 
-export function Overview({ snapshot: { cluster, traffic, user }, onOpen }: OverviewProps): JSX.Element {
+export function Overview({ snapshot: { cluster, traffic, user }, ring, onOpen }: OverviewProps): JSX.Element {
   if (traffic === undefined || cluster === undefined)
     return (
       <p class="facts">
@@ -56,7 +59,7 @@ export function Overview({ snapshot: { cluster, traffic, user }, onOpen }: Overv
   const unreported = traffic.nodes.filter(({ resources }) => resources === null).map(({ id }) => id);
   const nodes = cluster.members.map((member) => ({
     member,
-    resources: traffic.nodes.find(({ id }) => id === member.id)?.resources ?? null,
+    resources: isAway(member) ? null : (traffic.nodes.find(({ id }) => id === member.id)?.resources ?? null),
   }));
   return (
     <div class="overview" tabIndex={0} role="group" aria-label="Traffic and nodes">
@@ -68,9 +71,15 @@ export function Overview({ snapshot: { cluster, traffic, user }, onOpen }: Overv
         {rankings.map((ranking) => (
           <HotKeys key={ranking.name} {...ranking} {...traffic.hot_keys[ranking.name]} onOpen={onOpen} />
         ))}
-      </div>
-      <div class="resources">
-        <Table columns={nodeColumns} rows={nodes} keyOf={({ member }) => member.id} />
+        <div class="resources">
+          <Table columns={nodeColumns} rows={nodes} keyOf={({ member }) => member.id} />
+        </div>
+        {ring !== undefined && (
+          <section aria-label="Ring">
+            <h3>Ring</h3>
+            <RingView layout={ring} members={cluster.members} />
+          </section>
+        )}
       </div>
       {unreported.length > 0 && (
         <p class="faint">
@@ -122,12 +131,7 @@ const nodeColumns: readonly Column<NodeRow>[] = [
   {
     title: 'Node',
     isRowHeader: true,
-    cell: ({ member }) => (
-      <span class={isUp(member) ? '' : 'trouble'}>
-        <StateIcon member={member} />
-        {member.id} {isUp(member) ? '' : member.state}
-      </span>
-    ),
+    cell: ({ member }) => <MemberLabel member={member} />,
   },
   resourceColumn('CPU', ({ cpu }) => (
     <span title="100 % is one core">

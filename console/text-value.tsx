@@ -1,7 +1,7 @@
 /** The editor for a text or JSON value. A value that is too large to show in full is read-only. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import type { EditorProps } from './editor.ts';
 import { isJson, detectLineStyle, toOneLineJson, prettyJson, type LineStyle } from './json-text.ts';
 import { toBase64, toKeyBytes, toKeyPath } from './key-names.ts';
@@ -10,6 +10,7 @@ import { ApiError, run, send, toText, toArg } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 import { Outcome, SaveBar, type Change } from './save-bar.tsx';
 import { SideBySide } from './siblings.tsx';
+import { describeStoredValue, isJsonType } from './stored-type.ts';
 import { formatSize } from './format.ts';
 
 /** The size limit for showing a whole value. Larger values would slow the page down, so only their first `previewBytes` are shown. */
@@ -36,51 +37,19 @@ interface StoredVersion {
 interface Draft {
   readonly text: string;
   readonly base: StoredVersion | undefined;
+  /** Whether saving changes the content type to JSON. */
+  readonly becomesJson: boolean;
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-export function TextValue({ name, metadata, version, canWrite, onSaved }: EditorProps): JSX.Element {
-  const [draft, setDraft] = useState<Draft>();
-  /** The version that another client saved during the edit. */
-  const [conflicting, setConflicting] = useState<StoredVersion>();
-  const [isSaved, setSaved] = useState(false);
+export function TextValue(props: EditorProps): JSX.Element {
+  const { name, metadata, canWrite } = props;
+  const { stored, draft, conflicting, text, isSaved, errorText, edit, save, discard } = useTextEditor(props);
   const isNew = metadata.type === null;
-  const readStored = async (): Promise<StoredVersion | undefined> =>
-    isNew ? undefined : await read(name, metadata.bytes ?? 0);
-  const { value: stored, errorText, setValue } = usePolling(readStored, [version]);
-
-  const save = async (): Promise<void> => {
-    if (draft === undefined) return;
-    try {
-      await write(name, draft.text, isNew ? undefined : (conflicting ?? draft.base), metadata.newType);
-    } catch (error) {
-      if (!(error instanceof ApiError) || error.status !== 412) throw error;
-      setConflicting(await read(name, 0));
-      return;
-    }
-    const written = await read(name, 0);
-    setValue(written);
-    // Keep any text that the user typed while the save was in flight.
-    setDraft((current) =>
-      current === undefined || current === draft ? undefined : { text: current.text, base: written },
-    );
-    setConflicting(undefined);
-    setSaved(true);
-    onSaved();
-  };
-  const discard = (): void => {
-    if (conflicting !== undefined) setValue(conflicting);
-    setConflicting(undefined);
-    setDraft(undefined);
-  };
-  const onEdit = (text: string): void => {
-    const { base } = draft ?? { base: stored };
-    setDraft(text === base?.text && conflicting === undefined ? undefined : { text, base });
-    setSaved(false);
-  };
-  const isJsonValue = /json/.test(stored?.type ?? metadata.newType ?? '');
-  const text = draft?.text ?? stored?.text ?? '';
+  const becomesJson = draft?.becomesJson === true;
+  const isStoredAsJson = isJsonType(stored === undefined ? metadata.newType : stored.type);
+  const parsesAsJson = useMemo(() => isJson(text), [text]);
   const missing = canWrite
     ? 'This key does not exist yet. Saving will create it.'
     : 'This key does not exist.';
@@ -92,6 +61,9 @@ export function TextValue({ name, metadata, version, canWrite, onSaved }: Editor
       <p class="facts">
         {stored?.summary ?? (isNew && canWrite ? 'A new key.' : '')}
         {!canWrite && <strong>You have read-only access to this key.</strong>}
+        {!isReadOnly && !isStoredAsJson && (parsesAsJson || becomesJson) && (
+          <JsonOffer isChecked={becomesJson} onChange={(isChecked) => edit({ becomesJson: isChecked })} />
+        )}
       </p>
       <div class="body">
         {conflicting !== undefined && (
@@ -108,14 +80,18 @@ export function TextValue({ name, metadata, version, canWrite, onSaved }: Editor
           spellcheck={false}
           readOnly={isReadOnly}
           value={text}
-          onInput={({ currentTarget }) => onEdit(currentTarget.value)}
+          onInput={({ currentTarget }) => edit({ text: currentTarget.value })}
         />
       </div>
       {canWrite && (
         <SaveBar
-          changes={draft === undefined ? [] : summarizeEdit(name, draft.base?.text ?? '', text)}
+          changes={draft === undefined ? [] : summarizeDraft(name, draft)}
           isReady={isNew || stored !== undefined}
-          errorText={draft !== undefined && isJsonValue && !isJson(text) ? 'This is not valid JSON.' : ''}
+          errorText={
+            draft !== undefined && (isStoredAsJson || becomesJson) && !parsesAsJson
+              ? 'This is not valid JSON.'
+              : ''
+          }
           outcome={outcome}
           saveLabel={conflicting === undefined ? 'Save' : 'Save yours'}
           discardLabel={conflicting === undefined ? 'Discard' : 'Discard yours'}
@@ -132,6 +108,88 @@ export function TextValue({ name, metadata, version, canWrite, onSaved }: Editor
       )}
       {!canWrite && <Outcome text={outcome} />}
     </>
+  );
+}
+
+interface TextEditor {
+  readonly stored: StoredVersion | undefined;
+  readonly draft: Draft | undefined;
+  /** The version that another client saved during the edit. */
+  readonly conflicting: StoredVersion | undefined;
+  /** The text of the draft, or else of the stored version. */
+  readonly text: string;
+  readonly isSaved: boolean;
+  readonly errorText: string;
+  readonly edit: (change: Partial<Draft>) => void;
+  readonly save: () => Promise<void>;
+  readonly discard: () => void;
+}
+
+/** Reads the value, and keeps the user's draft until it is saved or discarded. */
+function useTextEditor({ name, metadata, version, onSaved }: EditorProps): TextEditor {
+  const [draft, setDraft] = useState<Draft>();
+  const [conflicting, setConflicting] = useState<StoredVersion>();
+  const [isSaved, setSaved] = useState(false);
+  const isNew = metadata.type === null;
+  const readStored = async (): Promise<StoredVersion | undefined> =>
+    isNew ? undefined : await read(name, metadata.bytes ?? 0);
+  const { value: stored, errorText, setValue } = usePolling(readStored, [version]);
+
+  const save = async (): Promise<void> => {
+    if (draft === undefined) return;
+    try {
+      const base = isNew ? undefined : (conflicting ?? draft.base);
+      const keptType = base === undefined ? metadata.newType : base.type;
+      await write(name, draft.text, base, draft.becomesJson ? 'application/json' : keptType);
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.status !== 412) throw error;
+      setConflicting(await read(name, 0));
+      return;
+    }
+    const written = await read(name, 0);
+    setValue(written);
+    // Keep any text that the user typed while the save was in flight.
+    setDraft((current) =>
+      current === undefined || current === draft
+        ? undefined
+        : { text: current.text, base: written, becomesJson: false },
+    );
+    setConflicting(undefined);
+    setSaved(true);
+    onSaved();
+  };
+  const discard = (): void => {
+    if (conflicting !== undefined) setValue(conflicting);
+    setConflicting(undefined);
+    setDraft(undefined);
+  };
+  const text = draft?.text ?? stored?.text ?? '';
+  const edit = (change: Partial<Draft>): void => {
+    const next = { text, becomesJson: false, base: stored, ...draft, ...change };
+    const isUnchanged = next.text === next.base?.text && !next.becomesJson && conflicting === undefined;
+    setDraft(isUnchanged ? undefined : next);
+    setSaved(false);
+  };
+  return { stored, draft, conflicting, text, isSaved, errorText, edit, save, discard };
+}
+
+/** The offer to change the content type of text that parses as JSON. Clients parse a value only if its content type says so. */
+function JsonOffer({
+  isChecked,
+  onChange,
+}: {
+  readonly isChecked: boolean;
+  readonly onChange: (isChecked: boolean) => void;
+}): JSX.Element {
+  return (
+    <label class="as-json">
+      <input
+        type="checkbox"
+        checked={isChecked}
+        onChange={({ currentTarget }) => onChange(currentTarget.checked)}
+      />
+      Store as JSON, so that clients parse it
+    </label>
   );
 }
 
@@ -157,23 +215,22 @@ async function read(name: string, bytes: number): Promise<StoredVersion> {
   const type = headers.get('content-type') ?? '';
   const text = tryDecodeUtf8(value);
   // Also inspect the text itself, because Redis clients store JSON without a content type.
-  const isJsonValue = text !== undefined && (/json/.test(type) || (/^\s*[{[]/.test(text) && isJson(text)));
+  const isJsonValue = text !== undefined && (isJsonType(type) || (/^\s*[{[]/.test(text) && isJson(text)));
   const pretty = isJsonValue ? prettyJson(text) : undefined;
   // A textarea normalises line endings, so remember the original line ending and restore it on save.
   const lineEnd = text?.includes('\r\n') === true ? '\r\n' : '\n';
   const canEdit = text !== undefined && !/[\r\n]/.test(text.replaceAll(lineEnd, ''));
-  const hasType = headers.get('x-stored-type') !== 'none';
-  const kind = isJsonValue ? 'JSON' : text === undefined ? 'Binary data, as base64' : 'Text';
+  const contentType = headers.get('x-stored-type') === 'none' ? undefined : type;
   return {
     text: pretty ?? text?.replaceAll(lineEnd, '\n') ?? toBase64(value),
     etag: headers.get('etag') ?? '',
     context: headers.get('x-causal-context'),
-    type: hasType ? type : undefined,
+    type: contentType,
     expiresAt: headers.get('x-expires-at'),
     lineEnd,
     lineStyle: isJsonValue && pretty !== text ? detectLineStyle(text) : undefined,
     canEdit,
-    summary: `${kind}, ${formatSize(value.length)}${hasType && !/json|text\/plain/.test(type) ? `, ${type}` : ''}`,
+    summary: describeStoredValue({ contentType, bytes: value.length, isUtf8: text !== undefined }),
   };
 }
 
@@ -199,13 +256,12 @@ async function write(
   name: string,
   text: string,
   base: StoredVersion | undefined,
-  newType: string | undefined,
+  type: string | undefined,
 ): Promise<void> {
   const serialized =
     base?.lineStyle !== undefined && isJson(text)
       ? toOneLineJson(text, base.lineStyle)
       : text.replaceAll('\n', base?.lineEnd ?? '\n');
-  const type = base === undefined ? newType : base.type;
   const body = new TextEncoder().encode(serialized);
   const query = typeof base?.expiresAt === 'string' ? `?expires_at=${base.expiresAt}` : '';
   const put = async (condition: Readonly<Record<string, string>>): Promise<void> => {
@@ -225,6 +281,12 @@ async function write(
     if (!(error instanceof ApiError) || error.status !== 400) throw error;
     await put(base === undefined ? {} : { 'X-Causal-Context': base.etag });
   }
+}
+
+function summarizeDraft(name: string, { text, base, becomesJson }: Draft): readonly Change[] {
+  if (!becomesJson) return summarizeEdit(name, base?.text ?? '', text);
+  const typeChange = { label: 'Content type', from: base?.type ?? '', to: 'application/json', command: '' };
+  return text === base?.text ? [typeChange] : [...summarizeEdit(name, base?.text ?? '', text), typeChange];
 }
 
 /** Summarises an edit for the save bar by its first removed line and first added line. */

@@ -40,7 +40,13 @@ export function drawCluster({ nodes, brokenLinks, rings, remoteRegion, partition
   const width = 2 * halfWidth + (centres.at(-1) ?? 0);
   picture.setAttribute('viewBox', `${-halfWidth} ${-halfWidth} ${width} ${2 * halfWidth}`);
   for (const old of picture.querySelectorAll('.partitions, .link, .cut, .node, .far')) old.remove();
-  for (const [ring, view] of rings.entries()) drawRing(view, nodes, { x: centres[ring] ?? 0, partition });
+  const members = nodes.map(({ id, state }, colour) => ({ id, colour, isDown: state === 'down' }));
+  for (const [index, { region, nodes: ids, primaries }] of rings.entries()) {
+    const ringMembers = members.filter(({ id }) => ids.includes(id));
+    const ring = drawRing(primaries, ringMembers, { label: region, partition });
+    ring.setAttribute('transform', `translate(${centres[index] ?? 0} 0)`);
+    picture.append(ring);
+  }
   const isCut = new Set(brokenLinks.map((pair) => pair.join()));
   const links = rings.flatMap(({ nodes: ids }) =>
     ids.flatMap((id, index) =>

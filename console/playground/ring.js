@@ -1,60 +1,37 @@
-/** The ring of partitions: each arc has the colour of its first owner, and turns grey while that node is down. */
+/**
+ * Draws a ring of partitions, for the playground and the console. Each arc has the colour of its partition's first owner, and turns grey
+ * while that owner is down. The ring is centred on the origin of its group.
+ */
 
-import { byId, colourClass, svg } from './page.js';
+import { colourClass, svg } from './page.js';
+import { buildArcs, locatePartition } from './ring-arcs.ts';
 
-const radius = 80;
-const picture = byId('ring', SVGSVGElement);
-
-/** @import { RingView } from '../../src/playground/run-report.ts' */
+export const ringRadius = 80;
 
 /**
- * Draws one path for each node of a ring, and a mark at the partition of the key.
- * @param {RingView} ring
- * @param {readonly { id: string, state: string }[]} members the nodes of all rings; their order determines the colours
- * @param {{ x: number, partition: number | undefined }} place
+ * Returns a group with one path for each member, and a mark at the partition of a key.
+ * @param {readonly string[]} firstOwners the first owner of each partition
+ * @param {readonly { id: string, colour: number, isDown: boolean }[]} members
+ * @param {{ label: string, partition: number | undefined }} options `label` is written in the centre
  */
-export function drawRing({ region, nodes, primaries }, members, { x, partition }) {
-  const arcs = members.flatMap(({ id, state }, index) => {
-    if (!nodes.includes(id)) return [];
-    const isDown = state === 'down';
-    const path = svg('path', { class: isDown ? 'down' : colourClass(index), d: buildArcPath(id, primaries) });
-    path.append(svg('title', {}, isDown ? `${id}, down` : id));
-    return [path];
-  });
-  const name = svg('text', { class: 'region', x: '0', y: '0' }, region);
-  const ring = svg('g', { class: 'partitions', transform: `translate(${x} 0)` }, ...arcs, name);
-  if (partition !== undefined) ring.append(createMarker(partition, primaries.length));
-  picture.append(ring);
-}
-
-/**
- * Points at the partition of a key.
- * @param {number} partition
- * @param {number} partitions
- */
-function createMarker(partition, partitions) {
-  const { x, y } = pointAt((partition + 0.5) / partitions, radius - 20);
-  const mark = svg('circle', { class: 'mark', cx: x, cy: y, r: '5' });
-  mark.append(svg('title', {}, `the key is in partition ${partition}`));
-  return mark;
-}
-
-/**
- * @param {string} id
- * @param {readonly string[]} firstOwners
- */
-function buildArcPath(id, firstOwners) {
-  let path = '';
-  for (const [partition, owner] of firstOwners.entries()) {
-    if (owner !== id) continue;
-    // Draw two halves: an SVG arc cannot be a full circle, which a single partition would need.
-    const [from, ...others] = [0, 0.5, 1].map((fraction) =>
-      pointAt((partition + fraction) / firstOwners.length, radius),
-    );
-    path += `M${from?.x} ${from?.y}`;
-    for (const { x, y } of others) path += `A${radius} ${radius} 0 0 1 ${x} ${y}`;
-  }
-  return path;
+export function drawRing(firstOwners, members, { label, partition }) {
+  const arcs = buildArcs(firstOwners);
+  const paths = members.map(({ id, colour, isDown }) =>
+    svg(
+      'path',
+      {
+        class: isDown ? 'down' : colourClass(colour),
+        d: arcs.flatMap((arc) => (arc.owner === id ? formatArc(arc) : [])).join(''),
+      },
+      svg('title', {}, isDown ? `${id}, down` : id),
+    ),
+  );
+  const ring = svg('g', { class: 'partitions' }, ...paths, svg('text', { class: 'region' }, label));
+  if (partition === undefined) return ring;
+  const { x, y } = pointAt(locatePartition(firstOwners, partition), ringRadius);
+  const title = svg('title', {}, `the key is in partition ${partition}`);
+  ring.append(svg('circle', { class: 'position', cx: x, cy: y, r: '3.2' }, title));
+  return ring;
 }
 
 /**
@@ -62,7 +39,17 @@ function buildArcPath(id, firstOwners) {
  * @param {number} fraction
  * @param {number} distance
  */
-function pointAt(fraction, distance) {
+export function pointAt(fraction, distance) {
   const angle = 2 * Math.PI * fraction;
   return { x: (distance * Math.sin(angle)).toFixed(2), y: (-distance * Math.cos(angle)).toFixed(2) };
+}
+
+/** @param {import('./ring-arcs.ts').Arc} arc */
+function formatArc({ from, to }) {
+  // Draw two halves: an SVG arc cannot be a full circle, which a single owner would need.
+  const [start, ...ends] = [from, (from + to) / 2, to].map((fraction) => {
+    const { x, y } = pointAt(fraction, ringRadius);
+    return `${x} ${y}`;
+  });
+  return `M${start}${ends.map((end) => `A${ringRadius} ${ringRadius} 0 0 1 ${end}`).join('')}`;
 }

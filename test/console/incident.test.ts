@@ -123,3 +123,17 @@ test('a sick node or a broken link is not shown as a node to start', () => {
     );
   }
 });
+
+test('without a quorum, an empty list of failed requests is not reported as good news', () => {
+  for (const [read, write, kinds] of [
+    [false, false, 'reads and writes'],
+    [false, true, 'reads'],
+    [true, false, 'writes'],
+  ] as const)
+    for (const findings of [[], [hotKey]])
+      assert.equal(
+        detect(findings, { members, read, write })?.impact.title,
+        `Clients must expect ${kinds} to fail`,
+      );
+  assert.equal(detect([], { members })?.impact.title, 'No request failed in the last minute');
+});

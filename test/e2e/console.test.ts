@@ -95,7 +95,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.locator('#key').focus();
     await page.keyboard.press('F6');
     await page.keyboard.press('Control+k');
-    for (const key of ['Tab', 'Tab', 'Tab', 'ArrowRight']) await page.keyboard.press(key);
+    for (const key of ['Tab', 'Tab', 'Tab', 'Tab', 'ArrowRight']) await page.keyboard.press(key);
     await item('10 text').waitFor();
     await page.locator('.row.more').waitFor({ state: 'detached' });
     for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
@@ -147,6 +147,48 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.locator('#delete').click();
     await page.locator('.overview').waitFor();
     assert.equal(await db.get('kept/1'), undefined);
+  });
+
+  test('a new key is named in a dialog, and text that parses as JSON stays text until it is stored as JSON', async () => {
+    const db = cluster.client();
+    const create = async (name: string): Promise<void> => {
+      await press('New key');
+      await page.getByRole('dialog').getByLabel('Name').fill(name);
+      assert.deepEqual(await accessibilityFaults(page), []);
+      await page.keyboard.press('Enter');
+      await says('.head h2', name);
+      await outcome('This key does not exist yet.');
+    };
+    const offer = page.getByLabel('Store as JSON');
+    await create('flag/text');
+    await page.locator('#value').fill('{"on":');
+    assert.equal(await offer.count(), 0);
+    await page.locator('#value').fill('{"on":true}');
+    await save();
+    await says('.facts', /^Text, 11 bytes/);
+    assert.equal((await db.get('flag/text'))?.value, '{"on":true}');
+
+    await run(['EXPIRE', 'flag/text', 600]);
+    await page.reload();
+    await offer.check();
+    await says('.save', 'text/plain; charset=utf-8 → application/json');
+    assert.deepEqual(await accessibilityFaults(page), []);
+    await save();
+    await says('.facts', /^JSON, 11 bytes$/);
+    await says('.tree [aria-selected=true] .chip', 'json');
+    assert.deepEqual((await db.get('flag/text'))?.value, { on: true });
+    const [text, leftSeconds] = await run(['GET', 'flag/text'], ['TTL', 'flag/text']);
+    assert.deepEqual([text, Number(leftSeconds) > 0], ['{"on":true}', true]);
+
+    await create('flag/json');
+    await page.locator('#value').fill('true');
+    await offer.check();
+    await page.locator('#value').fill('tru');
+    await says('.save', 'This is not valid JSON.');
+    await page.locator('#value').fill('false');
+    await save();
+    await says('.facts', /^JSON, 5 bytes$/);
+    assert.equal((await db.get('flag/json'))?.value, false);
   });
 
   test('only the changed elements of a collection are sent, and concurrent edits are detected', async () => {
@@ -277,6 +319,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.ok(Number(leftSeconds) > 29 * 86_400);
 
     await choose('order');
+    await says('.facts', 'Text, 40 bytes, no content type');
     await shows('#value', '{\n  "id": 1234567890123456789,\n  "items": []\n}');
     await page.locator('#value').fill('{\n  "id": 1234567890123456789,\n  "items": [1]\n}');
     await save();
@@ -425,6 +468,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await reader.locator('.row.more').waitFor({ state: 'detached' });
     assert.deepEqual(await reader.locator('.tree .name').allTextContents(), ['board:', 'weekly', 'orders']);
     assert.equal(await reader.locator('#write, #delete, .cells input, .cells button').count(), 0);
+    assert.equal(await reader.getByRole('button', { name: 'New key' }).count(), 0);
     await reader.locator('#command').fill('DEL board:weekly');
     await reader.locator('#command').press('Enter');
     await reader.locator('.answers', { hasText: 'NOPERM' }).waitFor();
@@ -479,10 +523,22 @@ describe('the console', { skip: withoutBrowser() }, () => {
     );
     const reader = await open('', { extraHTTPHeaders: { Authorization: 'Bearer reports' } });
     await says('.alarm', /^Reads and writes are failing.*Tell an operator/, reader);
+    assert.doesNotMatch(await reader.locator('.alarm').innerText(), /No request failed/);
     assert.deepEqual(await accessibilityFaults(reader), []);
     await reader.close();
     await cluster.start('n2');
     await says('.alarm', /^n3 is down/);
+  });
+
+  test('a node behind a proxy that answers with errors is not drawn as healthy', async () => {
+    const proxied = await openPage(browser);
+    await proxied.goto(`${cluster.url('n1')}/ui`);
+    await says('.nodes', /^n1n2/, proxied);
+    await proxied.route(/debug\//, (route) => route.fulfill({ status: 502, body: 'Bad Gateway' }));
+    await says('.nodes .trouble', 'n1 not responding', proxied);
+    await proxied.unroute(/debug\//);
+    await says('.nodes', /^n1n2/, proxied);
+    await proxied.close();
   });
 
   test('once its own node is down, the page links to the other nodes', async () => {
@@ -497,6 +553,10 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.locator('.alarm h2', { hasText: 'n1 is not responding' }).waitFor();
     const isInTitle = async (): Promise<boolean> => (await page.title()).startsWith('n1 is not responding');
     assert.ok(await waitUntil(isInTitle, { timeoutMs: waitTimeoutMs }));
+    await says('.nodes', 'n1 not respondingn2 unknownn3 down');
+    assert.equal(await page.locator('.mark.up').count(), 0);
+    await says('.alarm .command', 'mini-dynamo start n1');
+    assert.deepEqual(await accessibilityFaults(page), []);
     const link = page.locator('.alarm').getByRole('link', { name: 'n2' });
     assert.equal(await link.getAttribute('href'), `${cluster.url('n2')}/ui`);
   });

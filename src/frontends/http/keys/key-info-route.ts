@@ -109,5 +109,5 @@ export async function readKeyInfo(
 }
 
 function textDisplayType(contentType: string): DisplayType {
-  return /^application\/(?:[\w.+-]+\+)?json\b/.test(contentType) ? 'json' : 'text';
+  return /^(?:application\/|[^;]*\+)json\s*(?:;|$)/i.test(contentType) ? 'json' : 'text';
 }

@@ -144,7 +144,8 @@ async function buildClusterStats(
     ...(isAlone && { alone: true }),
     members: members.map(({ id, state, stats, silentMs }) => {
       const { remarks: _, symptoms: __, ...memberStats } = stats ?? { remarks: [], symptoms: [] };
-      const start = state === 'up' ? undefined : peerClient.startCommand?.(id);
+      // The console needs this node's own command once this node can no longer be asked.
+      const start = state === 'up' && id !== node.id ? undefined : peerClient.startCommand?.(id);
       return {
         ...memberStats,
         id,

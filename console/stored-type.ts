@@ -1,0 +1,27 @@
+/** Names the stored type of a string value. The content type decides, as it does for the client library, whatever the value looks like. */
+
+import { chooseDecoding } from '../src/client/value-encoding.ts';
+import { formatSize } from './format.ts';
+
+/** Whether clients parse a value of this content type as JSON. */
+export function isJsonType(contentType: string | undefined): boolean {
+  return chooseDecoding(contentType ?? '', '') === 'json';
+}
+
+/** Describes a value, such as `Text, 11 bytes`. `contentType` is undefined if the writer gave none, as Redis clients do. */
+export function describeStoredValue({
+  contentType,
+  bytes,
+  isUtf8,
+}: {
+  readonly contentType: string | undefined;
+  readonly bytes: number;
+  readonly isUtf8: boolean;
+}): string {
+  const size = formatSize(bytes);
+  if (!isUtf8) return `Binary data, as base64, ${size}, ${contentType ?? 'no content type'}`;
+  if (contentType === undefined) return `Text, ${size}, no content type`;
+  const kind = { json: 'JSON', text: 'Text', bytes: 'Binary data, as text' }[chooseDecoding(contentType, '')];
+  const isUsualType = /^(?:application\/json|text\/plain)\s*(?:;|$)/i.test(contentType);
+  return isUsualType ? `${kind}, ${size}` : `${kind}, ${size}, ${contentType}`;
+}
