@@ -1,7 +1,6 @@
 /**
- * README, docs/reference/performance.md, docs/operations/production.md and the report say what the
- * results file says. `node test/docs/performance.test.ts
- * --update` makes them again.
+ * The figures in the README, the manual and the report are those of the results files in benchmark/report.
+ * `node test/docs/performance.test.ts --update` writes them again.
  */
 
 import assert from 'node:assert/strict';
@@ -17,6 +16,7 @@ import { summaryMarkdown } from '../../benchmark/suite/summary.ts';
 const page = new URL('../../docs/reference/performance.md', import.meta.url);
 const readme = new URL('../../README.md', import.meta.url);
 const goingLive = new URL('../../docs/operations/production.md', import.meta.url);
+const redisGuide = new URL('../../docs/guides/redis-clients.md', import.meta.url);
 const folder = new URL('../../benchmark/report/', import.meta.url);
 const report = new URL('index.html', folder);
 const tables = /(<!-- summary: .* -->\n\n)([^]*?)(\n<!-- end of summary -->)/;
@@ -40,13 +40,13 @@ test('docs/reference/performance.md has the figures of the results file', () => 
   assert.equal(tables.exec(text)?.[2], expected, 'node test/docs/performance.test.ts --update writes them');
 });
 
-test('docs/reference/performance.md has the figures of collections as they were measured', () => {
-  const text = readFileSync(page, 'utf8');
+test('docs/guides/redis-clients.md has the figures of collections as they were measured', () => {
+  const text = readFileSync(redisGuide, 'utf8');
   const measured: unknown = JSON.parse(readFileSync(new URL('collections.json', folder), 'utf8'));
   const expected = collectionsMarkdown(collectionResultsSchema.parse(measured));
   if (isUpdate)
     writeFileSync(
-      page,
+      redisGuide,
       text.replace(collectionsTable, () => expected),
     );
   else assert.equal(collectionsTable.exec(text)?.[0], expected);
