@@ -1,5 +1,14 @@
 /**
- * The guarantees G1 to G4 of docs/internals/consensus.md, checked in every state of the register model.
+ * The invariants that are checked in every state of the register model. They formalise docs/reference/guarantees.md for one key.
+ *
+ * - G1: Atomic updates and majority reads are linearizable. So are plain writes stored by a quorum, except that they may lose to a plain
+ *   write with a later timestamp. A write that got no reply, or was acknowledged only because of hints, may take effect later, but at
+ *   most once.
+ * - G2: Once its hints have been replayed, an acknowledged plain write has taken effect, or has lost to a client's write with a later
+ *   timestamp. The winner may be an atomic update that never saw the plain write.
+ * - G3: A delete does not lose to a later update that changes only the expiry, unless a later `SET`'s hint replaced the delete's hint
+ *   (rules W3 and W5 of docs/internals/consensus.md).
+ * - G4: Once a client has seen a write, no write with an earlier timestamp replaces it.
  *
  * They are stated in terms of what clients see. In any state, a new Paxos round could run uncontended on any prepare quorum, and would
  * return the highest version in that quorum. So that version must be consistent with all replies so far.
