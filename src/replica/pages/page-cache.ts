@@ -16,17 +16,26 @@ import type { StoredRecord } from '../../core/record/record.ts';
 const innerPagesMax = 4_096;
 /** Maximum cached leaf pages. Enough for the hot leaves of a few requests. */
 const leafPagesMax = 1_024;
-/** Pages larger than this are not cached. Only pages with large entry names or values are affected. */
+/** Pages larger than this are not cached when they are read. Only pages with large entry names or values are affected. */
 const pageBytesMax = 2_048;
+/**
+ * Larger pages up to this size are cached when they are written. That covers a collection in a key group until it becomes a B+tree, such as
+ * the list of waiting jobs. The store cannot read such a page synchronously, so without the cache each batch of updates would run twice.
+ */
+const writtenPageBytesMax = 9 * 1024;
+/** Maximum cached pages of that size (about 1 MiB). Enough for the hot keys of a few dozen queues. */
+const writtenPagesMax = 128;
 /** Cached pages are copied into slabs of this size, since allocating a separate array for a page would cost more than decoding the page. */
 const slabBytes = 64 * 1024;
 
 export class PageCache {
   readonly #innerPages = new GenerationalCache(innerPagesMax);
   readonly #leafPages = new GenerationalCache(leafPagesMax);
+  readonly #writtenPages = new GenerationalCache(writtenPagesMax);
 
   get(tree: TreeName, id: PageId): Page | undefined {
-    const bytes = this.#innerPages.get(tree, id) ?? this.#leafPages.get(tree, id);
+    const bytes =
+      this.#innerPages.get(tree, id) ?? this.#leafPages.get(tree, id) ?? this.#writtenPages.get(tree, id);
     return bytes && decodePage(bytes);
   }
 
@@ -37,6 +46,13 @@ export class PageCache {
   put(tree: TreeName, { key: id, version: { value } }: StoredRecord): Uint8Array {
     if (value.length > pageBytesMax) return value;
     return (isInnerPage(value) ? this.#innerPages : this.#leafPages).add(tree, id, value);
+  }
+
+  /** Caches a page that this node has just written. */
+  putWritten(tree: TreeName, record: StoredRecord): void {
+    const { value } = record.version;
+    if (value.length <= pageBytesMax) this.put(tree, record);
+    else if (value.length <= writtenPageBytesMax) this.#writtenPages.add(tree, record.key, value);
   }
 }
 

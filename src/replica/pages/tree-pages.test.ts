@@ -4,20 +4,22 @@ import { test } from 'node:test';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { compareBytes } from '../../core/bytes/bytes.ts';
 import { NewPages, encodeVersionId } from '../../core/btree/page-id.ts';
-import { encodePage, type Entry } from '../../core/btree/page.ts';
+import { encodePage, type Entry, type Page } from '../../core/btree/page.ts';
 import { noPages, pageLimits, BTree } from '../../core/btree/btree.ts';
 import { decodeTreeValue, encodeTreeValue } from '../../core/btree/tree-value.ts';
 import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { PageCache } from './page-cache.ts';
-import { TreePages, withPages } from './tree-pages.ts';
+import { TreePages, treeThresholdBytes, withPages } from './tree-pages.ts';
 import { formatPageName } from '../../../test/support/pages/stored-pages.ts';
 
-test('pages that were just written are available, although the disk may not have them yet', () => {
+/** Writes pages to a node whose store has none of them. Returns the pages as the next request finds them, the latest first. */
+function readAfterWriting(contents: readonly Page[]): readonly (Page | undefined)[] {
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
   const written = new NewPages(dot);
-  const name = written.add(encodePage({ kind: 'leaf', entries: [] }));
+  const names = contents.map((page) => written.add(encodePage(page)));
+  const name = encodeVersionId(dot);
   const tree = formatTreeName({ high: 1, low: 2 }, name);
   const pages = written.pages.map(({ id: key, bytes }) => ({
     tree,
@@ -32,8 +34,25 @@ test('pages that were just written are available, although the disk may not have
   const options = { name: tree, value: { createdBy: name, roots: [] }, sources };
   new TreePages(options).cacheWritten(pages);
   const next = new TreePages(options);
-  assert.equal(next.getPage(name)?.kind, 'leaf');
-  assert.equal(next.hasMissing, false);
+  const found = names.toReversed().map((id) => next.getPage(id));
+  assert.equal(next.hasMissing, found.includes(undefined));
+  return found;
+}
+
+test('pages that were just written are available, although the disk may not have them yet', () => {
+  assert.equal(readAfterWriting([{ kind: 'leaf', entries: [] }])[0]?.kind, 'leaf');
+});
+
+test('so are the latest small collections of a key group, but no larger values', () => {
+  const toPage = (bytes: number, filler: number): Page => ({
+    kind: 'value',
+    value: new Uint8Array(bytes).fill(filler),
+  });
+  const pages = Array.from({ length: 200 }, (_, index) => toPage(treeThresholdBytes + 100, index));
+  const found = readAfterWriting([...pages, toPage(2 * treeThresholdBytes, 0)]);
+  const fillers = found.map((page) => (page?.kind === 'value' ? page.value.at(-1) : undefined));
+  assert.deepEqual(fillers.slice(0, 51), [undefined, ...Array.from({ length: 50 }, (_, age) => 199 - age)]);
+  assert.equal(fillers.at(-1), undefined);
 });
 
 interface RemoteTree {

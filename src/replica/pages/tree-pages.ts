@@ -218,7 +218,7 @@ export class TreePages implements PageSource {
 
   /** Caches newly written pages, because the next update may need them before they reach the local disk. */
   cacheWritten(pages: readonly RunPage[]): void {
-    for (const { record } of pages) this.#sources.cache.put(this.name, record);
+    for (const { record } of pages) this.#sources.cache.putWritten(this.name, record);
   }
 
   #addLoaded(record: StoredRecord): void {
