@@ -147,6 +147,7 @@ export class BTree {
    * needs.
    */
   findMany(keys: readonly Uint8Array[]): (Entry | undefined)[] {
+    if (keys.length <= 1) return keys.map((key) => this.find(key));
     const sorted = keys.map((key, index) => ({ key, index }));
     sorted.sort((first, second) => compareBytes(first.key, second.key));
     const found = new Array<Entry | undefined>(keys.length).fill(undefined);

@@ -28,6 +28,7 @@
  * and the record does not expire. `group-cleanup.ts` removes these entries after the migration.
  */
 
+import { allocateBytes } from '../../core/bytes/byte-pool.ts';
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes/bytes.ts';
 import { groupContentType } from '../../core/groups/group-record.ts';
 import type { PageLimits } from '../../core/btree/page-split.ts';
@@ -257,25 +258,22 @@ export class GroupTree {
     mutations: readonly KeyMutation[],
     { dot, nowMs, mayHaveUngroupedCopy, absentKeys }: MutationContext,
   ): Mutation {
-    const edits = new Map<string, KeyEdit>();
-    // Remove expired entries only after the migration, because keys that are being migrated also look expired.
+    const edits: KeyEdit[] = [];
     const isMigrated = mayHaveUngroupedCopy === undefined;
     const expiredMax = mutations.length + replicaLimits.expiredPerUpdate;
-    for (const { key } of isMigrated ? this.#tree.findExpired(nowMs, expiredMax) : []) {
-      edits.set(keyToString(keyBytes(key)), { key });
-    }
+    // Remove expired entries only after the migration, because keys that are being migrated also look expired.
+    const expired = isMigrated ? this.#tree.findExpired(nowMs, expiredMax) : [];
     let isChanged = false;
     for (const { key, mutation } of mutations) {
       if (mutation.kind === 'keep') continue;
       isChanged = true;
       if (isMigrated && mutation.kind === 'delete' && absentKeys?.has(key) === true) continue;
       const flags = mayHaveUngroupedCopy?.(key) === true ? ungroupedCopyFlag : 0;
-      edits.set(keyToString(keyBytes(key)), { key, entry: this.#buildEntry({ key, mutation }, dot, flags) });
+      edits.push({ key, entry: this.#buildEntry({ key, mutation }, dot, flags) });
     }
     if (!isChanged) return { kind: 'keep' };
     // A delete of a missing key also counts as a change: it must win over an earlier write that is still in flight.
-    const tree = this.#tree.edit([...edits.values()]);
-    return this.#toMutation(tree);
+    return this.#toMutation(this.#tree.edit(addRemovals(edits, expired)));
   }
 
   /**
@@ -317,6 +315,15 @@ export class GroupTree {
       this.#keepsWriteTimes || tree.expiresAtMs === migratingExpiryMs ? 0 : tree.lastExpiresAtMs;
     return { kind: 'put-trees', trees: [tree], contentType: groupContentType, expiresAtMs };
   }
+}
+
+/** Adds an edit that removes each of `entries`, unless its key is already being edited. */
+function addRemovals(edits: readonly KeyEdit[], entries: readonly ListedKey[]): readonly KeyEdit[] {
+  if (entries.length === 0) return edits;
+  const removals = entries.map(({ key }) => ({ key }));
+  return [
+    ...new Map([...removals, ...edits].map((edit) => [keyToString(keyBytes(edit.key)), edit])).values(),
+  ];
 }
 
 /** The write times to store in an entry after a change; undefined if the entry's new dot serves as its write time. */
@@ -380,7 +387,7 @@ function encodeEntry(
     return { key, value: { kind: 'trees', head: header, roots }, expiresAtMs };
   }
   const content = 'value' in mutation ? mutation.value : emptyValue;
-  const value = new Uint8Array(header.length + content.length);
+  const value = allocateBytes(header.length + content.length);
   value.set(header);
   value.set(content, header.length);
   return { key, value, expiresAtMs };

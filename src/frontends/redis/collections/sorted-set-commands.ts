@@ -117,17 +117,14 @@ export const sortedSetCommands: readonly Command[] = [
 
 function add(handle: KeyHandle, args: Args, { isIncrement }: { readonly isIncrement: boolean }): Reply {
   const firstScoreIndex = findScoreIndex(args);
-  const options = new Set([
-    ...(isIncrement ? ['incr'] : []),
-    ...args.slice(2, firstScoreIndex).map(toKeyword),
-  ]);
+  const options = args.slice(2, firstScoreIndex).map(toKeyword);
+  if (isIncrement) options.push('incr');
   const count = (args.length - firstScoreIndex) / 2;
   if (count === 0 || !Number.isInteger(count)) throw syntaxError();
   checkOptions(options, count);
-  const members = Array.from({ length: count }, (_, index): ScoredMember => {
-    const scoreIndex = firstScoreIndex + 2 * index;
-    return [argToText(args[scoreIndex + 1]), parseDouble(args[scoreIndex])];
-  });
+  const members: ScoredMember[] = [];
+  for (let index = firstScoreIndex; index < args.length; index += 2)
+    members.push([argToText(args[index + 1]), parseDouble(args[index])]);
   const zset = prefetchSortedSet(
     handle,
     members.map(([member]) => member),
@@ -144,11 +141,12 @@ function add(handle: KeyHandle, args: Args, { isIncrement }: { readonly isIncrem
     zset.set(member, newScore + 0);
   }
   const addedCount = zset.size - sizeBefore;
-  const event = options.has('incr') ? 'zincr' : 'zadd';
+  const event = options.includes('incr') ? 'zincr' : 'zadd';
   if (addedCount + changedCount > 0) handle.withEvent(event, () => handle.put(zset));
   // Unlike a stored score, this one keeps the sign of -0.
-  if (options.has('incr')) return newScore === undefined ? nullReply : { kind: 'double', value: newScore };
-  return integerReply(options.has('ch') ? addedCount + changedCount : addedCount);
+  if (options.includes('incr'))
+    return newScore === undefined ? nullReply : { kind: 'double', value: newScore };
+  return integerReply(options.includes('ch') ? addedCount + changedCount : addedCount);
 }
 
 /** The position of the first score, after the options. */
@@ -159,15 +157,16 @@ function findScoreIndex(args: Args): number {
 }
 
 /** Throws `CommandError` if incompatible options are combined. */
-function checkOptions(options: ReadonlySet<string>, count: number): void {
-  const [nx, gt, lt] = ['nx', 'gt', 'lt'].map((option) => options.has(option));
-  if (nx && options.has('xx')) {
+function checkOptions(options: readonly string[], count: number): void {
+  if (options.length === 0) return;
+  const [nx, gt, lt] = ['nx', 'gt', 'lt'].map((option) => options.includes(option));
+  if (nx && options.includes('xx')) {
     throw new CommandError('ERR XX and NX options at the same time are not compatible');
   }
   if ((gt && nx) || (lt && nx) || (gt && lt)) {
     throw new CommandError('ERR GT, LT, and/or NX options at the same time are not compatible');
   }
-  if (options.has('incr') && count > 1) {
+  if (options.includes('incr') && count > 1) {
     throw new CommandError('ERR INCR option supports a single increment-element pair');
   }
 }
@@ -176,13 +175,13 @@ function checkOptions(options: ReadonlySet<string>, count: number): void {
 function computeScore(
   current: number | undefined,
   score: number,
-  options: ReadonlySet<string>,
+  options: readonly string[],
 ): number | undefined {
-  if (current === undefined) return options.has('xx') ? undefined : score;
-  if (options.has('nx')) return undefined;
-  const newScore = options.has('incr') ? current + score : score;
+  if (current === undefined) return options.includes('xx') ? undefined : score;
+  if (options.includes('nx')) return undefined;
+  const newScore = options.includes('incr') ? current + score : score;
   if (Number.isNaN(newScore)) throw new CommandError('ERR resulting score is not a number (NaN)');
-  return (options.has('gt') && newScore <= current) || (options.has('lt') && newScore >= current)
+  return (options.includes('gt') && newScore <= current) || (options.includes('lt') && newScore >= current)
     ? undefined
     : newScore;
 }

@@ -160,3 +160,13 @@ test('floats are added as decimals, with up to 17 digits after the point', () =>
   }
   assert.throws(() => addFloats(Buffer.from('1.7e308'), Buffer.from('1.7e308')), /produce NaN or Infinity/);
 });
+
+test('digits are parsed exactly, whatever their number, and an integer has no leading zero', () => {
+  const property = fc.property(fc.stringMatching(/^-?[0-9]{1,18}[/:]?$/), (text) => {
+    const isInteger = /^(?:0|-?[1-9]\d*)$/.test(text);
+    assert.equal(tryParseInt64(Buffer.from(text))?.toString(), isInteger ? text : undefined);
+    if (Number.isNaN(Number(text))) assert.throws(() => parseDouble(Buffer.from(text)));
+    else assert.equal(parseDouble(Buffer.from(text)), Number(text));
+  });
+  fc.assert(property, { seed: 1, numRuns: 1_000, examples: [['0'], ['00'], ['-0'], ['9007199254740993']] });
+});

@@ -44,8 +44,6 @@ export class TreeEditor {
   #baseTree: BTree;
   readonly #mapping: KeyMapping;
   readonly #edits = new Map<BinaryText, KeyEdit>();
-  /** Whether all buffered edits are appends. */
-  #isAppendOnly = true;
   /** Cached lookup results by name. They do not reflect the buffered edits. */
   #lookupCache = new Map<BinaryText, KeyEdit>();
 
@@ -60,15 +58,9 @@ export class TreeEditor {
     return this.#baseTree;
   }
 
-  /** Number of entries. Appended entries are counted without editing the tree. */
-  get length(): number {
-    return this.#isAppendOnly ? this.#baseTree.length + this.#edits.size : this.tree.length;
-  }
-
   #resetTo(tree: BTree): void {
     this.#baseTree = tree;
     this.#edits.clear();
-    this.#isAppendOnly = true;
     this.#lookupCache.clear();
   }
 
@@ -99,6 +91,8 @@ export class TreeEditor {
   /** Looks up several names in one batch and caches the results, so that their pages are fetched together. */
   prefetch(names: readonly BinaryText[]): void {
     if (this.#edits.size >= bufferedEditsMax) this.#resetTo(this.tree);
+    const [first] = names;
+    if (names.length === 1 && first !== undefined) return void this.#find(first);
     const keys = names.map((name) => this.#mapping.toKey(toBytes(name)));
     const entries = this.#baseTree.findMany(keys);
     this.#lookupCache = new Map(
@@ -118,19 +112,16 @@ export class TreeEditor {
   set(name: BinaryText, value: BinaryText | Uint8Array): void {
     const key = this.#toKey(name);
     const bytes = typeof value === 'string' ? toBytes(value) : value;
-    this.#isAppendOnly = false;
     this.#edits.set(name, { key, entry: { key, value: bytes, expiresAtMs: 0 } });
   }
 
-  /** Adds an entry whose name sorts after all other names. */
-  append(name: BinaryText, value: BinaryText): void {
-    const wasAppendOnly = this.#isAppendOnly;
-    this.set(name, value);
-    this.#isAppendOnly = wasAppendOnly;
+  /** Adds entries whose keys ascend, and sort after all other keys. */
+  append(entries: readonly Entry[]): void {
+    const { tree } = this;
+    this.#resetTo(tree.insertAt(tree.length, entries));
   }
 
   delete(name: BinaryText): void {
-    this.#isAppendOnly = false;
     this.#edits.set(name, { key: this.#toKey(name) });
   }
 
