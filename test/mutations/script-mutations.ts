@@ -83,4 +83,20 @@ export const scriptMutations: readonly Mutation[] = [
     replace: '[]',
     tests: ['src/frontends/redis/scripts/lua-libraries.test.ts'],
   },
+  {
+    name: 'interned-arguments-are-compared',
+    guarantee: 'two arguments of redis.call with the same hash are not confused',
+    file: 'src/frontends/redis/scripts/interned-arguments.ts',
+    find: ' && occursAt(source, start, interned)',
+    replace: '',
+    tests: ['src/frontends/redis/scripts/interned-arguments.test.ts'],
+  },
+  {
+    name: 'commands-keep-their-arguments',
+    guarantee: 'editing a string does not modify the argument that stored it, which other scripts may share',
+    file: 'src/frontends/redis/engine/key-handle.ts',
+    find: 'let buffer = this.#ownedBuffer;',
+    replace: 'let buffer: Uint8Array | undefined = this.#ownedBuffer ?? current;',
+    tests: ['src/frontends/redis/scripts/interned-arguments.test.ts'],
+  },
 ];

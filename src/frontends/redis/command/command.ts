@@ -10,6 +10,7 @@
 import { isValidInEveryDatabase } from '../databases/database.ts';
 import type { Sliced, MaybeSliced } from '../../../core/async/time-slicing.ts';
 import type { Permission } from '../../access/permission.ts';
+import { tryParseDigits } from '../../values/int64.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import type { MeteredRequest } from '../memory/operation-meter.ts';
 import type { Outbox } from '../pubsub/outbox.ts';
@@ -27,6 +28,7 @@ export type CommandHandler = (
 /**
  * Runs a command on the value of its first key. The result must depend only on `handle` and `args`. To reject the call, the handler must
  * throw `CommandError` before it changes the key. Long work returns a generator, and the node serves other clients whenever it yields.
+ * The handler must not modify an argument, because scripts share theirs (scripts/interned-arguments.ts).
  */
 export type KeyHandler = (handle: KeyHandle, args: readonly Buffer[]) => MaybeSliced<Reply>;
 
@@ -242,7 +244,8 @@ export function extractKeyArguments(
   if (keys.extract !== undefined) return keys.extract(args);
   let last = keys.last < 0 ? args.length + keys.last : keys.last;
   if (keys.numKeysIndex !== undefined) {
-    const count = Number(args[keys.numKeysIndex]?.toString('latin1'));
+    const countArg = args[keys.numKeysIndex];
+    const count = tryParseDigits(countArg) ?? Number(countArg?.toString('latin1'));
     last = keys.first + count * keys.step - 1;
   }
   const keyArgs = args.slice(keys.first, last + 1);

@@ -15,7 +15,8 @@ const defined = (call: string): ReturnType<typeof defineCommand> =>
 
 test('the definition of a command determines its properties, its arity and the positions of its keys', () => {
   const { run: _, ...described } = defined('lpos key element [RANK rank]');
-  assert.deepEqual(described, {
+  const present = Object.entries(described).filter(([, value]) => value !== undefined);
+  assert.deepEqual(Object.fromEntries(present), {
     name: 'lpos',
     syntax: 'key element [RANK rank]',
     arity: -3,

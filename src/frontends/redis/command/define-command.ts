@@ -45,6 +45,43 @@ type SingleHandler = {
   [Kind in keyof Handlers]: Pick<Handlers, Kind> & { [Other in Exclude<keyof Handlers, Kind>]?: never };
 }[keyof Handlers];
 
+/**
+ * All optional properties of a command. Every command has them, in this order, so that V8 gives all commands one hidden class. With dozens of
+ * classes, each read of a property would be a hash lookup, and a call reads about twenty.
+ */
+const absentOptions: Record<Exclude<keyof Command, keyof CommandSpec | 'event'>, undefined> = {
+  onKey: undefined,
+  blocking: undefined,
+  script: undefined,
+  keyless: undefined,
+  run: undefined,
+  keyIndex: undefined,
+  elements: undefined,
+  prepare: undefined,
+  withSource: undefined,
+  checkSubcommand: undefined,
+  scriptVariant: undefined,
+  isBlind: undefined,
+  deleteMode: undefined,
+  mergeMode: undefined,
+  fastPathArgCount: undefined,
+  batchesByKey: undefined,
+  batchesByGroup: undefined,
+  selectVariant: undefined,
+  isPipelineBarrier: undefined,
+  isIdempotent: undefined,
+  isReadOnly: undefined,
+  seemsReadOnly: undefined,
+  changesOnlyExpiry: undefined,
+  mayWake: undefined,
+  publishes: undefined,
+  changesClusterState: undefined,
+  needsConnection: undefined,
+  slowHint: undefined,
+  changesSubscriptions: undefined,
+  bypassesMulti: undefined,
+};
+
 /** Builds a command from its definition. A function given as `definition` is the `onKey` handler. */
 export function defineCommand(
   syntax: string,
@@ -55,6 +92,11 @@ export function defineCommand(
   const options: CommandOptions & Partial<Handlers> =
     typeof definition === 'function' ? { onKey: definition } : definition;
   const spec = parseSpec(syntax, traits, summary);
+  return Object.assign({ ...absentOptions, ...spec }, deriveCommand(spec, options));
+}
+
+/** Completes the options with the defaults that follow from the command's flags and keys. */
+function deriveCommand(spec: CommandSpec, options: CommandOptions & Partial<Handlers>): Command {
   const command = { ...spec, event: '', mayWake: mayWake(spec), ...options };
   const { name, flags, keys, blocking, mergeMode, isPipelineBarrier, isBlind } = command;
   if (blocking !== undefined) {

@@ -158,20 +158,29 @@ interface Reader {
   offset: number;
 }
 
-function take(reader: Reader, length: number): Buffer {
+/** Consumes `length` bytes, and returns the offset of the first. */
+function take(reader: Reader, length: number): number {
   reader.offset += length;
   if (reader.offset > reader.bytes.length) throw new LuaError('Missing bytes in input.');
-  return reader.bytes.subarray(reader.offset - length, reader.offset);
+  return reader.offset - length;
+}
+
+function readUint(reader: Reader, length: number): number {
+  return reader.bytes.readUIntBE(take(reader, length), length);
+}
+
+function unpackString(stack: LuaStack, reader: Reader, length: number): void {
+  stack.pushRange(reader.bytes, take(reader, length), length);
 }
 
 /** Decodes the next value and pushes it onto the Lua stack. */
 function unpack(stack: LuaStack, reader: Reader): void {
-  const code = take(reader, 1).readUInt8();
-  const readUint = (bytes: number): number => take(reader, bytes).readUIntBE(0, bytes);
+  const { bytes } = reader;
+  const code = bytes[take(reader, 1)] ?? 0;
   if (code < 0x80) return stack.push(code);
   if (code < 0x90) return unpackMap(stack, reader, code & 0x0f);
   if (code < 0xa0) return unpackList(stack, reader, code & 0x0f);
-  if (code < 0xc0) return stack.push(take(reader, code & 0x1f));
+  if (code < 0xc0) return unpackString(stack, reader, code & 0x1f);
   if (code >= 0xe0) return stack.push(code - 0x100);
   switch (code) {
     case 0xc0:
@@ -180,36 +189,36 @@ function unpack(stack: LuaStack, reader: Reader): void {
     case 0xc3:
       return stack.push(code === 0xc3);
     case 0xca:
-      return stack.push(take(reader, 4).readFloatBE());
+      return stack.push(bytes.readFloatBE(take(reader, 4)));
     case 0xcb:
-      return stack.push(take(reader, 8).readDoubleBE());
+      return stack.push(bytes.readDoubleBE(take(reader, 8)));
     case 0xcc:
     case 0xcd:
     case 0xce:
-      return stack.push(readUint(2 ** (code - 0xcc)));
+      return stack.push(readUint(reader, 2 ** (code - 0xcc)));
     case 0xcf:
-      return stack.push(Number(take(reader, 8).readBigUInt64BE()));
+      return stack.push(Number(bytes.readBigUInt64BE(take(reader, 8))));
     case 0xd0:
     case 0xd1:
     case 0xd2:
-      return stack.push(take(reader, 2 ** (code - 0xd0)).readIntBE(0, 2 ** (code - 0xd0)));
+      return stack.push(bytes.readIntBE(take(reader, 2 ** (code - 0xd0)), 2 ** (code - 0xd0)));
     case 0xd3:
-      return stack.push(Number(take(reader, 8).readBigInt64BE()));
+      return stack.push(Number(bytes.readBigInt64BE(take(reader, 8))));
     // Lua has one string type, so MessagePack's bin and str types both decode to it.
     case 0xc4:
     case 0xc5:
     case 0xc6:
-      return stack.push(take(reader, readUint(2 ** (code - 0xc4))));
+      return unpackString(stack, reader, readUint(reader, 2 ** (code - 0xc4)));
     case 0xd9:
     case 0xda:
     case 0xdb:
-      return stack.push(take(reader, readUint(2 ** (code - 0xd9))));
+      return unpackString(stack, reader, readUint(reader, 2 ** (code - 0xd9)));
     case 0xdc:
     case 0xdd:
-      return unpackList(stack, reader, readUint(2 ** (code - 0xdb)));
+      return unpackList(stack, reader, readUint(reader, 2 ** (code - 0xdb)));
     case 0xde:
     case 0xdf:
-      return unpackMap(stack, reader, readUint(2 ** (code - 0xdd)));
+      return unpackMap(stack, reader, readUint(reader, 2 ** (code - 0xdd)));
     default:
       throw new LuaError('Bad data format in input.');
   }

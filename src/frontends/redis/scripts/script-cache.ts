@@ -20,6 +20,8 @@ export interface Script extends ScriptHeader {
 export class ScriptCache {
   /** The scripts by SHA-1, least recently used first. */
   readonly #scripts = new Map<string, Script>();
+  /** For each length, the cached script of that length that `add` last returned. Comparing a source with it is cheaper than hashing the source. */
+  readonly #latestByLength = new Map<number, Script>();
   #bytes = 0;
 
   /**
@@ -27,9 +29,19 @@ export class ScriptCache {
    * invalid shebang line.
    */
   add(source: Buffer): Script {
-    const sha = createHash('sha1').update(source).digest('hex');
-    const cached = this.find(sha);
-    if (cached !== undefined) return cached;
+    const sha = this.peek(source)?.sha ?? createHash('sha1').update(source).digest('hex');
+    const script = this.find(sha) ?? this.#insert(sha, source);
+    if (this.has(sha)) this.#latestByLength.set(source.length, script);
+    return script;
+  }
+
+  /** Returns the script with this text if that is quick to find, which it is for most scripts that are sent repeatedly. */
+  peek(source: Buffer): Script | undefined {
+    const latest = this.#latestByLength.get(source.length);
+    return latest?.source.equals(source) === true ? latest : undefined;
+  }
+
+  #insert(sha: string, source: Buffer): Script {
     const script = { sha, source: Buffer.from(source), ...parseScriptHeader(source) };
     if (source.length > clientLimits.scriptCacheBytesMax) return script;
     this.#scripts.set(sha, script);
@@ -39,6 +51,7 @@ export class ScriptCache {
         this.#scripts.size > clientLimits.scriptsCachedMax || this.#bytes > clientLimits.scriptCacheBytesMax;
       if (!isFull) break;
       this.#scripts.delete(oldest.sha);
+      this.#latestByLength.delete(oldest.source.length);
       this.#bytes -= oldest.source.length;
     }
     return script;
@@ -59,6 +72,7 @@ export class ScriptCache {
 
   clear(): void {
     this.#scripts.clear();
+    this.#latestByLength.clear();
     this.#bytes = 0;
   }
 }

@@ -85,9 +85,12 @@ export function scriptCommands(runner: ScriptRunner, namesOnlyReads: SourceClass
       // A read-only script is not batched with scripts that write.
       batchesByGroup: (argv) => !isUncached(argv) && !isReadOnlyCall(argv),
       isReadOnly: isReadOnlyCall,
-      seemsReadOnly: ([, text]) =>
+      // The verdict on a cached source is remembered.
+      seemsReadOnly: ([, text = emptyBuffer]) =>
         namesOnlyReads(
-          (name.startsWith('evalsha') ? cache.find(toKeyword(text))?.source : text) ?? emptyBuffer,
+          name.startsWith('evalsha')
+            ? (cache.find(toKeyword(text))?.source ?? emptyBuffer)
+            : (cache.peek(text)?.source ?? text),
         ),
       // If the script is not cached, run the call alone: otherwise the next pipelined request would overtake it while the script is
       // fetched.

@@ -393,3 +393,29 @@ test('a paused script stops running when the store refuses or fails its update',
     assert.match(await call('SCRIPT', 'KILL'), /^-NOTBUSY /, ending);
   }
 });
+
+test('scripts of the same length are told apart, and a script that has left the cache is not remembered', () => {
+  const cache = new ScriptCache();
+  for (const source of ['return 1', 'return 2', 'return 2', 'return 1'])
+    assert.equal(cache.add(Buffer.from(source)).sha, shaOf(source));
+  assert.equal(cache.peek(Buffer.from('return 1'))?.sha, shaOf('return 1'));
+  cache.add(Buffer.alloc(clientLimits.scriptCacheBytesMax, ' '));
+  assert.equal(cache.peek(Buffer.from('return 1')), undefined);
+  cache.add(Buffer.from('return 1'));
+  cache.clear();
+  assert.equal(cache.peek(Buffer.from('return 1')), undefined);
+});
+
+test('a returned table is a list unless it has a special field, however it was built', async (context) => {
+  const harness = await startRedisHarness(context);
+  for (const [script, expected] of [
+    ['return {}', '*0\r\n'],
+    ["return { ok = 'fine' }", '+fine\r\n'],
+    ["return { 1, ok = 'fine', a = 1, b = 2 }", '+fine\r\n'],
+    ["local t = { 1, ok = 'fine' } t.ok = nil return t", '*1\r\n:1\r\n'],
+    ['return { [1] = 7 }', '*1\r\n:7\r\n'],
+    ["return { { 1 }, { err = 'ERR inner' } }", '*2\r\n*1\r\n:1\r\n-ERR inner\r\n'],
+  ] as const) {
+    assert.equal(await harness.call('EVAL', script, '0'), expected, script);
+  }
+});
