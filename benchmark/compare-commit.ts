@@ -1,6 +1,6 @@
 /**
- * Compares this checkout with another version of the store, or with a bare `node:http` server, under the same loads in the same
- * minutes.
+ * Compares this checkout with another version of the store, with Kvrocks, or with a bare `node:http` server, under the same loads in the
+ * same minutes.
  *
  * Both run all the time and are driven alternately; each round begins with the other server. The result is the ratio of the runs within a
  * round. On a busy machine, compare the servers' CPU per operation instead.
@@ -14,6 +14,8 @@
  *   npm run bench:beside -- ../other --only http-put      a folder with an installed checkout; one kind of load
  *   npm run bench:beside -- db3acec4 --changes            counters, collections, transactions, scans and jobs, beside `SET`
  *   npm run bench:beside -- c19ced35 --regions            `SET` and `EXPIRE` of active-active keys, in two regions
+ *   npm run bench:beside -- 3243355c --overview           five Redis commands and BullMQ, with all clients on one node
+ *   npm run bench:beside -- kvrocks                       the commands of the overview, on Kvrocks with two replicas
  *   npm run compare                                       the bare server: the least that Node.js does for a request
  */
 
@@ -24,21 +26,29 @@ import { parseArgs } from 'node:util';
 
 import { Redis } from 'ioredis';
 
+import { startKvrocks } from './kvrocks-process.ts';
 import { startBareServer, ProcessRegistry, type RunningServer } from './server-process.ts';
 import {
   fillKeys,
   measureAlternately,
+  runInterleaved,
   smallValueBytes,
   type MeasureContext,
   type PointPlan,
 } from './suite/bench.ts';
-import { storeHttp, storeRedis, type Contestant, type RunningContestant } from './suite/contestants.ts';
+import {
+  missingReason,
+  storeHttp,
+  storeRedis,
+  type Contestant,
+  type RunningContestant,
+} from './suite/contestants.ts';
 import { LoaderPool } from './suite/loader-pool.ts';
-import { counts, gets, puts } from './suite/mix.ts';
+import { counts, gets, puts, threeKeyScript } from './suite/mix.ts';
 import type { Run } from './suite/results.ts';
 import { measureJobs } from './suite/sections/queues.ts';
 import { installVersion, printComparison, type Runs } from './suite/other-version.ts';
-import { groups, startVersion } from './suite/store-cluster.ts';
+import { awaitSettled, groups, startVersion } from './suite/store-cluster.ts';
 import { startRegions } from './suite/two-regions.ts';
 
 const { values, positionals } = parseArgs({
@@ -49,12 +59,14 @@ const { values, positionals } = parseArgs({
     starts: { type: 'string', default: '1' },
     // The length of each run.
     seconds: { type: 'string', default: '1' },
-    // Seconds of load for each server before the first round of a kind.
+    // Rounds that do not count, before the first round of a kind. They are short, because V8 discards the compiled code of an idle process.
     'warm-up': { type: 'string', default: '3' },
     // The name of a load, or else a part of the names of several. May be repeated.
     only: { type: 'string', multiple: true, default: [''] },
     // Atomic updates instead of plain reads and writes. The other version must support key groups.
     changes: { type: 'boolean', default: false },
+    // The most common Redis commands and BullMQ. All clients connect to one node, as they do to the primary of other stores.
+    overview: { type: 'boolean', default: false },
     // Active-active keys in two regions of three nodes. The CPU time includes both regions.
     regions: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
@@ -91,6 +103,7 @@ const plainLoads: readonly Load[] = [
 ];
 
 const members = 1_000_000;
+const largeZadd = 'ZADD, large';
 const ofRedis = { connections: 64, pipeline: 1, protocol: storeRedis };
 const changeLoads: readonly Load[] = [
   { ...ofRedis, name: 'SET', mix: puts },
@@ -115,7 +128,19 @@ const changeLoads: readonly Load[] = [
     const load = { ...ofRedis, connections: 1, pipeline: 100, numbers: 2_000 };
     return { ...load, name: `${name}, pipelined`, mix: { ...counts, commands: [command] } };
   }),
-  { ...ofRedis, name: 'ZADD, large', mix: { ...counts, commands: ['ZADD long # #'] }, numbers: members },
+  { ...ofRedis, name: largeZadd, mix: { ...counts, commands: ['ZADD long # #'] }, numbers: members },
+];
+const overviewLoads: readonly Load[] = [
+  { ...ofRedis, name: 'SET', mix: puts },
+  { ...ofRedis, name: 'GET', mix: gets },
+  { ...ofRedis, name: 'INCR', mix: { ...counts, commands: ['INCR n#'] } },
+  { ...ofRedis, name: 'ZADD', mix: { ...counts, commands: ['ZADD growing # m#'] }, numbers: members },
+  {
+    ...ofRedis,
+    name: 'three-key script',
+    connections: 32,
+    mix: { ...counts, commands: [`EVAL "${threeKeyScript}" 3 a:# b:# c:#`] },
+  },
 ];
 const sessionPrefix = 'session:';
 const regionLoads: readonly Load[] = Object.entries({
@@ -128,19 +153,27 @@ const regionLoads: readonly Load[] = Object.entries({
     { ...load, name: `${name}, pipelined`, connections: 1, pipeline: 100 },
   ];
 });
-const oneRegionLoads = values.changes ? changeLoads : plainLoads;
-const loads = values.regions ? regionLoads : oneRegionLoads;
+const [version] = positionals;
+const [bare, kvrocks] = ['bare', 'kvrocks'];
+const isOverview = values.overview || version === kvrocks;
+const usesGroups = values.changes || isOverview;
+const loads = chooseLoads();
 const jobs = { name: 'BullMQ job', count: 2_000 };
 
-const names = [...loads, ...(values.changes ? [jobs] : [])].map(({ name }) => name);
+const names = [...loads, ...(usesGroups && version !== kvrocks ? [jobs] : [])].map(({ name }) => name);
 const chosen = new Set(
   values.only.flatMap((part) =>
     names.includes(part) ? [part] : names.filter((name) => name.includes(part)),
   ),
 );
 
-const bare = 'bare';
 const here = join(import.meta.dirname, '..');
+
+function chooseLoads(): readonly Load[] {
+  if (isOverview) return overviewLoads;
+  if (values.regions) return regionLoads;
+  return values.changes ? changeLoads : plainLoads;
+}
 
 async function compare(
   bench: MeasureContext,
@@ -159,20 +192,28 @@ async function compare(
     }));
     return (await measureAlternately(bench, plans, rounds)).map(({ runs }) => runs);
   };
-  await measure(values['warm-up'], 1);
+  await measure('1', Number(values['warm-up']));
   const [fresh = [], old = []] = await measure(values.seconds, Number(values.rounds));
   return { fresh, old };
 }
 
-async function compareJobs(servers: readonly RunningContestant[]): Promise<Runs> {
-  const runs: Run[][] = [[], []];
-  // Code gets compiled in the first round, which does not count.
-  for (let round = 0; round <= Number(values.rounds); round++) {
-    for (const [at, server] of servers.entries())
-      runs[at]?.push(await measureJobs(server, { jobs: jobs.count, round }));
-  }
-  const [fresh = [], old = []] = runs.map((each) => each.slice(1));
+async function compareJobs(bench: MeasureContext, servers: readonly RunningContestant[]): Promise<Runs> {
+  const warmUpRounds = Number(values['warm-up']);
+  const plans = servers.map((contestant) => ({ contestant, operation: jobs.name, at: jobs.count }));
+  const points = await runInterleaved(bench, plans, {
+    rounds: warmUpRounds + Number(values.rounds),
+    run: ({ contestant }, round) => measureJobs(contestant, { jobs: jobs.count, round }),
+  });
+  const [fresh = [], old = []] = points.map(({ runs }) => runs.slice(warmUpRounds));
   return { fresh, old };
+}
+
+function startStore(program: string): () => Promise<RunningServer> {
+  if (values.regions) return () => startRegions(program, sessionPrefix, 'any');
+  return async () => {
+    const server = await startVersion(program, { nodes: 3, settings: usesGroups ? { groups } : {} });
+    return isOverview ? { ...(await awaitSettled(server)), urls: server.urls.slice(0, 1) } : server;
+  };
 }
 
 async function fillSortedSet({ server }: RunningContestant): Promise<void> {
@@ -197,14 +238,18 @@ async function fillSessions({ server }: RunningContestant): Promise<void> {
   client.disconnect();
 }
 
-const [version] = positionals;
 if (version === undefined || values.help) {
   process.stdout.write(
-    `npm run bench:beside -- <commit, or a folder with an installed checkout, or "${bare}">\n` +
-      '  [--starts 1] [--rounds 7] [--seconds 1] [--warm-up 3] [--changes | --regions] [--only <part of a name>]...\n\n' +
+    `npm run bench:beside -- <commit, or a folder with an installed checkout, or "${kvrocks}", or "${bare}">\n` +
+      '  [--starts 1] [--rounds 7] [--seconds 1] [--warm-up 3] [--changes | --overview | --regions] [--only <part of a name>]...\n\n' +
       `Loads:\n${names.map((name) => `  ${name}\n`).join('')}`,
   );
   process.exit(values.help ? 0 : 2);
+}
+const obstacle = version === kvrocks ? missingReason('kvrocks') : undefined;
+if (obstacle !== undefined) {
+  process.stderr.write(`${obstacle}\n`);
+  process.exit(1);
 }
 const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-beside-'));
 const started = new ProcessRegistry();
@@ -214,11 +259,10 @@ try {
     profile: { repeats: 0 },
     say: () => undefined,
   };
-  const startStore = (program: string) => (): Promise<RunningServer> => {
-    if (values.regions) return startRegions(program, sessionPrefix, 'any');
-    return startVersion(program, { nodes: 3, settings: values.changes ? { groups } : {} });
-  };
-  const startOther = version === bare ? startBareServer : startStore(installVersion(version, folder));
+  const startOther =
+    { [bare]: startBareServer, [kvrocks]: startKvrocks }[version] ??
+    startStore(installVersion(version, folder));
+  const protocol = isOverview ? storeRedis : storeHttp;
   const pooled = new Map<string, Runs>();
   for (let left = Number(values.starts); left > 0; left--) {
     const add = (name: string, runs: Runs): void => {
@@ -228,8 +272,8 @@ try {
       if (left === 1) printComparison(name, all);
     };
     const servers = [
-      { ...storeHttp, id: 'this', server: await started.start(startStore(installVersion(here, folder))) },
-      { ...storeHttp, id: 'other', server: await started.start(startOther) },
+      { ...protocol, id: 'this', server: await started.start(startStore(installVersion(here, folder))) },
+      { ...protocol, id: 'other', server: await started.start(startOther) },
     ];
     for (const server of servers) {
       if (values.regions) await fillSessions(server);
@@ -238,10 +282,10 @@ try {
     for (const load of loads) {
       const isSpoken = version !== bare || load.protocol === storeHttp;
       if (!isSpoken || !chosen.has(load.name)) continue;
-      if (load.numbers === members) for (const server of servers) await fillSortedSet(server);
+      if (load.name === largeZadd) for (const server of servers) await fillSortedSet(server);
       add(load.name, await compare(bench, load, servers));
     }
-    if (chosen.has(jobs.name)) add(jobs.name, await compareJobs(servers));
+    if (chosen.has(jobs.name)) add(jobs.name, await compareJobs(bench, servers));
     if (left > 1) await Promise.all(servers.map(({ server }) => server.stop()));
   }
 } finally {

@@ -17,6 +17,7 @@ import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 
 import { ProcessRegistry, type RunningServer } from './server-process.ts';
+import { threeKeyScript } from './suite/mix.ts';
 import { readCpuSeconds } from './suite/process-stats.ts';
 import { computeSpread } from './suite/spread.ts';
 import { awaitSettled, groups, startVersion } from './suite/store-cluster.ts';
@@ -31,8 +32,6 @@ interface Sample {
   readonly cpuMicros: number;
 }
 
-const threeKeyScript =
-  "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[3])";
 const addJobScript = `local id = redis.call('INCR', KEYS[1])
   redis.call('HSET', KEYS[1] .. ':' .. id, 'data', ARGV[1])
   return redis.call('LPUSH', KEYS[2], id)`;

@@ -50,10 +50,7 @@ async function startServers(
       if (index > 0) words.push('--replicaof', `${host} ${primary}`, '--repl-diskless-sync-delay', '0');
       return words;
     }),
-    isReady: async () => {
-      const state = await replicationOf(primary);
-      return state.includes(`connected_slaves:${count - 1}`) && !/state=(?!online)/.test(state);
-    },
+    isReady: () => hasReplicas(primary, count - 1),
     hint: 'apt-get install redis-tools',
   });
 }
@@ -62,12 +59,18 @@ export function redisProgram(): string {
   return spawnSync('redis-server', ['--version']).status === 0 ? 'redis-server' : 'redis-check-rdb';
 }
 
+/** Whether the server at a local port has `count` replicas, all of them online. */
+export async function hasReplicas(port: number, count: number): Promise<boolean> {
+  const state = await replicationOf(port);
+  return state.includes(`connected_slaves:${count}`) && !/state=(?!online)/.test(state);
+}
+
 /** The server's reply to `INFO replication`; empty if the server is unreachable. */
 async function replicationOf(port: number): Promise<string> {
   const socket = connect(port, host);
   let answer = '';
   socket.on('data', (chunk: Buffer) => (answer += chunk.toString('latin1')));
-  socket.end('INFO replication\r\n');
+  socket.write('INFO replication\r\nQUIT\r\n');
   await new Promise((resolve) => socket.on('close', resolve).on('error', resolve));
   return answer;
 }

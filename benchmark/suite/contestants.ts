@@ -5,6 +5,7 @@
  */
 
 import { etcdVersion, startEtcd } from '../etcd-process.ts';
+import { kvrocksHint, kvrocksVersion, startKvrocks } from '../kvrocks-process.ts';
 import { natsVersion, startNats } from '../nats-process.ts';
 import { redisVersion, startDurableRedis, startRedis } from '../redis-process.ts';
 import type { RunningServer } from '../server-process.ts';
@@ -14,7 +15,7 @@ import { natsBucket } from './nats-dialog.ts';
 import { startStore } from './store-cluster.ts';
 
 /** The program that a contestant needs. */
-export type Program = 'store' | 'redis' | 'etcd' | 'nats' | 'url';
+export type Program = 'store' | 'redis' | 'kvrocks' | 'etcd' | 'nats' | 'url';
 
 export interface Contestant {
   readonly id: string;
@@ -26,6 +27,8 @@ export interface Contestant {
   readonly scans: 'ordered' | 'unordered' | 'none';
   /** Whether reads may briefly return stale data after a write. */
   readonly readsLate?: boolean;
+  /** Whether the server cannot run BullMQ, although it speaks the Redis protocol. */
+  readonly lacksQueues?: boolean;
 }
 
 /** A contestant whose server has been started. */
@@ -46,6 +49,8 @@ export function readVersion(program: Program): string | undefined {
       return manifest.version;
     case 'redis':
       return redisVersion();
+    case 'kvrocks':
+      return kvrocksVersion();
     case 'etcd':
       return etcdVersion();
     case 'nats':
@@ -58,6 +63,7 @@ export function readVersion(program: Program): string | undefined {
 /** Why a program cannot run here; undefined when it can. */
 export function missingReason(program: Program): string | undefined {
   if (readVersion(program) !== undefined) return undefined;
+  if (program === 'kvrocks') return `kvrocks is not installed (${kvrocksHint})`;
   const debianPackage = program === 'redis' ? 'redis-tools' : `${program}-server`;
   return `${program} is not installed (apt-get install ${debianPackage})`;
 }
@@ -103,6 +109,18 @@ export const plainRedis: Contestant = {
   scans: 'unordered',
 };
 
+const durableKvrocks: Contestant = {
+  id: 'kvrocks',
+  program: 'kvrocks',
+  name: 'Kvrocks, 2 replicas',
+  about:
+    'a primary and two asynchronous replicas, rocksdb.write_options.sync yes on all: a write is on the disk of the primary alone when it ' +
+    'is acknowledged; reads ask the primary alone',
+  dialog: { kind: 'redis', waitFor: 0 },
+  scans: 'unordered',
+  lacksQueues: true,
+};
+
 export const etcdMembers: Contestant = {
   id: 'etcd',
   program: 'etcd',
@@ -130,6 +148,7 @@ export const serverSpecs: readonly ServerSpec[] = [
   { contestants: [storeHttp, storeRedis], start: () => startStore(3) },
   { contestants: [durableRedis], start: startDurableRedis },
   { contestants: [plainRedis], start: startRedis },
+  { contestants: [durableKvrocks], start: startKvrocks },
   { contestants: [etcdMembers], start: () => startEtcd(3) },
   { contestants: [natsMembers], start: () => startNats(3, natsBucket) },
 ];

@@ -43,6 +43,10 @@ export const puts: Mix = { distribution: 'uniform', shares: { update: 1 } };
 export const gets: Mix = { distribution: 'uniform', shares: { read: 1 } };
 export const counts: Mix = { distribution: 'uniform', shares: { count: 1 } };
 
+/** A small multi-key script. It returns the new value of its last key. */
+export const threeKeyScript =
+  "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[3])";
+
 /** Maps a uniform random number in [0, 1) to the kind of an operation. */
 export function pickKind(mix: Mix, uniform: number): OperationKind {
   let sum = 0;

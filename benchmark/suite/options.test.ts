@@ -8,7 +8,7 @@ test('without arguments everything is measured, in the default profile', () => {
   const options = parseOptions([]);
   assert.equal(options.profile.name, 'default');
   assert.deepEqual(options.sections, sectionNames);
-  assert.deepEqual([...options.programs], ['store', 'redis', 'etcd', 'nats', 'url']);
+  assert.deepEqual([...options.programs], ['store', 'redis', 'kvrocks', 'etcd', 'nats', 'url']);
 });
 
 test('sections, servers, addresses and processes can be chosen', () => {

@@ -7,7 +7,7 @@ import type { Program } from './contestants.ts';
 import { profiles, type Profile } from './profile.ts';
 import { sectionNames, type SectionName } from './results.ts';
 
-const programs: readonly Program[] = ['store', 'redis', 'etcd', 'nats', 'url'];
+const programs: readonly Program[] = ['store', 'redis', 'kvrocks', 'etcd', 'nats', 'url'];
 
 export const usage = `Usage: npm run bench -- [options]
   --quick              under a minute, and figures that mean nothing: whether all works

@@ -93,6 +93,7 @@ test('every installed server answers every workload correctly, and appears in th
   assert.equal(measured.has('etcd'), missingReason('etcd') === undefined);
   assert.equal(measured.has('nats'), missingReason('nats') === undefined);
   assert.equal(measured.has('redis-plain'), missingReason('redis') === undefined);
+  assert.equal(measured.has('kvrocks'), missingReason('kvrocks') === undefined);
   const absent = (['etcd', 'nats', 'redis'] as const).filter((name) => missingReason(name) !== undefined);
   if (absent.length > 0) context.skip(missing(absent.join(', ')));
   assert.deepEqual(findExternalReferences(html), []);
@@ -111,6 +112,7 @@ test('servers that are not installed are skipped with a notice, and the rest is 
   const { output, results, html } = await bench(context, ['--only', 'distribution'], environment);
   assert.match(output, /SKIPPED: Redis.*: redis is not installed/);
   assert.match(output, /SKIPPED: etcd.*: etcd is not installed/);
+  assert.match(output, /SKIPPED: Kvrocks.*: kvrocks is not installed/);
   assert.match(html, /<b>not measured:<\/b> etcd is not installed/);
   assert.deepEqual(badRuns(results), []);
   const measured = results.sections.distribution?.points.map(({ server }) => server);

@@ -13,6 +13,7 @@ import { computeSpread, type Spread } from '../spread.ts';
 export const comparisons: readonly { readonly ours: string; readonly theirs: string }[] = [
   { ours: 'store-redis', theirs: 'redis-durable' },
   { ours: 'store-redis', theirs: 'redis-plain' },
+  { ours: 'store-redis', theirs: 'kvrocks' },
   { ours: 'store-http', theirs: 'etcd' },
   { ours: 'store-http', theirs: 'nats' },
   { ours: 'store-http', theirs: 'url' },

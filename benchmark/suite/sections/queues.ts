@@ -29,7 +29,7 @@ export async function measureQueues(bench: Bench): Promise<Pick<Section, 'settin
   const { jobs, rounds } = bench.profile;
   if (jobs === 0) return { points: [], settings: {} };
   const plans = bench.contestants
-    .filter(({ dialog }) => dialog.kind === 'redis')
+    .filter(({ dialog, lacksQueues = false }) => dialog.kind === 'redis' && !lacksQueues)
     .map((contestant) => ({ contestant, operation: 'job', at: atOnce }));
   // Warm up the JIT compiler. These runs are not measured.
   for (let count = 0; count < 2 * rounds; count++)
