@@ -25,7 +25,8 @@ export const upperBound: LaterOption = {
 export const counterTtl: LaterOption = {
   name: 'the option "ttlMs" of add in a transaction',
   release: '0.7.0',
-  refusalPattern: /^operations(?:\.\d+\.ttl)?: unknown field/,
+  // Nodes that know no operations complain first of an empty list of changes.
+  refusalPattern: /^(?:operations(?:\.\d+\.ttl)?: unknown field|changes: must have [a-z ]+ >= 1)/,
 };
 
 /** Awaits a request. If an older node has refused the option, rejects with `NOT_SUPPORTED` and the remedy. */

@@ -5,6 +5,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
+import { connect } from '../../src/client/client.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { assertAppliedOnce, assertSizeLimit, startRedirector } from '../support/frontends/resent-writes.ts';
@@ -16,25 +17,37 @@ import { waitTimeoutMs } from './wait-timeout.ts';
 const valueBytesMax = 1024 * 1024;
 
 for (const release of supportedReleases) {
-  test(`conditional writes apply once on ${release.commit}`, { skip: withoutRelease(release) }, async (t) => {
-    const { main, folder } = await extractPreviousProgram(release);
-    const addr = `127.0.0.1:${String(await findFreePorts(1))}`;
-    const config = join(folder, 'nodes.json');
-    const settings = { n: 1, r: 1, w: 1, valueBytesMax, timing: { requestTimeoutMs: 10_000 } };
-    await writeFile(config, JSON.stringify({ ...settings, nodes: [{ id: 'n1', addr }] }));
-    const options = ['--id', 'n1', '--config', config, '--data-dir', join(folder, 'data')];
-    const node = new Program('n1', [process.execPath, main, 'serve', ...options]);
-    t.after(() => node.end().then(() => rm(folder, { recursive: true })));
-    const isReady = (): Promise<boolean> => {
-      node.assertRunning();
-      return fetch(`http://${addr}/ready`).then(
-        ({ ok }) => ok,
-        () => false,
+  test(
+    `conditional writes apply once, and later options are refused, on ${release.commit}`,
+    { skip: withoutRelease(release) },
+    async (t) => {
+      const { main, folder } = await extractPreviousProgram(release);
+      const addr = `127.0.0.1:${String(await findFreePorts(1))}`;
+      const config = join(folder, 'nodes.json');
+      const settings = { n: 1, r: 1, w: 1, valueBytesMax, timing: { requestTimeoutMs: 10_000 } };
+      await writeFile(config, JSON.stringify({ ...settings, nodes: [{ id: 'n1', addr }] }));
+      const options = ['--id', 'n1', '--config', config, '--data-dir', join(folder, 'data')];
+      const node = new Program('n1', [process.execPath, main, 'serve', ...options]);
+      t.after(() => node.end().then(() => rm(folder, { recursive: true })));
+      const isReady = (): Promise<boolean> => {
+        node.assertRunning();
+        return fetch(`http://${addr}/ready`).then(
+          ({ ok }) => ok,
+          () => false,
+        );
+      };
+      assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), node.output);
+      await assertAppliedOnce(addr);
+      await assertAppliedOnce(await startRedirector(t, `http://${addr}`, 301));
+      await assertSizeLimit(addr, valueBytesMax);
+      const db = connect(`http://${addr}`, { timeoutMs: waitTimeoutMs });
+      const refused = { code: 'NOT_SUPPORTED', outcome: 'not-applied', message: /upgrade all nodes/ };
+      await assert.rejects(db.add('counter', 1, { most: 5 }), refused);
+      await assert.rejects(
+        db.transact([], (tx) => tx.add('counter', 1, { ttlMs: 60_000 })),
+        refused,
       );
-    };
-    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), node.output);
-    await assertAppliedOnce(addr);
-    await assertAppliedOnce(await startRedirector(t, `http://${addr}`, 301));
-    await assertSizeLimit(addr, valueBytesMax);
-  });
+      assert.equal(await db.has('counter'), false);
+    },
+  );
 }
