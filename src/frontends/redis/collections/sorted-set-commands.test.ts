@@ -153,3 +153,13 @@ test('a value of another type is refused by every command on sorted sets', () =>
     }),
   );
 });
+
+test('an option of ZADD may be repeated any number of times', () => {
+  const options = 'CH gt '.repeat(1_000);
+  new CommandKeys(sortedSetCommands).assertReplies([
+    [`ZADD z ${options} 2 a 2 b`, 2],
+    [`ZADD z ${options} XX 1 a 3 b 4 c`, 1],
+    [`ZADD z ${options} INCR INCR 1 b`, '4'],
+    [`ZADD z ${options} LT 1 a`, '-ERR GT, LT, and/or NX options at the same time are not compatible'],
+  ]);
+});

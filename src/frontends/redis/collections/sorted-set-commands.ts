@@ -117,8 +117,10 @@ export const sortedSetCommands: readonly Command[] = [
 
 function add(handle: KeyHandle, args: Args, { isIncrement }: { readonly isIncrement: boolean }): Reply {
   const firstScoreIndex = findScoreIndex(args);
-  const options = args.slice(2, firstScoreIndex).map(toKeyword);
-  if (isIncrement) options.push('incr');
+  // An option may be repeated any number of times, and is looked up for each member.
+  const options = new Set<string>();
+  for (let index = 2; index < firstScoreIndex; index++) options.add(toKeyword(args[index]));
+  if (isIncrement) options.add('incr');
   const count = (args.length - firstScoreIndex) / 2;
   if (count === 0 || !Number.isInteger(count)) throw syntaxError();
   checkOptions(options, count);
@@ -141,12 +143,11 @@ function add(handle: KeyHandle, args: Args, { isIncrement }: { readonly isIncrem
     zset.set(member, newScore + 0);
   }
   const addedCount = zset.size - sizeBefore;
-  const event = options.includes('incr') ? 'zincr' : 'zadd';
+  const event = options.has('incr') ? 'zincr' : 'zadd';
   if (addedCount + changedCount > 0) handle.withEvent(event, () => handle.put(zset));
   // Unlike a stored score, this one keeps the sign of -0.
-  if (options.includes('incr'))
-    return newScore === undefined ? nullReply : { kind: 'double', value: newScore };
-  return integerReply(options.includes('ch') ? addedCount + changedCount : addedCount);
+  if (options.has('incr')) return newScore === undefined ? nullReply : { kind: 'double', value: newScore };
+  return integerReply(options.has('ch') ? addedCount + changedCount : addedCount);
 }
 
 /** The position of the first score, after the options. */
@@ -157,16 +158,16 @@ function findScoreIndex(args: Args): number {
 }
 
 /** Throws `CommandError` if incompatible options are combined. */
-function checkOptions(options: readonly string[], count: number): void {
-  if (options.length === 0) return;
-  const [nx, gt, lt] = ['nx', 'gt', 'lt'].map((option) => options.includes(option));
-  if (nx && options.includes('xx')) {
+function checkOptions(options: ReadonlySet<string>, count: number): void {
+  if (options.size === 0) return;
+  const [nx, gt, lt] = ['nx', 'gt', 'lt'].map((option) => options.has(option));
+  if (nx && options.has('xx')) {
     throw new CommandError('ERR XX and NX options at the same time are not compatible');
   }
   if ((gt && nx) || (lt && nx) || (gt && lt)) {
     throw new CommandError('ERR GT, LT, and/or NX options at the same time are not compatible');
   }
-  if (options.includes('incr') && count > 1) {
+  if (options.has('incr') && count > 1) {
     throw new CommandError('ERR INCR option supports a single increment-element pair');
   }
 }
@@ -175,13 +176,13 @@ function checkOptions(options: readonly string[], count: number): void {
 function computeScore(
   current: number | undefined,
   score: number,
-  options: readonly string[],
+  options: ReadonlySet<string>,
 ): number | undefined {
-  if (current === undefined) return options.includes('xx') ? undefined : score;
-  if (options.includes('nx')) return undefined;
-  const newScore = options.includes('incr') ? current + score : score;
+  if (current === undefined) return options.has('xx') ? undefined : score;
+  if (options.has('nx')) return undefined;
+  const newScore = options.has('incr') ? current + score : score;
   if (Number.isNaN(newScore)) throw new CommandError('ERR resulting score is not a number (NaN)');
-  return (options.includes('gt') && newScore <= current) || (options.includes('lt') && newScore >= current)
+  return (options.has('gt') && newScore <= current) || (options.has('lt') && newScore >= current)
     ? undefined
     : newScore;
 }
