@@ -15,6 +15,10 @@ export const pinnedRedisFolder = '/opt/mini-dynamo-tests/redis-7.4/bin';
 /** The folder into which `install-test-tools.mjs --applications` unpacks rspamd, and the version, which is that of Debian 12. */
 export const pinnedRspamd = { folder: '/opt/mini-dynamo-tests/rspamd-3.4', version: '3.4' };
 
+/** The versions of Bun and Deno in which the client library is tested, and where `install-test-tools.mjs` installs them. */
+export const pinnedBun = { program: '/opt/mini-dynamo-tests/bun-1.5.0/bin/bun', version: '1.5.0' };
+export const pinnedDeno = { program: '/opt/mini-dynamo-tests/deno-2.8.0/bin/deno', version: '2.8.0' };
+
 /**
  * The tests that this run has (`suites.mjs`). `run-checks.mjs` sets the variable; without it, no test is left out.
  * @returns {import('./suites.mjs').Scope}
@@ -26,6 +30,9 @@ export function testScope() {
 
 /** Browsers in order of preference. The headless shell uses half as much CPU time, because the others also render invisible windows. */
 export const browsers = ['chromium-headless-shell', 'google-chrome', 'chromium'];
+
+/** The names of Firefox, which tests the cross-origin guard beside one of `browsers`. */
+export const firefoxes = ['firefox-esr', 'firefox'];
 
 /** Whether the `CI` environment variable is set, as it is by `.ci/run` and by hosted CI services. */
 export function isInContinuousIntegration() {

@@ -1,9 +1,9 @@
 /**
- * Installs the external programs that `make test-system` needs: unmodified Redis clients, a real browser, other servers, and tools that
- * inject network, disk and clock faults. `--bench` installs only the servers of `make bench`, and `--nightly` adds the programs of the
- * nightly workflow. `--applications` adds those of test/applications, and needs Debian 12.
+ * Installs the external programs that `make test-system` needs: unmodified Redis clients, real browsers, Bun and Deno, other servers, and
+ * tools that inject network, disk and clock faults. `--bench` installs only the servers of `make bench`, and `--nightly` adds the programs
+ * of the nightly workflow. `--applications` adds those of test/applications, and needs Debian 12.
  *
- * If the user is root, missing programs come from apt-get, or from conda-forge with micromamba, and a failure ends with exit code 1.
+ * If the user is root, missing programs come from apt-get, npm, or conda-forge with micromamba, and a failure ends with exit code 1.
  * Otherwise they are only listed: the tests that need them are skipped, or fail in continuous integration.
  *
  * No service is started or enabled. A server's package would do both, so its program is copied out of the package instead.
@@ -13,7 +13,15 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { browsers, findProgram, pinnedRedisFolder, pinnedRspamd } from './environment.mjs';
+import {
+  browsers,
+  findProgram,
+  firefoxes,
+  pinnedBun,
+  pinnedDeno,
+  pinnedRedisFolder,
+  pinnedRspamd,
+} from './environment.mjs';
 
 const isForBench = process.argv.includes('--bench');
 const isForNightly = process.argv.includes('--nightly');
@@ -30,6 +38,7 @@ const packages = {
     nftables: () => hasProgram('nft'),
     libfaketime: isFakeTimeInstalled,
     'chromium-headless-shell': () => browsers.some(hasProgram),
+    'firefox-esr': () => firefoxes.some(hasProgram),
     'ruby-sidekiq': () => hasProgram('sidekiq'),
     'python3-redis': () => existsSync('/usr/lib/python3/dist-packages/redis'),
     'python3-venv': () => spawnSync('python3', ['-c', 'import ensurepip']).status === 0,
@@ -94,12 +103,17 @@ if (process.platform === 'linux') {
       createEnvironment(path.dirname(pinnedRedisFolder), [pinnedRedis]),
     );
   }
+  if (!isForBench && !existsSync(pinnedDeno.program)) {
+    const name = `deno=${pinnedDeno.version}`;
+    install('micromamba', [name], () => createEnvironment(path.join(pinnedDeno.program, '../..'), [name]));
+  }
+  if (!isForBench && !existsSync(pinnedBun.program)) install('npm', ['bun'], unpackBun);
   if (isForApplications && !existsSync(pinnedRspamd.folder)) install('apt-get', ['rspamd'], unpackRspamd);
 }
 
 /**
  * Runs one step of the installation if this user can, and reports its failure.
- * @param {'apt-get' | 'micromamba'} installer
+ * @param {'apt-get' | 'micromamba' | 'npm'} installer
  * @param {readonly string[]} names
  * @param {() => void} step
  */
@@ -158,6 +172,16 @@ function unpackRspamd() {
     installLibraries(path.join(folder, archive));
     mkdirSync(path.dirname(pinnedRspamd.folder), { recursive: true });
     run('dpkg-deb', ['--extract', archive, pinnedRspamd.folder], folder);
+  });
+}
+
+/** Unpacks the program from its makers' npm package, because conda-forge has only an older Bun. */
+function unpackBun() {
+  const name = `@oven/bun-linux-${process.arch === 'arm64' ? 'aarch64' : process.arch}@${pinnedBun.version}`;
+  withTemporaryFolder((folder) => {
+    const archive = run('npm', ['pack', '--silent', name], folder).trim();
+    run('tar', ['-xzf', archive, 'package/bin/bun'], folder);
+    run('install', ['-D', 'package/bin/bun', pinnedBun.program], folder);
   });
 }
 
