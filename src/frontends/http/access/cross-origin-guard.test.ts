@@ -3,13 +3,15 @@ import { describe, test } from 'node:test';
 import { buildRequest, startHarness } from '../../../../test/support/frontends/test-harness.ts';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { parseOrigin } from './cors.ts';
-import { checkCrossOrigin, isLoopbackName } from './cross-origin-guard.ts';
+import { checkCrossOrigin, isLoopbackName, mayBeForged } from './cross-origin-guard.ts';
 import { FastPathRequestReader } from '../connection/fast-path-request.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
 const host = '127.0.0.1:9001';
 const browser = { 'accept-language': 'en', 'user-agent': 'Mozilla/5.0' };
+/** What Node 26 sends to a plain HTTP address other than loopback. */
+const nodeFetch = { 'accept-language': '*', 'user-agent': 'node' };
 
 describe('who may use a node on the loopback', () => {
   const allowed: readonly (readonly [string, Headers])[] = [
@@ -50,6 +52,12 @@ describe('who may use a node on the loopback', () => {
     ['a page whose name leads here', { host: 'evil.example:9001', ...browser }],
     ['the same with its origin', { host: 'evil.example', ...browser, origin: 'http://evil.example' }],
     ['the same with an empty language', { host: 'evil.example', 'accept-language': '' }],
+    ['the same with the headers of Node 26', { host: 'evil.example', ...nodeFetch }],
+    ['the same with the headers of Deno', { host: 'evil.example', ...nodeFetch, 'user-agent': 'Deno/2.8.0' }],
+    [
+      'the same in a headless browser',
+      { host: 'evil.example', 'user-agent': 'Mozilla/5.0 AppleWebKit/537.36' },
+    ],
     ['a name that begins like the loopback', { host: '127.0.0.1.evil.example', ...browser }],
   ];
   for (const [who, headers] of refused) {
@@ -73,6 +81,12 @@ describe('who may use a node on the loopback', () => {
   });
 });
 
+test("a GET from Node's fetch is not forged, with or without Sec-Fetch-Mode", () => {
+  assert.ok(!mayBeForged('GET', nodeFetch));
+  assert.ok(!mayBeForged('GET', { ...nodeFetch, 'sec-fetch-mode': 'cors' }));
+  assert.ok(mayBeForged('GET', { ...nodeFetch, 'user-agent': 'node-webkit' }));
+});
+
 test('a request that may come from a browser never takes the fast path', () => {
   const reads = (headers: string): boolean =>
     new FastPathRequestReader().read(Buffer.from(`GET /kv/a HTTP/1.1\r\nHost: h\r\n${headers}\r\n`)) !==
@@ -82,6 +96,7 @@ test('a request that may come from a browser never takes the fast path', () => {
     'Origin: http://h',
     'Sec-Fetch-Site: none',
     'Accept-Language: en',
+    'User-Agent: Mozilla/5.0 AppleWebKit/537.36',
     'Sec-Fetch-Dest: a',
   ]) {
     assert.ok(!reads(`${headers}\r\n`), headers);

@@ -47,12 +47,17 @@ export function checkCrossOrigin(
 
 /**
  * Whether a browser may have sent this request. The test relies on two facts that a page cannot change: every browser sends
- * `Accept-Language`, and no page can add a `Sec-` header. Node's `fetch` also sends `Accept-Language`, but unlike a browser it sends
- * `Sec-Fetch-Mode` without `Sec-Fetch-Site`.
+ * `Accept-Language` or names its engine, and no page can add a `Sec-` header. Node's `fetch` also sends `Accept-Language`, but unlike a
+ * browser it sends `Sec-Fetch-Mode` without `Sec-Fetch-Site`. Node 26 does so only to loopback and `https` URLs, so the client library adds
+ * that header.
+ *
+ * No value of `User-Agent` or `Accept-Language` may exempt a request here. After DNS rebinding, a page in Firefox can send exactly the
+ * headers of Node 26.
  */
 export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true;
-  return headers['accept-language'] !== undefined && headers['sec-fetch-mode'] === undefined;
+  if (headers['sec-fetch-mode'] !== undefined) return false;
+  return headers['accept-language'] !== undefined || namesBrowserEngine(headers);
 }
 
 /**
@@ -62,11 +67,10 @@ export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
 export function mayBeForged(method: string | undefined, headers: IncomingHttpHeaders): boolean {
   if (method !== 'GET' && method !== 'HEAD') return false;
   const { 'user-agent': userAgent = '', 'sec-purpose': purpose } = headers;
-  // Deno's `fetch` is not a browser, although it sends `Accept-Language`.
-  if (userAgent.startsWith('Deno/')) return false;
-  // Headless browsers may omit `Accept-Language`, so also look for a browser engine in `User-Agent`. Matching "Mozilla" would wrongly
-  // include PowerShell.
-  return mayBeBrowser(headers) || purpose !== undefined || /Gecko|AppleWebKit|Trident/.test(userAgent);
+  // The `fetch` of Node and Deno is not a browser, although it sends `Accept-Language`. A cross-origin page cannot set `User-Agent` without
+  // a preflight request, which is refused.
+  if (userAgent === 'node' || userAgent.startsWith('Deno/')) return false;
+  return mayBeBrowser(headers) || purpose !== undefined || namesBrowserEngine(headers);
 }
 
 /** Whether a host name, without brackets, refers to loopback. */
@@ -74,6 +78,11 @@ export function isLoopbackName(name: string): boolean {
   return (
     name === 'localhost' || name.endsWith('.localhost') || name === '::1' || /^127(?:\.\d+){3}$/.test(name)
   );
+}
+
+/** Recognises headless browsers, which may omit `Accept-Language`. Matching "Mozilla" would wrongly include PowerShell. */
+function namesBrowserEngine({ 'user-agent': userAgent = '' }: IncomingHttpHeaders): boolean {
+  return /Gecko|AppleWebKit|Trident/.test(userAgent);
 }
 
 /** Whether `origin` matches the `Host` header. The scheme is ignored, because a proxy may have terminated TLS. */
