@@ -3,22 +3,24 @@
  * (`replica-routing.ts`), then to the configured nodes.
  *
  * - A read fails over after any network or server error.
- * - A write fails over if it was certainly not applied: the connection was refused, or the node replied `not-applied`. It also fails over
- *   if it cannot be applied twice: the node returned ids to deduplicate the retry (`X-Retry-Of`), or the write is conditional on a version.
- *   A write with a causal context fails over too, because it replaces only the siblings in that context. Any other failed write rejects
- *   with `outcome: 'unknown'`.
+ * - A write fails over if it was certainly not applied: it was never sent (`fetch-errors.ts`), or the node replied `not-applied`. It
+ *   also fails over if it cannot be applied twice: the node returned ids to deduplicate the retry (`X-Retry-Of`), or the write is
+ *   conditional on a version. A write with a causal context fails over too, because it replaces only the siblings in that context. Any
+ *   other failed write rejects with `outcome: 'unknown'`.
  * - A node that may be down is probed before a write is sent to it (`node-liveness.ts`).
  * - A node that is frozen or slow is tried last (`slow-nodes.ts`), except by pub/sub messages that follow others (`publisher-affinity.ts`).
- * - After every node has failed, the client backs off and starts again, until the call times out.
+ * - After every node has failed, the client backs off and starts again, until the call times out. It gives up earlier if it trusts
+ *   no node's certificate.
  */
 
 import { onAbort } from './abort-listeners.ts';
-import { formatError, wasNeverSent } from './fetch-errors.ts';
+import { formatError, isUntrustedIssuer, wasNeverSent } from './fetch-errors.ts';
+import { sendOnceOptions, withUnresentMethod } from './fetch-resends.ts';
 import { parseNode } from './node-address.ts';
 import { NodeLiveness } from './node-liveness.ts';
 import { PublisherAffinity } from './publisher-affinity.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
-import { isolatesRequests, reportsConnectionRefused, resendsPost } from './runtime.ts';
+import { isolatesRequests, programHeaders, reportsConnectionRefused } from './runtime.ts';
 import { overdueMs, probeTimeoutMs, SlowNodes } from './slow-nodes.ts';
 import { StoreError, withKey, withUnknownOutcome, withOutcome } from './store-error.ts';
 import { UpdateQueues } from './update-queues.ts';
@@ -104,6 +106,8 @@ const routingTimeoutMs = 1_000;
 /** Backoff after all nodes have failed. It starts short, in case a node is only restarting. */
 const backoffMsMin = 50;
 const backoffMsMax = 1_000;
+/** A call gives up once each node has shown a certificate of an untrusted CA this often. The second try allows for a proxy's next node. */
+const untrustedAttemptsMax = 2;
 /** The maximum delay of `setTimeout`. A longer delay, such as a `timeoutMs` of `Infinity`, would fire immediately. */
 const timerMsMax = 2 ** 31 - 1;
 
@@ -141,6 +145,7 @@ export class ClientSession {
   readonly #nodes: readonly Node[];
   readonly #routing: ReplicaRouting | undefined;
   readonly #environment: ClientEnvironment;
+  readonly #usesPlatformFetch: boolean;
   readonly #timeoutMs: number;
   readonly #headers: Readonly<Record<string, string>>;
   /** The index of the configured node that is currently in use. */
@@ -173,6 +178,7 @@ export class ClientSession {
     this.#nodes = nodes.map((node) => parseNode(node, options));
     this.#environment = options.environment ?? defaultEnvironment;
     const usesPlatformFetch = this.#environment === defaultEnvironment;
+    this.#usesPlatformFetch = usesPlatformFetch;
     this.#liveness = new NodeLiveness({ nodeCount: nodes.length, usesPlatformFetch });
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
     this.#headers = options.headers ?? {};
@@ -219,11 +225,13 @@ export class ClientSession {
     let retryOf: string | undefined;
     let hasUntrackedAttempt = false;
     let context: string | undefined;
-    /** The error to report. An error returned by a node is preferred, since it is more informative than a network error. */
+    /** The error to report: the last of the most informative ones. */
     let bestError: StoreError | undefined;
     const { replicas, lastResorts } = this.#listReplicas(request);
     /** The configured nodes that have failed since the last backoff. */
     const failedNodes: Node[] = [];
+    /** The nodes of the latest attempts, as long as each of them met an untrusted CA. */
+    let untrustedNodes: readonly Node[] = [];
     // Each replica is tried once. Only failures of configured nodes count towards the backoff.
     for (let round = 0; ;) {
       request.signal?.throwIfAborted();
@@ -249,16 +257,19 @@ export class ClientSession {
         response.error.outcome === 'unknown' ||
         hasUntrackedAttempt ||
         (retryOf !== undefined && response.isConfirmedNotApplied !== true);
-      if (bestError === undefined || !isNodeError(bestError) || isNodeError(response.error))
+      if (bestError === undefined || rankError(response.error) >= rankError(bestError))
         bestError = response.error;
-      const reportedError = response.isRetryable ? bestError : response.error;
+      untrustedNodes = isUntrustedIssuer(response.error.cause) ? [...untrustedNodes, node] : [];
+      const isRetryable =
+        response.isRetryable && (request.isStream === true || !this.#trustsNoNode(untrustedNodes));
+      const reportedError = isRetryable ? bestError : response.error;
       const isFirstUnknown =
         reportedError.outcome === 'unknown' && retryOf === undefined && !hasUntrackedAttempt;
       const error = withKey(
         mayBeApplied && !isFirstUnknown ? withUnknownOutcome(reportedError) : reportedError,
         request.key,
       );
-      if (!response.isRetryable || now() >= deadline) throw error;
+      if (!isRetryable || now() >= deadline) throw error;
       retryOf = response.retryOf ?? retryOf;
       context = response.context ?? context;
       hasUntrackedAttempt ||= response.error.outcome === 'unknown' && response.retryOf === undefined;
@@ -270,6 +281,13 @@ export class ClientSession {
       await this.sleep(backoffMs, request.signal);
       backoffMs = Math.min(2 * backoffMs, backoffMsMax);
     }
+  }
+
+  #trustsNoNode(untrustedNodes: readonly Node[]): boolean {
+    return this.#nodes.every(
+      ({ baseUrl }) =>
+        untrustedNodes.filter((node) => node.baseUrl === baseUrl).length >= untrustedAttemptsMax,
+    );
   }
 
   /** Lists the nodes to try before the configured nodes, and the avoided replicas to try after them. */
@@ -406,7 +424,11 @@ export class ClientSession {
       : undefined;
     if (request.isPublish === true) this.#publisher.onSent(node);
     try {
-      return await this.#probeAndSend(node, request, attempt);
+      return await this.#probeAndSend(
+        node,
+        this.#usesPlatformFetch ? withUnresentMethod(request) : request,
+        attempt,
+      );
     } finally {
       cancelTimer?.();
       if (request.isPublish === true) this.#publisher.onSettled();
@@ -486,6 +508,7 @@ export class ClientSession {
         // Ask for errors as JSON. Values are still returned with their stored content type.
         headers: {
           Accept: 'application/json, */*;q=0.5',
+          ...programHeaders,
           ...withoutForeignCredentials({ ...authHeaders, ...this.#headers }, { baseUrl, redirectUrl }),
           ...headers,
           ...deadlineHeader,
@@ -493,7 +516,7 @@ export class ClientSession {
           ...(context === undefined ? {} : { 'X-Causal-Context': context }),
         },
         ...(body === undefined ? {} : { body }),
-        ...(resendsPost && isWrite && method === 'POST' ? { keepalive: false } : {}),
+        ...(isWrite && this.#usesPlatformFetch ? sendOnceOptions(method, body) : {}),
         signal: controller.signal,
       });
       this.#responseCount++;
@@ -619,6 +642,11 @@ function computeAttemptTimeoutMs(bytes: number, round: number): number {
 /** Whether the error came from a node, rather than from a proxy, a timeout or the network. */
 function isNodeError({ code }: StoreError): boolean {
   return !/^(?:UNREACHABLE|TIMEOUT|HTTP_\d+)$/.test(code);
+}
+
+/** How much an error tells the user: a node's error most, then an untrusted CA, then any other network error. */
+function rankError(error: StoreError): number {
+  return isNodeError(error) ? 2 : Number(isUntrustedIssuer(error.cause));
 }
 
 /** Converts an error response from a node or a proxy to a `Failure`. */

@@ -1,0 +1,51 @@
+/**
+ * Keeps the `fetch` of Bun and Deno from resending a write whose connection breaks. The write could apply twice. And if the node has died
+ * meanwhile, `fetch` would report only the refused second connection, so the client would take the write for one that was never sent.
+ *
+ *   runtime          resends                                   remedy
+ *   Deno             any request whose body is not a stream    a `Blob` as the body, which Deno streams
+ *   Bun              `PUT` and `DELETE`, on a reused socket    `POST` with `?method=`
+ *   Bun before 1.4   any request, on a reused socket           a new connection
+ */
+
+import { isBun, isDeno, resendsPost } from './runtime.ts';
+import { createRedirectError, type StoreError } from './store-error.ts';
+
+interface Write {
+  readonly method: string;
+  readonly path: string;
+}
+
+/**
+ * The request with a method that this runtime does not resend.
+ *
+ * compat(0.5.0): these nodes refuse `?method=`, and get the original request, on a new connection.
+ */
+export function withUnresentMethod<Request extends Write>(request: Request): Request {
+  const { method, path } = request;
+  if (!isBun || resendsPost || (method !== 'PUT' && method !== 'DELETE')) return request;
+  const fallback = (error: StoreError): Request | undefined => (refusesOverride(error) ? request : undefined);
+  // A 301 or 302 turns the `POST` into a `GET`, which succeeds if the redirect has dropped the query.
+  const extractFailure = ({ status }: { readonly status: number }): object | undefined =>
+    status === 204 ? undefined : { error: createRedirectError(status), isRetryable: false };
+  return { ...request, method: 'POST', path: overrideMethod(path, method), fallback, extractFailure };
+}
+
+/** The options with which `fetch` sends a write at most once. They replace its `body`. */
+export function sendOnceOptions(method: string, body: string | Uint8Array | undefined): RequestInit {
+  // Unlike a `ReadableStream`, a `Blob` has a length, and can follow a redirect.
+  if (isDeno) return { body: new Blob(body === undefined ? [] : [body.slice()]) };
+  return resendsPost || (isBun && method !== 'POST') ? { keepalive: false } : {};
+}
+
+/** The path of the `POST` that stands for a `PUT` or `DELETE`. */
+function overrideMethod(path: string, method: string): string {
+  // `method` comes first, because a node names only the first parameter that it refuses.
+  const [keyPath, ...query] = path.split('?');
+  return [`${keyPath}?method=${method}`, ...query].join('&');
+}
+
+/** Whether a node does not know `?method=`. For a key with siblings, such a node takes every `POST` for an addition. */
+function refusesOverride({ code, message }: StoreError): boolean {
+  return code === 'METHOD_NOT_ALLOWED' || /parameter "method"|\?add=/.test(message);
+}
