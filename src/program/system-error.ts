@@ -5,7 +5,7 @@
  * `platform/disk/disk-error.ts` instead.
  */
 
-import { getSystemErrorMap } from 'node:util';
+import util from 'node:util';
 
 import { errorMessageOf, isError, StoreError } from '../core/errors.ts';
 import { CommandFailure, UsageFailure } from './command-failure.ts';
@@ -54,6 +54,8 @@ function describeSystemError(error: unknown): string | undefined {
 export function describeCause(error: unknown): string {
   if (!isError(error) || !('syscall' in error) || !('code' in error)) return errorMessageOf(error);
   const code = String(error.code);
-  const systemMessage = [...getSystemErrorMap().values()].find(([name]) => name === code)?.[1];
+  // Deno 2.8 lacks this function.
+  const systemErrors = (util as Partial<typeof util>).getSystemErrorMap?.().values() ?? [];
+  const systemMessage = [...systemErrors].find(([name]) => name === code)?.[1];
   return `${reasonByErrno[code] ?? systemMessage ?? error.message} (${code})`;
 }

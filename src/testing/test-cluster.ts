@@ -286,18 +286,17 @@ class Sidecar {
     const file = join(import.meta.dirname, `sidecar${extname(import.meta.filename)}`);
     this.#child = fork(file, { detached: true, execArgv: [], stdio: 'ignore' });
     // The sidecar must not keep the test run alive.
-    this.#child.unref();
-    this.#child.channel?.unref();
+    this.#setKeepsAlive('unref');
   }
 
   async request(message: SidecarRequest): Promise<SidecarReply> {
     const previous = this.#lastRequest;
     const reply = (async () => {
       await previous;
-      this.#child.channel?.ref();
+      this.#setKeepsAlive('ref');
       this.#child.send(message);
       const [ports] = (await once(this.#child, 'message')) as [SidecarReply];
-      this.#child.channel?.unref();
+      this.#setKeepsAlive('unref');
       return ports;
     })();
     this.#lastRequest = reply;
@@ -307,5 +306,11 @@ class Sidecar {
   async stop(): Promise<void> {
     await this.#lastRequest;
     this.#child.kill('SIGKILL');
+  }
+
+  #setKeepsAlive(method: 'ref' | 'unref'): void {
+    this.#child[method]();
+    // Bun's channel lacks these methods, and follows its process.
+    this.#child.channel?.[method]?.();
   }
 }
