@@ -14,8 +14,8 @@
  */
 
 import { onAbort } from './abort-listeners.ts';
-import { formatError, isUntrustedIssuer, wasNeverSent } from './fetch-errors.ts';
-import { sendOnceOptions, withUnresentMethod } from './fetch-resends.ts';
+import { formatError, isNodeError, isUntrustedIssuer, rankError, wasNeverSent } from './fetch-errors.ts';
+import { sendOnceOptions, toUnresentForm } from './fetch-resends.ts';
 import { parseNode } from './node-address.ts';
 import { NodeLiveness } from './node-liveness.ts';
 import { PublisherAffinity } from './publisher-affinity.ts';
@@ -59,6 +59,8 @@ export interface ClientRequest {
   readonly isPublish?: boolean;
   /** Whether the request is read-only. Defaults to true for GET and HEAD. */
   readonly isRead?: boolean;
+  /** Whether `fetch` may resend this form of the request (`fetch-resends.ts`), so that no error proves that it was never sent. */
+  readonly mayBeResent?: boolean;
   /** Extracts an error from the body of a response with a success status. */
   readonly extractFailure?: (response: ClientResponse) => Failure | undefined;
   /** Returns another form of the request, to send to the same node after it has refused this one with `error`. */
@@ -426,7 +428,7 @@ export class ClientSession {
     try {
       return await this.#probeAndSend(
         node,
-        this.#usesPlatformFetch ? withUnresentMethod(request) : request,
+        this.#usesPlatformFetch ? toUnresentForm(request) : request,
         attempt,
       );
     } finally {
@@ -484,7 +486,7 @@ export class ClientSession {
     { remainingMs, round, retryOf, context, redirectUrl }: Attempt,
   ): Promise<ClientResponse | Failure> {
     const { baseUrl, headers: authHeaders } = node;
-    const { method, path, headers, body, isIdempotent = false } = request;
+    const { method, path, headers, body, isIdempotent = false, mayBeResent = false } = request;
     const signal = request.finishesAttempt === true ? undefined : request.signal;
     const isWrite = isWriteRequest(request);
     const controller = new AbortController();
@@ -516,7 +518,7 @@ export class ClientSession {
           ...(context === undefined ? {} : { 'X-Causal-Context': context }),
         },
         ...(body === undefined ? {} : { body }),
-        ...(isWrite && this.#usesPlatformFetch ? sendOnceOptions(method, body) : {}),
+        ...(isWrite && this.#usesPlatformFetch && !mayBeResent ? sendOnceOptions(method, body) : {}),
         signal: controller.signal,
       });
       this.#responseCount++;
@@ -564,7 +566,7 @@ export class ClientSession {
     } catch (cause) {
       this.#liveness.recordFailure(baseUrl);
       signal?.throwIfAborted();
-      const isNotApplied = !isWrite || wasNeverSent(cause);
+      const isNotApplied = !isWrite || (!mayBeResent && wasNeverSent(cause));
       const outcome = isWrite ? (isNotApplied ? 'not-applied' : 'unknown') : undefined;
       const [code, description] = controller.signal.aborted
         ? ['TIMEOUT', 'did not reply in time']
@@ -637,16 +639,6 @@ function withoutForeignCredentials(
 /** The timeout of one attempt of a retryable request that sends or receives `bytes`. */
 function computeAttemptTimeoutMs(bytes: number, round: number): number {
   return (attemptTimeoutMs + bytes / slowBytesPerMs) * 2 ** round;
-}
-
-/** Whether the error came from a node, rather than from a proxy, a timeout or the network. */
-function isNodeError({ code }: StoreError): boolean {
-  return !/^(?:UNREACHABLE|TIMEOUT|HTTP_\d+)$/.test(code);
-}
-
-/** How much an error tells the user: a node's error most, then an untrusted CA, then any other network error. */
-function rankError(error: StoreError): number {
-  return isNodeError(error) ? 2 : Number(isUntrustedIssuer(error.cause));
 }
 
 /** Converts an error response from a node or a proxy to a `Failure`. */

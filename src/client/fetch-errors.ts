@@ -7,6 +7,8 @@
  * Messages may quote the URL, and so the key. Every pattern for messages therefore contains a space, which no URL does.
  */
 
+import type { StoreError } from './store-error.ts';
+
 interface FetchError {
   readonly message: unknown;
   readonly code?: unknown;
@@ -47,6 +49,16 @@ export function formatError(error: unknown): string {
     ? ". To trust the cluster's CA, start the program with NODE_EXTRA_CA_CERTS set to the path of its ca.crt"
     : '';
   return joinMessages(error) + advice;
+}
+
+/** Whether the error came from a node, rather than from a proxy, a timeout or the network. */
+export function isNodeError({ code }: StoreError): boolean {
+  return !/^(?:UNREACHABLE|TIMEOUT|HTTP_\d+)$/.test(code);
+}
+
+/** How much an error tells the user: a node's error most, then an untrusted CA, then any other network error. */
+export function rankError(error: StoreError): number {
+  return isNodeError(error) ? 2 : Number(isUntrustedIssuer(error.cause));
 }
 
 function joinMessages(error: unknown): string {

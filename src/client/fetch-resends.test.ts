@@ -1,4 +1,4 @@
-/** `test/e2e/runtimes` shows that these requests are not resent. Here Node poses as other versions of Bun, and as older nodes. */
+/** `test/e2e/runtimes` shows that these requests are not resent. Here Node poses as Bun and Deno, with nodes that refuse them. */
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -48,4 +48,22 @@ test('a POST that a redirect has turned into a read is not taken for a write', (
 
 test('in a Bun that resends POST too, every write opens a connection', () => {
   assert.deepEqual(listRequests('1.3.11', 'current'), ['PUT k?w=3 +', 'DELETE k +']);
+});
+
+test('in Deno, an addition that a node refuses in chunks is sent without a body, and then never fails over', () => {
+  const program = `
+    globalThis.Deno = {};
+    globalThis.fetch = async (url, { method, body }) => {
+      if (method === 'GET') return new Response('ok');
+      console.log(body instanceof Blob ? 'streamed' : 'plain');
+      if (body === undefined) throw new TypeError('client error (Connect): tcp connect error');
+      return Response.json({ code: 'BAD_REQUEST', message: 'pass ?add=5, without a body' }, { status: 400 });
+    };
+    const { connect } = await import(${JSON.stringify(new URL('client.ts', import.meta.url))});
+    const db = connect(['http://a', 'http://b'], { routeToReplicas: false });
+    await db.add('k').catch((error) => console.log(error.outcome));`;
+  const output = execFileSync(process.execPath, ['--input-type=module', '--eval', program], {
+    encoding: 'utf8',
+  });
+  assert.equal(output, 'streamed\nplain\nunknown\n');
 });

@@ -16,19 +16,11 @@ interface Write {
   readonly path: string;
 }
 
-/**
- * The request with a method that this runtime does not resend.
- *
- * compat(0.5.0): these nodes refuse `?method=`, and get the original request, on a new connection.
- */
-export function withUnresentMethod<Request extends Write>(request: Request): Request {
+/** The request in a form that this runtime does not resend, with a fallback for nodes that refuse that form. */
+export function toUnresentForm<Request extends Write>(request: Request): Request {
   const { method, path } = request;
-  if (!isBun || resendsPost || (method !== 'PUT' && method !== 'DELETE')) return request;
-  const fallback = (error: StoreError): Request | undefined => (refusesOverride(error) ? request : undefined);
-  // A 301 or 302 turns the `POST` into a `GET`, which succeeds if the redirect has dropped the query.
-  const extractFailure = ({ status }: { readonly status: number }): object | undefined =>
-    status === 204 ? undefined : { error: createRedirectError(status), isRetryable: false };
-  return { ...request, method: 'POST', path: overrideMethod(path, method), fallback, extractFailure };
+  if (isDeno && method === 'POST' && /^\/kv\/[^?]*\?add=/.test(path)) return withUnchunkedFallback(request);
+  return isBun && !resendsPost && (method === 'PUT' || method === 'DELETE') ? toPost(request) : request;
 }
 
 /** The options with which `fetch` sends a write at most once. They replace its `body`. */
@@ -36,6 +28,23 @@ export function sendOnceOptions(method: string, body: string | Uint8Array | unde
   // Unlike a `ReadableStream`, a `Blob` has a length, and can follow a redirect.
   if (isDeno) return { body: new Blob(body === undefined ? [] : [body.slice()]) };
   return resendsPost || (isBun && method !== 'POST') ? { keepalive: false } : {};
+}
+
+/** Deno streams an empty body in chunks. A node that refuses that for an addition gets it without a body, which Deno may resend. */
+function withUnchunkedFallback<Request extends Write>(request: Request): Request {
+  const fallback = ({ message }: StoreError): Request | undefined =>
+    message.includes('?add=') ? { ...request, mayBeResent: true } : undefined;
+  return { ...request, fallback };
+}
+
+/** compat(0.5.0): these nodes refuse `?method=`, and get the original request, on a new connection. */
+function toPost<Request extends Write>(request: Request): Request {
+  const { method, path } = request;
+  const fallback = (error: StoreError): Request | undefined => (refusesOverride(error) ? request : undefined);
+  // A 301 or 302 turns the `POST` into a `GET`, which succeeds if the redirect has dropped the query.
+  const extractFailure = ({ status }: { readonly status: number }): object | undefined =>
+    status === 204 ? undefined : { error: createRedirectError(status), isRetryable: false };
+  return { ...request, method: 'POST', path: overrideMethod(path, method), fallback, extractFailure };
 }
 
 /** The path of the `POST` that stands for a `PUT` or `DELETE`. */

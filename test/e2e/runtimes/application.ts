@@ -47,7 +47,7 @@ const input = JSON.parse(process.argv[2] ?? '') as ApplicationInput;
 const options = { timeoutMs: input.timeoutMs, routeToReplicas: false };
 const prefix = crypto.randomUUID();
 /** The URL and body of each request that the library has passed to `fetch`, except for faked probes. */
-const requests: { readonly url: string; readonly body: unknown }[] = [];
+const requests: { readonly url: string; readonly body: unknown; readonly isRefused: boolean }[] = [];
 const fakedProbes = new Set(
   input.cases.filter(({ isProbed }) => !isProbed).map(({ url }) => `${url}/health`),
 );
@@ -55,8 +55,11 @@ const platformFetch = fetch;
 globalThis.fetch = async (url, init) => {
   if (typeof url !== 'string') throw new TypeError('the library passes URLs as strings');
   if (fakedProbes.has(url)) return new Response('ok');
-  requests.push({ url, body: init?.body });
-  return await platformFetch(url, init);
+  const request = { url, body: init?.body, isRefused: false };
+  requests.push(request);
+  const response = await platformFetch(url, init);
+  request.isRefused = response.status === 400;
+  return response;
 };
 
 const report: ApplicationReport = {
@@ -140,7 +143,9 @@ async function writeThroughFault(
     () => 'applied',
     (error: unknown) => (error instanceof StoreError ? String(error.outcome) : String(error)),
   );
-  const toHealthyNode = requests.filter((request) => request.url.startsWith(input.nodeUrl));
+  const toHealthyNode = requests.filter(
+    (request) => request.url.startsWith(input.nodeUrl) && !request.isRefused,
+  );
   const texts = await Promise.all(
     toHealthyNode.map(async ({ url: target, body }) =>
       target.includes('/commands') ? await new Response(body as string).text() : target,
