@@ -81,6 +81,7 @@ const condaPrograms = {
   ...(isForNightly && { 'kube-apiserver': 'kubernetes-server' }),
 };
 const pinnedRedis = 'redis-server=7.4.7';
+const pinnedKvrocks = { name: 'kvrocks=2.14', folder: '/opt/mini-dynamo-tests/kvrocks-2.14' };
 
 if (process.platform === 'linux') {
   const missing = Object.entries(packages).flatMap(([name, isInstalled]) => (isInstalled() ? [] : [name]));
@@ -108,6 +109,7 @@ if (process.platform === 'linux') {
     install('micromamba', [name], () => createEnvironment(path.join(pinnedDeno.program, '../..'), [name]));
   }
   if (!isForBench && !existsSync(pinnedBun.program)) install('npm', ['bun'], unpackBun);
+  if (isForBench && !hasProgram('kvrocks')) install('micromamba', [pinnedKvrocks.name], installKvrocks);
   if (isForApplications && !existsSync(pinnedRspamd.folder)) install('apt-get', ['rspamd'], unpackRspamd);
 }
 
@@ -162,6 +164,12 @@ function copyProgram(program, [name = '', ...others]) {
     if (others.length === 0) throw error;
     copyProgram(program, others);
   }
+}
+
+/** Links the program instead of copying it, because Kvrocks finds its libraries relative to its own file. */
+function installKvrocks() {
+  createEnvironment(pinnedKvrocks.folder, [pinnedKvrocks.name]);
+  run('ln', ['-sf', path.join(pinnedKvrocks.folder, 'bin/kvrocks'), binFolder]);
 }
 
 /** Unpacks the whole package, because rspamd needs its own libraries, Lua modules and stock configuration. */

@@ -1,4 +1,4 @@
-/** The installer of `make test-system`, with stand-ins for apt-get, dpkg-deb and cp that only note their arguments. */
+/** The installer of `make test-system`, with stand-ins for the programs that it runs, which only note their arguments. */
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -15,6 +15,7 @@ const script = path.join(import.meta.dirname, '../../scripts/test/install-test-t
 function install(
   context: TestContext,
   promtoolPackage: string,
+  args: readonly string[] = [],
 ): { code: number | null; said: string; calls: string } {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
   context.after(() => rmSync(folder, { recursive: true }));
@@ -25,6 +26,8 @@ function install(
     'dpkg-deb': `if [ $1 = --field ]; then echo 'adduser, libc6 (>= 2.34), libjs-jquery, nginx-common'; exit; fi
       /bin/mkdir -p usr/bin; : > usr/bin/\${2%-server}; : > usr/bin/$2; [ $2 != ${promtoolPackage} ] || : > usr/bin/promtool`,
     cp: '',
+    ln: '',
+    micromamba: '',
   };
   for (const [name, text] of Object.entries(programs)) {
     writeFileSync(path.join(folder, name), `#!/bin/sh\necho ${name} "$@" >> ${log}\n${text}\n`, {
@@ -32,7 +35,7 @@ function install(
     });
   }
   const asRoot = '--import=data:text/javascript,process.getuid=()=>0';
-  const { status, stderr } = spawnSync(process.execPath, [asRoot, script], {
+  const { status, stderr } = spawnSync(process.execPath, [asRoot, script, ...args], {
     env: { PATH: folder },
     encoding: 'utf8',
   });
@@ -58,3 +61,15 @@ test('a program that cannot be installed fails the installer', { skip: withoutLi
   assert.equal(code, 1);
   assert.match(said, /^promtool could not be installed: the package prometheus has no promtool$/m);
 });
+
+test(
+  'Kvrocks is installed only for the benchmark, and stays in its environment',
+  { skip: withoutLinux },
+  (context) => {
+    const { code, said, calls } = install(context, 'promtool', ['--bench']);
+    assert.equal(code, 0, said);
+    const [, prefix] = /^micromamba create .*--prefix (\S+) .* kvrocks=2\.14$/m.exec(calls) ?? [];
+    assert.ok(calls.includes(`ln -sf ${prefix}/bin/kvrocks /usr/local/bin\n`), calls);
+    assert.doesNotMatch(install(context, 'promtool').calls, /kvrocks/);
+  },
+);
