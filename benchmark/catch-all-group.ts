@@ -1,5 +1,6 @@
 /**
- * Prints the table in docs/guides/migrating-from-redis.md: three nodes with the default key groups, and with the catch-all group `""`.
+ * Measures what the catch-all key group `""` does to the rates of commands and scripts, by comparing three nodes that have it with three
+ * that have the default key groups.
  * Both clusters run all the time, and `redis-benchmark` drives them alternately, through one node.
  *
  *   node benchmark/catch-all-group.ts [--rounds 3]

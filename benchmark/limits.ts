@@ -1,6 +1,7 @@
 /**
- * Sends every family of commands and routes with large requests or replies to one node with a small heap: first from a lone client, then
- * pipelined from many connections, with further clients that never read. Prints the peak memory and the longest stall of each family.
+ * Measures the peak memory and the longest stall of one node with a small heap, for every family of commands and routes with large
+ * requests or replies. Each family is sent first from a lone client, and then pipelined from many connections, beside clients that never
+ * read. A stall is the longest CPU time for which the node serves nothing else.
  *
  * Exits with 1 if the node dies, if the lone client is refused, or if a request ends with neither its reply nor a refusal for overload.
  *

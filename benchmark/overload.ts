@@ -1,5 +1,5 @@
 /**
- * Sends three times as many requests as the cluster can serve, and measures goodput and recovery time.
+ * Measures goodput and recovery time when a cluster gets three times as many requests as it can serve.
  *
  * Each round first finds the peak throughput in a closed loop. It then runs an open loop at half the peak, which is the normal load. Next
  * it sends three times the peak, from clients that time out and retry. Finally it returns to the normal load, and checks every second

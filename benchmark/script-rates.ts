@@ -1,4 +1,9 @@
-/** `npx node benchmark/script-rates.ts` prints the rates of the scripts of job queues and rate limiters, in simulated time. */
+/**
+ * Measures how often per second the scripts of job queues and rate limiters can run, in simulated time. It compares clients on three
+ * nodes, clients on one node, and clients on three nodes whose keys are in a key group.
+ *
+ *   npx node benchmark/script-rates.ts
+ */
 
 import { layouts, measureBurstMs, measureRate, shapes } from '../test/support/sim/script-rates.ts';
 

@@ -36,20 +36,6 @@ export function readCpuSeconds(pids: readonly number[]): number | undefined {
 
 let ticksPerSecond: number | undefined;
 
-/** CPU seconds of the processes' main threads. The rest of `readCpuSeconds` is compilation, garbage collection and file I/O. */
-export function readMainThreadSeconds(pids: readonly number[]): number | undefined {
-  const nanoseconds = (pid: number): number =>
-    Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'utf8'), 10);
-  return sumOverProcesses(pids, (pid) => nanoseconds(pid) / 1e9);
-}
-
-/** The number of write system calls that the processes have made, to sockets and to files. */
-export function readWriteCalls(pids: readonly number[]): number | undefined {
-  return sumOverProcesses(pids, (pid) =>
-    Number(/^syscw: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]),
-  );
-}
-
 /**
  * Parses the CPU ticks (fields 14 and 15) from `/proc/<pid>/stat`. Fields are counted from the end of the process name, because the name
  * may contain spaces and parentheses.

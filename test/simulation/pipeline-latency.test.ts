@@ -1,4 +1,4 @@
-/** Upper bounds on what one Redis connection waits for, in simulated time. `benchmark/pipeline-latency.ts` prints the figures. */
+/** Upper bounds on what one Redis connection waits for, in simulated time. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

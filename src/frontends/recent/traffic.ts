@@ -121,11 +121,11 @@ export class Traffic {
       counts.sumMs += tookMs;
       this.latencies.add(tookMs);
     }
-    if (outcome !== 'rejected') this.trackKeys(request);
+    if (outcome !== 'rejected') this.#trackKeys(request);
   }
 
-  /** The part of `record` that finds hot keys. `benchmark/accounting.ts` measures its cost. */
-  trackKeys(request: AccountedRequest): void {
+  /** The part of `record` that finds hot keys. */
+  #trackKeys(request: AccountedRequest): void {
     if (--this.#untilSample === 0 || request.isContended || request.bytes >= largeBytesMin)
       this.#rankKeys(request);
   }
