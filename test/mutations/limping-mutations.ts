@@ -22,14 +22,6 @@ export const limpingMutations: readonly Mutation[] = [
     tests,
   },
   {
-    name: 'limping-heeds-one-vote',
-    guarantee: 'a node that has one vote, and whose other peers lag, does not wait for their votes',
-    file: 'src/replica/advertised-node/limp-watchdog.ts',
-    find: ' || (hasVote && peer.isLagging)',
-    replace: '',
-    tests,
-  },
-  {
     name: 'limping-spell-doubles',
     guarantee: 'each relapse doubles the prompt spell',
     file: 'src/replica/advertised-node/limp-watchdog.ts',

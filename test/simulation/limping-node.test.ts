@@ -50,7 +50,7 @@ test('a limping master gives up its roles, names its successor, and stays a repl
     harness.slowDown(1, 600);
     await world.sleep(4 * second);
     assert.deepEqual(listMasters(nodes), ['n2']);
-    assert.match(node(1).master.unhealthyReason() ?? '', /this node is limping/);
+    assert.match(node(1).master.unhealthyReason() ?? '', /limping: most of its peers/);
     assert.ok(node(1).master.isCutOff);
     assert.ok(node(1).readiness().ready);
     for (const { api } of nodes) {
@@ -71,13 +71,14 @@ test('a master whose heartbeats time out steps down without the verdict of its p
     assert.ok(node(2).master.isWithdrawn('n1'));
   }));
 
-/** Delays one direction of each of these links. */
-function delayLinks(
-  { cluster }: SimHarness,
-  links: readonly (readonly [from: SimNode, to: SimNode])[],
-  delayMs: number,
-): void {
-  const delay = { delayMicrosMin: delayMs * 1_000, delayMicrosMax: delayMs * 1_000 };
+type Link = readonly [from: SimNode, to: SimNode];
+
+function listLinks(nodes: readonly SimNode[]): readonly Link[] {
+  return nodes.flatMap((from) => nodes.map((to): Link => [from, to]));
+}
+
+function delayLinks({ cluster }: SimHarness, links: readonly Link[], delayMs: number): void {
+  const delay = { delayMicrosMin: delayMs * 1_000, delayMicrosMax: (delayMs + 10) * 1_000 };
   for (const [from, to] of links) cluster.network.setLink(from.id, to.id, { ...healthyLink, ...delay });
 }
 
@@ -96,20 +97,25 @@ test('a master whose link fills up steps down at its first lost heartbeat, altho
   }
 });
 
-test('a master steps down on one vote if its other peer lags too, before the vote of that peer arrives', () =>
-  withMasterN1({}, async (harness) => {
-    const [master, near, far] = harness.nodes;
-    delayLinks(harness, [[master, near]], 300);
-    delayLinks(harness, [[far, master]], 1_500);
-    await harness.cluster.waitUntil(() => harness.node(1).master.isCutOff, 5 * second, 10_000);
-    assert.match(harness.node(1).master.unhealthyReason() ?? '', /limping: its heartbeats/);
-  }));
+test('the vote over one slow link makes no node step down when all links become slow [slow]', async () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    await withSimCluster({ seed }, async (harness) => {
+      const { nodes, world } = harness;
+      await world.sleep(seed * 83_000);
+      delayLinks(harness, listLinks(nodes.slice(0, 2)), 750);
+      await world.sleep(5 * second);
+      delayLinks(harness, listLinks(nodes), 750);
+      await world.sleep(8 * second);
+      assert.equal(countStepDowns(harness), 0, `seed ${seed}`);
+    });
+  }
+});
 
 test('links that all answer just within `peerDownAfterMs` make no node step down [slow]', async () => {
   for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {
     await withMasterN1({}, async (harness) => {
       const { cluster, nodes, world } = harness;
-      const links = nodes.flatMap((from) => nodes.map((to) => [from, to] as const));
+      const links = listLinks(nodes);
       await world.sleep(phaseMs * 1_000);
       delayLinks(harness, links, 780);
       await world.sleep(10 * second);

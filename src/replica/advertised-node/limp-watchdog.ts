@@ -2,8 +2,7 @@
  * Decides whether this member steps down because it limps, and when it returns. It does no I/O, and takes `nowMs` as an argument.
  *
  * - It steps down if a majority names its node (`limp-vote.ts`). That verdict may never arrive over a bad link, so it also steps down if its
- *   heartbeats to a quorum time out, unless a busy CPU on either side explains that. A peer that names it does not count toward that quorum,
- *   and once one does, neither do the peers that lag.
+ *   heartbeats to a quorum time out, unless a busy CPU on either side explains that. A peer that names it does not count toward that quorum.
  * - It returns after a spell without such signs and with a prompt quorum. The spell doubles with each relapse, because a node without clients
  *   may only seem to have recovered.
  * - It does not step down, and returns at once, if the other nodes cannot spare it.
@@ -113,11 +112,8 @@ export class LimpWatchdog {
     const liveMembers = members.filter(({ isUp }) => isUp);
     const named = countVotes(members);
     this.#namedNode = named !== undefined && canSpare(named, liveMembers, isQuorum) ? named : undefined;
-    const namesSelf = (peer: MemberLag): boolean => peer.report?.laggingNode === self.node;
-    // A voter has a prompt quorum without this node. So not all links are slow, and the lag of the other peers is this node's too.
-    const hasVote = liveMembers.some(namesSelf);
-    const isLate = (peer: MemberLag): boolean => peer.isTimingOut || (hasVote && peer.isLagging);
-    const isInTouch = (peer: MemberLag): boolean => (!isLate(peer) || peer.wasBusy) && !namesSelf(peer);
+    const isInTouch = (peer: MemberLag): boolean =>
+      (!peer.isTimingOut || peer.wasBusy) && peer.report?.laggingNode !== self.node;
     const isOutOfTouch = !isBusy && !isQuorum(liveMembers.filter(isInTouch));
     // A peer cannot learn of a long computation until it has ended, and may have voted by then.
     const isNamed = !isBusy && named === self.node;
