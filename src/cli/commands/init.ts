@@ -151,7 +151,8 @@ async function add(folder: string, machines: readonly Machine[], hosts: readonly
 }
 
 function printInstallInstructions(folder: string, machines: readonly Machine[]): void {
-  printLine(`\nEach machine needs Node 20.16 or newer. Save the package as ${packageFile}, then run:\n`);
+  printLine('\nEach machine needs Node 22.3 or newer, or Node 20 from 20.16 on.');
+  printLine(`Save the package as ${packageFile}, then run:\n`);
   for (const machine of machines) printInstallCommands(folder, machine, [packageFile]);
 }
 
