@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../../test/support/frontends/test-harness.ts';
-import type { TreePage } from '../console/console-schemas.ts';
+import { chooseDecoding } from '../../../client/value-encoding.ts';
+import type { KeyInfoPage, TreePage } from '../console/console-schemas.ts';
 
 test('the key tree splits names at / and :, filters by pattern and type, and estimates the size of each branch', async (context) => {
   const { access } = createAccess({ ops: { isAdmin: true }, alice: { read: ['cart/'] } });
@@ -39,6 +40,28 @@ test('the key tree splits names at / and :, filters by pattern and type, and est
     about.keys.map(({ type }) => type),
     ['json', 'text', null],
   );
+});
+
+test('a key has the type json exactly if the client library parses its value', async (context) => {
+  const { request } = await startHarness(context);
+  const expected = {
+    'application/json': 'json',
+    'Application/JSON ; charset=utf-8': 'json',
+    'application/ld+json': 'json',
+    'model/gltf+json': 'json',
+    'application/json-seq': 'text',
+    'application/geo+json-seq': 'text',
+    'application/x-ndjson': 'text',
+    'text/json': 'text',
+    'text/plain; profile=a+json': 'text',
+  };
+  for (const [contentType, type] of Object.entries(expected)) {
+    await request('PUT', '/kv/a', { headers: { 'Content-Type': contentType }, body: '1' });
+    const reply = await request('POST', '/keys/about', { body: '{"keys":[{"key":"a"}]}' });
+    const { keys } = JSON.parse(String(reply.body)) as KeyInfoPage;
+    assert.equal(keys[0]?.type, type, contentType);
+    assert.equal(chooseDecoding(contentType, '1') === 'json', type === 'json', contentType);
+  }
 });
 
 test('the first page names every first-level branch that the user may read, up to 1,000', async (context) => {
