@@ -7,6 +7,7 @@ import { CommandLine } from './command-line.tsx';
 import { toDisplayName } from './key-names.ts';
 import { errorMessage, send } from './api-client.ts';
 import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts';
+import { describeEmptyFailureList } from './incident.ts';
 import { QueueSearch } from './queue-search.ts';
 import { fetchQueueCounts, type QueueCounts } from './queues.ts';
 import { usePolling } from './use-polling.ts';
@@ -75,13 +76,18 @@ export function ActivityPane({ snapshot, queueScan, tab, onTab, onOpen }: Activi
           <CommandLine node={snapshot.cluster?.id ?? ''} />
         </div>
         {tab === 'failed' && (
-          <Requests requests={failed} columns={failedColumns} emptyText="No request failed" onOpen={onOpen} />
+          <Requests
+            requests={failed}
+            columns={failedColumns}
+            emptyText={describeEmptyFailureList(snapshot)}
+            onOpen={onOpen}
+          />
         )}
         {tab === 'slow' && (
           <Requests
             requests={slow}
             columns={slowColumns}
-            emptyText="No request took more than 0.1 s"
+            emptyText="No request took more than 0.1 s in the last 10 minutes."
             onOpen={onOpen}
           />
         )}
@@ -169,7 +175,7 @@ function Requests({
   readonly columns: readonly Column<RequestRow>[];
   readonly emptyText: string;
 }): JSX.Element {
-  if (requests.length === 0) return <p>{emptyText} in the last 10 minutes.</p>;
+  if (requests.length === 0) return <p>{emptyText}</p>;
   return (
     <Table
       columns={columns}

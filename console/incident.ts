@@ -93,6 +93,16 @@ export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined 
   };
 }
 
+/** The text of the Failed tab while it lists no request. It must not contradict the alarm. */
+export function describeEmptyFailureList({ cluster, ready, isUnreachable }: ClusterSnapshot): string {
+  if (isUnreachable) return 'This page cannot list failed requests while its node is not responding.';
+  const readiness = cluster ?? ready;
+  const failureTitle = readiness === undefined ? '' : describeFailing(readiness);
+  return failureTitle === ''
+    ? 'No request failed in the last 10 minutes.'
+    : `${failureTitle}, but this page cannot list the requests that clients send to unreachable nodes.`;
+}
+
 /** Chooses the most urgent cause. Findings come after the faults of nodes, but replace the symptoms of load, which they explain. */
 function chooseCause(
   cluster: ClusterStats,

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { detectIncident, type Incident } from '../../console/incident.ts';
+import type { ClusterSnapshot } from '../../console/cluster-snapshot.ts';
+import { describeEmptyFailureList, detectIncident, type Incident } from '../../console/incident.ts';
 import { applyFindings, toColumns } from '../../console/traffic.ts';
 import type { ClusterStats } from '../../src/frontends/http/console/console-schemas.ts';
 import type { Finding } from '../../src/frontends/http/console/traffic-schemas.ts';
@@ -19,13 +20,17 @@ const samples = [5_000, 70_000, 75_000].map((at) => ({
   p99_ms: 1_500,
 }));
 
-function detect(
+function detect(...args: Parameters<typeof createSnapshot>): Incident | undefined {
+  return detectIncident(createSnapshot(...args));
+}
+
+function createSnapshot(
   findings: Finding[],
   overrides: Partial<ClusterStats> = {},
   atMs = 60_000,
-): Incident | undefined {
+): ClusterSnapshot {
   const none = { keys: [], remedy: '' };
-  return detectIncident({
+  return {
     cluster: {
       id: 'n1',
       epoch: 1,
@@ -53,7 +58,7 @@ function detect(
     isUnreachable: false,
     atMs,
     remarksSinceMs: 0,
-  });
+  };
 }
 
 test('a hot key is blamed instead of the node that suffers from it, and its conflicts are counted [slow]', () => {
@@ -136,4 +141,16 @@ test('without a quorum, an empty list of failed requests is not reported as good
         `Clients must expect ${kinds} to fail`,
       );
   assert.equal(detect([], { members })?.impact.title, 'No request failed in the last minute');
+});
+
+test('an empty Failed tab reports good news only while the node responds and has a quorum', () => {
+  const healthy = createSnapshot([]);
+  assert.equal(describeEmptyFailureList(healthy), 'No request failed in the last 10 minutes.');
+  const ready = { read: false, write: false, message: '' };
+  for (const [snapshot, expected] of [
+    [createSnapshot([], { write: false }), /^Writes are failing, but/],
+    [{ ...healthy, cluster: undefined, ready }, /^Reads and writes are failing, but/],
+    [{ ...healthy, isUnreachable: true }, /not responding/],
+  ] as const)
+    assert.match(describeEmptyFailureList(snapshot), expected);
 });

@@ -523,7 +523,8 @@ describe('the console', { skip: withoutBrowser() }, () => {
     );
     const reader = await open('', { extraHTTPHeaders: { Authorization: 'Bearer reports' } });
     await says('.alarm', /^Reads and writes are failing.*Tell an operator/, reader);
-    assert.doesNotMatch(await reader.locator('.alarm').innerText(), /No request failed/);
+    await reader.getByRole('tab', { name: /^Failed/ }).click();
+    assert.doesNotMatch(await reader.locator('body').innerText(), /no request failed/i);
     assert.deepEqual(await accessibilityFaults(reader), []);
     await reader.close();
     await cluster.start('n2');
