@@ -2,11 +2,12 @@
 
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
 import type { EditorProps } from './editor.ts';
 import { isJson, detectLineStyle, toOneLineJson, prettyJson, type LineStyle } from './json-text.ts';
-import { toBase64, toKeyBytes, toKeyPath } from './key-names.ts';
+import { toBase64, toKeyBytes, toKeyFields, toKeyPath } from './key-names.ts';
 import { diffLines } from './diff-merge.ts';
-import { ApiError, run, send, toText, toArg } from './api-client.ts';
+import { ApiError, post, run, send, toText, toArg } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 import { Outcome, SaveBar, type Change } from './save-bar.tsx';
 import { SideBySide } from './siblings.tsx';
@@ -138,11 +139,14 @@ function useTextEditor({ name, metadata, version, onSaved }: EditorProps): TextE
   const save = async (): Promise<void> => {
     if (draft === undefined) return;
     try {
-      const base = isNew ? undefined : (conflicting ?? draft.base);
+      // After a conflict, `isNew` is out of date until the next poll.
+      const base = conflicting ?? (isNew ? undefined : draft.base);
       const keptType = base === undefined ? metadata.newType : base.type;
       await write(name, draft.text, base, draft.becomesJson ? 'application/json' : keptType);
     } catch (error) {
       if (!(error instanceof ApiError) || error.status !== 412) throw error;
+      // If the key has been deleted, the read fails, and the next save creates the key.
+      setConflicting(undefined);
       setConflicting(await read(name, 0));
       return;
     }
@@ -279,7 +283,11 @@ async function write(
     // Active-active keys and keys with siblings reject conditional writes. Fall back to a causal context, which also replaces only the
     // version that was read.
     if (!(error instanceof ApiError) || error.status !== 400) throw error;
-    await put(base === undefined ? {} : { 'X-Causal-Context': base.etag });
+    if (base !== undefined) return await put({ 'X-Causal-Context': base.etag });
+    // A new key has no causal context, so check that no other client has created it during the edit.
+    const { keys } = await post<KeyInfoPage>('keys/about', { keys: [toKeyFields(name)] });
+    if (keys[0]?.type !== null) throw new ApiError(412, '', 'The key already exists.');
+    await put({});
   }
 }
 

@@ -191,6 +191,28 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.equal((await db.get('flag/json'))?.value, false);
   });
 
+  test('a new key does not replace one that another client creates meanwhile, even without conditional writes', async () => {
+    // This page's errors are not collected, since the node refuses its conditional writes to keys with siblings.
+    const editor = await openPage(browser, { viewport: { width: 1280, height: 800 } });
+    await editor.goto(`${cluster.url('n1')}/ui`);
+    for (const name of ['raced', 'notes/raced', 'notes/new']) {
+      const url = `${cluster.url('n2')}/kv/${name}`;
+      await choose(name, editor);
+      await says('#outcome', 'This key does not exist yet.', editor);
+      await editor.locator('#value').fill('mine');
+      if (name.endsWith('raced')) {
+        await fetch(url, { method: 'PUT', body: 'theirs' });
+        await editor.locator('#write').click();
+        await says('#write', 'Save yours', editor);
+        assert.equal(await (await fetch(url)).text(), 'theirs');
+      }
+      await editor.locator('#write').click();
+      await says('#outcome', 'Saved.', editor);
+      assert.equal(await (await fetch(url)).text(), 'mine');
+    }
+    await editor.close();
+  });
+
   test('only the changed elements of a collection are sent, and concurrent edits are detected', async () => {
     await run(
       ['ZADD', 'board:weekly', 18240, 'ada', 15210, 'grace', 9000, 'ken'],
