@@ -30,7 +30,7 @@ export function sendOnceOptions(method: string, body: string | Uint8Array | unde
   return resendsPost || (isBun && method !== 'POST') ? { keepalive: false } : {};
 }
 
-/** Deno streams an empty body in chunks. A node that refuses that for an addition gets it without a body, which Deno may resend. */
+/** compat(0.6.0): these nodes refuse an addition whose empty body is chunked. They get it without a body, which Deno may resend. */
 function withUnchunkedFallback<Request extends Write>(request: Request): Request {
   const fallback = ({ message }: StoreError): Request | undefined =>
     message.includes('?add=') ? { ...request, mayBeResent: true } : undefined;

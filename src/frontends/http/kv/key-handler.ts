@@ -281,8 +281,8 @@ export class KeyHandler {
       );
     }
     checkWriteHeaders(headers);
-    if (add === undefined || hasBody(headers))
-      throw badRequest('POST increments a number: pass the amount as ?add=5, without a body');
+    const usage = 'POST increments a number: pass the amount as ?add=5, without a body';
+    if (add === undefined || Number(headers['content-length'] ?? 0) > 0) throw badRequest(usage);
     checkAtomicOptions(request);
     const write = {
       kind: 'add',
@@ -292,7 +292,11 @@ export class KeyHandler {
       maximum,
       ...parsePrecondition(headers),
     } as const;
-    void receiveAndWrite(exchange, undefined, () => writeAtomically(this.#options, exchange, write));
+    // A chunked body may turn out to be empty, as the client library's is in Deno.
+    void receiveAndWrite(exchange, hasBody(headers) ? this.#options : undefined, async (body) => {
+      if (body.length > 0) throw badRequest(usage);
+      await writeAtomically(this.#options, exchange, write);
+    });
   }
 
   /** Parses the key and options of a request. `value` is left empty; only a PUT needs it, and sets it later. */
