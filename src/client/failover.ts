@@ -108,8 +108,8 @@ const routingTimeoutMs = 1_000;
 /** Backoff after all nodes have failed. It starts short, in case a node is only restarting. */
 const backoffMsMin = 50;
 const backoffMsMax = 1_000;
-/** A call gives up once each node has shown a certificate of an untrusted CA this often. The second try allows for a proxy's next node. */
-const untrustedAttemptsMax = 2;
+/** A call gives up after this many rounds in which every attempt met an untrusted CA. The second allows for a proxy's next node. */
+const untrustedRoundsMax = 2;
 /** The maximum delay of `setTimeout`. A longer delay, such as a `timeoutMs` of `Infinity`, would fire immediately. */
 const timerMsMax = 2 ** 31 - 1;
 
@@ -232,8 +232,8 @@ export class ClientSession {
     const { replicas, lastResorts } = this.#listReplicas(request);
     /** The configured nodes that have failed since the last backoff. */
     const failedNodes: Node[] = [];
-    /** The nodes of the latest attempts, as long as each of them met an untrusted CA. */
-    let untrustedNodes: readonly Node[] = [];
+    /** The last round in which an attempt failed for another reason than an untrusted CA. */
+    let lastTrustedRound = -1;
     // Each replica is tried once. Only failures of configured nodes count towards the backoff.
     for (let round = 0; ;) {
       request.signal?.throwIfAborted();
@@ -261,9 +261,11 @@ export class ClientSession {
         (retryOf !== undefined && response.isConfirmedNotApplied !== true);
       if (bestError === undefined || rankError(response.error) >= rankError(bestError))
         bestError = response.error;
-      untrustedNodes = isUntrustedIssuer(response.error.cause) ? [...untrustedNodes, node] : [];
-      const isRetryable =
-        response.isRetryable && (request.isStream === true || !this.#trustsNoNode(untrustedNodes));
+      if (replica === undefined) failedNodes.push(node);
+      const isRoundOver = failedNodes.length >= this.#nodes.length && lastResorts.length === 0;
+      if (!isUntrustedIssuer(response.error.cause)) lastTrustedRound = round;
+      const trustsNoNode = isRoundOver && round - lastTrustedRound >= untrustedRoundsMax;
+      const isRetryable = response.isRetryable && (request.isStream === true || !trustsNoNode);
       const reportedError = isRetryable ? bestError : response.error;
       const isFirstUnknown =
         reportedError.outcome === 'unknown' && retryOf === undefined && !hasUntrackedAttempt;
@@ -275,21 +277,13 @@ export class ClientSession {
       retryOf = response.retryOf ?? retryOf;
       context = response.context ?? context;
       hasUntrackedAttempt ||= response.error.outcome === 'unknown' && response.retryOf === undefined;
-      if (replica === undefined) failedNodes.push(node);
-      if (failedNodes.length < this.#nodes.length || lastResorts.length > 0) continue;
+      if (!isRoundOver) continue;
       failedNodes.length = 0;
       round++;
       if (now() + backoffMs >= deadline) throw error;
       await this.sleep(backoffMs, request.signal);
       backoffMs = Math.min(2 * backoffMs, backoffMsMax);
     }
-  }
-
-  #trustsNoNode(untrustedNodes: readonly Node[]): boolean {
-    return this.#nodes.every(
-      ({ baseUrl }) =>
-        untrustedNodes.filter((node) => node.baseUrl === baseUrl).length >= untrustedAttemptsMax,
-    );
   }
 
   /** Lists the nodes to try before the configured nodes, and the avoided replicas to try after them. */

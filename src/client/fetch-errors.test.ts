@@ -5,6 +5,7 @@ import { test } from 'node:test';
 
 import { idleClock } from '../../test/support/sim/idle-clock.ts';
 import { connect, type Client } from './client.ts';
+import { ClientSession } from './failover.ts';
 import { wasNeverSent } from './fetch-errors.ts';
 
 const failure = (message: string, fields: object = {}): Error => Object.assign(new Error(message), fields);
@@ -104,4 +105,25 @@ test('a subscription and a running watch outlast an untrusted CA', async () => {
   const values: unknown[] = [];
   for await (const found of watcher.db.watch('k')) if (values.push(found?.value) === 2) break;
   assert.deepEqual(values, [1, 11]);
+});
+
+test('the attempts on replicas count as no round of their own', async () => {
+  const attempt = async (replica: string, failures: readonly Error[]): Promise<number> => {
+    const remaining = [...failures];
+    const fetch = async (): Promise<Response> => {
+      const error = remaining.shift();
+      return await (error === undefined ? Promise.resolve(new Response()) : Promise.reject(error));
+    };
+    const session = new ClientSession(['https://a'], {
+      environment: { fetch, ...idleClock(), random: () => 0 },
+    });
+    const node = { baseUrl: replica, headers: {} };
+    return (await session.send({ method: 'GET', path: '/kv/k', node })).status;
+  };
+  // The configured node is a replica too, so one round tries it twice.
+  assert.equal(await attempt('https://a', [untrusted(), untrusted()]), 200);
+  // A replica that is only restarting spoils the first round.
+  const refused = systemError('connect', 'ECONNREFUSED');
+  assert.equal(await attempt('https://b', [refused, untrusted(), untrusted()]), 200);
+  await assert.rejects(attempt('https://a', [untrusted(), untrusted(), untrusted()]), /NODE_EXTRA_CA_CERTS/);
 });
