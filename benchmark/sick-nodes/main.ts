@@ -8,6 +8,7 @@
  *   --workers 2            the worker processes of each node
  *   --regions              adds a follower region of three nodes, with a read and a write through it
  *   --last-release n2      this node runs the last release. n1 is the sick node
+ *   --starts 10            instead of the matrix, times the contended scripts on this many new, healthy clusters (start-trial.ts)
  *   --out FOLDER           keeps each trial's logs, samples and result, and the table
  *
  * It needs Linux, two idle cores, and the programs of `install-test-tools.mjs --nightly`. The exit code is 0 if the matrix passes, 1 if it
@@ -25,7 +26,14 @@ import { checkNamespaceSupport, runInNetworkNamespace } from '../../test/e2e/fau
 import { extractPreviousProgram } from '../../test/support/releases/previous-release.ts';
 import { releases } from '../../test/support/releases/release-list.ts';
 import { controls } from './controls.ts';
-import { formatSummary, formatTrial, listFailures, type TrialResult } from './report.ts';
+import {
+  formatSummary,
+  formatTrial,
+  isStartBad,
+  listFailures,
+  type StartResult,
+  type TrialResult,
+} from './report.ts';
 import type { ClusterPlan } from './sick-cluster.ts';
 import { sicknesses } from './sicknesses.ts';
 
@@ -36,6 +44,7 @@ const { values, positionals } = parseArgs({
     workers: { type: 'string', default: '1' },
     regions: { type: 'boolean', default: false },
     'last-release': { type: 'string' },
+    starts: { type: 'string' },
     out: { type: 'string' },
   },
 });
@@ -65,22 +74,40 @@ const earlier = await installLastRelease(values['last-release']);
 // Nodes and `status` start as fast from the bundle as they do from the package.
 process.env['NODE_OPTIONS'] = await bundleCli();
 
-const results: TrialResult[] = [];
-const unmeasured: string[] = [];
-for (const { name, description } of chosen) {
-  console.log(`${name}: ${description}`);
-  const result = await runTrial(name);
-  if (result === undefined) unmeasured.push(`${name}: the trial could not run`);
-  else results.push(result);
-  if (result !== undefined) console.log(formatTrial(result));
-}
-const failures = [...listFailures(results), ...unmeasured];
-const summary = formatSummary(results);
-writeFileSync(join(outFolder, 'summary.md'), `${summary}\n`);
-console.log(['', ...failures.map((failure) => `FAILED ${failure}`), '', summary].join('\n'));
-if (failures.length > 0) process.exitCode = unmeasured.length > 0 ? 2 : 1;
+await (values.starts === undefined ? runMatrix() : runStarts(parseCount('starts', 1)));
 
-async function runTrial(name: string): Promise<TrialResult | undefined> {
+async function runMatrix(): Promise<void> {
+  const results: TrialResult[] = [];
+  const unmeasured: string[] = [];
+  for (const { name, description } of chosen) {
+    console.log(`${name}: ${description}`);
+    const result = await runTrial<TrialResult>('trial.ts', name);
+    if (result === undefined) unmeasured.push(`${name}: the trial could not run`);
+    else results.push(result);
+    if (result !== undefined) console.log(formatTrial(result));
+  }
+  const failures = [...listFailures(results), ...unmeasured];
+  const summary = formatSummary(results);
+  writeFileSync(join(outFolder, 'summary.md'), `${summary}\n`);
+  console.log(['', ...failures.map((failure) => `FAILED ${failure}`), '', summary].join('\n'));
+  if (failures.length > 0) process.exitCode = unmeasured.length > 0 ? 2 : 1;
+}
+
+async function runStarts(count: number): Promise<void> {
+  const results: StartResult[] = [];
+  for (let number = 1; number <= count; number++) {
+    console.log(`start ${number}`);
+    const result = await runTrial<StartResult>('start-trial.ts', `start-${number}`);
+    results.push(result ?? giveUp('the trial could not run'));
+  }
+  const badCount = results.filter(isStartBad).length;
+  console.log(
+    `\nBad starts: ${badCount} of ${count}. Slowest script: ${Math.max(...results.map(({ slowestMs }) => slowestMs))} ms.`,
+  );
+  if (badCount > 0) process.exitCode = 1;
+}
+
+async function runTrial<Result>(program: string, name: string): Promise<Result | undefined> {
   const [dataFolder, logFolder] = [join(scratch, 'data'), join(outFolder, name)];
   for (const folder of [dataFolder, logFolder]) {
     rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
@@ -88,13 +115,9 @@ async function runTrial(name: string): Promise<TrialResult | undefined> {
   }
   const hasRegions = values.regions;
   const plan: ClusterPlan = { nodes, workers, hasRegions, earlier, dataFolder, logFolder, diskLibrary };
-  const code = await runInNetworkNamespace([
-    join(import.meta.dirname, 'trial.ts'),
-    name,
-    JSON.stringify(plan),
-  ]);
+  const code = await runInNetworkNamespace([join(import.meta.dirname, program), name, JSON.stringify(plan)]);
   if (code !== 0) return undefined;
-  return JSON.parse(readFileSync(join(logFolder, 'result.json'), 'utf8')) as TrialResult;
+  return JSON.parse(readFileSync(join(logFolder, 'result.json'), 'utf8')) as Result;
 }
 
 /** Runs outside the namespaces, which cannot reach a package registry. */
@@ -114,7 +137,7 @@ function removeOnExit(folder: string): string {
   return folder;
 }
 
-function parseCount(option: 'nodes' | 'workers', min: number): number {
+function parseCount(option: 'nodes' | 'workers' | 'starts', min: number): number {
   const count = Number(values[option]);
   if (!Number.isInteger(count) || count < min) giveUp(`--${option} must be a whole number, at least ${min}`);
   return count;

@@ -22,7 +22,18 @@ export interface TrialResult {
   readonly ownPauseMs: number;
 }
 
+/** The contended scripts in the first seconds of a healthy cluster. */
+export interface StartResult {
+  readonly slowestMs: number;
+  readonly failures: number;
+}
+
 const badCellsMax = 2;
+const startScriptMsMax = 2_000;
+
+export function isStartBad({ slowestMs, failures }: StartResult): boolean {
+  return slowestMs > startScriptMsMax || failures > 0;
+}
 
 /** The reasons why the matrix fails. It passes if there are none. */
 export function listFailures(results: readonly TrialResult[]): readonly string[] {
