@@ -470,12 +470,18 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await says('.answers', '1) "mail"');
   });
 
-  test('a slow request is listed with its node, and leads to its key', async () => {
+  test('a slow request is listed with its node and its reason, and leads to its key', async () => {
     await run(['CONFIG', 'SET', 'slowlog-log-slower-than', 0]);
     await fetch(`${cluster.url('n2')}/kv/old:cart`, { headers: { 'User-Agent': 'archive/1' } });
     await run(['CONFIG', 'SET', 'slowlog-log-slower-than', 60_000_000]);
     await page.locator('#tab-slow').click();
     const row = page.locator('#panel tr', { hasText: /ms.*archive.*GET old:cart.*n2/ });
+    const reason = row.locator('code[title]');
+    assert.equal(await reason.textContent(), 'replicas');
+    assert.match((await reason.getAttribute('title')) ?? '', /^replicas: [\d,]+ ms$/m);
+    const [titles, cells] = [page.locator('#panel th'), row.locator('td')];
+    assert.deepEqual((await titles.allTextContents()).slice(4, 8), ['Reason', 'Queued', 'Runs', 'Rounds']);
+    assert.deepEqual((await cells.allTextContents()).slice(4, 8), ['replicas', '0 ms', '1', '0']);
     await row.getByRole('button').click();
     await shows('#value', 'of old:cart');
     assert.deepEqual(await accessibilityFaults(page), []);

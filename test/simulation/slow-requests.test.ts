@@ -75,6 +75,10 @@ const requests = [
   [overRedis('SET plain 1'), 0],
   [overRedis('GET plain'), 0],
   [overRedis('STRLEN plain'), 0],
+  [overRedis('SCAN 0'), 0],
+  [overRedis('KEYS *'), 0],
+  [overRedis('RANDOMKEY'), 0],
+  [overRedis('DBSIZE'), 0],
   [overRedis('INCR n'), 1],
   [overRedis('SET {group}a 1'), 1],
   [overRedis('MULTI', 'INCR a', 'INCR b', 'EXEC'), 1],
@@ -116,6 +120,18 @@ test('overload: every kind of request waits for admission', (context) =>
       const { reason, queuedMs } = await sending;
       assert.deepEqual([reason, Math.round(queuedMs / 100)], ['overload', 3], `request ${index}`);
     }
+  }));
+
+test('overload: reads that share one read of their key group all get its wait', (context) =>
+  withWorkers(1, {}, async (harness) => {
+    const { mock } = context.mock.method(AdmissionGate.prototype, 'tryEnter');
+    await harness.connect(harness.machine(1)).call('SET {group}a 1');
+    const gate = mock.calls[0]?.this as AdmissionGate;
+    gate.close();
+    const reads = ['a', 'b', 'c'].map((key) => overRedis(`GET {group}${key}`)(harness, harness.machine(1)));
+    await harness.world.sleep(300 * millisecond);
+    gate.open();
+    for (const { reason } of await Promise.all(reads)) assert.equal(reason, 'overload');
   }));
 
 test('pipeline: the wait for an earlier request counts in SLOWLOG, for the first of those that waited together', () =>
@@ -219,6 +235,22 @@ for (const [api, increment] of increments) {
       assert.equal(harness.count('workers.forwarded'), 2);
     }));
 }
+
+test('forwarding: a quick update waits for a slow one in the same message to a worker', (context) =>
+  withWorkers(2, {}, async (harness) => {
+    const [replica = assert.fail(), other = assert.fail()] = harness.workers;
+    const [slowKey, quickKey] = Array.from({ length: 20 }, (_, index) => `k${index}`).filter((key) =>
+      harness.node(1).placementOf(bytes(key)).owners.includes(replica.id),
+    );
+    context.mock.method(TransactionLedgers.prototype, 'commit', () => new Promise(() => {}));
+    const rival = harness.connect(harness.machine(2));
+    for (const request of ['MULTI', `INCR ${slowKey}`, 'INCR other', 'EXEC']) void rival.call(request);
+    await harness.world.sleep(50 * millisecond);
+    const client = harness.connect(other);
+    client.session.server.history.recent.slowerThanMs = 0;
+    await Promise.all([slowKey, quickKey].map((key) => client.call(`INCR ${key}`)));
+    assert.deepEqual(listSlow(client), [`INCR ${slowKey}: contention`, `INCR ${quickKey}: forwarding`]);
+  }));
 
 test('undeclared-keys: a script that follows a chain of keys on other nodes runs again for each', () =>
   withWorkers(1, { nodes: 6 }, async (harness) => {

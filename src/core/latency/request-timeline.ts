@@ -24,7 +24,7 @@ export const requestPhases = [
   'execution',
   /** Waiting for the replies of replicas, and so for their disks. */
   'replicas',
-  /** In transit to another worker, or in another region. */
+  /** In transit to another worker, waiting there for the other updates of its message, or in another region. */
   'forwarding',
   /** Receiving the body of an HTTP request. */
   'upload',
@@ -76,6 +76,11 @@ export class RequestTimeline implements TimelineTotals {
 
   get phase(): RequestPhase {
     return this.#phase;
+  }
+
+  /** Whether the request has come out of a queue. */
+  get hasQueued(): boolean {
+    return this.durationsMs.some((ms, index) => index < queuePhaseCount && ms > 0);
   }
 
   enter(phase: RequestPhase): void {

@@ -127,7 +127,7 @@ export class GroupScan {
   /** Opens each entry that is a key group, and drops the groups in which no key matches. */
   async #readGroups(entries: readonly KeyEntry[], request: ScanRequest): Promise<readonly EntryWithGroup[]> {
     const { keys, readGroup } = this.#options;
-    const { client, timeoutMs } = request;
+    const { client, timeline, timeoutMs } = request;
     const reads = entries.map(async (entry): Promise<EntryWithGroup[]> => {
       const { key, confirmedGroup } = entry;
       const groupKey = keys.groupOf(keyBytes(key));
@@ -136,7 +136,7 @@ export class GroupScan {
       if (!equalBytes(groupKey, key)) return keys.isMigrated ? [] : [{ entry, group: undefined }];
       const group =
         confirmedGroup === undefined
-          ? await readGroup(groupKey, { client, timeoutMs })
+          ? await readGroup(groupKey, { client, timeline, timeoutMs })
           : this.#open(confirmedGroup);
       if (group.kind !== 'read') return [{ entry, group }];
       const keyCount = (await withPages(group.pages, () => countKeys(group.tree, request)))?.result;

@@ -110,6 +110,7 @@ export class GroupedRequests implements ClientRequests {
       timeline: first.timeline,
       ...(isSingleClient ? { client: first.client } : {}),
     });
+    shareWait(reads);
     if (snapshot.kind === 'unavailable') return reads.map(() => snapshot);
     const { pages, answered, required } = snapshot;
     let refusal: ReturnType<ReadMemoryBudget['admit']>;
@@ -168,4 +169,12 @@ export function toFoundOutcome(
   const version = { value, contentType, expiresAtMs, dot, tombstone: false, checksum: 0 };
   if (pages === undefined) return { kind: 'found', version, answered, required };
   return { kind: 'found', version: { ...version, isTree: true }, pages, answered, required };
+}
+
+/** The shared read of a group has the timeline of the first request. The others need one only if that read had to queue. */
+function shareWait(reads: readonly ReadRequest[]): void {
+  const shared = reads[0]?.timeline;
+  if (shared?.hasQueued !== true) return;
+  shared.update();
+  for (const { timeline } of reads) if (timeline !== shared) timeline?.include(shared);
 }

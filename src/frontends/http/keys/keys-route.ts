@@ -31,7 +31,7 @@ interface KeysQuery {
 export function keysRoute(node: NodeApi): Route {
   return route('GET /keys', 'user', async ({ query, exchange }) => {
     if (isOrderedListing(query)) return await listInOrder(node, query, exchange);
-    const { user } = exchange;
+    const { user, timeline } = exchange;
     const { from, limit, prefix } = parseKeysQuery(query);
     const nowMs = node.wallNow();
     const isVisible = ({ key, fingerprint }: KeyEntry): boolean =>
@@ -40,8 +40,8 @@ export function keysRoute(node: NodeApi): Route {
       user?.mayRead(key) !== false;
     const page =
       user?.mayReadAll === false
-        ? await scanReadable(node, { from, limit, prefix, isVisible })
-        : await node.scan({ from, limit, prefix, splitsGroups: true });
+        ? await scanReadable(node, { from, limit, prefix, timeline, isVisible })
+        : await node.scan({ from, limit, prefix, timeline, splitsGroups: true });
     if (page.kind !== 'page') throw new StoreError(page.code, page.message);
     return json({
       keys: page.entries.filter(isVisible).map(({ key }) => toKeyFields(key)),

@@ -34,12 +34,16 @@ interface Sample {
 }
 
 /** Counts or estimates the keys of its database that the client may read. An estimate has no expiry statistics. Throws `CommandError`. */
-export async function countLiveKeys(session: Session): Promise<KeyCounts> {
+export async function countLiveKeys(
+  session: Session,
+  timeline?: ScanRequest['timeline'],
+): Promise<KeyCounts> {
   const slots = await session.server.clusterClients.chooseShare(session, 'count');
-  const sample = await takeSample(session, await chooseRecordPrefixes(session), slots);
+  const recordPrefixes = await chooseRecordPrefixes(session);
+  const sample = await takeSample(session, { recordPrefixes, timeline }, slots);
   if (sample.share === 1) return sample.counts;
   // A few groups may hold most of the keys, so groups are sampled apart from the other records.
-  const groups = await takeSample(session, []);
+  const groups = await takeSample(session, { recordPrefixes: [], timeline });
   const total = sample.ungrouped / sample.share + groups.grouped / groups.share;
   // A cluster-mode client adds up the counts of all nodes.
   return new KeyCounts(Math.round((total * (slots?.size ?? slotCount)) / slotCount));
@@ -47,7 +51,7 @@ export async function countLiveKeys(session: Session): Promise<KeyCounts> {
 
 async function takeSample(
   session: Session,
-  recordPrefixes: ScanRequest['recordPrefixes'],
+  { recordPrefixes, timeline }: Pick<ScanRequest, 'recordPrefixes' | 'timeline'>,
   slots?: SlotShare,
 ): Promise<Sample> {
   const { node, server, mayReadAll } = session;
@@ -56,6 +60,7 @@ async function takeSample(
     limit: keysPageMax,
     prefix: database.prefix,
     recordPrefixes,
+    timeline,
     splitsGroups: true,
     // Listing a large key group takes seconds, and clients often request the key count as they connect.
     summarizesGroupsAbove: mayReadAll ? keysPageMax : Infinity,

@@ -6,6 +6,7 @@
  * command deletes the rest.
  */
 
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
@@ -45,13 +46,13 @@ function defineFlush(name: string, summary: string): Command {
     'server write 1.0.0 @dangerous @keyspace request_policy:all_shards response_policy:all_succeeded needs:flush',
     summary,
     {
-      run: (session, args) => flush(session, { command, args }),
+      run: (session, args, request) => flush(session, { command, args }, request?.timeline),
     },
   );
   return command;
 }
 
-async function flush(session: Session, call: Call): Promise<Reply> {
+async function flush(session: Session, call: Call, timeline: RequestTimeline | undefined): Promise<Reply> {
   const { command, args } = call;
   const name = command.name.toUpperCase();
   if (args.length > 2 || !/^(?:|a?sync)$/.test(toKeyword(args[1]))) throw syntaxError();
@@ -79,7 +80,7 @@ async function flush(session: Session, call: Call): Promise<Reply> {
     deletedCount++;
   };
   try {
-    for await (const entries of scanKeyPages(session, { scope: isFlushAll ? 'all' : 'database' })) {
+    for await (const entries of scanKeyPages(session, { scope: isFlushAll ? 'all' : 'database', timeline })) {
       const nowMs = session.server.wallNow();
       const liveEntries = entries.filter(
         ({ key, fingerprint }) =>

@@ -98,12 +98,12 @@ function filterByDatabase({ server }: Session, entries: readonly KeyEntry[]): re
  */
 export async function* scanKeyPages(
   session: Session,
-  options: Pick<ScanRequest, 'summarizesGroupsAbove' | 'startInGroup' | 'prefix'> & {
+  options: Pick<ScanRequest, 'summarizesGroupsAbove' | 'startInGroup' | 'prefix' | 'timeline'> & {
     readonly scope?: 'share' | 'database' | 'all';
     readonly from?: Token;
   } = {},
 ): AsyncGenerator<readonly KeyEntry[]> {
-  const { scope = 'share', summarizesGroupsAbove = Infinity, startInGroup, prefix } = options;
+  const { scope = 'share', summarizesGroupsAbove = Infinity, startInGroup, prefix, timeline } = options;
   const share =
     scope === 'share' ? await session.server.clusterClients.chooseShare(session, 'listing') : undefined;
   let from: ScanPosition | undefined = options.from ?? firstToken;
@@ -113,6 +113,7 @@ export async function* scanKeyPages(
         from,
         limit: clientLimits.keysPageMax,
         prefix,
+        timeline,
         splitsGroups: true,
         summarizesGroupsAbove,
         ...(startInGroup === undefined ? {} : { startInGroup }),

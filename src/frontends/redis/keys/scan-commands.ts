@@ -102,7 +102,10 @@ export const scanCommands: readonly Command[] = [
     'dbsize',
     'server readonly fast 1.0.0 @keyspace request_policy:all_shards response_policy:agg_sum needs:user',
     'Returns the number of keys. For a large database, returns an estimate.',
-    { run: async (session) => integerReply((await countLiveKeys(session)).keys) },
+    {
+      run: async (session, _, request) =>
+        integerReply((await countLiveKeys(session, request?.timeline)).keys),
+    },
   ),
 ];
 
@@ -113,7 +116,7 @@ interface ScanOptions {
   readonly type: string | undefined;
 }
 
-async function scan(session: Session, args: Args): Promise<Reply> {
+async function scan(session: Session, args: Args, request?: MeteredRequest): Promise<Reply> {
   const { scanCursors, clusterClients } = session.server;
   const { cursor, share } = resumeScan(
     args[1]?.toString('latin1') ?? '',
@@ -122,12 +125,13 @@ async function scan(session: Session, args: Args): Promise<Reply> {
   const { from, splitsGroups } = scanCursors.decode(cursor);
   const { pattern, count, type } = parseScanOptions(args);
   const prefix = getPatternPrefix(session, pattern);
+  const timeline = request?.timeline;
   const { entries, next } = session.mayReadAll
-    ? await scanLivePage(session, { from, count, prefix, splitsGroups }, share)
+    ? await scanLivePage(session, { from, count, prefix, splitsGroups, timeline }, share)
     : unwrapPage(
         await scanReadable(
           session.node,
-          toReadableScanRequest(session, { from, limit: count, prefix }, share),
+          toReadableScanRequest(session, { from, limit: count, prefix, timeline }, share),
         ),
       );
   const matchingKeys = filterLiveKeys(session, filterByDbAndSlots(session, entries, share), pattern);
@@ -173,7 +177,7 @@ function listGroupKeys(
 
 function toReadableScanRequest(
   session: Session,
-  page: Pick<ScanRequest, 'from' | 'limit' | 'prefix'>,
+  page: Pick<ScanRequest, 'from' | 'limit' | 'prefix' | 'timeline'>,
   share: SlotShare | undefined,
 ): Parameters<typeof scanReadable>[1] {
   const nowMs = session.server.wallNow();
@@ -195,10 +199,13 @@ function toReadableScanRequest(
  */
 async function scanLivePage(
   session: Session,
-  options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly splitsGroups: boolean },
+  options: Pick<ScanRequest, 'from' | 'prefix' | 'timeline'> & {
+    readonly count: number;
+    readonly splitsGroups: boolean;
+  },
   share: SlotShare | undefined,
 ): Promise<KeyPage> {
-  const { from, count, prefix } = options;
+  const { from, count, prefix, timeline } = options;
   let { splitsGroups } = options;
   const entries: KeyEntry[] = [];
   let next: ScanPosition | undefined = from;
@@ -210,7 +217,7 @@ async function scanLivePage(
   ) {
     if (pageCount > 1) await new Promise<void>((resolve) => session.server.setImmediate(resolve));
     const page = unwrapPage(
-      await session.node.scan({ from: next, limit, prefix, client: session, splitsGroups }),
+      await session.node.scan({ from: next, limit, prefix, client: session, timeline, splitsGroups }),
     );
     splitsGroups = true;
     appendAll(entries, page.entries);
@@ -273,7 +280,8 @@ async function buildKeysReply(
   const reply = new ReplyBuilder('array', meter);
   let bytes = 0;
   await session.server.nextSlice?.();
-  for await (const entries of scanKeyPages(session, { prefix: getPatternPrefix(session, pattern) })) {
+  const prefix = getPatternPrefix(session, pattern);
+  for await (const entries of scanKeyPages(session, { prefix, timeline: meter.timeline })) {
     for (const value of filterLiveKeys(session, entries, pattern)) {
       bytes += value.length + `$${value.length}\r\n\r\n`.length;
       if (bytes > clientLimits.clientOutputBytesMax) throw tooManyKeysError();
@@ -287,12 +295,12 @@ async function buildKeysReply(
  * Returns the first key after a random position in token order. If the position is followed by a key group, starts at a random key of that
  * group.
  */
-async function randomKey(session: Session): Promise<Reply> {
+async function randomKey(session: Session, _args: Args, request?: MeteredRequest): Promise<Reply> {
   const { random } = session.server;
   const startInGroup = (keyCount: number): number => random.below(keyCount);
   const randomStart = { from: { high: random.below(2 ** 32), low: 0 }, startInGroup };
   for (const start of [randomStart, { startInGroup }, {}]) {
-    for await (const entries of scanKeyPages(session, start)) {
+    for await (const entries of scanKeyPages(session, { ...start, timeline: request?.timeline })) {
       const [key] = filterLiveKeys(session, entries, undefined);
       if (key !== undefined) return { kind: 'bulk', value: key };
     }

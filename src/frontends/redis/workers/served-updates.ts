@@ -64,7 +64,11 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
       timelines.push(part.timeline);
       return (header.merges.includes(index) ? runForwardedMerge(session, listCalls(), part) : run(part))
         .catch((error: unknown) => (error === needsMemoryError ? ('declined' as const) : errorToReply(error)))
-        .finally(() => reservation.pendingCount--);
+        .finally(() => {
+          reservation.pendingCount--;
+          // The reply now waits for the other updates of the message.
+          part.timeline.enter('forwarding');
+        });
     });
     const replies: Reply[] = [];
     const results = (await Promise.all(pendingResults)).map((result, index): UpdateResult => {

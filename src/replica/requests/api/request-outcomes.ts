@@ -155,7 +155,7 @@ export interface ScanPosition extends Token {
   readonly afterKey?: Uint8Array;
 }
 
-export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'client'> {
+export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'client' | 'timeline'> {
   readonly from: ScanPosition;
   readonly limit: number;
   /**

@@ -197,6 +197,7 @@ export class Coordinator implements ClientRequests {
 
   /** Reads one page of a cluster-wide scan. `localResponder` serves the scan requests that are addressed to this node. */
   async scan(request: ScanRequest, localResponder: () => LocalResponder): Promise<ScanOutcome> {
+    request.timeline?.enter('overload');
     if (this.#scanCount++ >= replicaLimits.scanPagesInFlightMax)
       await new Promise<void>((start) => this.#waitingScans.push(start));
     try {
@@ -213,6 +214,7 @@ export class Coordinator implements ClientRequests {
     const deadlineMs = clock.monotonicNow() + timeoutMs;
     const refusal = await this.enter(client, admissionWaitFraction * timeoutMs);
     if (refusal !== undefined) return { kind: 'unavailable', answered: 0, required: r, ...refusal };
+    request.timeline?.enter('replicas');
     try {
       return await this.#sender.scan({ ...request, r }, localResponder, deadlineMs);
     } finally {
