@@ -115,3 +115,42 @@ test('while a transaction waits for its leases, its node starts no other that co
     assert.deepEqual(new Set(await Promise.all(replies)), new Set([1]));
     assert.deepEqual(duplicates, []);
   }));
+
+/** Each node starts a script on the same three keys five times a second. Resolves to the replies, and the longest duration. */
+async function contendForKeys(
+  harness: SimHarness,
+  numbers: readonly number[],
+): Promise<{ readonly replies: ReadonlySet<unknown>; readonly slowestMs: number }> {
+  const redis = new SimulatedRedis(harness.world);
+  const script = `EVAL "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return 1" 3 apples pears plums`;
+  const replies = new Set<unknown>();
+  const durations: Promise<number>[] = [];
+  for (let index = 0; index < 25; index++) {
+    for (const number of numbers) {
+      const client = redis.connect(harness.machine(number)) ?? assert.fail();
+      durations.push(harness.timeMs(async () => replies.add(await client.call(script).catch(() => 'error'))));
+      await harness.world.sleep(Math.floor(200_000 / numbers.length));
+    }
+  }
+  return { replies, slowestMs: Math.max(...(await Promise.all(durations))) };
+}
+
+test('transactions whose rounds outlast a lease neither time out in the queue nor preempt their own node [slow]', () =>
+  withSimCluster({ seed: 1, timing: { requestTimeoutMs: 2_000 } }, async (harness) => {
+    for (const number of [1, 2]) harness.slowDown(number, 100);
+    await harness.world.sleep(4 * second);
+    const { replies, slowestMs } = await contendForKeys(harness, [1, 2, 3]);
+    assert.deepEqual(replies, new Set([1]));
+    assert.ok(slowestMs < 4_500, `${slowestMs} ms`);
+  }));
+
+test('transactions that take turns without a quorum fail in time [slow]', () =>
+  withSimCluster(
+    { nodes: 5, quorum: { n: 5, r: 3, w: 3 }, timing: { requestTimeoutMs: 2_000 } },
+    async (harness) => {
+      const ids = harness.nodes.map(({ id }) => id);
+      harness.cluster.network.partition(ids.slice(0, 2), ids.slice(2));
+      const { replies, slowestMs } = await contendForKeys(harness, [1, 2]);
+      assert.ok(!replies.has(1) && slowestMs < 6_000, `${slowestMs} ms`);
+    },
+  ));
