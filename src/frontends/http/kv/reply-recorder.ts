@@ -65,7 +65,8 @@ const accessErrorCodes: ReadonlySet<string> = new Set([
 const argBytesMax = 200;
 const shownKeysMax = 30;
 /** The query parameters that are safe to record. Others may contain a key, a key prefix, or a misplaced access token. */
-const recordablePattern = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
+const recordablePattern =
+  /^(?:r|w|mode|timeout|ttl|expires_at|add|least|most|read|regions|limit)=[\w-]{1,20}$/;
 
 export class ReplyRecorder {
   readonly #history: RequestHistory;

@@ -375,3 +375,11 @@ test('the recorded outcome of a request matches the reply to its client', async 
     'POST d?add=1: unknown',
   ]);
 });
+
+test('a failed addition is recorded with its bounds', async (context) => {
+  const { node, http, read } = await startWithUsers(context);
+  node.updateOverride = async () => ({ kind: 'refused', code: 'QUORUM_NOT_MET', message: 'no quorum' });
+  await http.request('POST', '/kv/cart/1?add=1&least=0&most=5', authAs('alice'));
+  const { failed } = await read<RequestsPage>('/debug/requests');
+  assert.equal(failed[0]?.request, 'POST cart/1?add=1&least=0&most=5');
+});
