@@ -46,6 +46,7 @@ import {
   type OnceOptions,
   type ReadOptions,
   type RequestOptions,
+  type ReturnedKey,
   type TextKeysOptions,
   type TransactOptions,
   type UpdateOptions,
@@ -145,12 +146,12 @@ const onceTtlMs = 24 * 60 * 60 * 1_000;
 // have the same type parameters, so the second is generic too. `ReturnType` and `Parameters` see the last overload.
 /* oxlint-disable typescript/no-unnecessary-type-parameters -- see above */
 /** Creates a client that returns every key as a string. A key that is not UTF-8 is the error `KEY_NOT_TEXT`. */
-export function connect<K extends string = string>(
+export function connect<Form extends string = string>(
   nodes: string | readonly string[],
-  options: TextKeysOptions,
-): Client<NoInfer<K>>;
+  options: TextKeysOptions & { readonly keysAs: Form },
+): Client<ReturnedKey<Form>>;
 /** Creates a client for the cluster of the given nodes. One address is enough; with several, the client fails over when a node is down. */
-export function connect<_K extends string = string>(
+export function connect<_Form extends string = string>(
   nodes: string | readonly string[],
   options?: ConnectOptions,
 ): Client;

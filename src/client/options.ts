@@ -31,6 +31,12 @@ export interface TextKeysOptions extends ConnectOptions {
   readonly keysAs: 'text';
 }
 
+/**
+ * The type of the returned keys, given the type that was inferred for `keysAs`. Options of type `any`, such as parsed JSON, match the
+ * overload for `TextKeysOptions` although they may lack `keysAs`, so they must give `Key`.
+ */
+export type ReturnedKey<Form extends string> = Form extends 'text' ? string : Key;
+
 export interface RequestOptions {
   /** Aborts the call. A write that was already sent may still be applied. */
   readonly signal?: AbortSignal;

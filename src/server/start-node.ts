@@ -19,6 +19,7 @@ import { hostname, networkInterfaces } from 'node:os';
 import { join as joinPath, resolve } from 'node:path';
 
 import { connect, type Client, type ConnectOptions, type TextKeysOptions } from '../client/client.ts';
+import type { ReturnedKey } from '../client/options.ts';
 import { isBun, isDeno } from '../client/runtime.ts';
 import { StoreError } from '../core/errors.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
@@ -65,9 +66,11 @@ export interface ApplicationNode extends AsyncDisposable {
   readonly url: string;
   /* oxlint-disable typescript/no-unnecessary-type-parameters -- compat(0.6.0): as for `connect` */
   /** Like the overload below, but the client returns every key as a string. */
-  client<K extends string = string>(options: TextKeysOptions): Client<NoInfer<K>>;
+  client<Form extends string = string>(
+    options: TextKeysOptions & { readonly keysAs: Form },
+  ): Client<ReturnedKey<Form>>;
   /** Creates a client that sends requests to this node. If this node does not respond, the client fails over to the other nodes. */
-  client<_K extends string = string>(options?: ConnectOptions): Client;
+  client<_Form extends string = string>(options?: ConnectOptions): Client;
   /* oxlint-enable typescript/no-unnecessary-type-parameters */
   /** Finishes the requests in flight, closes the store and stops the node's process. */
   stop(): Promise<void>;

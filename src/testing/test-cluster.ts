@@ -31,6 +31,7 @@ import { openLocalCluster, findProcesses, type LocalCluster } from '../server/lo
 import { waitUntil } from '../program/wait-until.ts';
 import { KeyClient } from '../program/api-client/key-client.ts';
 import { connect, type Client, type ConnectOptions, type TextKeysOptions } from '../client/client.ts';
+import type { ReturnedKey } from '../client/options.ts';
 import { waitForReadiness } from './cluster-readiness.ts';
 import type { SidecarReply, Link, SidecarRequest } from './sidecar.ts';
 
@@ -135,9 +136,12 @@ export class TestCluster implements AsyncDisposable {
 
   /* oxlint-disable typescript/no-unnecessary-type-parameters -- compat(0.6.0): as for `connect` */
   /** Like the overload below, but the client returns every key as a string. */
-  client<K extends string = string>(node: string | undefined, options: TextKeysOptions): Client<NoInfer<K>>;
+  client<Form extends string = string>(
+    node: string | undefined,
+    options: TextKeysOptions & { readonly keysAs: Form },
+  ): Client<ReturnedKey<Form>>;
   /** Creates a client for the given node, or by default for all nodes. */
-  client<_K extends string = string>(node?: string, options?: ConnectOptions): Client;
+  client<_Form extends string = string>(node?: string, options?: ConnectOptions): Client;
   /* oxlint-enable typescript/no-unnecessary-type-parameters */
   client(node?: string, options: ConnectOptions = {}): Client {
     return connect(node === undefined ? this.nodes.map((name) => this.url(name)) : this.url(node), options);

@@ -128,6 +128,24 @@ export function replaceSubscribe(db: Client): void {
   db.subscribe = () => Promise.resolve(idleSubscription);
 }
 
+/** Options of type `any` must not narrow the type of the keys. */
+export async function countBinaryKeys(
+  cluster: TestCluster,
+  node: ApplicationNode,
+  json: string,
+): Promise<number> {
+  const scans = [
+    connect(node.url, JSON.parse(json)).keys(),
+    cluster.client('n1', JSON.parse(json)).keys(),
+    node.client(JSON.parse(json)).keys(),
+  ] as const;
+  let count = 0;
+  for await (const key of scans[0]) if (key instanceof Uint8Array) count++;
+  for await (const key of scans[1]) if (key instanceof Uint8Array) count++;
+  for await (const key of scans[2]) if (key instanceof Uint8Array) count++;
+  return count;
+}
+
 export async function run(url: string): Promise<void> {
   const parameters: Parameters<typeof connect> = [url];
   const clients: ReturnType<typeof connect>[] = [
