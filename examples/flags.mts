@@ -39,8 +39,9 @@ export async function evaluate(
   id: string,
   names: readonly string[],
 ): Promise<string[] | undefined> {
-  const cost = names.length;
-  const { isAllowed } = await db.limit(`limit/${customer}`, { count: 100, perMs: 60_000, cost });
+  const [cost, count] = [names.length, 100];
+  if (cost > count) return undefined;
+  const { isAllowed } = await db.limit(`limit/${customer}`, { count, perMs: 60_000, cost });
   if (!isAllowed) return undefined;
   // A billing period starts with the customer's first request, and lasts 30 days.
   const ttlMs = 30 * 86_400_000;
