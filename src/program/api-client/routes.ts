@@ -35,6 +35,8 @@ const reportSchemaTable = {
     replicas: z.number(),
     /** Whether the node had lost data. Earlier releases omit this field. */
     rebuilding: z.boolean().optional(),
+    /** Whether the node was not yet authoritative for all its partitions. Releases before 0.7.0 omit this field. */
+    fetching: z.boolean().optional(),
     lineage: z.custom<Lineage>(isLineage).optional(),
     /** The compatibility level. Earlier releases omit this field, and report the level only in `record`. */
     level: z.number().optional(),

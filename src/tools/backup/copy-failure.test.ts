@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
 import {
+  backUpNodes,
   startStoredNode,
   temporaryFolder,
   type StoredNode,
@@ -144,6 +145,18 @@ test('a backup fails if its missing and rebuilding nodes together are W', async 
   const error = await failBackup(t, nodes);
   assert.ok(error instanceof TooFewCopies);
   assert.match(error.message, /n3 is not included, n2 is being rebuilt/);
+});
+
+test('a node that has yet to fetch its partitions is no substitute for a missing one', async (t) => {
+  const fetching = { isFetching: true };
+  const error = await failBackup(t, await startNodes(t, {}, fetching));
+  assert.match(String(error), /n3 is not included, n2 is being rebuilt/);
+
+  const { manifest } = await backUpNodes(
+    await temporaryFolder(t),
+    await startNodes(t, {}, fetching, fetching),
+  );
+  assert.equal(manifest.isComplete, true);
 });
 
 test('a node with an empty disk that has not met its cluster yet counts as being rebuilt', async (t) => {

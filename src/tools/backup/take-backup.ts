@@ -51,7 +51,7 @@ export interface BackupResult {
   readonly nodes: readonly NodeBackup[];
   /** Members that the backup does not include. */
   readonly missing: readonly NodeId[];
-  /** Members that had lost data. Their copies may lack acknowledged writes. */
+  /** Members that had lost data, or had yet to fetch it. Their copies may lack acknowledged writes. */
   readonly rebuilding: readonly NodeId[];
   readonly isComplete: boolean;
 }
@@ -205,9 +205,16 @@ function judgeCopies(
     );
   }
   const missing = findMissingMembers({ record, nodes: copies });
+  // After an edit of the nodes file, or a merge with older data, a missing node may have the only copies of what the others still fetch.
+  // In an online rebalance, the former owners keep theirs.
+  const mayAwaitMissing = missing.length > 0 && record.next === undefined;
   // A node that has lost its disk learns of the loss from its peers. Until it has met them, only its lack of the cluster id shows it.
   const rebuilding = copies.flatMap((copy) =>
-    copy.rebuilding === true || (clusterIds.size > 0 && copy.record.id === undefined) ? copy.id : [],
+    copy.rebuilding === true ||
+    (mayAwaitMissing && copy.fetching === true) ||
+    (clusterIds.size > 0 && copy.record.id === undefined)
+      ? copy.id
+      : [],
   );
   const isComplete = countCopies(record, [...missing, ...rebuilding], replicas) < writeQuorum;
   if (mustBeComplete && !isComplete) {

@@ -61,6 +61,8 @@ export async function startStoredNode(
     readonly record?: ClusterRecord;
     /** What the node reports at `/health`. */
     readonly health?: Health;
+    /** Whether the node has yet to fetch some of its partitions. */
+    readonly isFetching?: boolean;
     /** Overrides the node's backup operations. */
     readonly operator?: Partial<CoordinatedBackup>;
   },
@@ -79,9 +81,11 @@ export async function startStoredNode(
     recordBackup: storeCopies.recordBackup.bind(storeCopies),
   };
   const node = new MemoryNode();
+  const authorityGap = options.isFetching === true ? { cause: 'gained', partitions: 1 } : undefined;
+  const syncStatus = { ...node.antiEntropy(), authorityGap };
   Object.assign(
     node,
-    { id, storage: () => store.status() },
+    { id, storage: () => store.status(), antiEntropy: () => syncStatus },
     options.health && { currentHealth: options.health },
     options.members && { members: memoryMembers(options.members) },
   );

@@ -30,6 +30,8 @@ interface BackupCopy {
 interface FinishedCopy extends BackupCopy {
   /** True if the node had lost data when the copy began, so that the copy may lack acknowledged writes. */
   readonly isRebuilding: boolean;
+  /** True if the node was not yet authoritative for all its partitions, for any cause. */
+  readonly isFetching: boolean;
 }
 
 /** Manages the backup copies in the node's data directory. */
@@ -59,11 +61,18 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
   const job = new MaintenanceJob<FinishedCopy>('backup copy');
   const { operator } = node;
   const consistentCut = supportsCoordinatedBackup(operator) ? new ConsistentCut(operator) : undefined;
-  const copyJson = ({ name, folder, files, isRebuilding }: FinishedCopy): Record<string, unknown> => ({
+  const copyJson = ({
+    name,
+    folder,
+    files,
+    isRebuilding,
+    isFetching,
+  }: FinishedCopy): Record<string, unknown> => ({
     copy: name,
     folder,
     files,
     rebuilding: isRebuilding,
+    fetching: isFetching,
     lineage: node.provisionalLineage,
     id: node.id,
     replicas: node.ring().quorum.n,
@@ -75,9 +84,11 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
     routeWithBody('POST /debug/backup', 'admin', emptyBodySchema, ({ query }) => {
       const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
       const { lossReason } = node.storage();
+      const isFetching = node.antiEntropy().authorityGap !== undefined;
       job.start(async () => ({
         ...(await copyStore.create((path) => activeCut?.copyTo(path) ?? operator.backup(path))),
         isRebuilding: lossReason !== false && lossReason !== 'fresh',
+        isFetching,
       }));
       return json(jobJson(job, copyJson), 202);
     }),
