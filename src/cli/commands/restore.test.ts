@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
@@ -142,7 +143,7 @@ test('a selection or dry run requires --merge, and an empty prefix is refused [s
   }
 });
 
-test('--to restores a node although the backup lacks one of its workers, which starts empty [slow]', async (t) => {
+test('--to restores a node although the backup lacks one of its workers, whose data it leaves alone [slow]', async (t) => {
   const folder = await temporaryFolder(t);
   const { record: plain } = memoryMembers(['n1', 'n1-2', 'n2']);
   const [first] = plain.members;
@@ -154,15 +155,15 @@ test('--to restores a node although the backup lacks one of its workers, which s
   await source.store.merge(createRecord({ key: 'a', ...backedUp }));
   const { backup } = await backUpNodes(folder, [source]);
   const restore = (id: string): Promise<CommandResult> =>
-    runCommand(['restore', backup, id, '--to', join(folder, id), '--json']);
+    runCommand(['restore', backup, id, '--to', join(folder, `to-${id}`), '--replace', '--json']);
+  const workerFolder = join(folder, 'to-n1', 'worker-2');
+  await mkdir(workerFolder, { recursive: true });
+  await writeFile(join(workerFolder, 'node-state.json'), '');
 
   const { code, stdout, stderr } = await restore('n1');
   assert.equal(code, 0, stderr);
-  assert.partialDeepStrictEqual(JSON.parse(stdout), {
-    nodes: [
-      { id: 'n1', starts_empty: false },
-      { id: 'n1-2', starts_empty: true },
-    ],
-  });
+  assert.partialDeepStrictEqual(JSON.parse(stdout), { nodes: [{ id: 'n1', starts_empty: false }] });
+  assert.match(stderr, /n1-2 is not in the backup/);
+  assert.deepEqual(await readdir(workerFolder), ['node-state.json']);
   assert.match((await restore('n2')).stderr, /The backup has n1, but not n2\./);
 });

@@ -239,14 +239,16 @@ async function resolveTargets(
       );
     }
     if (options.wholeCluster === true) requireComplete(manifest, options);
-    const emptyIds = findMissingMembers(manifest).filter(
-      (missing) => options.wholeCluster === true || missing !== id,
-    );
-    return listWorkerDirectories(manifest, { id, to: resolve(options.to) }).map(
+    const missingIds = findMissingMembers(manifest);
+    return listWorkerDirectories(manifest, { id, to: resolve(options.to) }).flatMap(
       ([workerId, dataDirectory]) => {
-        const missing = emptyIds.find((candidate) => candidate === workerId);
-        if (missing === undefined) return createTarget(workerId, dataDirectory);
-        return { node: { id: missing, files: [] }, dataDirectory, startsEmpty: true };
+        const missing = missingIds.find((candidate) => candidate === workerId);
+        if (missing !== undefined && options.wholeCluster === true)
+          return { node: { id: missing, files: [] }, dataDirectory, startsEmpty: true };
+        if (missing === undefined || workerId === id) return createTarget(workerId, dataDirectory);
+        // Its folder may hold the only copies of its keys, or have been restored from a backup of its own.
+        printDiagnostic(`${workerId} is not in the backup, so ${dataDirectory} is left as it is.`);
+        return [];
       },
     );
   }
