@@ -64,6 +64,15 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
       (await callRoute(seed, 'GET /cluster')).level === latestLevel;
     assert.ok(await waitUntil(isUpgraded, { timeoutMs: waitTimeoutMs }), 'the level did not rise');
 
+    for (const job of ['compact', 'scrub']) {
+      const { code, stderr } = await runCommand([job, '--addr', `127.0.0.1:${addr2}`]);
+      assert.equal(code, 0, stderr);
+      assert.match(
+        stderr,
+        /runs only on the worker (?:n2\. Repeat it for n2-2|n2-2\. Repeat it for n2) at 127/,
+      );
+    }
+
     // One worker dies and is restarted. Then its whole machine dies, and the other machine serves its keys.
     assert.match(await onCluster('kill', 'n1-2'), /n1-2 killed/);
     assert.match(await onCluster('start', 'n1'), /already running/);

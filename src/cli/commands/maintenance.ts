@@ -8,7 +8,9 @@
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
-import { callRoute } from '../../program/api-client/typed-request.ts';
+import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import { createKeepAliveAgent } from '../../program/api-client/node-client.ts';
+import { callRoute, callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { throwIfAnyFailed, runJob } from '../../program/api-client/node-job.ts';
 import { waitUntil } from '../../program/wait-until.ts';
@@ -64,7 +66,7 @@ async function repair(ids: readonly string[], options: RepairOptions): Promise<v
     const result: NodeResult = { id: node.name, error: null };
     results.push(result);
     try {
-      await repairNode(node, body, { options, result });
+      await runOnOneWorker(node, options, (worker) => repairNode(worker, body, { options, result }));
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       result['error'] = error.message;
@@ -153,14 +155,42 @@ async function runOnAll(
     nodes.map(async (node) => {
       const result: NodeResult = { id: node.name, error: null };
       results.push(result);
-      await job(node, { options, result }).catch((error: unknown) => {
-        result['error'] = errorMessageOf(error);
-        throw error;
-      });
+      await runOnOneWorker(node, options, (worker) => job(worker, { options, result })).catch(
+        (error: unknown) => {
+          result['error'] = errorMessageOf(error);
+          throw error;
+        },
+      );
     }),
   );
   printJson(options, { nodes: results });
   throwIfAnyFailed(outcomes);
+}
+
+/** `--addr` may be the port that the workers of a node share. Each connection reaches any of them, so the job keeps to one connection. */
+async function runOnOneWorker(
+  node: InspectedNode,
+  { addr }: MaintenanceOptions,
+  job: (worker: InspectedNode) => Promise<void>,
+): Promise<void> {
+  if (addr === undefined) return await job(node);
+  const agent = createKeepAliveAgent(addr, 1);
+  try {
+    const self = await callRouteOrUndefined(addr, 'GET /debug/cluster', { agent });
+    const page = self && (await callRouteOrUndefined(addr, 'GET /cluster', { agent }));
+    const members = page === undefined ? [] : parseClusterRecord(JSON.stringify(page.record)).members;
+    const machine = members.find(({ id }) => id === self?.id)?.node;
+    const others = members.filter((member) => machine && member.node === machine && member.id !== self?.id);
+    if (others.length > 0) {
+      const addresses = others.map(({ id, address }) => `${id} at ${address}`).join(', ');
+      printDiagnostic(
+        `${node.name}: the job runs only on the worker ${self?.id}. Repeat it for ${addresses}.`,
+      );
+    }
+    await job({ ...node, agent });
+  } finally {
+    agent.destroy();
+  }
 }
 
 /** Scrubs one node, and waits until any corrupt records are repaired. */

@@ -66,4 +66,6 @@ export interface InspectedNode {
   readonly address: Address;
   /** If this is a worker, the id of the node that it belongs to. */
   readonly node?: string | undefined;
+  /** The agent for `callRoute` and for jobs, if their requests must share a connection. */
+  readonly agent?: NodeRequest['agent'];
 }

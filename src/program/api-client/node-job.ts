@@ -33,7 +33,7 @@ export async function pollJob<Name extends JobName>(
   onProgress: (report: JobReport<Name>) => void = () => undefined,
 ): Promise<JobReport<Name>> {
   for (let lastReplyMs = performance.now(); ;) {
-    const outcome = await tryCallRoute(node.address, `GET /debug/${job}`);
+    const outcome = await tryCallRoute(node.address, `GET /debug/${job}`, { agent: node.agent });
     // Keep polling: the node may be too busy to answer while the job is still running.
     if (outcome.kind === 'unanswered' && performance.now() < lastReplyMs + silenceTimeoutMs) {
       await sleep(pollMs);

@@ -77,7 +77,7 @@ export async function callRoute<Name extends RouteName>(
   route: Name,
   input?: RouteInput,
 ): Promise<RouteReply<Name>> {
-  return unwrapOutcome(node, await tryCallRoute(node.address, route, input));
+  return unwrapOutcome(node, await tryCallRoute(node.address, route, { agent: node.agent, ...input }));
 }
 
 export function unwrapOutcome<Body>(node: InspectedNode, outcome: RouteOutcome<Body>): Body {
