@@ -82,7 +82,7 @@ async function status(given: InspectOptions & JsonOptions, command: Command): Pr
   const dev = await chooseDev(command, { followsNodesFile: true });
   const options = { ...given, ...(dev && locateDevNode(dev)) };
   const survey = await surveyCluster(options);
-  const { traffic } = survey;
+  const { traffic, isAdmin } = survey;
   const rows = toRows(survey, options);
   const findings = traffic?.findings ?? [];
   // This command has probed each node itself, so its own advice on an unresponsive node is more exact.
@@ -90,7 +90,9 @@ async function status(given: InspectOptions & JsonOptions, command: Command): Pr
   const problems = listProblems(rows, causes, Date.now());
   const warnings = [...redisFileWarnings(survey, options), ...problems.warnings];
   const formatCommand = (...args: readonly string[]): string =>
-    dev === undefined ? formatAdvisedCommand(options, ...args) : formatAdvisedDevCommand(dev, ...args);
+    dev === undefined
+      ? formatAdvisedCommand({ ...options, isAdmin }, ...args)
+      : formatAdvisedDevCommand(dev, ...args);
   const advice = statusAdvice(rows, formatCommand, Date.now(), causes);
   if (options.json === true) {
     const report: StatusReport = {

@@ -16,6 +16,7 @@ export interface InspectOptions {
   readonly config: string;
   readonly dataDir?: string;
   readonly addr?: Address;
+  readonly user?: string;
 }
 
 export function inspectCommand(name: string): Command {

@@ -13,6 +13,12 @@ test('an advised command gets the options that it accepts, and no password', () 
   assert.equal(advise('why', '-k'), 'why --user ops --config c.json -- -k');
 });
 
+test('a command that needs an admin is not advised with the name of another user', () => {
+  const options = { config: 'c.json', user: 'prometheus:secret', isAdmin: false };
+  assert.match(formatAdvisedCommand(options, 'remove', 'n3'), / remove n3 --user .<admin>. --config/);
+  assert.match(formatAdvisedCommand(options, 'members'), / members --user prometheus --config/);
+});
+
 test('the advice for a dev cluster acts on that cluster', () => {
   const nodes = [1, 2].map((port) => ({ id: `n${port}`, port }));
   const dev = { workingFolder: '', folder: '', keepsData: false, nodes };

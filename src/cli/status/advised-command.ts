@@ -5,13 +5,19 @@ import { locateDevNode, type DevCluster } from '../dev/dev-registry.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
 import type { InspectOptions } from '../options/inspect-command.ts';
 
-/** `args` begins with the name of the command. Of `--user`, only the name is repeated; the command then asks for the password. */
+const adminCommands = new Set(['cancel', 'remove', 'repair', 'settings', 'why']);
+
+/**
+ * `args` begins with the name of the command. Of `--user`, only the name is repeated; the command then asks for the password. A user who
+ * may not run the command is replaced by a placeholder.
+ */
 export function formatAdvisedCommand(
-  { user, ...options }: InspectOptions & { readonly user?: string },
+  { user, isAdmin = true, ...options }: InspectOptions & { readonly isAdmin?: boolean | undefined },
   ...args: readonly string[]
 ): string {
   const [name = '', key = ''] = args;
-  const login = user === undefined || name === 'logs' ? [] : ['--user', user.replace(/:[^]*/, '')];
+  const userName = !isAdmin && adminCommands.has(name) ? '<admin>' : user?.replace(/:[^]*/, '');
+  const login = userName === undefined || name === 'logs' ? [] : ['--user', userName];
   if (name !== 'why') return formatClusterCommand(options, ...args, ...login);
   const { dataDir: _, ...target } = options;
   return key.startsWith('-')

@@ -41,13 +41,15 @@ export interface Survey {
   readonly cluster: ClusterPage | undefined;
   /** The best-informed node's diagnosis; undefined if none arrived. */
   readonly traffic: TrafficPage | undefined;
+  /** Whether the user of `--user` is an admin; undefined without that option, or if no node has told. */
+  readonly isAdmin?: boolean | undefined;
 }
 
 /** Returns the options of a request to `address` that starts now. */
 type Deadline = (address: Address) => Pick<NodeRequest, 'timeoutMs' | 'signal' | 'agent'>;
 
 /** Throws `CONFIG_INVALID` if the nodes file is invalid, and `AuthFailure` if a node rejects the credentials. */
-export async function surveyCluster({ addr, config, dataDir }: InspectOptions): Promise<Survey> {
+export async function surveyCluster({ addr, config, dataDir, user }: InspectOptions): Promise<Survey> {
   const file = addr === undefined ? await readNodesFileOrDefault(config, dataDir) : undefined;
   const listed = addr === undefined ? (file?.nodes.map(toInspected) ?? []) : [toInspectedNode(addr)];
   const endMs = Math.max(deadlineMs, performance.now() + waitMsMin);
@@ -75,11 +77,15 @@ export async function surveyCluster({ addr, config, dataDir }: InspectOptions): 
       current.map(async (inspected) => ({ ...(await fetchOnce(inspected)), inspected })),
     );
   };
+  const fetchIsAdmin = async (): Promise<boolean | undefined> => {
+    const source = user === undefined ? undefined : (await pendingCluster)?.source;
+    return source && (await callRouteOrUndefined(source, 'GET /user', deadline(source)))?.admin;
+  };
   try {
     const [pendingMembers, pendingTraffic] = [fetchMembers(), fetchDiagnosis(listed, deadline)];
     // A listed node may no longer be a member. The failures of those that are reach `pendingMembers`.
     void Promise.allSettled(listed.map(fetchOnce));
-    const [members, traffic] = await Promise.all([pendingMembers, pendingTraffic]);
+    const [members, traffic, isAdmin] = await Promise.all([pendingMembers, pendingTraffic, fetchIsAdmin()]);
     const unlisted = members
       .map(({ inspected }) => inspected)
       .filter(({ name }) => !listed.some((node) => node.name === name));
@@ -87,6 +93,7 @@ export async function surveyCluster({ addr, config, dataDir }: InspectOptions): 
       members,
       cluster: (await pendingCluster)?.page,
       traffic: traffic ?? (await fetchDiagnosis(unlisted, deadline)),
+      isAdmin,
     };
   } finally {
     controller.abort();
