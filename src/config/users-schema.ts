@@ -56,6 +56,22 @@ const userSchema = z.strictObject(
   { error: 'must be an object such as {"password":"$scrypt$…","write":["cart/"]}' },
 );
 
+type Permissions = {
+  readonly [Name in 'read' | 'write' | 'channels']: readonly string[];
+} & { readonly [Name in 'flush' | 'monitor' | 'admin']: boolean };
+
+/** A stored user's permissions, with the default for each that is absent. */
+export function resolvePermissions({
+  read = [],
+  write = [],
+  channels = [],
+  flush = false,
+  monitor = false,
+  admin = false,
+}: { readonly [Name in keyof Permissions]?: Permissions[Name] | undefined }): Permissions {
+  return { read, write, channels, flush, monitor, admin };
+}
+
 export const userFields = Object.keys(userSchema.shape);
 
 const entriesSchema = z
@@ -90,31 +106,20 @@ const entriesSchema = z
     }
   })
   .transform((users): readonly UserEntry[] =>
-    Object.entries(users).map(
-      ([
-        name,
-        {
-          password,
-          token,
-          read = [],
-          write = [],
-          channels = [],
-          flush = false,
-          monitor = false,
-          admin = false,
-        },
-      ]) => ({
+    Object.entries(users).map(([name, user]) => {
+      const { read, write, channels, flush, monitor, admin } = resolvePermissions(user);
+      return {
         name: name.normalize('NFC'),
-        password,
-        token,
+        password: user.password,
+        token: user.token,
         read,
         write,
         channels,
         ...(flush && { mayFlush: true }),
         isMonitor: monitor,
         isAdmin: admin,
-      }),
-    ),
+      };
+    }),
   );
 
 const pathSchema = z

@@ -13,6 +13,7 @@ import { defaultUser } from '../../frontends/access/users.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
 import { defaultConfigPath } from '../../config/default-nodes-file.ts';
 import { updateUsers, readUsers, type StoredUser, type StoredUsers } from '../../config/users-edit.ts';
+import { resolvePermissions } from '../../config/users-schema.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { promptSecret } from '../../program/secret-input.ts';
@@ -193,20 +194,9 @@ async function listUsers(options: JsonOptions & { readonly from: string }): Prom
     printDiagnostic(`${path} has no users: anyone who can connect to a node has full access.`);
     return;
   }
-  const rows = [...users].map(
-    ([
-      name,
-      {
-        password,
-        token,
-        read = [],
-        write = [],
-        channels = [],
-        flush = false,
-        monitor = false,
-        admin = false,
-      },
-    ]) => [
+  const rows = [...users].map(([name, { password, token, ...permissions }]) => {
+    const { read, write, channels, flush, monitor, admin } = resolvePermissions(permissions);
+    return [
       name,
       [...(password === undefined ? [] : ['password']), ...(token === undefined ? [] : ['token'])].join(
         ', ',
@@ -217,8 +207,8 @@ async function listUsers(options: JsonOptions & { readonly from: string }): Prom
       monitor || admin ? 'yes' : 'no',
       admin ? 'yes' : 'no',
       flush || admin ? 'yes' : 'no',
-    ],
-  );
+    ];
+  });
   printText(
     options,
     formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN', 'FLUSH'], ...rows]),
@@ -227,13 +217,11 @@ async function listUsers(options: JsonOptions & { readonly from: string }): Prom
 
 /** The permissions as they are stored. Of the secrets, it tells only whether they are set. */
 function toUserJson(name: string, { password, token, ...permissions }: StoredUser): object {
-  const defaults = { read: [], write: [], channels: [], flush: false, monitor: false, admin: false };
   return {
     name,
     has_password: password !== undefined,
     has_token: token !== undefined,
-    ...defaults,
-    ...permissions,
+    ...resolvePermissions(permissions),
   };
 }
 
