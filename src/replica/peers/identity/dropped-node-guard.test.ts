@@ -258,18 +258,20 @@ test('a node that passes its check does not vouch for another whose return the m
     },
   ));
 
-for (const [first, wasDropped] of [
-  [1, false],
-  [2, false],
-  [1, true],
+for (const [first, earlierEdit] of [
+  [1, undefined],
+  [2, undefined],
+  [1, 'used'],
+  [2, 'used'],
+  [2, 'unused'],
 ] as const) {
-  test(`a dropped node keeps an update whose other copy was on a lost disk${wasDropped ? ' of a member that was once dropped' : ''}, if it meets n${first} first`, () =>
+  test(`a dropped node keeps an update whose other copy was on a lost disk${earlierEdit ? ` of a member that was once dropped by an edit that was ${earlierEdit}` : ''}, if it meets n${first} first`, () =>
     withFastFloors({ timing: {}, partitions: 8, hintedHandoff: false }, async (harness) => {
-      if (wasDropped) {
+      if (earlierEdit !== undefined) {
         kill(harness.machine(1));
         for (const number of [2, 3]) editOwnFile(harness, number, [2, 3]);
         await start(harness, [2, 3], 3);
-        await put(harness, 2, { other: '' });
+        if (earlierEdit === 'used') await put(harness, 2, { other: '' });
         for (const number of [2, 3]) editOwnFile(harness, number, numbersTo(3));
         await start(harness, numbersTo(3), longSeconds);
         assert.ok(isMerged(harness));
@@ -280,6 +282,9 @@ for (const [first, wasDropped] of [
       await start(harness, [2]);
       harness.machine(1).replaceDisk();
       await start(harness, [1], 8);
+      // A dropped node of 0.6.0 learns of the lost disk only from this entry.
+      const { state } = await ClusterFile.open(harness.machine(2).disk.session());
+      assert.equal(state?.dropped?.find((entry) => entry.id === id(3))?.hasOnlyCopies, true);
       await appendItem(harness, 2, 'remaining');
       relist(harness, 3);
       await start(harness, [first, 3]);

@@ -324,9 +324,9 @@ export class DroppedNodeGuard {
   #hasReplacedDisk(id: NodeId, entries: readonly DroppedNode[]): boolean {
     const [member, known] = [this.#options.introductions.get(id), this.#options.knownPeers.get(id)];
     if (member === undefined || known === undefined) return false;
-    const wasAway = entries.some(
-      (entry) => entry.id === id && (entry.status !== 'back' || known.incarnation < entry.backAs),
-    );
+    // The entry of an undone edit stays in the list for good, so it must not exempt its member.
+    const wasAway =
+      isAway(id, entries) || entries.some((entry) => entry.id === id && known.incarnation < entry.backAs);
     return !wasAway && member.log.generation !== known.log.generation;
   }
 
