@@ -294,6 +294,22 @@ for (const [first, earlierEdit] of [
     }));
 }
 
+test('a dropped node waits for a silent member, which may have lost the other copy of an update before the edit', () =>
+  withFastFloors({ timing: {}, partitions: 8, hintedHandoff: false }, async (harness) => {
+    kill(harness.machine(2));
+    await appendItem(harness, 1, 'dropped');
+    kill(harness.machine(3));
+    harness.machine(1).replaceDisk();
+    await start(harness, [1, 2], 8);
+    await runWith(harness, 2, 8);
+    await appendItem(harness, 2, 'remaining');
+    relist(harness, 3);
+    await start(harness, [2, 3]);
+    await start(harness, [1, 2], 8);
+    assert.match(await storedText(harness, 3), /dropped/);
+    assert.deepEqual(listApart(harness), [3]);
+  }));
+
 test('the former write quorum decides whether the dropped nodes may have the only copies', () =>
   withFastFloors({ nodes: 4, quorum: { n: 3, r: 3, w: 1 } }, async (harness) => {
     for (const number of [1, 2, 3]) kill(harness.machine(number));

@@ -120,6 +120,8 @@ export async function planRejoin(
   const mayHaveMovedOn = mayHavePurged || isMutual || side.hasOtherGroups || !side.isIntact;
   // Two sides that dropped each other must not both discard their copies.
   const mayDiscard = mayHavePurged && !isMutual && config.antiEntropy !== false;
+  // A silent member may have lost the other copy of a version before the edit, which no other member reports.
+  const heldUpToMs = side.silentIds.length > 0 ? 0 : completeUpToMs;
   const stalePartitions: number[] = [];
   for (const { partition, range } of listFilledPartitions(dependencies)) {
     const has = (bitmap = ''): boolean => includesPartition(bitmap, partition);
@@ -132,7 +134,7 @@ export async function planRejoin(
     const checkedUpToMs = interrupted?.partitions.includes(partition) === true ? interrupted.upToMs : 0;
     const sharedUpToMs = Math.min(
       ownFloorAtDropMs,
-      Math.max(completeUpToMs, checkedUpToMs, wasReplicated ? store.partitionFloor(partition) : 0),
+      Math.max(heldUpToMs, checkedUpToMs, wasReplicated ? store.partitionFloor(partition) : 0),
     );
     const isUpdated = reports.some(({ updated }) => updated === undefined || has(updated));
     const mayConflict = mayHaveMovedOn || isUpdated || (!wasReplicated && sourceIds.length > 0);
