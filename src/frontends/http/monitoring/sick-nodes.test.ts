@@ -185,6 +185,14 @@ test('a limping node is put down to its network only if its process runs normall
   assert.match(describe({ views: {} }), /replies promptly again/);
 });
 
+test('the word of a limping node accuses no other node', () => {
+  const findings = find({ views: { '.*>n1|n1>n2': late }, limping: ['n1'] });
+  assert.deepEqual(
+    findings.map(({ node }) => node),
+    ['n1'],
+  );
+});
+
 test('without its report, the first advice on a late node follows what its peers have seen', () => {
   const advise = (view: Partial<PeerView>, limping: readonly string[] = []): string =>
     find({ views: { '.*>n1': { ...late, ...view } }, mute: ['n1'], limping })[0]?.remedy ?? '';

@@ -303,7 +303,7 @@ function listAccusers(member: MemberTraffic, members: Members, symptom: Symptom)
     const isThirdAndFine = (other: PeerView): boolean =>
       ![nodeOf(observer), nodeOf(member)].includes(nodes.get(other.id) ?? other.id) && !symptom(other);
     if (view === undefined || nodeOf(observer) === nodeOf(member)) continue;
-    if (observer.report?.peers?.some(isThirdAndFine) !== true) continue;
+    if (observer.report?.peers?.some(isThirdAndFine) !== true || isLimping(observer, members)) continue;
     judges.add(nodeOf(observer));
     if (symptom(view)) accusers.add(nodeOf(observer));
   }
