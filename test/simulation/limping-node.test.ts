@@ -213,6 +213,16 @@ test('a load that delays every heartbeat is told from a limp by the CPU time alo
   }
 });
 
+test('a moment of load does not protect a node that then limps without load', () =>
+  withMasterN1({}, async (harness) => {
+    const { nodes, world } = harness;
+    nodes[0].scope?.compute(450_000);
+    await world.sleep(second);
+    harness.slowDown(1, 600);
+    await world.sleep(5 * second);
+    assert.deepEqual(listMasters(nodes), ['n2']);
+  }));
+
 test('an outage of the whole network makes no node step down when it ends', async () => {
   for (const seconds of [1.8, 2.2, 3, 8]) {
     await withMasterN1({}, async ({ cluster, nodes, world }) => {

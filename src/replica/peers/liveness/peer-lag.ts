@@ -32,6 +32,8 @@ interface PeerState {
   backUpAtMs: number | undefined;
   /** When the peer last reported a busy CPU. */
   busyAtMs: number;
+  /** The strikes since then whose late replies reported a CPU that was not busy. */
+  idleStrikes: number[];
 }
 
 export class PeerLag {
@@ -97,7 +99,9 @@ export class PeerLag {
     state.pendingProbesMs = state.pendingProbesMs.filter((sentAtMs) => sentAtMs > times.sentAtMs);
     state.unansweredSinceMs = state.pendingProbesMs[0];
     state.backUpAtMs = undefined;
-    if (isBusy) state.busyAtMs = times.nowMs;
+    if (isBusy) [state.busyAtMs, state.idleStrikes] = [times.nowMs, []];
+    else if (latencyMs > lateAfterMs(state) && this.wasBusy(peer, times.nowMs))
+      this.#addStrike(state.idleStrikes, times.sentAtMs);
     this.#judgeHeartbeat(state, times.sentAtMs, latencyMs);
   }
 
@@ -150,9 +154,11 @@ export class PeerLag {
     return nowMs - unansweredSinceMs >= waitMsMax && nowMs - backUpAtMs >= 2 * heartbeatMs;
   }
 
-  /** Whether the peer has reported a busy CPU so recently that load may explain its strikes. */
+  /** Whether the peer has reported a busy CPU so recently that load may explain its strikes, and has not since lagged without load. */
   wasBusy(peer: NodeId, nowMs: number): boolean {
-    return nowMs - (this.#peers.get(peer)?.busyAtMs ?? -Infinity) < this.#windowMs;
+    const state = this.#peers.get(peer);
+    if (state === undefined) return false;
+    return nowMs - state.busyAtMs < this.#windowMs && state.idleStrikes.length < this.#strikesMin;
   }
 
   #judgeHeartbeat(state: PeerState, sentAtMs: number, latencyMs: number): void {
@@ -191,5 +197,6 @@ function createState(incarnation: number): PeerState {
     pendingProbesMs: [],
     backUpAtMs: undefined,
     busyAtMs: -Infinity,
+    idleStrikes: [],
   };
 }
