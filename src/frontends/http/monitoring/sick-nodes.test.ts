@@ -186,7 +186,7 @@ test('a limping node is put down to its network only if its process runs normall
 });
 
 test('the word of a limping node accuses no other node', () => {
-  const findings = find({ views: { '.*>n1|n1>n2': late }, limping: ['n1'] });
+  const findings = find({ views: { '.*>n1': late, 'n1>n2': { ...late, ...flapping } }, limping: ['n1'] });
   assert.deepEqual(
     findings.map(({ node }) => node),
     ['n1'],
