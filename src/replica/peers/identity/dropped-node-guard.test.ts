@@ -310,6 +310,27 @@ test('a dropped node waits for a silent member, which may have lost the other co
     assert.deepEqual(listApart(harness), [3]);
   }));
 
+test('a dropped node that kept running does not trust what a member told it before that member lost its disk', () =>
+  withFastFloors({ timing: {}, partitions: 8, hintedHandoff: false }, async (harness) => {
+    const { cluster, machine, world } = harness;
+    kill(machine(2));
+    await appendItem(harness, 1, 'dropped');
+    cluster.network.partition([machine(1).id, machine(2).id], [machine(3).id]);
+    kill(machine(1));
+    machine(1).replaceDisk();
+    await start(harness, [1, 2], 8);
+    for (const number of [1, 2]) editOwnFile(harness, number, [1, 2]);
+    await start(harness, [1, 2], 8);
+    await appendItem(harness, 2, 'remaining');
+    for (const number of [1, 2]) editOwnFile(harness, number, [1, 2, 3]);
+    await world.sleep(second);
+    cluster.network.heal();
+    await start(harness, [2], 12);
+    await start(harness, [1], 8);
+    assert.match(await storedText(harness, 3), /dropped/);
+    assert.deepEqual(listApart(harness), [3]);
+  }));
+
 test('the former write quorum decides whether the dropped nodes may have the only copies', () =>
   withFastFloors({ nodes: 4, quorum: { n: 3, r: 3, w: 1 } }, async (harness) => {
     for (const number of [1, 2, 3]) kill(harness.machine(number));

@@ -110,8 +110,10 @@ export async function planRejoin(
     reports.some(({ atDrop }) =>
       includesHash(atDrop?.hashes ?? '', partition, store.partitionHash(partition)),
     );
+  // A member that is not up may have lost the other copy of a write before the edit, which no other member reports.
+  const heldUpToMs = side.isIntact ? completeUpToMs : 0;
   const isHintAtRisk = async (hint: StoredRecord): Promise<boolean> =>
-    hint.wallMs > Math.min(completeUpToMs, ownFloorAtDropMs) &&
+    hint.wallMs > Math.min(heldUpToMs, ownFloorAtDropMs) &&
     hint.wallMs <= lostUpToMs &&
     !(isShared(partitionOf(hint.token, config.partitions)) && (await holdsVersion(store, hint)));
   if (await hasHint(store, isHintAtRisk)) return undefined;
@@ -120,8 +122,6 @@ export async function planRejoin(
   const mayHaveMovedOn = mayHavePurged || isMutual || side.hasOtherGroups || !side.isIntact;
   // Two sides that dropped each other must not both discard their copies.
   const mayDiscard = mayHavePurged && !isMutual && config.antiEntropy !== false;
-  // A silent member may have lost the other copy of a version before the edit, which no other member reports.
-  const heldUpToMs = side.silentIds.length > 0 ? 0 : completeUpToMs;
   const stalePartitions: number[] = [];
   for (const { partition, range } of listFilledPartitions(dependencies)) {
     const has = (bitmap = ''): boolean => includesPartition(bitmap, partition);
