@@ -154,3 +154,28 @@ test('transactions that take turns without a quorum fail in time [slow]', () =>
       assert.ok(!replies.has(1) && slowestMs < 6_000, `${slowestMs} ms`);
     },
   ));
+
+test('wide transactions that wait behind a slow node do not hold up an update of one of their keys [slow]', () =>
+  withSimCluster({ seed: 2 }, async (harness) => {
+    const redis = new SimulatedRedis(harness.world);
+    const keys = Array.from({ length: 20 }, (_, index) => `k${10 + index}`).join(' ');
+    const script = `EVAL "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return 1" 20 ${keys}`;
+    harness.slowDown(3, 180);
+    const endMicros = harness.world.scheduler.nowMicros + 8 * second;
+    const repeat = async (number: number, command: string, pauseMicros: number): Promise<number> => {
+      const client = redis.connect(harness.machine(number)) ?? assert.fail();
+      let slowestMs = 0;
+      while (harness.world.scheduler.nowMicros < endMicros) {
+        slowestMs = Math.max(
+          slowestMs,
+          await harness.timeMs(() => client.call(command).catch(() => 'error')),
+        );
+        await harness.world.sleep(pauseMicros);
+      }
+      return slowestMs;
+    };
+    const scripts = [repeat(1, script, 200_000), repeat(2, script, 230_000), repeat(3, script, 100_000)];
+    const slowestMs = await repeat(1, 'INCR k29', 100_000);
+    await Promise.all(scripts);
+    assert.ok(slowestMs < 1_000, `${slowestMs} ms`);
+  }));
