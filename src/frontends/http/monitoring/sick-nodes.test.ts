@@ -193,6 +193,11 @@ test('the word of a limping node accuses no other node', () => {
   );
 });
 
+test('a limping node that is prompt again still shows that both ends of a slow link are fine', () => {
+  const findings = find({ views: { 'n2>n3|n3>n2': late }, limping: ['n1'] });
+  assert.ok(findings.every(({ kind }) => kind !== 'slow-node'));
+});
+
 test('without its report, the first advice on a late node follows what its peers have seen', () => {
   const advise = (view: Partial<PeerView>, limping: readonly string[] = []): string =>
     find({ views: { '.*>n1': { ...late, ...view } }, mute: ['n1'], limping })[0]?.remedy ?? '';

@@ -303,7 +303,9 @@ function listAccusers(member: MemberTraffic, members: Members, symptom: Symptom)
     const isThirdAndFine = (other: PeerView): boolean =>
       ![nodeOf(observer), nodeOf(member)].includes(nodes.get(other.id) ?? other.id) && !symptom(other);
     if (view === undefined || nodeOf(observer) === nodeOf(member)) continue;
-    if (observer.report?.peers?.some(isThirdAndFine) !== true || isLimping(observer, members)) continue;
+    if (observer.report?.peers?.some(isThirdAndFine) !== true) continue;
+    // A limping node's own link explains what it sees. It can still show that a member is fine.
+    if (symptom(view) && isLimping(observer, members)) continue;
     judges.add(nodeOf(observer));
     if (symptom(view)) accusers.add(nodeOf(observer));
   }
