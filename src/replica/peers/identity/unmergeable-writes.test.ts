@@ -129,13 +129,12 @@ test('an old hint does not hide a later one, which separately dropped nodes stor
       await start(harness, [4, 5], 5);
       await put(harness, 4, { [key]: key });
     };
-    for (const number of [4, 5]) {
-      const { store } = harness.machine(number);
-      const dot = { wallMs: harness.node(number).wallNow(), counter: 0, actor: 'n4.old' };
-      const hint = encodeRecord({ key: bytes(early), dot, value: bytes(early) }, crc32, murmur3);
-      await Promise.all([1, 2, 3].map((target) => store?.putHint(id(target), hint)));
-      kill(harness.machine(number));
-    }
+    // n5 learns from n4 that it was dropped. With a hint of its own, it would wait for the other members.
+    const { store } = harness.machine(4);
+    const dot = { wallMs: harness.node(4).wallNow(), counter: 0, actor: 'n4.old' };
+    const hint = encodeRecord({ key: bytes(early), dot, value: bytes(early) }, crc32, murmur3);
+    await Promise.all([1, 2, 3].map((target) => store?.putHint(id(target), hint)));
+    for (const number of [4, 5]) kill(harness.machine(number));
     for (const size of [4, 3]) {
       relist(harness, size);
       await start(harness, numbersTo(size), 40);
@@ -143,5 +142,20 @@ test('an old hint does not hide a later one, which separately dropped nodes stor
     await writeAsHints(late);
     await runWith(harness, 3);
     await runWith(harness, 5);
-    assert.ok(listApart(harness).length > 0);
+    assert.ok(listApart(harness).includes(4));
+  }));
+
+test('a dropped node with an old hint waits until every member is up, and has shown that it kept its disk [slow]', () =>
+  withFastFloors({ partitions: 8 }, async (harness) => {
+    kill(harness.machine(1));
+    const dot = { wallMs: harness.node(3).wallNow(), counter: 0, actor: 'n3.old' };
+    const hint = encodeRecord({ key: bytes('key'), dot, value: bytes('value') }, crc32, murmur3);
+    await harness.machine(3).store?.putHint(id(1), hint);
+    await harness.world.sleep(second);
+    await runWith(harness, 2);
+    relist(harness, 3);
+    await start(harness, [2, 3]);
+    assert.deepEqual(listApart(harness), [3]);
+    await start(harness, [1]);
+    assert.deepEqual(listApart(harness), []);
   }));
