@@ -158,7 +158,9 @@ async function useTestCluster(): Promise<unknown> {
   const cluster = await startCluster({ settings: { timing: { requestTimeoutMs: 60_000 } } });
   try {
     await cluster.kill('n3');
-    await cluster.client(undefined, options).put('key', 'survives');
+    // Each write reuses the last one's connection at once, and ends as `unknown` if the node has closed it.
+    const db = cluster.client(undefined, options);
+    for (let count = 0; count < 30; count++) await db.put('key', 'survives');
     await cluster.start('n3');
     await cluster.partition(['n1']);
     await cluster.heal();

@@ -144,6 +144,8 @@ export function createGuardedServer(
   // `node:http` enforces `headersTimeout` and `requestTimeout` only after this event. This server never listens, so emit the event
   // manually.
   server.emit('listening');
+  // Deno takes a server that is not listening for one that is closing, and destroys each connection after its first reply.
+  Object.defineProperty(server, 'listening', { value: true });
 
   async function close(graceMs: number): Promise<void> {
     // A connection that looks idle may have a request in transit. A short wait gives the node time to answer it with `not-applied`. If the
