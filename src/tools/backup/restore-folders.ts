@@ -7,7 +7,7 @@
  */
 
 import { chmod, chown, copyFile, constants, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 
 import { initialVersion, toPlacement, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { partitionerMarkerPath } from '../../storage/node-files/partitioner-marker.ts';
@@ -16,7 +16,7 @@ import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
 import { initialAuthority } from '../../replica/partition-authority.ts';
-import { ClusterFile, toStoredFields } from '../../storage/node-files/cluster-file.ts';
+import { ClusterFile, clusterFilePath, toStoredFields } from '../../storage/node-files/cluster-file.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { verifyFiles, type BackupManifest, type NodeBackup } from './backup-manifest.ts';
 import type { LongTask } from '../long-task.ts';
@@ -66,10 +66,13 @@ async function chownToDirectoryOwner(dataDirectory: string, folder: string): Pro
 export async function restoreFolders(options: RestoreOptions): Promise<readonly string[]> {
   const { targets, replaceExisting } = options;
   const lockReleases: ReleaseLock[] = [];
+  const unrestored: RestoreTarget[] = [];
   try {
-    for (const { dataDirectory } of targets) {
+    for (const target of targets) {
+      const { dataDirectory } = target;
       lockReleases.push(await new FileDisk({ root: dataDirectory }).lock());
-      if (!replaceExisting && (await listStoreEntries(dataDirectory)).length > 0) {
+      if (replaceExisting || (await listStoreEntries(dataDirectory)).length === 0) unrestored.push(target);
+      else if (!(await isRestoredWorker(options, target))) {
         throw new CommandFailure(
           `${dataDirectory} already contains data. Add --replace to move the data into a subfolder, or start the cluster and use --merge.`,
         );
@@ -80,9 +83,9 @@ export async function restoreFolders(options: RestoreOptions): Promise<readonly 
       if (targets.some((target) => target.dataDirectory === dirname(dataDirectory)))
         await chownToDirectoryOwner(dirname(dataDirectory), dataDirectory);
     }
-    for (const target of targets) await stageFiles(options, target);
+    for (const target of unrestored) await stageFiles(options, target);
     const replacedFolders: string[] = [];
-    for (const { dataDirectory } of targets)
+    for (const { dataDirectory } of unrestored)
       replacedFolders.push(...(await installStagedFiles(dataDirectory)));
     return replacedFolders;
   } finally {
@@ -95,6 +98,31 @@ export async function restoreFolders(options: RestoreOptions): Promise<readonly 
 
 async function listStoreEntries(dataDirectory: string): Promise<readonly string[]> {
   return (await readdir(dataDirectory)).filter((name) => !nonStorePattern.test(name));
+}
+
+/**
+ * Whether the target is a further worker of its node, and holds exactly what this restore would write. compat(0.6.0): that release restored
+ * only a node's first worker, so scripts restore each of the others by a command of its own.
+ */
+async function isRestoredWorker(
+  { folder, manifest, task }: RestoreOptions,
+  { node, dataDirectory }: RestoreTarget,
+): Promise<boolean> {
+  const member = manifest.record.members.find(({ id }) => id === node.id);
+  if (member?.node === undefined || member.node === member.id) return false;
+  // A worker that has started has more files, such as its node state.
+  const restoredPaths = new Set([clusterFilePath, ...node.files.map(({ path }) => join(path))]);
+  for (const entry of await readdir(dataDirectory, { recursive: true, withFileTypes: true })) {
+    const path = relative(dataDirectory, join(entry.parentPath, entry.name));
+    if (!entry.isDirectory() && !nonStorePattern.test(path) && !restoredPaths.has(path)) return false;
+  }
+  try {
+    await verifyFiles(folder, [node], task, dataDirectory);
+    return true;
+  } catch (error) {
+    if (error instanceof CommandFailure && !task.isInterrupted) return false;
+    throw error;
+  }
 }
 
 async function stageFiles(
