@@ -7,7 +7,7 @@
  *   --nodes 5              three by default
  *   --workers 2            the worker processes of each node
  *   --regions              adds a follower region of three nodes, with a read and a write through it
- *   --last-release n2      this node runs the last release. n1 is the sick node
+ *   --last-release n2      these nodes, separated by commas, run the last release. n1 is the sick node
  *   --starts 10            instead of the matrix, times the contended scripts on this many new, healthy clusters (start-trial.ts)
  *   --out FOLDER           keeps each trial's logs, samples and result, and the table
  *
@@ -121,15 +121,16 @@ async function runTrial<Result>(program: string, name: string): Promise<Result |
 }
 
 /** Runs outside the namespaces, which cannot reach a package registry. */
-async function installLastRelease(id: string | undefined): Promise<ClusterPlan['earlier']> {
+async function installLastRelease(idList: string | undefined): Promise<ClusterPlan['earlier']> {
   const release = releases.at(-1);
-  if (id === undefined || release === undefined) return undefined;
-  if (!/^n[1-9]\d*$/.test(id) || Number(id.slice(1)) > nodes)
-    giveUp(`--last-release must be one of n1 to n${nodes}`);
+  if (idList === undefined || release === undefined) return undefined;
+  const ids = idList.split(',');
+  if (ids.some((id) => !/^n[1-9]\d*$/.test(id) || Number(id.slice(1)) > nodes))
+    giveUp(`--last-release takes nodes from n1 to n${nodes}`);
   const { main, folder } = await extractPreviousProgram(release);
   removeOnExit(folder);
-  console.log(`${id} runs the release ${release.commit}`);
-  return { id, main };
+  console.log(`The release ${release.commit} runs on ${ids.join(', ')}`);
+  return { ids, main };
 }
 
 function removeOnExit(folder: string): string {

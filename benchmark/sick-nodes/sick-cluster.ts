@@ -41,8 +41,8 @@ export interface ClusterPlan {
   readonly nodes: number;
   readonly workers: number;
   readonly hasRegions: boolean;
-  /** The node that runs an earlier release, and the entry point of that release. */
-  readonly earlier: { readonly id: string; readonly main: string } | undefined;
+  /** The nodes that run an earlier release, and the entry point of that release. */
+  readonly earlier: { readonly ids: readonly string[]; readonly main: string } | undefined;
   readonly dataFolder: string;
   readonly logFolder: string;
   /** The path of the compiled sick-disk.c. */
@@ -115,7 +115,13 @@ export class SickCluster {
   start(id: string): void {
     const { earlier, logFolder, diskLibrary } = this.#plan;
     const [command, ...words] = this.network.commandOf(id);
-    words.push(process.execPath, id === earlier?.id ? earlier.main : mainPath, 'serve', '--id', id);
+    words.push(
+      process.execPath,
+      earlier?.ids.includes(id) === true ? earlier.main : mainPath,
+      'serve',
+      '--id',
+      id,
+    );
     words.push('--config', this.#configOf(id), '--data-dir', join(this.folderOf(id), 'data'));
     words.push('--sentinel-listen', `:${sentinelPort}`);
     const sickDisk = id === sickId && { LD_PRELOAD: diskLibrary, SICK_DISK_FLAGS: this.flagFolder };
