@@ -72,6 +72,14 @@ export const droppedNodeMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'dropped-earlier-lost-disk-counts',
+    guarantee: 'a dropped node keeps a write whose other copy was lost before the edit',
+    file: guard,
+    find: 'if (this.#hasReplacedDisk(peerId, [])) this.#recordMissingCopies();',
+    replace: '',
+    tests,
+  },
+  {
     name: 'dropped-gives-up-authority',
     guarantee: 'a node that has missed writes is authoritative for nothing',
     file: guard,

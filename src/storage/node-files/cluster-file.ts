@@ -86,7 +86,7 @@ export interface ClusterState {
   readonly discarding?: PendingDiscard | undefined;
   /** The write quorum with which the node last ran. */
   readonly w?: number | undefined;
-  /** The node may hold writes up to this timestamp that were acknowledged with fewer than `w` copies. */
+  /** The node may hold writes up to this timestamp that have fewer than `w` copies, because of a lower W or a lost disk. */
   readonly lowerWUpToMs?: number | undefined;
   /** The machine of each worker in that run, if the replicas of every key were on different machines. */
   readonly machines?: readonly (readonly [NodeId, NodeId])[] | undefined;

@@ -331,6 +331,53 @@ test('a dropped node that kept running does not trust what a member told it befo
     assert.deepEqual(listApart(harness), [3]);
   }));
 
+test('a dropped node keeps an update if it has met the empty disk of the other holder, but has not refilled it', () =>
+  withFastFloors({ timing: {}, partitions: 8, hintedHandoff: false }, async (harness) => {
+    const { machine, node, world } = harness;
+    kill(machine(2));
+    await appendItem(harness, 1, 'dropped');
+    kill(machine(1));
+    machine(1).replaceDisk();
+    await world.sleep(3 * second);
+    await start(harness, [1], 0);
+    const hasMetN1 = (): boolean =>
+      node(3)
+        .peers()
+        .some((peer) => peer.id === id(1) && peer.up);
+    while (!hasMetN1()) await world.sleep(200);
+    kill(machine(3));
+    await start(harness, [2], 3);
+    await runWith(harness, 2, 8);
+    await appendItem(harness, 2, 'remaining');
+    await runWith(harness, 3);
+    assert.match(await storedText(harness, 3), /dropped/);
+    assert.deepEqual(listApart(harness), [3]);
+  }));
+
+test('a dropped node keeps an update whose other holder was dropped before it, and came back with an empty disk', () =>
+  withFastFloors({ nodes: 4, timing: {}, partitions: 8, hintedHandoff: false }, async (harness) => {
+    const { machine, node } = harness;
+    const key =
+      manyKeys.find((name) => !node(4).placementOf(bytes(name)).owners.includes(id(4))) ?? assert.fail();
+    const edit = async (listed: readonly number[], running: readonly number[]): Promise<void> => {
+      for (const number of running) editOwnFile(harness, number, listed);
+      await start(harness, running, 8);
+    };
+    kill(machine(2));
+    assert.ok(await append(harness, 1, { key, item: 'dropped' }));
+    for (const number of [1, 3]) kill(machine(number));
+    machine(1).replaceDisk();
+    await edit([2, 3, 4], [2, 4]);
+    await put(harness, 2, { other: '' });
+    await edit(numbersTo(4), [1, 2, 4]);
+    await edit([1, 2, 4], [1, 2, 4]);
+    assert.ok(await append(harness, 2, { key, item: 'remaining' }));
+    await edit(numbersTo(4), [1, 2, 4]);
+    await start(harness, [3], longSeconds);
+    assert.match(await storedText(harness, 3), /dropped/);
+    assert.deepEqual(listApart(harness), [3]);
+  }));
+
 test('the former write quorum decides whether the dropped nodes may have the only copies', () =>
   withFastFloors({ nodes: 4, quorum: { n: 3, r: 3, w: 1 } }, async (harness) => {
     for (const number of [1, 2, 3]) kill(harness.machine(number));

@@ -217,6 +217,7 @@ export class DroppedNodeGuard {
       return this.#explain({ dropped: peerId, remaining: config.id });
     this.#update(mergeDroppedNodes({ known: this.#entries, reported }));
     if (this.#hasReplacedDisk(peerId, this.#entries)) this.#recordLostCopies();
+    if (this.#hasReplacedDisk(peerId, [])) this.#recordMissingCopies();
     // This node will get the peer's updates, and may pass them on. A peer that is still away has none from the remaining side.
     const relayed = reported.filter(({ id, status }) => id !== peerId || status === 'back');
     if (this.#listReturning().some((entry) => relayed.some((other) => isSameDrop(entry, other))))
@@ -340,6 +341,13 @@ export class DroppedNodeGuard {
           : entry,
       ),
     );
+  }
+
+  /** A lost disk leaves the earlier writes with fewer than W copies until the floor has passed them, which matters to a later edit. */
+  #recordMissingCopies(): void {
+    const { config, clock } = this.#options;
+    const boundMs = clock.wallNow() + config.timing.clockSkewMsMax;
+    this.#save((state) => ({ ...state, lowerWUpToMs: Math.max(state.lowerWUpToMs ?? 0, boundMs) }));
   }
 
   /** True if the peer reports a floor or atomic updates that the unconfirmed check has not seen. */

@@ -2,7 +2,8 @@
  * Remembers that the cluster may have writes that were acknowledged with fewer copies than the configured W.
  *
  * If an edit of the nodes file drops fewer than W nodes, the remaining members have every write that W nodes acknowledged, and a dropped
- * disk may be discarded when it returns (`dropped-node-guard.ts`). A write with a lower W breaks that assumption.
+ * disk may be discarded when it returns (`dropped-node-guard.ts`). A write with a lower W breaks that assumption. So does a lost disk,
+ * for which the guard raises the same bound.
  *
  * Invariant: before a node confirms such a write, or takes it over from a peer, its `cluster.json` has an upper bound on the write's
  * timestamp. The bound is set ahead, so that few writes wait for it. It expires once the tombstone floor has passed it, because all replicas
