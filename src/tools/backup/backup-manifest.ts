@@ -43,6 +43,8 @@ const nodeSchema = z.object({
   files: z.array(fileSchema).readonly(),
   /** Present if the node had founded its cluster without a member that may have older data. */
   lineage: z.custom<Lineage>(isLineage).optional(),
+  /** True if the node was not yet authoritative for all its partitions, so that its copy may lack writes that only its peers have. */
+  isFetching: z.boolean().optional(),
 });
 
 const manifestSchema = z.object({

@@ -165,7 +165,7 @@ async function stageFiles(
  * record from its peers.
  *
  * A member that starts empty is recorded as not authoritative for any partition (`authoritativePartitions` is empty). Otherwise it would look like a new
- * node, and its "not found" replies would count towards read quorums.
+ * node, and its "not found" replies would count towards read quorums. The same holds for a member that was still fetching its partitions.
  */
 async function writeClusterFile(
   stagingFolder: string,
@@ -173,8 +173,9 @@ async function writeClusterFile(
   { record, manifest }: { readonly record: ClusterRecord | undefined; readonly manifest: BackupManifest },
 ): Promise<void> {
   const { lineage } = node;
-  if (record === undefined && lineage === undefined && !startsEmpty) return;
-  const authoritativePartitions = startsEmpty
+  const mayLackWrites = startsEmpty || node.isFetching === true;
+  if (record === undefined && lineage === undefined && !mayLackWrites) return;
+  const authoritativePartitions = mayLackWrites
     ? new Set<number>()
     : initialAuthority(undefined, toPlacement(manifest.record, manifest.replicas), node.id);
   const file = await ClusterFile.open(new FileDisk({ root: stagingFolder }));

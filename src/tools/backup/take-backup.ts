@@ -270,7 +270,12 @@ async function collectFiles(
   for (const name of new Set([...copy.files.map(({ path }) => dirname(path)), '.'])) {
     await syncFolder(join(folder, name));
   }
-  const backup = { id: copy.id, files, ...(copy.lineage && { lineage: copy.lineage }) };
+  const backup = {
+    id: copy.id,
+    files,
+    ...(copy.lineage && { lineage: copy.lineage }),
+    ...(copy.fetching === true && { isFetching: true }),
+  };
   onNode(backup, linkedPaths.size);
   return backup;
 }

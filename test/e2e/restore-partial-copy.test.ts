@@ -1,0 +1,46 @@
+/** A cluster that is restored from a backup in which one node's copy is partial. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { formatStatus, hasStatus } from '../../src/program/api-client/key-client.ts';
+import { waitUntilConnected } from '../../src/server/local-cluster/bring-up.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { restoreFolders } from '../../src/tools/backup/restore-folders.ts';
+import { LongTask } from '../../src/tools/long-task.ts';
+import { backUpNodes, startStoredNode, temporaryFolder } from '../support/frontends/stored-node.ts';
+import { createRecord } from '../support/storage/store-contract-records.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+
+for (const state of ['being rebuilt', 'fetching its partitions']) {
+  test(`a node that was ${state} during the backup denies no write after the restore`, async (t) => {
+    const folder = await temporaryFolder(t);
+    const isFetching = state !== 'being rebuilt';
+    const n1 = await startStoredNode(t, { id: 'n1', folder });
+    const n2 = await startStoredNode(t, { id: 'n2', folder, isFetching });
+    const n3 = await startStoredNode(t, { id: 'n3', folder });
+    for (const { store } of [n1, n2, n3]) await store.merge(createRecord({ key: 'other', value: 'x' }));
+    // n3 has missed this write, and n2 has yet to fetch it.
+    await n1.store.merge(createRecord({ key: 'invoice', value: '7000' }));
+    if (!isFetching) await n2.store.recordLoss('lost');
+    const { backup, manifest } = await backUpNodes(folder, [n1, n2, n3]);
+    assert.equal(manifest.isComplete, true);
+
+    const cluster = await TemporaryCluster.create({ nodes: 3, settings: { partitions: 16 } });
+    t.after(() => cluster.remove());
+    const targets = manifest.nodes.map((node) => ({
+      node,
+      dataDirectory: cluster.dataDirectory(node.id),
+      startsEmpty: false,
+    }));
+    await restoreFolders({ folder: backup, manifest, targets, replaceExisting: false, task: new LongTask() });
+    await cluster.start('n2', 'n3');
+    assert.deepEqual(await waitUntilConnected(cluster.nodes.slice(1), waitTimeoutMs), []);
+    const early = await cluster.client('n3').get('invoice');
+    assert.ok(hasStatus(early, 503), formatStatus(early));
+
+    await cluster.start();
+    const reply = await cluster.client('n3').get('invoice');
+    assert.equal(reply.kind === 'answered' && reply.body.toString(), '7000');
+  });
+}
