@@ -19,6 +19,7 @@ import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { TimeBounds } from '../core/clock/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
 import type { AdmissionStatus, WaitingClient } from './requests/admission/admission-gate.ts';
+import type { DroppedNode } from '../core/ring/dropped-nodes.ts';
 import type { Lineage } from '../core/ring/lineage.ts';
 import type { Divergence } from './peers/identity/lineage-guard.ts';
 import type { UnmergedScripts } from './peers/identity/unmerged-scripts.ts';
@@ -410,6 +411,8 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   readonly members: MembersApi;
   /** The lineage of this node's data, until all members have met. A backup must keep it. */
   readonly provisionalLineage?: Lineage | undefined;
+  /** The nodes that edits of the nodes file have dropped, and that have not returned; undefined if none. A backup must keep them. */
+  readonly awayNodes?: readonly DroppedNode[] | undefined;
   /** The scripts that this node had stored as a founder, and that the lineage which it has joined still lacks. */
   readonly unmergedScripts?: Pick<UnmergedScripts, 'saved' | 'forget'>;
   readonly local: LocalInspection;

@@ -48,6 +48,13 @@ test('the return of a node ends its drop, but not a later one', () => {
   assert.deepEqual([merge(droppedAgain, back), merge(back, droppedAgain)], ['dropped', 'dropped']);
 });
 
+test('a second drop counts although the node has returned with a lower incarnation', () => {
+  const [first] = applyEdit([], edit) as [DroppedNode];
+  const known: DroppedNode[] = [{ ...first, status: 'back', backAs: 1, atDrop: undefined }];
+  const reported = applyEdit(known, { ...edit, dropped: [{ id: n2, incarnation: 1 }] });
+  assert.equal(mergeDroppedNodes({ known, reported })[0]?.status, 'dropped');
+});
+
 test('of two views of a drop, the stricter one counts, but not the time of an earlier drop', () => {
   const [first] = applyEdit([], edit) as [DroppedNode];
   const second = { ...first, incarnation: 5, droppedAtMs: 20_000, hasOnlyCopies: false };

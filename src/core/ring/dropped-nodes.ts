@@ -95,7 +95,11 @@ export function applyEdit(entries: readonly DroppedNode[], edit: NodeListEdit): 
   const hasQuorum = machines.size >= formerW;
   const added = dropped.map(({ id, incarnation }): DroppedNode => ({
     id,
-    incarnation,
+    // A restored cluster lets an empty disk start its incarnations again. The new drop must still outrank the one that has ended.
+    incarnation: Math.max(
+      incarnation,
+      ...entries.map((entry) => (entry.id === id && entry.status === 'back' ? entry.incarnation + 1 : 0)),
+    ),
     status: 'dropped',
     backAs: 0,
     hasOnlyCopies: hasQuorum || undone.some((entry) => entry.id === id && entry.hasOnlyCopies),

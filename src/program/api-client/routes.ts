@@ -5,6 +5,7 @@ import * as z from 'zod';
 import { isNodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import { isDroppedNode, type DroppedNode } from '../../core/ring/dropped-nodes.ts';
 import { isLineage, type Lineage } from '../../core/ring/lineage.ts';
 import { responseTable } from '../../frontends/http/openapi/response-table.ts';
 import { clusterStatsSchema } from '../../frontends/http/console/console-schemas.ts';
@@ -38,6 +39,8 @@ const reportSchemaTable = {
     /** Whether the node was not yet authoritative for all its partitions. Releases before 0.7.0 omit this field. */
     fetching: z.boolean().optional(),
     lineage: z.custom<Lineage>(isLineage).optional(),
+    /** The dropped nodes that have not returned. Releases before 0.7.0 omit this field. */
+    dropped: z.array(z.custom<DroppedNode>(isDroppedNode)).readonly().optional(),
     /** The compatibility level. Earlier releases omit this field, and report the level only in `record`. */
     level: z.number().optional(),
     record: z.looseObject({}).transform((value): ClusterRecord => parseClusterRecord(JSON.stringify(value))),

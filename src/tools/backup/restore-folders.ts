@@ -172,9 +172,9 @@ async function writeClusterFile(
   { node, startsEmpty }: RestoreTarget,
   { record, manifest }: { readonly record: ClusterRecord | undefined; readonly manifest: BackupManifest },
 ): Promise<void> {
-  const { lineage } = node;
+  const { lineage, dropped } = node;
   const mayLackWrites = startsEmpty || node.isFetching === true;
-  if (record === undefined && lineage === undefined && !mayLackWrites) return;
+  if (record === undefined && lineage === undefined && dropped === undefined && !mayLackWrites) return;
   const authoritativePartitions = mayLackWrites
     ? new Set<number>()
     : initialAuthority(undefined, toPlacement(manifest.record, manifest.replicas), node.id);
@@ -182,6 +182,7 @@ async function writeClusterFile(
   await file.update(() => ({
     ...(record && toStoredFields(record)),
     lineage,
+    dropped,
     vouched: authoritativePartitions,
   }));
 }

@@ -274,6 +274,7 @@ async function collectFiles(
     id: copy.id,
     files,
     ...(copy.lineage && { lineage: copy.lineage }),
+    ...(copy.dropped && { dropped: copy.dropped }),
     ...(copy.fetching === true && { isFetching: true }),
   };
   onNode(backup, linkedPaths.size);

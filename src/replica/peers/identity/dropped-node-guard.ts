@@ -181,6 +181,12 @@ export class DroppedNodeGuard {
     return this.#pendingSave;
   }
 
+  /** The entries that a backup keeps. Those of returned nodes are left out, since their incarnations start again after a restore. */
+  get awayNodes(): readonly DroppedNode[] | undefined {
+    const away = this.#reportedEntries.filter(({ status }) => status === 'dropped');
+    return away.length === 0 ? undefined : away;
+  }
+
   reportTo(peerId: NodeId | undefined): Pick<LineageReport, 'dropped' | 'partitions'> {
     if (this.#entries.length === 0) return {};
     const dropped = this.#reportedEntries;
