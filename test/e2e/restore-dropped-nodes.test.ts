@@ -4,17 +4,20 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect } from '../../src/client/client.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import { formatStatus, hasStatus } from '../../src/program/api-client/key-client.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { runCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
 test('dropped nodes check their disks before they join a restored node', async (t) => {
-  const cluster = await TemporaryCluster.create({ nodes: 3, settings: { partitions: 16 } });
+  const cluster = await TemporaryCluster.create({
+    nodes: 3,
+    settings: { partitions: 16, timing: patientTiming },
+  });
   t.after(() => cluster.remove());
   const { configPath, dataRoot } = cluster.local;
   const original = JSON.parse(await readFile(configPath, 'utf8')) as { readonly nodes: readonly unknown[] };
@@ -28,16 +31,14 @@ test('dropped nodes check their disks before they join a restored node', async (
     assert.equal(code, 0, stderr);
   };
   const append = (id: string, item: string): Promise<unknown> =>
-    connect(`http://${formatAddress(cluster.node(id).address)}`).update<string>(
+    connect(`http://${formatAddress(cluster.node(id).address)}`, { timeoutMs: waitTimeoutMs }).update<string>(
       'list',
       (items = '') => items + item,
     );
   const hasLogged = async (id: string, event: string): Promise<boolean> =>
     (await readFile(join(cluster.dataDirectory(id), 'node.log'), 'utf8')).includes(event);
-  const until = async (isDone: () => Promise<boolean>): Promise<void> => {
-    for (const deadlineMs = Date.now() + waitTimeoutMs; !(await isDone()); await sleep(100))
-      assert.ok(Date.now() < deadlineMs, 'timed out');
-  };
+  const until = async (isDone: () => Promise<boolean>): Promise<void> =>
+    assert.ok(await waitUntil(isDone, { timeoutMs: waitTimeoutMs }), 'timed out');
 
   await cluster.start();
   for (const id of cluster.ids) await until(() => hasLogged(id, 'evidence.restored'));

@@ -1,6 +1,7 @@
 /** A cluster that is restored from a backup in which one node's copy is partial. */
 
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { formatStatus, hasStatus } from '../../src/program/api-client/key-client.ts';
@@ -10,6 +11,7 @@ import { restoreFolders } from '../../src/tools/backup/restore-folders.ts';
 import { LongTask } from '../../src/tools/long-task.ts';
 import { backUpNodes, startStoredNode, temporaryFolder } from '../support/frontends/stored-node.ts';
 import { createRecord } from '../support/storage/store-contract-records.ts';
+import { runCommand } from './run-command.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 for (const state of ['being rebuilt', 'fetching its partitions']) {
@@ -44,3 +46,17 @@ for (const state of ['being rebuilt', 'fetching its partitions']) {
     assert.equal(reply.kind === 'answered' && reply.body.toString(), '7000');
   });
 }
+
+test('a backup of 0.6.0, which marks no copy as partial, is restored whole', async (t) => {
+  const settings = { partitions: 16, n: 1, r: 1, w: 1 };
+  const cluster = await TemporaryCluster.create({ nodes: 1, settings });
+  t.after(() => cluster.remove());
+  const backup = join(import.meta.dirname, '..', 'fixtures', 'backup-1', 'backup');
+  const location = ['--config', cluster.local.configPath, '--data-dir', cluster.local.dataRoot];
+  const { code, stderr } = await runCommand(['restore', backup, ...location]);
+  assert.equal(code, 0, stderr);
+
+  await cluster.start();
+  const reply = await cluster.client('n1').get('invoice');
+  assert.equal(reply.kind === 'answered' && reply.body.toString(), '7000');
+});
