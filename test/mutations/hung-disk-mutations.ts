@@ -62,6 +62,14 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'hung-disk-abandoned-write',
+    guarantee: 'a write whose client gave up while the disk stalled is not begun',
+    file: 'src/replica/requests/coordinator/coordinator.ts',
+    find: 'elapsedMs - waitedMs >= stallMsMin',
+    replace: 'false',
+    tests,
+  },
+  {
     name: 'hung-disk-write-back-is-hedged',
     guarantee: 'a read does not wait for a write-back to a hung disk',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',

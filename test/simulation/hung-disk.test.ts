@@ -113,6 +113,27 @@ test('writes that wait for the disk are refused at their deadlines, then at once
     assert.equal(readText(await node(1).get(write)), 'later');
   }));
 
+test('a write whose client has left while the disk stalled does not replace what the client wrote next', () =>
+  withSimCluster({}, async ({ machine, node, world }) => {
+    await world.sleep(pastClockBoundMicros);
+    machine(1).diskHang.begin('fsyncs');
+    const client = { isDisconnected: false };
+    const abandoned = node(1).put({ ...write, client });
+    await world.sleep(second / 2);
+    client.isDisconnected = true;
+    assert.equal((await node(2).put({ key: write.key, value: bytes('later') })).kind, 'stored');
+    await world.sleep(second / 2);
+    machine(1).diskHang.end();
+    assert.equal((await abandoned).kind, 'refused');
+    assert.equal(readText(await node(3).get(write)), 'later');
+  }));
+
+test('a write whose client does not wait for the reply outlasts an ordinary save of the clock bound', () =>
+  withSimCluster({}, async ({ node, world }) => {
+    await world.sleep(pastClockBoundMicros);
+    assert.equal((await node(1).put({ ...write, client: { isDisconnected: true } })).kind, 'stored');
+  }));
+
 test('writes outlast a short stall, in their order', () =>
   withSimCluster({}, async ({ machine, node, world }) => {
     await world.sleep(pastClockBoundMicros);

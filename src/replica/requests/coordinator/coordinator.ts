@@ -30,7 +30,7 @@ import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
 import { TimestampQueue } from './timestamp-queue.ts';
-import { StallDetector } from '../admission/stall-detector.ts';
+import { StallDetector, stallMsMin } from '../admission/stall-detector.ts';
 import { validateNotReserved, validateValue, type Refusal } from '../api/write-validation.ts';
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
@@ -394,7 +394,10 @@ export class Coordinator implements ClientRequests {
     const refuse = (write: WriteRequest, refusal: Refusal): void =>
       onOutcome(write, { kind: 'refused', ...refusal });
     const send = (released: readonly WriteRequest[], elapsedMs: number): void => {
-      const isAbandoned = ({ client }: WriteRequest): boolean => this.stallDetector.isAbandoned(client);
+      // A stall of the disk gives a client as much time to write again elsewhere as a stall of the process.
+      const hasDiskStalled = elapsedMs - waitedMs >= stallMsMin;
+      const isAbandoned = ({ client }: WriteRequest): boolean =>
+        this.stallDetector.isAbandoned(client) || (hasDiskStalled && client?.isDisconnected === true);
       for (const write of released.filter(isAbandoned)) refuse(write, this.#refusals['client-gone']);
       const connectedWrites = released.filter((write) => !isAbandoned(write));
       this.#sender.sendWrites(connectedWrites, elapsedMs, onOutcome);
