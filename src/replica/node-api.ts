@@ -411,6 +411,8 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   readonly members: MembersApi;
   /** The lineage of this node's data, until all members have met. A backup must keep it. */
   readonly provisionalLineage?: Lineage | undefined;
+  /** False while this node lacks the data of a partition, other than one that an online rebalance is moving to it. */
+  readonly isFullyAuthoritative?: boolean;
   /** The nodes that edits of the nodes file have dropped, and that have not returned; undefined if none. A backup must keep them. */
   readonly awayNodes?: readonly DroppedNode[] | undefined;
   /** The scripts that this node had stored as a founder, and that the lineage which it has joined still lacks. */

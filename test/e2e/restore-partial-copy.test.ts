@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { formatStatus, hasStatus } from '../../src/program/api-client/key-client.ts';
+import { formatStatus, hasStatus, type KeyClient } from '../../src/program/api-client/key-client.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { waitUntilConnected } from '../../src/server/local-cluster/bring-up.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { restoreFolders } from '../../src/tools/backup/restore-folders.ts';
@@ -42,8 +43,7 @@ for (const state of ['being rebuilt', 'fetching its partitions']) {
     assert.ok(hasStatus(early, 503), formatStatus(early));
 
     await cluster.start();
-    const reply = await cluster.client('n3').get('invoice');
-    assert.equal(reply.kind === 'answered' && reply.body.toString(), '7000');
+    assert.equal(await readInvoice(cluster.client('n3')), '7000');
   });
 }
 
@@ -57,6 +57,18 @@ test('a backup of 0.6.0, which marks no copy as partial, is restored whole', asy
   assert.equal(code, 0, stderr);
 
   await cluster.start();
-  const reply = await cluster.client('n1').get('invoice');
-  assert.equal(reply.kind === 'answered' && reply.body.toString(), '7000');
+  assert.equal(await readInvoice(cluster.client('n1')), '7000');
 });
+
+/** Repeats a read that has no quorum, as on a busy machine. */
+async function readInvoice(client: KeyClient): Promise<string> {
+  let text = 'no quorum';
+  const isAnswered = async (): Promise<boolean> => {
+    const reply = await client.get('invoice');
+    if (reply.kind !== 'answered' || reply.status === 503) return false;
+    text = reply.body.toString();
+    return true;
+  };
+  await waitUntil(isAnswered, { timeoutMs: waitTimeoutMs });
+  return text;
+}

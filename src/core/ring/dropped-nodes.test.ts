@@ -53,6 +53,10 @@ test('a second drop counts although the node has returned with a lower incarnati
   const known: DroppedNode[] = [{ ...first, status: 'back', backAs: 1, atDrop: undefined }];
   const reported = applyEdit(known, { ...edit, dropped: [{ id: n2, incarnation: 1 }] });
   assert.equal(mergeDroppedNodes({ known, reported })[0]?.status, 'dropped');
+
+  const undone = reported.map((entry): DroppedNode => ({ ...entry, status: 'undone' }));
+  const third = applyEdit(undone, { ...edit, dropped: [{ id: n2, incarnation: 1 }] });
+  assert.equal(mergeDroppedNodes({ known, reported: third })[0]?.status, 'dropped');
 });
 
 test('of two views of a drop, the stricter one counts, but not the time of an earlier drop', () => {

@@ -98,7 +98,7 @@ export function applyEdit(entries: readonly DroppedNode[], edit: NodeListEdit): 
     // A restored cluster lets an empty disk start its incarnations again. The new drop must still outrank the one that has ended.
     incarnation: Math.max(
       incarnation,
-      ...entries.map((entry) => (entry.id === id && entry.status === 'back' ? entry.incarnation + 1 : 0)),
+      ...entries.map((entry) => (entry.id === id ? entry.incarnation + Number(entry.status === 'back') : 0)),
     ),
     status: 'dropped',
     backAs: 0,

@@ -36,7 +36,7 @@ const reportSchemaTable = {
     replicas: z.number(),
     /** Whether the node had lost data. Earlier releases omit this field. */
     rebuilding: z.boolean().optional(),
-    /** Whether the node was not yet authoritative for all its partitions. Releases before 0.7.0 omit this field. */
+    /** Whether the node lacked data that no online rebalance was moving to it. Releases before 0.7.0 omit this field. */
     fetching: z.boolean().optional(),
     lineage: z.custom<Lineage>(isLineage).optional(),
     /** The dropped nodes that have not returned. Releases before 0.7.0 omit this field. */

@@ -52,6 +52,7 @@ import {
 } from './checksummed-file.ts';
 
 export const clusterFilePath = 'cluster.json';
+export const lineageCopyPath = 'lineage.json';
 /** The newest format that this version reads. */
 export const clusterFileFormat = latestLevel;
 const legacyPath = 'vouched-partitions.json';
@@ -62,7 +63,7 @@ const clusterFile: ChecksummedFile = {
   field: 'state',
   bytesMax: storageLimits.clusterFileBytesMax,
 };
-const lineageCopy: ChecksummedFile = { ...clusterFile, path: 'lineage.json', format: 1 };
+const lineageCopy: ChecksummedFile = { ...clusterFile, path: lineageCopyPath, format: 1 };
 
 /** A stored value, with one character for each of its bytes. */
 export interface SavedValue {

@@ -16,7 +16,12 @@ import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
 import { initialAuthority } from '../../replica/partition-authority.ts';
-import { ClusterFile, clusterFilePath, toStoredFields } from '../../storage/node-files/cluster-file.ts';
+import {
+  ClusterFile,
+  clusterFilePath,
+  lineageCopyPath,
+  toStoredFields,
+} from '../../storage/node-files/cluster-file.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { verifyFiles, type BackupManifest, type NodeBackup } from './backup-manifest.ts';
 import type { LongTask } from '../long-task.ts';
@@ -111,7 +116,11 @@ async function isRestoredWorker(
   const member = manifest.record.members.find(({ id }) => id === node.id);
   if (member?.node === undefined || member.node === member.id) return false;
   // A worker that has started has more files, such as its node state.
-  const restoredPaths = new Set([clusterFilePath, ...node.files.map(({ path }) => join(path))]);
+  const restoredPaths = new Set([
+    clusterFilePath,
+    lineageCopyPath,
+    ...node.files.map(({ path }) => join(path)),
+  ]);
   for (const entry of await readdir(dataDirectory, { recursive: true, withFileTypes: true })) {
     const path = relative(dataDirectory, join(entry.parentPath, entry.name));
     if (!entry.isDirectory() && !nonStorePattern.test(path) && !restoredPaths.has(path)) return false;
@@ -152,8 +161,7 @@ async function stageFiles(
   // Verify the copies rather than the originals, to also detect corruption during copying.
   await verifyFiles(folder, [node], task, stagingFolder);
   const isFullRestore = isWholeCluster || targets.length === manifest.record.members.length;
-  const record = isFullRestore ? restoredClusterRecord(manifest) : undefined;
-  await writeClusterFile(stagingFolder, target, { record, manifest });
+  await writeClusterFile(stagingFolder, target, { isFullRestore, manifest });
   await chownToDirectoryOwner(dataDirectory, stagingFolder);
   for (const name of new Set([...node.files.map(({ path }) => dirname(path)), '.'])) {
     await syncFolder(join(stagingFolder, name));
@@ -161,8 +169,8 @@ async function stageFiles(
 }
 
 /**
- * Writes the cluster record if all members are restored together. A member that is restored alone learns the
- * record from its peers.
+ * Writes the cluster record and the dropped nodes if all members are restored together. A member that is restored alone learns both from
+ * its peers.
  *
  * A member that starts empty is recorded as not authoritative for any partition (`authoritativePartitions` is empty). Otherwise it would look like a new
  * node, and its "not found" replies would count towards read quorums. The same holds for a member that was still fetching its partitions.
@@ -170,9 +178,11 @@ async function stageFiles(
 async function writeClusterFile(
   stagingFolder: string,
   { node, startsEmpty }: RestoreTarget,
-  { record, manifest }: { readonly record: ClusterRecord | undefined; readonly manifest: BackupManifest },
+  { isFullRestore, manifest }: { readonly isFullRestore: boolean; readonly manifest: BackupManifest },
 ): Promise<void> {
-  const { lineage, dropped } = node;
+  const { lineage } = node;
+  const record = isFullRestore ? restoredClusterRecord(manifest) : undefined;
+  const dropped = isFullRestore ? node.dropped : undefined;
   const mayLackWrites = startsEmpty || node.isFetching === true;
   if (record === undefined && lineage === undefined && dropped === undefined && !mayLackWrites) return;
   const authoritativePartitions = mayLackWrites

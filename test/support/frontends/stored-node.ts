@@ -81,11 +81,9 @@ export async function startStoredNode(
     recordBackup: storeCopies.recordBackup.bind(storeCopies),
   };
   const node = new MemoryNode();
-  const authorityGap = options.isFetching === true ? { cause: 'gained', partitions: 1 } : undefined;
-  const syncStatus = { ...node.antiEntropy(), authorityGap };
   Object.assign(
     node,
-    { id, storage: () => store.status(), antiEntropy: () => syncStatus },
+    { id, storage: () => store.status(), isFullyAuthoritative: options.isFetching !== true },
     options.health && { currentHealth: options.health },
     options.members && { members: memoryMembers(options.members) },
   );

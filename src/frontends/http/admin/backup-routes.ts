@@ -85,7 +85,8 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
     routeWithBody('POST /debug/backup', 'admin', emptyBodySchema, ({ query }) => {
       const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
       const { lossReason } = node.storage();
-      const isFetching = node.antiEntropy().authorityGap !== undefined;
+      // Partitions that are moving to this node do not count: the record names them, and their former owners keep their data.
+      const isFetching = node.isFullyAuthoritative === false;
       job.start(async () => ({
         ...(await copyStore.create((path) => activeCut?.copyTo(path) ?? operator.backup(path))),
         isRebuilding: lossReason !== false && lossReason !== 'fresh',
