@@ -9,6 +9,7 @@ import { sleep } from '../../ports/clock.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import { corruptValue } from '../../../test/support/replica/corrupt-value.ts';
 import type { Store } from '../../storage/store.ts';
+import type { NodeApi } from '../node-api.ts';
 import {
   apply,
   assertAllFound,
@@ -25,6 +26,7 @@ import {
 import {
   bytes,
   keyOf,
+  kill,
   withSimCluster,
   second,
   someValue,
@@ -468,4 +470,17 @@ test('a rebuilding replica does not say "not found" while the only other copy is
     cancel();
     await until(harness, () => Object.values(countKeysByNode(harness)).every((count) => count === 1));
     assert.equal((await harness.node(2).get({ key: keyOf(0) })).kind, 'found');
+  }));
+
+test('a member that only gains partitions in a rebalance stays fully authoritative, so a restore lets it serve', () =>
+  withPopulatedCluster({ nodes: 4, partitions: 16 }, async (harness) => {
+    kill(harness.machine(4));
+    await harness.world.sleep(5 * second);
+    const { members } = harness.node(1);
+    await members.wish(new Map([[id(4), { go: 'remove' }]]));
+    await members.apply({ version: members.plan().version, acceptLoss: false });
+    const findGaining = (): NodeApi | undefined =>
+      [1, 2, 3].map((number) => harness.node(number)).find((node) => node.antiEntropy().authorityGap);
+    for (let step = 0; step < 2_000 && findGaining() === undefined; step++) await harness.world.sleep(100);
+    assert.equal(findGaining()?.isFullyAuthoritative, true);
   }));
