@@ -159,6 +159,14 @@ test('a node that has yet to fetch its partitions is no substitute for a missing
   assert.equal(manifest.isComplete, true);
 });
 
+for (const rebalance of ['goes on', 'ends'] as const) {
+  test(`a gaining node is marked as fetching only if the rebalance ends during its copy: it ${rebalance}`, async (t) => {
+    const nodes = await startNodes(t, { rebalance }, { rebalance });
+    const { manifest } = await backUpNodes(await temporaryFolder(t), nodes, 3);
+    assert.equal(manifest.nodes[0]?.isFetching, rebalance === 'ends' ? true : undefined);
+  });
+}
+
 test('a node with an empty disk that has not met its cluster yet counts as being rebuilt', async (t) => {
   const members = ['n1', 'n2', 'n3'].map((id) => ({
     id: id as NodeId,

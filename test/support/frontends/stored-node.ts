@@ -63,6 +63,8 @@ export async function startStoredNode(
     readonly health?: Health;
     /** Whether the node has yet to fetch some of its partitions. */
     readonly isFetching?: boolean;
+    /** Set if a rebalance is moving partitions to the node. It may end while the node is being copied. */
+    readonly rebalance?: 'goes on' | 'ends';
     /** Overrides the node's backup operations. */
     readonly operator?: Partial<CoordinatedBackup>;
   },
@@ -89,8 +91,19 @@ export async function startStoredNode(
   );
   if (options.record !== undefined)
     Object.assign(node, { members: { ...node.members, record: options.record } });
+  if (options.rebalance !== undefined) {
+    const status = { ...node.antiEntropy(), authorityGap: { cause: 'gained', partitions: 1 } };
+    Object.assign(node, { antiEntropy: () => status });
+  }
+  const backup: Store['backup'] = (...parameters) => {
+    const { record } = node.members;
+    const owners = record.owners.map((replicas) => replicas.toReversed());
+    if (options.rebalance === 'ends')
+      Object.assign(node, { members: { ...node.members, record: { ...record, owners } } });
+    return store.backup(...parameters);
+  };
   Object.assign(node.operator, {
-    backup: store.backup.bind(store),
+    backup,
     freezeLedgers: () => Promise.resolve(() => true),
     ...options.operator,
   });

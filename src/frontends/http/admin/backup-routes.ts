@@ -30,8 +30,8 @@ interface BackupCopy {
 interface FinishedCopy extends BackupCopy {
   /** True if the node had lost data when the copy began, so that the copy may lack acknowledged writes. */
   readonly isRebuilding: boolean;
-  /** True if the node was not yet authoritative for all its partitions, for any cause. */
-  readonly isFetching: boolean;
+  /** Whether the copy may lack data of a partition that the current cluster record says this node owns. */
+  readonly isFetching: () => boolean;
 }
 
 /** Manages the backup copies in the node's data directory. */
@@ -72,7 +72,7 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
     folder,
     files,
     rebuilding: isRebuilding,
-    fetching: isFetching,
+    fetching: isFetching(),
     lineage: node.provisionalLineage,
     dropped: node.awayNodes,
     id: node.id,
@@ -85,8 +85,7 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
     routeWithBody('POST /debug/backup', 'admin', emptyBodySchema, ({ query }) => {
       const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
       const { lossReason } = node.storage();
-      // Partitions that are moving to this node do not count: the record names them, and their former owners keep their data.
-      const isFetching = node.isFullyAuthoritative === false;
+      const isFetching = watchFetching(node);
       job.start(async () => ({
         ...(await copyStore.create((path) => activeCut?.copyTo(path) ?? operator.backup(path))),
         isRebuilding: lossReason !== false && lossReason !== 'fresh',
@@ -115,4 +114,12 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
 
 function parseQuery(query: string): Readonly<Record<string, string>> {
   return Object.fromEntries(new URLSearchParams(query));
+}
+
+/** Partitions that are moving to this node count only once the move has ended. Until then the record names their former owners. */
+function watchFetching(node: NodeApi): () => boolean {
+  if (node.isFullyAuthoritative === false) return () => true;
+  if (node.antiEntropy().authorityGap === undefined) return () => false;
+  const owners = JSON.stringify(node.members.record.owners);
+  return () => JSON.stringify(node.members.record.owners) !== owners;
 }
