@@ -64,9 +64,17 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-abandoned-write',
     guarantee: 'a write whose client gave up while the disk stalled is not begun',
-    file: 'src/replica/requests/coordinator/coordinator.ts',
-    find: 'elapsedMs - waitedMs >= stallMsMin',
-    replace: 'false',
+    file: 'src/replica/requests/coordinator/timestamp-queue.ts',
+    find: 'this.#stallDetector.watchSave(reservation);',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'hung-disk-abandoned-update',
+    guarantee: 'an update whose client gave up while the disk stalled is not applied',
+    file: 'src/replica/consensus/decide.ts',
+    find: 'isLate || stallDetector.isAbandoned(request.client)',
+    replace: 'isLate',
     tests,
   },
   {

@@ -128,6 +128,30 @@ test('a write whose client has left while the disk stalled does not replace what
     assert.equal(readText(await node(3).get(write)), 'later');
   }));
 
+for (const [name, key, requests] of [
+  ['an update', '{a}k', ['SET {a}k old']],
+  ['the rest of a pipeline', 'k', ['SET other old', 'MSET k old more old', 'RPUSH list old']],
+] as const) {
+  test(`${name} of a Redis client that has left while the disk stalled is dropped`, () =>
+    withSimCluster({ groups: ['{}'] }, async ({ machine, world }) => {
+      const redis = new SimulatedRedis(world);
+      const [leaving, staying] = [1, 2].map((number) => redis.connect(machine(number)));
+      assert.ok(leaving !== undefined && staying !== undefined);
+      assert.equal(await staying.call(`SET ${key} first`), 'OK');
+      await world.sleep(pastClockBoundMicros);
+      machine(1).diskHang.begin('fsyncs');
+      for (const request of requests) void leaving.call(request);
+      await world.sleep(second / 2);
+      leaving.close();
+      assert.equal(await staying.call(`SET ${key} later`), 'OK');
+      await world.sleep(second / 2);
+      machine(1).diskHang.end();
+      await world.sleep(second);
+      assert.equal(await staying.call(`GET ${key}`), 'later');
+      assert.equal(await staying.call('EXISTS other more list'), 0);
+    }));
+}
+
 test('a write whose client does not wait for the reply outlasts an ordinary save of the clock bound', () =>
   withSimCluster({}, async ({ node, world }) => {
     await world.sleep(pastClockBoundMicros);

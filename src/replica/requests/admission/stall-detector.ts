@@ -8,6 +8,8 @@
  * So for some seconds after a stall, each write waits a few event-loop ticks, which is enough to read a pending EOF on its connection. That
  * period lasts seconds because only one new connection is accepted per tick, so old requests may surface well after the stall. If a
  * frontend knows that a request was sent after the stall, the request runs even if its client has disconnected.
+ *
+ * A long wait for the disk before writes can get their timestamps counts as a stall too, since it gives their clients the same time to leave.
  */
 
 import { yieldToEventLoop, sleep, type CancelTimer, type Clock } from '../../../ports/clock.ts';
@@ -17,7 +19,7 @@ import type { WaitingClient } from './admission-gate.ts';
 /** The interval at which the clock is read to detect stalls while the process is idle. */
 const checkIntervalMs = 100;
 /** The shortest gap between two clock readings that counts as a stall. A shorter gap may be caused by a burst of load or a late timer. */
-export const stallMsMin = 250;
+const stallMsMin = 250;
 /** The minimum wait after a stall. If the whole machine was paused, an EOF may arrive slightly later than the request that precedes it. */
 const eofWaitMs = 50;
 /** The number of event-loop ticks between reading a request and reading the EOF that follows it, plus one as a margin. */
@@ -38,6 +40,7 @@ export class StallDetector {
   #stallCount = 0;
   readonly #listeners: ((stallCount: number) => void)[] = [];
   #cancelCheck: CancelTimer = () => undefined;
+  #isWatchingSave = false;
 
   constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Pick<Observer, 'count'> }) {
     this.#clock = clock;
@@ -69,6 +72,19 @@ export class StallDetector {
     );
   }
 
+  /** Counts a stall if a save of the clock's bound takes long. Call it before awaiting `save`, so that the stall is known by then. */
+  watchSave(save: Promise<void>): void {
+    if (this.#isWatchingSave) return;
+    this.#isWatchingSave = true;
+    const sinceMs = this.#clock.monotonicNow();
+    const onEnd = (): void => {
+      this.#isWatchingSave = false;
+      this.#checkForStall();
+      if (this.#lastSeenMs - sinceMs >= stallMsMin) this.#recordStall();
+    };
+    save.then(onEnd, onEnd);
+  }
+
   /** Calls `listener` with the number of stalls so far: immediately, and after each further stall. */
   subscribe(listener: (stallCount: number) => void): void {
     this.#listeners.push(listener);
@@ -96,8 +112,12 @@ export class StallDetector {
     this.#lastSeenMs = nowMs;
     this.#lastSeenWallMs = wallMs;
     if (gapMs < stallMsMin) return;
-    this.#stallEndedAtMs = nowMs;
     this.#observer.count('standstills');
+    this.#recordStall();
+  }
+
+  #recordStall(): void {
+    this.#stallEndedAtMs = this.#lastSeenMs;
     this.#stallCount++;
     for (const listener of this.#listeners) listener(this.#stallCount);
   }

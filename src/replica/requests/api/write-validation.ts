@@ -61,6 +61,11 @@ export const siblingsRefusal: Refusal = {
     'this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result',
 };
 
+export const clientGoneRefusal: Refusal = {
+  code: 'OVERLOADED',
+  message: 'the client disconnected; the request was not executed',
+};
+
 /** The refusal for a write whose timestamp would be later than its client's deadline. */
 export const deadlineRefusal: Refusal = {
   code: 'REQUEST_TIMEOUT',

@@ -30,8 +30,13 @@ import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
 import { TimestampQueue } from './timestamp-queue.ts';
-import { StallDetector, stallMsMin } from '../admission/stall-detector.ts';
-import { validateNotReserved, validateValue, type Refusal } from '../api/write-validation.ts';
+import { StallDetector } from '../admission/stall-detector.ts';
+import {
+  clientGoneRefusal,
+  validateNotReserved,
+  validateValue,
+  type Refusal,
+} from '../api/write-validation.ts';
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
 const sampledValueBytesMax = limits.sampledReplyBytesMax;
@@ -394,10 +399,7 @@ export class Coordinator implements ClientRequests {
     const refuse = (write: WriteRequest, refusal: Refusal): void =>
       onOutcome(write, { kind: 'refused', ...refusal });
     const send = (released: readonly WriteRequest[], elapsedMs: number): void => {
-      // A stall of the disk gives a client as much time to write again elsewhere as a stall of the process.
-      const hasDiskStalled = elapsedMs - waitedMs >= stallMsMin;
-      const isAbandoned = ({ client }: WriteRequest): boolean =>
-        this.stallDetector.isAbandoned(client) || (hasDiskStalled && client?.isDisconnected === true);
+      const isAbandoned = ({ client }: WriteRequest): boolean => this.stallDetector.isAbandoned(client);
       for (const write of released.filter(isAbandoned)) refuse(write, this.#refusals['client-gone']);
       const connectedWrites = released.filter((write) => !isAbandoned(write));
       this.#sender.sendWrites(connectedWrites, elapsedMs, onOutcome);
@@ -443,7 +445,7 @@ function createAdmissionRefusals(
       code: 'OVERLOADED',
       message: `${nodeId} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), so the request was not executed. ${advice}`,
     },
-    'client-gone': { code: 'OVERLOADED', message: 'the client disconnected; the request was not executed' },
+    'client-gone': clientGoneRefusal,
     stopping: { code: 'STOPPING', message: `${nodeId} is stopping; try another node` },
   };
 }

@@ -69,6 +69,7 @@ export class TimestampQueue {
     const cancels = [...new Set(held.writes.map(timeoutOf))].map((timeoutMs) =>
       clock.startTimer(Math.max(0, timeoutMs - held.waitedMs), () => refuseExpired(timeoutMs)),
     );
+    this.#stallDetector.watchSave(reservation);
     await reservation.catch((error: unknown) => refuseExpired(Infinity, toRefusal(error)));
     for (const cancel of cancels) cancel();
     return { ...held, writes: [...waiting], waitedMs: clock.monotonicNow() - startedAtMs };
