@@ -73,7 +73,7 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'hung-disk-abandoned-update',
     guarantee: 'an update whose client gave up while the disk stalled is not applied',
     file: 'src/replica/consensus/decide.ts',
-    find: 'isLate || stallDetector.isAbandoned(request.client)',
+    find: 'isLate || update.isAbandoned',
     replace: 'isLate',
     tests,
   },
