@@ -44,6 +44,6 @@ export const slowReplicaMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/quorum-sizes.ts',
     find: "refusal === 'nack' && suspicion.isSuspect(id)",
     replace: 'false',
-    tests,
+    tests: ['src/replica/consensus/accept-batch.test.ts'],
   },
 ];

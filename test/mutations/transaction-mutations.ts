@@ -168,7 +168,7 @@ export const transactionMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/accept-batch.ts',
     find: 'this.#startRefusalGrace(indexes[refusal.index] ?? -1, refusal);',
     replace: ';',
-    tests: [steps],
+    tests: ['src/replica/consensus/accept-batch.test.ts'],
   },
   {
     name: 'steps-wait-in-line',

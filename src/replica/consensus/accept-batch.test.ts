@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { NodeId } from '../../core/config.ts';
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
+import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
+import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { latestLevel, featureLevels } from '../../core/ring/cluster-level.ts';
 import type { NodeContext } from '../node-context.ts';
-import { canUseFastPath } from './accept-batch.ts';
-import { quorumSizes } from './quorum-sizes.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import { AcceptBatch, canUseFastPath } from './accept-batch.ts';
+import { quorumSizes, type AcceptResult } from './quorum-sizes.ts';
 
 const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'].map((id) => id as NodeId);
 
@@ -52,4 +56,45 @@ test('the fast path is used where two replicas are a majority and the proposer i
   );
   assert.equal(canReachConsensus({ up: nodes.slice(0, 2) }), true);
   assert.equal(canReachConsensus({ up: nodes.slice(0, 1) }), false);
+});
+
+/** How long an accept of n1 waits for n3, after n2 has stored the version and n1 itself has refused it with `code`. */
+async function measureWaitMs(code: string, n3: 'prompt' | 'suspect' | 'silent'): Promise<number> {
+  const clock = new ManualClock();
+  const nodeContext = {
+    clock,
+    config: { id: nodes[0], timing: defaultTiming },
+    checksum: crc32,
+    isUp: () => true,
+    silentMs: () => (n3 === 'silent' ? 1_000 : 0),
+    suspicion: { hasHungDisk: () => false, isSuspect: () => n3 === 'suspect' },
+    inFlightWrites: { begin: () => undefined },
+    rpc: {
+      call: (_peers: unknown, _put: unknown, _timeoutMs: number, onReply: (...reply: unknown[]) => void) =>
+        onReply(nodes[1], { kind: 'stored', count: 1, refusals: [] }),
+    },
+    replica: {
+      arrivals: { encodeOrigin: () => 0 },
+      promises: { releasePromise: () => undefined },
+      put: () => Promise.resolve([{ index: 0, code }]),
+    },
+  } as unknown as NodeContext;
+  const results: AcceptResult[] = [];
+  const onResult = (result: AcceptResult): void => void results.push(result);
+  const proposals = [{ record: createRecord({ key: 'a' }), pages: [], onResult }];
+  const replicaSet = jointReplicaSet(nodes.slice(0, 3));
+  new AcceptBatch({ nodeContext, replicaSet, quorumSize: 2, path: 'change', proposals }).start();
+  await Promise.resolve();
+  let waitMs = 0;
+  for (; results.length === 0 && waitMs < defaultTiming.requestTimeoutMs; waitMs++) clock.advance(1);
+  assert.deepEqual(results, ['missed']);
+  return waitMs;
+}
+
+test('after a refusal, an accept waits only briefly for a silent replica, and after a nack also for a suspect', async () => {
+  const { silentPeerTimeoutMs, keyLeaseMsMax } = replicaLimits;
+  assert.equal(await measureWaitMs('CLAIMED', 'prompt'), keyLeaseMsMax);
+  assert.equal(await measureWaitMs('CLAIMED', 'silent'), silentPeerTimeoutMs);
+  assert.equal(await measureWaitMs('CLAIMED', 'suspect'), silentPeerTimeoutMs);
+  assert.equal(await measureWaitMs('DISK_FULL', 'suspect'), keyLeaseMsMax);
 });
