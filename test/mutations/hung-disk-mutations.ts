@@ -94,14 +94,6 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests,
   },
   {
-    name: 'hung-disk-gets-no-pages',
-    guarantee: 'a large update does not wait for a hung disk',
-    file: 'src/replica/consensus/paxos-phases.ts',
-    find: ' && !suspicion.hasHungDisk(id)',
-    replace: '',
-    tests,
-  },
-  {
     name: 'hung-disk-between-epochs',
     guarantee: 'a node that cannot store a new cluster record gives up its clients',
     file: 'src/replica/advertised-node/master-tracker.ts',

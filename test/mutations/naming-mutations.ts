@@ -44,7 +44,7 @@ export const namingMutations: readonly Mutation[] = [
     file: 'src/client/replica-routing.ts',
     find: 'isMember && (await this.#options.isReady(node))',
     replace: 'isMember',
-    tests: ['test/simulation/replica-routing.test.ts'],
+    tests: ['src/client/replica-routing.test.ts'],
   },
   {
     name: 'named-node-hands-over',

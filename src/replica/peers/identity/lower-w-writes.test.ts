@@ -166,6 +166,7 @@ for (const coordinator of [1, 2]) {
       await runWith(harness, 5, 5);
       await killAll(harness, [3, 4]);
       assert.equal(await putWithOneCopy(harness, coordinator, key), 'stored');
+      assert.notEqual((await openClusterFile(harness, 5)).state?.lowerWUpToMs, undefined);
       t.mock.restoreAll();
       harness.machine(1).replaceDisk();
       await dropAndRelist(harness);
