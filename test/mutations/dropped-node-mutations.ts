@@ -11,6 +11,7 @@ const tests = [
   'src/replica/peers/identity/unmergeable-writes.test.ts',
   staleVersionsTest,
 ];
+const rollingEditTests = ['src/replica/peers/identity/rolling-edit.test.ts'];
 const lowerW = 'src/replica/peers/identity/lower-w-writes.ts';
 const lowerWTests = ['src/replica/peers/identity/lower-w-writes.test.ts'];
 
@@ -317,7 +318,7 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: check,
     find: 'version.wallMs >= sinceMs && ',
     replace: '',
-    tests,
+    tests: rollingEditTests,
   },
   {
     name: 'dropped-updates-allow-for-skew',
@@ -333,7 +334,7 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: guard,
     find: 'return (isPeer || entry.id === config.id) &&',
     replace: 'return false &&',
-    tests,
+    tests: rollingEditTests,
   },
   {
     name: 'dropped-member-out-of-reach',
@@ -341,7 +342,7 @@ export const droppedNodeMutations: readonly Mutation[] = [
     file: guard,
     find: ' || !this.#isInReach(id)',
     replace: '',
-    tests,
+    tests: rollingEditTests,
   },
   {
     name: 'dropped-edit-without-time',

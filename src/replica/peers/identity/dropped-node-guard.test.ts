@@ -30,7 +30,6 @@ import {
   withSimCluster,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
-import { seedSweep } from '../../../../test/support/sweeps.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
@@ -537,42 +536,6 @@ for (const order of [
     }));
 }
 
-const lists = manyKeys.slice(0, 40);
-
-/** Appends an item to each of `lists`, and resolves to the keys for which that was acknowledged. */
-async function appendToAll(harness: SimHarness, through: number, item: string): Promise<string[]> {
-  const results = await Promise.all(lists.map((key) => append(harness, through, { key, item })));
-  return lists.filter((_, index) => results[index]);
-}
-
-/** Restarts some nodes one after the other, with a nodes file that lists n1 to n`size`. */
-async function rollOut(harness: SimHarness, numbers: readonly number[], size: number): Promise<void> {
-  for (const number of numbers) {
-    editOwnFile(harness, number, numbersTo(size));
-    await start(harness, [number], 1);
-  }
-}
-
-for (const seed of seedSweep(3)) {
-  for (const late of [undefined, 3]) {
-    test(`a rolling edit that is undone keeps no node apart${late === undefined ? '' : ', not even one that returns after the dropped node'}, seed ${seed} [slow]`, (t) =>
-      withFastFloors({ nodes: 5, timing: {}, seed }, async (harness) => {
-        refuseOtherNodeLists(t);
-        await appendToAll(harness, 3, 'a');
-        await harness.world.sleep(2 * second);
-        await rollOut(harness, [1, 2], 4);
-        const updatedKeys = await appendToAll(harness, 3, 'b');
-        assert.ok(updatedKeys.length > 0);
-        await harness.world.sleep(4 * second);
-        if (late !== undefined) kill(harness.machine(late));
-        await rollOut(harness, [1, 2], 5);
-        await harness.world.sleep(5 * second);
-        await start(harness, numbersTo(5));
-        await assertRejoined(harness, Object.fromEntries(updatedKeys.map((key) => [key, 'ab'])));
-      }));
-  }
-}
-
 test('an update just after an edit counts, although the clock of the node was ahead at the edit', () =>
   withFastFloors({ timing: {} }, async (harness) => {
     kill(harness.machine(1));
@@ -591,42 +554,6 @@ test('an update just after an edit counts, although the clock of the node was ah
     await runWith(harness, 3);
     assert.deepEqual([await storedText(harness, 1), await storedText(harness, 2)], ['remaining', 'dropped']);
   }));
-
-for (const when of ['before the edit', 'before a second edit']) {
-  test(`a member that was last heard ${when} counts as down, since it may have made updates [slow]`, (t) =>
-    withFastFloors({ nodes: 5, timing: {} }, async (harness) => {
-      refuseOtherNodeLists(t);
-      const { network } = harness.cluster;
-      const key = manyKeys.find(
-        (each) => harness.node(4).placementOf(bytes(each)).owners.toSorted().join() === 'n1,n4,n5',
-      );
-      assert.ok(key !== undefined);
-      network.partition([1, 2, 3].map(id), [4, 5].map(id));
-      await rollOut(harness, [1, 2, 3], 3);
-      await harness.world.sleep(5 * second);
-      await put(harness, 3, { other: 'plain' });
-      await harness.machine(3).stop();
-      assert.ok(await append(harness, 4, { key, item: 'dropped' }));
-      if (when === 'before a second edit') {
-        await rollOut(harness, [1, 2], 5);
-        network.rejoin([1, 2].map(id), [4, 5].map(id));
-        await harness.world.sleep(8 * second);
-        network.partition([1, 2].map(id), [4, 5].map(id));
-        await rollOut(harness, [1, 2, 3], 3);
-        await harness.world.sleep(longSeconds * second);
-        await harness.machine(3).stop();
-      }
-      assert.ok(await append(harness, 1, { key, item: 'remaining' }));
-      await rollOut(harness, [3], 5);
-      network.rejoin([id(3)], [4, 5].map(id));
-      await harness.world.sleep(8 * second);
-      await rollOut(harness, [1, 2], 5);
-      network.heal();
-      await harness.world.sleep(8 * second);
-      assert.match(await storedText(harness, 1), /remaining/);
-      assert.deepEqual(listApart(harness), [4, 5]);
-    }));
-}
 
 test("all updates count after an edit that 0.6.0 has recorded, since its time may be that of a peer's later edit", () => {
   const fixture = new URL('../../../../test/fixtures/edit-without-time/cluster.json', import.meta.url);

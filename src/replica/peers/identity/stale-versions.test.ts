@@ -17,11 +17,15 @@ import { sweep } from '../../../../test/support/sweeps.ts';
 import { ClusterFile } from '../../../storage/node-files/cluster-file.ts';
 
 /** Deletes keys while the cluster is shrunk, and waits until their tombstones are purged. Returns the values of all keys. */
-async function deleteWhileShrunk(harness: SimHarness, shrunk: number): Promise<Record<string, string>> {
+async function deleteWhileShrunk(
+  harness: SimHarness,
+  shrunk: number,
+  ageSeconds = 5,
+): Promise<Record<string, string>> {
   const keys = numbersTo(120).map((number) => `key${number}`);
   const values = Object.fromEntries(keys.map((key) => [key, 'old']));
   await put(harness, 1, values);
-  await harness.world.sleep(5 * second);
+  await harness.world.sleep(ageSeconds * second);
   await runWith(harness, shrunk, 30);
   for (const key of keys.slice(0, 60)) {
     await harness.node(1).delete({ key: bytes(key) });
@@ -57,6 +61,16 @@ test('an old disk discards nothing while a remaining member has lost its own [sl
     await start(harness, [1, 2, 3, 5, 6, 7]);
     await start(harness, [4], longSeconds);
     assert.deepEqual(listApart(harness), [4]);
+  }));
+
+test('an old disk discards nothing after a loss, even if the member that remains was a replica of all its data [slow]', () =>
+  withFastFloors({}, async (harness) => {
+    await deleteWhileShrunk(harness, 2, longSeconds);
+    harness.machine(2).replaceDisk();
+    relist(harness, 7);
+    await start(harness, [1, 2, 4, 5, 6, 7]);
+    await start(harness, [3], longSeconds);
+    assert.deepEqual(listApart(harness), [3]);
   }));
 
 /** Shrinks three nodes to one, lists them again, and stalls n2's removal of `stalledCount` records. Returns the values of all keys. */
