@@ -1,8 +1,10 @@
-/** Mutations of the rules by which a backup does without a node. */
+/** Mutations of the rules by which a backup does without a node, and of what a restore keeps. */
 
 import type { Mutation } from './mutation.ts';
 
 const tests = ['src/tools/backup/copy-failure.test.ts'];
+const restore = 'src/tools/backup/restore-folders.ts';
+const restoreTests = ['src/tools/backup/restore-folders.test.ts'];
 
 export const backupMutations: readonly Mutation[] = [
   {
@@ -36,5 +38,21 @@ export const backupMutations: readonly Mutation[] = [
     find: 'canSpare(names) ? names : []',
     replace: 'names',
     tests: ['src/tools/backup/skipped-nodes.test.ts'],
+  },
+  {
+    name: 'restore-keeps-dropped-nodes',
+    guarantee: 'a restored cluster checks the disks of the nodes that it had dropped',
+    file: restore,
+    find: 'isFullRestore ? node.dropped : undefined',
+    replace: 'undefined',
+    tests: restoreTests,
+  },
+  {
+    name: 'restore-partial-copy',
+    guarantee: 'a node that was still fetching during the backup denies no write after the restore',
+    file: restore,
+    find: ' || node.isFetching === true',
+    replace: '',
+    tests: restoreTests,
   },
 ];
