@@ -56,6 +56,14 @@ export function editOwnFile(harness: SimHarness, number: number, numbers: readon
   machine.configure({ ...machine.config, members, quorum: defaultQuorum(numbers.length) });
 }
 
+/** Restarts some nodes one after the other, with a nodes file that lists n1 to n`size`. */
+export async function rollOut(harness: SimHarness, numbers: readonly number[], size: number): Promise<void> {
+  for (const number of numbers) {
+    editOwnFile(harness, number, numbersTo(size));
+    await start(harness, [number], 1);
+  }
+}
+
 /** As in the real handshake, members with different node lists introduce themselves, and are then refused. */
 export function refuseOtherNodeLists(t: TestContext): void {
   const { lineageFor } = SimTransport.prototype;

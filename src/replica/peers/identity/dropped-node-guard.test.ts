@@ -15,6 +15,7 @@ import {
   editOwnFile,
   manyKeys,
   refuseOtherNodeLists,
+  rollOut,
   runOnly,
   listApart,
   longSeconds,

@@ -7,11 +7,11 @@ import { numbersTo, put, start } from '../../../../test/support/replica/older-da
 import {
   append,
   assertRejoined,
-  editOwnFile,
   listApart,
   longSeconds,
   manyKeys,
   refuseOtherNodeLists,
+  rollOut,
   storedText,
   withFastFloors,
 } from '../../../../test/support/replica/shrunk-cluster.ts';
@@ -24,14 +24,6 @@ const lists = manyKeys.slice(0, 40);
 async function appendToAll(harness: SimHarness, through: number, item: string): Promise<string[]> {
   const results = await Promise.all(lists.map((key) => append(harness, through, { key, item })));
   return lists.filter((_, index) => results[index]);
-}
-
-/** Restarts some nodes one after the other, with a nodes file that lists n1 to n`size`. */
-async function rollOut(harness: SimHarness, numbers: readonly number[], size: number): Promise<void> {
-  for (const number of numbers) {
-    editOwnFile(harness, number, numbersTo(size));
-    await start(harness, [number], 1);
-  }
 }
 
 /** Drops n5 from the nodes files of n1 and n2, and updates keys on the other side. Returns the values of those keys. */
