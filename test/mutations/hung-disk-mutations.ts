@@ -78,6 +78,23 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'hung-disk-abandoned-consensus-write',
+    guarantee:
+      'a plain write that needs consensus is not applied if its client gave up while the disk stalled',
+    file: 'src/replica/consensus/atomic-updates.ts',
+    find: 'return write.client?.isDisconnected === true;',
+    replace: 'return false;',
+    tests,
+  },
+  {
+    name: 'hung-disk-abandoned-attempt-is-unknown',
+    guarantee: 'an abandoned write that a replica may hold is not reported as refused',
+    file: 'src/replica/consensus/atomic-updates.ts',
+    find: 'earlierAttempt !== undefined && client.isDisconnected',
+    replace: 'false',
+    tests,
+  },
+  {
     name: 'hung-disk-write-back-is-hedged',
     guarantee: 'a read does not wait for a write-back to a hung disk',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',

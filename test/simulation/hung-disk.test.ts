@@ -128,6 +128,43 @@ test('a write whose client has left while the disk stalled does not replace what
     assert.equal(readText(await node(3).get(write)), 'later');
   }));
 
+for (const [name, isReplica, kind] of [
+  ['a replica', true, 'refused'],
+  ['a node that is no replica', false, 'unknown'],
+] as const) {
+  test(`a plain write of a consensus key through ${name} is dropped if its client leaves while its round waits for the disk`, () =>
+    withSimCluster({ nodes: 5 }, async ({ cluster, machine, node, nodes, world }) => {
+      const key = Array.from({ length: 50 }, (_, index) => keyOf(index)).find(
+        (each) => node(1).placementOf(each).owners.includes(machine(1).id) === isReplica,
+      );
+      assert.ok(key !== undefined);
+      const update = (): Promise<unknown> =>
+        node(1).update({
+          key,
+          decide: () => ({ mutation: { kind: 'put', value: bytes('updated') }, result: 0 }),
+        });
+      await update();
+      await world.sleep(0.7 * second);
+      machine(1).diskHang.begin('fsyncs');
+      // The saved bound of the clock still covers the write when it arrives, but no longer when its round starts.
+      const slow = { ...cluster.network.conditions, delayMicrosMin: second / 2, delayMicrosMax: second / 2 };
+      for (const { id } of nodes) cluster.network.setLink(machine(1).id, id, slow);
+      if (isReplica) void update();
+      await world.sleep(second / 20);
+      const client = { isDisconnected: false };
+      const abandoned = node(1).put({ key, value: bytes('old'), client });
+      await world.sleep(second / 20);
+      cluster.network.heal();
+      await world.sleep(second);
+      client.isDisconnected = true;
+      assert.equal((await node(2).put({ key, value: bytes('later') })).kind, 'stored');
+      machine(1).diskHang.end();
+      const outcome = await abandoned;
+      await world.sleep(second);
+      assert.deepEqual([outcome.kind, readText(await node(3).get({ key }))], [kind, 'later']);
+    }));
+}
+
 for (const [name, key, requests] of [
   ['an update', '{a}k', ['SET {a}k old']],
   ['the rest of a pipeline', 'k', ['SET other old', 'MSET k old more old', 'RPUSH list old']],
