@@ -32,10 +32,23 @@ const requests: Readonly<Record<string, (key: string) => string>> = {
   conditional: (key) => put(key, 'If-Match: *\r\nContent-Length: 3', 'old'),
   set: (key) => `SET ${key} old\r\n`,
   pipeline: (key) => `SET ${key} older\r\nGETSET ${key} older\r\nSET ${key} old\r\n`,
+  commands: (key) => post('/commands', { commands: [['SET', key, 'old']] }),
+  together: (key) => post('/commands', { commands: [['SET', key, 'old']], together: true }),
+  rest: (key) => post('/redis', ['GETSET', key, 'old']),
+  script: (key) => post('/redis', ['EVAL', "redis.call('SET', KEYS[1], 'old')", 1, key]),
+  path: (key) => `GET /redis/set/${key}/old HTTP/1.1\r\nHost: n1\r\n\r\n`,
+  changes: (key) => post('/keys', { changes: [{ key, value: 'old' }] }),
+  operations: (key) => post('/keys', { changes: [], operations: [{ command: ['SET', key, 'old'] }] }),
+  delete: (key) => `DELETE /kv/${key} HTTP/1.1\r\nHost: n1\r\n\r\n`,
 };
 
 function put(key: string, headers: string, body: string): string {
   return `PUT /kv/${key} HTTP/1.1\r\nHost: n1\r\n${headers}\r\n\r\n${body}`;
+}
+
+function post(path: string, content: unknown): string {
+  const body = JSON.stringify(content);
+  return `POST ${path} HTTP/1.1\r\nHost: n1\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
 }
 
 const fixture = (file: string): string => join(repositoryRoot, 'test', 'fixtures', 'client-tls', file);
@@ -95,10 +108,12 @@ for (const isEncrypted of [false, true]) {
       goOn();
       await cluster.waitForPeers();
       await sleep(1_000);
+      const overwritten: string[] = [];
       for (const key of early.keys()) {
         const reply = await other.get(key);
-        assert.equal(reply.kind === 'answered' && reply.body.toString(), 'new', key);
+        if (reply.kind !== 'answered' || reply.body.toString() !== 'new') overwritten.push(key);
       }
+      assert.deepEqual(overwritten, []);
     },
   );
 }

@@ -55,6 +55,21 @@ test('a command comes as JSON or in the path, where the body precedes the argume
   assert.deepEqual(await ask('POST', '', { a: 1 }), [400, { error: 'BAD_REQUEST body: must be an array' }]);
 });
 
+test('a client that half-closes its connection still has its commands run, and gets their replies', async (t) => {
+  const { http } = await startFrontend(t);
+  const client = await http.connect({ halfOpen: true });
+  const body = JSON.stringify([
+    ['RPUSH', 'list', 'a', 'b'],
+    ['BLPOP', 'list', 0],
+    ['LLEN', 'list'],
+  ]);
+  const request = buildRequest('POST', '/redis/pipeline', { body });
+  client.socket.end(Buffer.concat([request, request]));
+  const readResults = async (): Promise<unknown> => JSON.parse((await client.reply()).body.toString());
+  assert.deepEqual(await readResults(), [{ result: 2 }, { result: ['list', 'a'] }, { result: 1 }]);
+  assert.deepEqual(await readResults(), [{ result: 3 }, { result: ['list', 'b'] }, { result: 2 }]);
+});
+
 test('several commands run as a pipeline, or as one transaction', async (t) => {
   const { ask } = await startFrontend(t);
   const commands = [
