@@ -17,7 +17,12 @@ test('a seed gives the same history with or without a listener [slow]', async ()
   }
 });
 
-test('the timers of a node that an upgrade has just restarted are no leak [slow]', async () => {
-  const { violations } = await inMacrotask(() => runSeed(315_669_885));
-  assert.deepEqual(violations, []);
-});
+for (const [seed, what] of [
+  [315_669_885, 'leak'],
+  [12_109_816, 'replica without data'],
+] as const) {
+  test(`a node that an upgrade has just restarted is no ${what} [slow]`, async () => {
+    const { violations } = await inMacrotask(() => runSeed(seed));
+    assert.deepEqual(violations, []);
+  });
+}

@@ -133,6 +133,8 @@ const consecutivePausesMax = 4;
 const repairWaitMicros = 5_000_000;
 /** How long a node may keep the timers of its startup. */
 const startupMicrosMax = 1_000_000;
+/** The longest time that the checks take after the cluster has become quiescent. */
+const checksMicrosMax = repairWaitMicros + startTimeoutMicros;
 
 export const durableWrites: Scenario = {
   name: 'durable-writes',
@@ -183,10 +185,6 @@ class DurableWritesScenario {
     await this.#readAllKeys({ r: this.#plan.quorum.n });
     await this.#world.sleep(repairWaitMicros);
     const afterReadRepair = await this.#captureState();
-    // An upgrade restarts nodes at a fixed time, which may fall into the quiet phase.
-    const sinceUpgradeMicros = this.#world.scheduler.nowMicros - (this.#plan.upgradedAtMicros ?? Infinity);
-    if (sinceUpgradeMicros >= 0 && sinceUpgradeMicros < startupMicrosMax)
-      await this.#world.sleep(startupMicrosMax);
     const leaks = checkNoLeaks({ ...this.#sampleLoad(), bounds });
     await this.#powerCycleAll();
     const afterPowerLoss = await this.#captureState();
@@ -346,6 +344,11 @@ class DurableWritesScenario {
     }
     await this.#readUnreliableDisks();
     this.#errors.push(...(await awaitQuiescence({ world, cluster, plan: this.#plan })));
+    // An upgrade restarts nodes at a fixed time, which must not fall into the checks.
+    const untilUpgradeMicros = (this.#plan.upgradedAtMicros ?? Infinity) - world.scheduler.nowMicros;
+    if (untilUpgradeMicros <= -startupMicrosMax || untilUpgradeMicros > checksMicrosMax) return;
+    await world.sleep(untilUpgradeMicros + startupMicrosMax);
+    await this.#awaitQuiescence();
   }
 
   async #startAll(): Promise<boolean> {
