@@ -300,7 +300,7 @@ test('large values are written a few at a time, in order, and not for a disconne
   };
   const client = { isDisconnected: false };
   enter('a');
-  enter('b');
+  enter('b', { client: { isDisconnected: true } });
   enter('c');
   enter('impatient', { timeoutMs: 100 });
   enter('gone', { client });

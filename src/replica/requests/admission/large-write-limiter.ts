@@ -45,7 +45,14 @@ export class LargeWriteLimiter {
   acquire({ value, client, options }: WriteRequest, callbacks: AdmissionCallbacks): void {
     const waitMsMax = options?.timeoutMs ?? replicaLimits.largeWriteWaitMsMax;
     const deadlineMs = this.#clock.monotonicNow() + waitMsMax;
-    this.#queue.push({ ...callbacks, client, deadlineMs, bytes: value.length });
+    // A client that closes its connection without waiting for the reply keeps a write that is not delayed.
+    const mustWait = this.#queue.length > 0 || !this.#hasRoomFor(value.length);
+    this.#queue.push({
+      ...callbacks,
+      client: mustWait ? client : undefined,
+      deadlineMs,
+      bytes: value.length,
+    });
     if (this.#queue.length === 1) this.#startNext();
   }
 
@@ -59,15 +66,18 @@ export class LargeWriteLimiter {
     for (const { refuse } of this.#queue.splice(0)) refuse('stopping');
   }
 
+  #hasRoomFor(bytes: number): boolean {
+    return this.#bytesInFlight === 0 || this.#bytesInFlight + bytes <= replicaLimits.largeWriteBytesMax;
+  }
+
   #startNext(): void {
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
-      const totalBytes = this.#bytesInFlight + next.bytes;
-      if (this.#bytesInFlight > 0 && totalBytes > replicaLimits.largeWriteBytesMax) return;
+      if (!this.#hasRoomFor(next.bytes)) return;
       this.#queue.shift();
       if (next.client?.isDisconnected === true) next.refuse('client-gone');
       else if (this.#clock.monotonicNow() >= next.deadlineMs) next.refuse('too-late');
       else {
-        this.#bytesInFlight = totalBytes;
+        this.#bytesInFlight += next.bytes;
         next.start();
       }
     }
