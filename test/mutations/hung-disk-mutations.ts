@@ -90,8 +90,8 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'hung-disk-abandoned-attempt-is-unknown',
     guarantee: 'an abandoned write that a replica may hold is not reported as refused',
     file: 'src/replica/consensus/atomic-updates.ts',
-    find: 'earlierAttempt !== undefined && client.isDisconnected',
-    replace: 'false',
+    find: 'if (earlierAttempt === undefined) return outcome;',
+    replace: 'return outcome;',
     tests,
   },
   {
