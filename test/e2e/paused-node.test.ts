@@ -36,7 +36,8 @@ const requests: Readonly<Record<string, (key: string) => string>> = {
   together: (key) => post('/commands', { commands: [['SET', key, 'old']], together: true }),
   rest: (key) => post('/redis', ['GETSET', key, 'old']),
   script: (key) => post('/redis', ['EVAL', "redis.call('SET', KEYS[1], 'old')", 1, key]),
-  path: (key) => `GET /redis/set/${key}/old HTTP/1.1\r\nHost: n1\r\n\r\n`,
+  paths: (key) =>
+    [key, 'other'].map((each) => `GET /redis/set/${each}/old HTTP/1.1\r\nHost: n1\r\n\r\n`).join(''),
   changes: (key) => post('/keys', { changes: [{ key, value: 'old' }] }),
   operations: (key) => post('/keys', { changes: [], operations: [{ command: ['SET', key, 'old'] }] }),
   delete: (key) => `DELETE /kv/${key} HTTP/1.1\r\nHost: n1\r\n\r\n`,

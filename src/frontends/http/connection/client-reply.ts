@@ -14,6 +14,7 @@ import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { Reservation, type ReplyAccount, type ReplyOrder } from '../../memory/reservation.ts';
 import { unmapIpv4 } from '../../sockets/socket-address.ts';
+import { watchDisconnect } from '../../operations/disconnect-signal.ts';
 import { admitBody, BodyReader, type PendingBody } from './body-reader.ts';
 import { renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyRequestContext, FrontendLoad, BodyLimits } from '../kv/key-request-context.ts';
@@ -97,6 +98,10 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
 
   get isDisconnected(): boolean {
     return this.destroyed || this.req.socket.readableEnded;
+  }
+
+  get disconnectSignal(): AbortSignal {
+    return watchDisconnect(this.req.socket);
   }
 
   get clientDeadlineMs(): number | undefined {

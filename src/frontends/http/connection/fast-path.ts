@@ -20,6 +20,7 @@ import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { unmapIpv4 } from '../../sockets/socket-address.ts';
+import { watchDisconnect } from '../../operations/disconnect-signal.ts';
 import { ReadStallTimer, replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
 import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyRequestContext } from '../kv/key-request-context.ts';
@@ -76,6 +77,10 @@ export class FastPathConnection {
 
   get remoteAddress(): string {
     return unmapIpv4(this.#socket.remoteAddress ?? '');
+  }
+
+  get disconnectSignal(): AbortSignal {
+    return watchDisconnect(this.#socket);
   }
 
   get idleSinceMs(): number | undefined {
@@ -279,6 +284,10 @@ class FastPathExchange implements KeyRequestContext {
 
   get isDisconnected(): boolean {
     return !this.#connection.isServing(this);
+  }
+
+  get disconnectSignal(): AbortSignal {
+    return this.#connection.disconnectSignal;
   }
 
   get clientDeadlineMs(): number | undefined {

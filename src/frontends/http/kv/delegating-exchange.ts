@@ -35,6 +35,10 @@ export class DelegatingExchange implements KeyRequestContext {
     return this.#exchange.isDisconnected;
   }
 
+  get disconnectSignal(): AbortSignal | undefined {
+    return this.#exchange.disconnectSignal;
+  }
+
   get clientDeadlineMs(): number | undefined {
     return this.#exchange.clientDeadlineMs;
   }

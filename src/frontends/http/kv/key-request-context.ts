@@ -62,6 +62,8 @@ export interface KeyRequestContext {
    * not be started. A reply is sent anyway, in case the client is still reading (RFC 9112, §9.6).
    */
   readonly isDisconnected: boolean;
+  /** Aborts when `isDisconnected` turns true. Created on first use, and absent from a request that was forwarded to this process. */
+  readonly disconnectSignal?: AbortSignal | undefined;
   /** The client's deadline from `X-Counts-Until`. A write is never given a timestamp after this deadline. */
   readonly clientDeadlineMs: number | undefined;
   /** Starts receiving a body that has not arrived yet. Throws `VALUE_TOO_LARGE` if its `Content-Length` is over the limit. */

@@ -5,6 +5,7 @@
 
 import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { StoreError } from '../../../core/errors.ts';
+import { watchDisconnect } from '../../operations/disconnect-signal.ts';
 import type { GatewayRequest } from '../../operations/redis-gateway.ts';
 import { TimeSlices } from '../../operations/time-slices.ts';
 import { formatCall } from '../admin/monitors.ts';
@@ -26,9 +27,22 @@ import { measureArgs } from './key-uses.ts';
 
 /** Implements `RedisGateway.run`. Throws `FOREIGN_PAGE` if a read-only request contains a command that may write. */
 export async function runHttpCalls(server: DatabaseContext, request: GatewayRequest): Promise<Buffer> {
-  const { calls, isTransaction, isReadOnly = false } = request;
+  const { calls, client, isReadOnly = false } = request;
   if (isReadOnly && calls.some(mayWrite)) throw new StoreError('FOREIGN_PAGE', writeRefusedMessage);
   const session = server.httpSessions.open(server, request);
+  const signal = client && watchDisconnect(client.socket);
+  const onDisconnect = (): void => session.onDisconnect();
+  if (signal?.aborted === true) onDisconnect();
+  signal?.addEventListener('abort', onDisconnect);
+  try {
+    return await runInSession(session, request);
+  } finally {
+    signal?.removeEventListener('abort', onDisconnect);
+  }
+}
+
+async function runInSession(session: Session, request: GatewayRequest): Promise<Buffer> {
+  const { calls, isTransaction } = request;
   const metered = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
   const slices = new TimeSlices();
   // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.

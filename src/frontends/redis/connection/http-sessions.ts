@@ -1,7 +1,6 @@
 /**
  * The sessions of Redis commands that arrive over HTTP. Each request gets a new session, so it inherits no state. `CLIENT LIST` shows the
- * latest session of each open connection, under one id. That session learns when its client disconnects, so that a stalled node drops its
- * writes (`stall-detector.ts`).
+ * latest session of each open connection, under one id.
  */
 
 import type { GatewayClient, GatewayRequest } from '../../operations/redis-gateway.ts';
@@ -35,21 +34,10 @@ export class HttpSessions {
     session.user = user;
     session.libraryName = client?.name ?? '';
     session.isConsole = client?.isConsole === true;
-    if (socket === undefined) return session;
-    if (socket.destroyed || socket.readableEnded) session.onDisconnect();
-    if (socket.destroyed) return session;
+    if (socket === undefined || socket.destroyed) return session;
     session.hangUp = () => void socket.destroy();
-    if (previous === undefined) this.#watch(socket);
+    if (previous === undefined) socket.once('close', () => this.#bySocket.delete(socket));
     this.#bySocket.set(socket, session);
     return session;
-  }
-
-  /** Only the latest session can be writing, because a connection runs each `POST` alone. */
-  #watch(socket: GatewayClient['socket']): void {
-    const onDisconnect = (): void => this.#bySocket.get(socket)?.onDisconnect();
-    socket.once('end', onDisconnect).once('close', () => {
-      onDisconnect();
-      this.#bySocket.delete(socket);
-    });
   }
 }
