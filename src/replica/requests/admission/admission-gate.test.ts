@@ -300,7 +300,7 @@ test('large values are written a few at a time, in order, and not for a disconne
   };
   const client = { isDisconnected: false };
   enter('a');
-  enter('b', { client: { isDisconnected: true } });
+  enter('b');
   enter('c');
   enter('impatient', { timeoutMs: 100 });
   enter('gone', { client });
@@ -315,4 +315,24 @@ test('large values are written a few at a time, in order, and not for a disconne
   assert.deepEqual(told.splice(0), ['impatient too-late', 'gone client-gone', 'd']);
   longWrites.stop();
   assert.deepEqual(told, ['e stopping']);
+});
+
+test('the large writes of a client that has half-closed its connection outlast a short wait', () => {
+  const clock = new ManualClock();
+  const limiter = new LargeWriteLimiter(clock);
+  const value = new Uint8Array(replicaLimits.largeWriteBytesMax);
+  const told: string[] = [];
+  for (const name of ['a', 'b']) {
+    const request = { key: Buffer.from(name), value, client: { isDisconnected: true } };
+    limiter.acquire(
+      createWrite(murmur3, request, () => undefined),
+      {
+        start: () => told.push(name),
+        refuse: (reason) => told.push(`${name} ${reason}`),
+      },
+    );
+  }
+  clock.advance(100);
+  limiter.release(value.length);
+  assert.deepEqual(told, ['a', 'b']);
 });
