@@ -12,7 +12,7 @@ for (const [name, request] of [
 ] as const) {
   test(`the worker that runs ${name} learns that its client has disconnected`, async (t) => {
     const forwarded: WorkerRequest[] = [];
-    let answer = (_: WorkerReply): void => undefined;
+    let answer: ((reply: WorkerReply) => void) | undefined;
     const workers: WorkersApi = {
       workerFor: () => id(2),
       send: (_, each) => {
@@ -29,7 +29,7 @@ for (const [name, request] of [
     const wasAborted = signal?.aborted;
     client.close();
     if (signal !== undefined) await until(() => signal.aborted);
-    answer({ kind: 'unknown', message: 'the worker has stalled' });
+    answer?.({ kind: 'unknown', message: 'the worker has stalled' });
     assert.deepEqual([wasAborted, signal?.aborted], [false, true]);
   });
 }
