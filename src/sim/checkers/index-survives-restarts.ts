@@ -16,11 +16,13 @@ export function checkIndexSurvivesRestarts(input: {
   readonly after: readonly NodeIndex[];
   /** The source from which the nodes rebuilt their indexes, such as the log. Used in the violation message. */
   readonly recoverySource: string;
+  /** Whether a cache has evicted the version in this line. A restart may be followed by an eviction. */
+  readonly isEvicted?: (line: string) => boolean;
 }): Violation[] {
   const violations: Violation[] = [];
   for (const { node, lines } of input.before) {
     const linesAfter = input.after.find((index) => index.node === node)?.lines ?? [];
-    const removed = lines.filter((line) => !linesAfter.includes(line));
+    const removed = lines.filter((line) => !linesAfter.includes(line) && input.isEvicted?.(line) !== true);
     const added = linesAfter.filter((line) => !lines.includes(line));
     if (removed.length + added.length === 0) continue;
     const message =

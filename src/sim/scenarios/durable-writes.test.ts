@@ -26,3 +26,8 @@ for (const [seed, what] of [
     assert.deepEqual(violations, []);
   });
 }
+
+test('the keys that a cache evicts after a restart are not missing from the index [slow]', async () => {
+  const { violations } = await inMacrotask(() => runSeed(86_500_875));
+  assert.deepEqual(violations, []);
+});

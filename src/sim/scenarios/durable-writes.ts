@@ -10,6 +10,7 @@
  * hold again.
  */
 
+import { parseDot } from '../../core/record/dot.ts';
 import type { Violation } from '../checkers/violation.ts';
 import { type NodeKeys, checkReplicaCount } from '../checkers/replica-count.ts';
 import { type NodeIndex, checkIndexSurvivesRestarts } from '../checkers/index-survives-restarts.ts';
@@ -223,11 +224,13 @@ class DurableWritesScenario {
           before: afterReadRepair.indexes,
           after: afterPowerLoss.indexes,
           recoverySource: 'checkpoint and log',
+          isEvicted: (line) => this.#isEvicted(line),
         }),
         ...checkIndexSurvivesRestarts({
           before: afterReadRepair.indexes,
           after: rebuiltIndexes,
           recoverySource: 'the log alone',
+          isEvicted: (line) => this.#isEvicted(line),
         }),
         ...checkLoadBounds({ samples, bounds }),
         ...leaks,
@@ -410,6 +413,13 @@ class DurableWritesScenario {
   /** Returns the index of each node, except for nodes whose disks may have lost durable data. */
   async #dumpIndexes(): Promise<NodeIndex[]> {
     return await Promise.all(this.#reliableNodes.map((node) => dumpIndex(node)));
+  }
+
+  /** Takes a line of `dumpIndex`. */
+  #isEvicted(line: string): boolean {
+    const [key = '', version = ''] = line.split(' ');
+    const dot = parseDot(version);
+    return dot !== undefined && this.#mixedLoad.isEvicted(key, dot);
   }
 
   async #captureState(): Promise<{

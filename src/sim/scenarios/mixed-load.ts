@@ -19,6 +19,7 @@ import { readFinalState, sendMixedRequests } from '../clients/mixed-workload.ts'
 import { defaultTimeoutMicros, latencyMicrosMax, SimClient } from '../clients/sim-client.ts';
 import { SimRedis } from '../clients/sim-redis.ts';
 import { StoreErrorInjector } from '../clients/store-error-injector.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { clockLagMsMax } from '../fault-injector.ts';
 import { isSloppy, canLoseDurableData, type SwarmPlan } from '../plans/swarm-plan.ts';
@@ -110,6 +111,12 @@ export class MixedLoad {
     ]);
     this.#storeErrors.isEnabled = false;
     this.#endMicros = world.scheduler.nowMicros;
+  }
+
+  /** Whether the cache's eviction cutoff has passed a version, on any node. */
+  isEvicted(key: string, { wallMs }: Dot): boolean {
+    const caches = this.#context.cluster.nodes.flatMap(({ api }) => api?.caches?.status().caches ?? []);
+    return key.startsWith(cachePrefix) && caches.some(({ cutoffMs }) => wallMs <= cutoffMs);
   }
 
   /** Waits until the cluster is quiescent, reads every key, and checks all requests. Call it after the last fault. */
