@@ -1,7 +1,7 @@
 /**
  * The three sizes (profiles) in which the benchmark suite can run.
  *
- * `quick` only checks that everything works; its results are meaningless. `default` takes about fifteen minutes, and `full` about an hour.
+ * `quick` only checks that everything works; its results are meaningless. `default` takes about twenty minutes, and `full` about an hour.
  * Durations are per run. Each measurement is run `rounds` times, and the servers alternate within a round.
  */
 
