@@ -6,12 +6,13 @@ const guard = 'src/replica/peers/identity/dropped-node-guard.ts';
 const check = 'src/replica/peers/identity/unmergeable-writes.ts';
 const list = 'src/core/ring/dropped-nodes.ts';
 const staleVersionsTest = 'src/replica/peers/identity/stale-versions.test.ts';
+const rollingEditTests = ['src/replica/peers/identity/rolling-edit.test.ts'];
 const tests = [
   'src/replica/peers/identity/dropped-node-guard.test.ts',
   'src/replica/peers/identity/unmergeable-writes.test.ts',
   staleVersionsTest,
+  ...rollingEditTests,
 ];
-const rollingEditTests = ['src/replica/peers/identity/rolling-edit.test.ts'];
 const lowerW = 'src/replica/peers/identity/lower-w-writes.ts';
 const lowerWTests = ['src/replica/peers/identity/lower-w-writes.test.ts'];
 
