@@ -135,7 +135,7 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'long-values-take-turns',
     guarantee: 'large writes do not all start at once and fill the queues of disks and peers',
     file: 'src/replica/requests/admission/large-write-limiter.ts',
-    find: 'if (this.#bytesInFlight > 0 && totalBytes > replicaLimits.largeWriteBytesMax) return;',
+    find: 'if (!this.#hasRoomFor(next.bytes)) return;',
     replace: '',
     tests: ['src/replica/requests/admission/admission-gate.test.ts'],
   },

@@ -317,7 +317,7 @@ test('large values are written a few at a time, in order, and not for a disconne
   assert.deepEqual(told, ['e stopping']);
 });
 
-test('the large writes of a client that has half-closed its connection outlast a short wait', () => {
+test('a large write of a disconnected client starts at once, but is dropped after any wait', () => {
   const clock = new ManualClock();
   const limiter = new LargeWriteLimiter(clock);
   const value = new Uint8Array(replicaLimits.largeWriteBytesMax);
@@ -332,7 +332,6 @@ test('the large writes of a client that has half-closed its connection outlast a
       },
     );
   }
-  clock.advance(100);
   limiter.release(value.length);
-  assert.deepEqual(told, ['a', 'b']);
+  assert.deepEqual(told, ['a', 'b client-gone']);
 });

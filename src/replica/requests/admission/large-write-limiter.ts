@@ -10,7 +10,6 @@ import { limits } from '../../../core/limits.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { RefusalReason } from './admission-gate.ts';
-import { stallMsMin } from './stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
 
 /** Exactly one callback is called, once: `start` when the write is admitted, otherwise `refuse`. */
@@ -22,8 +21,7 @@ interface AdmissionCallbacks {
 interface QueuedWrite extends AdmissionCallbacks {
   readonly bytes: number;
   readonly client: WriteRequest['client'];
-  readonly queuedAtMs: number;
-  readonly waitMsMax: number;
+  readonly deadlineMs: number;
 }
 
 export class LargeWriteLimiter {
@@ -46,8 +44,15 @@ export class LargeWriteLimiter {
   /** Queues a write, which may be admitted before this call returns. After `start` has been called, the caller must call `release` once. */
   acquire({ value, client, options }: WriteRequest, callbacks: AdmissionCallbacks): void {
     const waitMsMax = options?.timeoutMs ?? replicaLimits.largeWriteWaitMsMax;
-    const queuedAtMs = this.#clock.monotonicNow();
-    this.#queue.push({ ...callbacks, client, queuedAtMs, waitMsMax, bytes: value.length });
+    const deadlineMs = this.#clock.monotonicNow() + waitMsMax;
+    // A client that closes its connection without waiting for the reply keeps a write that is not delayed.
+    const mustWait = this.#queue.length > 0 || !this.#hasRoomFor(value.length);
+    this.#queue.push({
+      ...callbacks,
+      client: mustWait ? client : undefined,
+      deadlineMs,
+      bytes: value.length,
+    });
     if (this.#queue.length === 1) this.#startNext();
   }
 
@@ -61,17 +66,18 @@ export class LargeWriteLimiter {
     for (const { refuse } of this.#queue.splice(0)) refuse('stopping');
   }
 
+  #hasRoomFor(bytes: number): boolean {
+    return this.#bytesInFlight === 0 || this.#bytesInFlight + bytes <= replicaLimits.largeWriteBytesMax;
+  }
+
   #startNext(): void {
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
-      const totalBytes = this.#bytesInFlight + next.bytes;
-      if (this.#bytesInFlight > 0 && totalBytes > replicaLimits.largeWriteBytesMax) return;
+      if (!this.#hasRoomFor(next.bytes)) return;
       this.#queue.shift();
-      const waitedMs = this.#clock.monotonicNow() - next.queuedAtMs;
-      // After a shorter wait, the client has more likely half-closed its connection than given up.
-      if (waitedMs >= stallMsMin && next.client?.isDisconnected === true) next.refuse('client-gone');
-      else if (waitedMs >= next.waitMsMax) next.refuse('too-late');
+      if (next.client?.isDisconnected === true) next.refuse('client-gone');
+      else if (this.#clock.monotonicNow() >= next.deadlineMs) next.refuse('too-late');
       else {
-        this.#bytesInFlight = totalBytes;
+        this.#bytesInFlight += next.bytes;
         next.start();
       }
     }
