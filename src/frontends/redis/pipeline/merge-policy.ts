@@ -5,7 +5,7 @@ import { toBinaryText } from '../../values/text-codec.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
 import { extractKeys, type Call } from '../command/command.ts';
 import { listCalls, type PendingRequest } from '../connection/pending-request.ts';
-import { planCall } from '../engine/plan.ts';
+import { planCall, type MergeKind } from '../engine/plan.ts';
 import { CommandError } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { requestKinds } from './order-rules.ts';
@@ -34,6 +34,15 @@ export class SessionMergePolicy implements MergePolicy<PendingRequest> {
   isContended(record: string): boolean {
     return this.#session.node.isContended(Buffer.from(record, 'latin1'));
   }
+}
+
+/** A merge competes in the place of a first member that would compete for several records on its own. */
+export function chooseMergeKind(session: Session, [first]: readonly PendingRequest[]): MergeKind {
+  const policy = new SessionMergePolicy(session);
+  const records = [...new Set(first && policy.describe(first)?.records)];
+  return records.length > 1 && records.some((record) => policy.isContended(record))
+    ? 'competing'
+    : 'yielding';
 }
 
 export function isMergeable(session: Session, request: PendingRequest): boolean {
