@@ -14,7 +14,7 @@
  *   npm run bench:beside -- ../other --only http-put      a folder with an installed checkout; one kind of load
  *   npm run bench:beside -- db3acec4 --changes            counters, collections, transactions, scans and jobs, beside `SET`
  *   npm run bench:beside -- c19ced35 --regions            `SET` and `EXPIRE` of active-active keys, in two regions
- *   npm run bench:beside -- 3243355c --overview           five Redis commands and BullMQ, with all clients on one node
+ *   npm run bench:beside -- 3243355c --overview           five Redis commands, BullMQ and web requests, with all clients on one node
  *   npm run bench:beside -- kvrocks                       the commands of the overview, on Kvrocks with two replicas
  *   npm run compare                                       the bare server: the least that Node.js does for a request
  */
@@ -47,6 +47,7 @@ import { LoaderPool } from './suite/loader-pool.ts';
 import { counts, gets, puts, threeKeyScript } from './suite/mix.ts';
 import type { Run } from './suite/results.ts';
 import { measureJobs } from './suite/sections/queues.ts';
+import { measureWebRequests } from './suite/sections/web.ts';
 import { installVersion, printComparison, type Runs } from './suite/other-version.ts';
 import { awaitSettled, groups, startVersion } from './suite/store-cluster.ts';
 import { startRegions } from './suite/two-regions.ts';
@@ -65,7 +66,7 @@ const { values, positionals } = parseArgs({
     only: { type: 'string', multiple: true, default: [''] },
     // Atomic updates instead of plain reads and writes. The other version must support key groups.
     changes: { type: 'boolean', default: false },
-    // The most common Redis commands and BullMQ. All clients connect to one node, as they do to the primary of other stores.
+    // The most common Redis commands, BullMQ and web requests. All clients connect to one node, as they do to the primary of other stores.
     overview: { type: 'boolean', default: false },
     // Active-active keys in two regions of three nodes. The CPU time includes both regions.
     regions: { type: 'boolean', default: false },
@@ -78,6 +79,12 @@ interface Load extends Pick<PointPlan['spec'], 'mix' | 'connections' | 'pipeline
   readonly protocol: Contestant;
   /** The size of the key range that its commands draw from, if it differs from the number of keys. */
   readonly numbers?: number;
+}
+
+/** A load that a client library generates. */
+interface Application {
+  readonly name: string;
+  readonly measure: (contestant: RunningContestant, round: number) => Promise<Run>;
 }
 
 const keys = 20_000;
@@ -121,6 +128,8 @@ const changeLoads: readonly Load[] = [
   }).map(([name, commands]) => ({ ...ofRedis, name, mix: { ...counts, commands } })),
   // A Node.js application shares one connection, so these rates limit the whole process.
   ...Object.entries({
+    SET: 'SET ps# value#',
+    INCR: 'INCR pi#',
     HSET: 'HSET ph# name value#',
     RPUSH: 'RPUSH pl# job',
     EVAL: `EVAL "return redis.call('INCR', KEYS[1])" 1 pn#`,
@@ -158,9 +167,21 @@ const [bare, kvrocks] = ['bare', 'kvrocks'];
 const isOverview = values.overview || version === kvrocks;
 const usesGroups = values.changes || isOverview;
 const loads = chooseLoads();
-const jobs = { name: 'BullMQ job', count: 2_000 };
+const jobs: Application = {
+  name: 'BullMQ job',
+  measure: (contestant, round) => measureJobs(contestant, { jobs: 2_000, round }),
+};
+const webRequests: Application = {
+  name: 'web request',
+  measure: (contestant, round) =>
+    measureWebRequests(contestant, { durationMs: Number(values.seconds) * 1_000, round }),
+};
+const applications = [
+  ...(usesGroups && version !== kvrocks ? [jobs] : []),
+  ...(usesGroups ? [webRequests] : []),
+];
 
-const names = [...loads, ...(usesGroups && version !== kvrocks ? [jobs] : [])].map(({ name }) => name);
+const names = [...loads, ...applications].map(({ name }) => name);
 const chosen = new Set(
   values.only.flatMap((part) =>
     names.includes(part) ? [part] : names.filter((name) => name.includes(part)),
@@ -197,12 +218,16 @@ async function compare(
   return { fresh, old };
 }
 
-async function compareJobs(bench: MeasureContext, servers: readonly RunningContestant[]): Promise<Runs> {
+async function compareApplication(
+  bench: MeasureContext,
+  { name, measure }: Application,
+  servers: readonly RunningContestant[],
+): Promise<Runs> {
   const warmUpRounds = Number(values['warm-up']);
-  const plans = servers.map((contestant) => ({ contestant, operation: jobs.name, at: jobs.count }));
+  const plans = servers.map((contestant) => ({ contestant, operation: name, at: 0 }));
   const points = await runInterleaved(bench, plans, {
     rounds: warmUpRounds + Number(values.rounds),
-    run: ({ contestant }, round) => measureJobs(contestant, { jobs: jobs.count, round }),
+    run: ({ contestant }, round) => measure(contestant, round),
   });
   const [fresh = [], old = []] = points.map(({ runs }) => runs.slice(warmUpRounds));
   return { fresh, old };
@@ -285,7 +310,8 @@ try {
       if (load.name === largeZadd) for (const server of servers) await fillSortedSet(server);
       add(load.name, await compare(bench, load, servers));
     }
-    if (chosen.has(jobs.name)) add(jobs.name, await compareJobs(bench, servers));
+    for (const application of applications.filter(({ name }) => chosen.has(name)))
+      add(application.name, await compareApplication(bench, application, servers));
     if (left > 1) await Promise.all(servers.map(({ server }) => server.stop()));
   }
 } finally {

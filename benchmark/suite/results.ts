@@ -77,6 +77,7 @@ export const sectionNames = [
   'nodes',
   'counters',
   'queues',
+  'web',
 ] as const;
 
 const sectionSchema = z.strictObject({

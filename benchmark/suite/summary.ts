@@ -1,6 +1,6 @@
 /**
  * The summary of a benchmark report: write and read throughput at 64 connections, CPU cost, latency under load, ratios to other servers,
- * and queue throughput. It appears at the top of the report, and as tables in docs/reference/performance.md.
+ * and the rates of a queue and a web server. It appears at the top of the report, and as tables in docs/reference/performance.md.
  */
 
 import { formatNumber } from './html/number-text.ts';
@@ -71,7 +71,12 @@ export function summarize(results: Results): readonly SummaryTable[] {
     },
     { columns: ['throughput ratio, within each round', 'PUT', 'GET'], rows: ratios },
     countersOf(results),
-    jobsOf(results),
+    summarizeLibrary(results, 'queues', ['BullMQ, one worker per node', 'jobs per second', 'CPU ms per job']),
+    summarizeLibrary(results, 'web', [
+      'web server, one connection',
+      'requests per second',
+      'CPU ms per request',
+    ]),
   ].filter((table) => table.rows.length > 0);
 }
 
@@ -97,8 +102,13 @@ function countersOf({ servers, sections }: Results): SummaryTable {
   return { columns: ['atomic updates', ...titles], rows };
 }
 
-function jobsOf({ servers, sections }: Results): SummaryTable {
-  const points = sections.queues?.points ?? [];
+/** The rate and the CPU time of a section with one point per server. */
+function summarizeLibrary(
+  { servers, sections }: Results,
+  section: 'queues' | 'web',
+  columns: readonly string[],
+): SummaryTable {
+  const points = sections[section]?.points ?? [];
   const rows = servers.flatMap(({ id, name }) => {
     const point = points.find(({ server }) => server === id);
     if (point === undefined) return [];
@@ -108,13 +118,13 @@ function jobsOf({ servers, sections }: Results): SummaryTable {
     ];
     return [{ server: id, name, cells }];
   });
-  return { columns: ['BullMQ, one worker per node', 'jobs per second', 'CPU ms per job'], rows };
+  return { columns, rows };
 }
 
 /** Describes the measurement conditions: date, machine, commit, and the CPU load from other programs. */
 export function describeConditions(results: Results): string {
-  const { concurrency, latency, counters, queues } = results.sections;
-  const sections = [concurrency, latency, counters, queues].filter((section) => section !== undefined);
+  const { concurrency, latency, counters, queues, web } = results.sections;
+  const sections = [concurrency, latency, counters, queues, web].filter((section) => section !== undefined);
   const [first] = sections;
   if (first === undefined) return '';
   const { machine } = results;

@@ -245,4 +245,13 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     ],
     columns: [throughput, ...closedTail, cpu, neighbours],
   },
+  web: {
+    title: 'Requests of a web server',
+    text:
+      'Each web request runs the script of a rate limiter, reads a session and a cached page, and extends the session. All requests share one ioredis ' +
+      'connection to one node. No <code>WAIT</code> is sent, so a Redis with replicas acknowledges a write that is on the disk of the primary alone.',
+    axis: { title: 'requests at once', text: formatCompact },
+    charts: [{ title: 'Web requests a second', shows: does('web request'), y: perSecond, ...bars }],
+    columns: [throughput, ...closedTail, cpu, neighbours],
+  },
 };

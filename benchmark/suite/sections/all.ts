@@ -22,6 +22,7 @@ import { startStore } from '../store-cluster.ts';
 import { zipfTheta } from '../zipf.ts';
 import { measureKeys, singleEtcd, singleStore } from './keys.ts';
 import { measureQueues } from './queues.ts';
+import { measureWeb } from './web.ts';
 
 type Measured = Promise<Pick<Section, 'settings' | 'points'>>;
 
@@ -36,6 +37,7 @@ export const sections: Readonly<Record<SectionName, (bench: Bench) => Measured>>
   nodes: measureNodes,
   counters: measureCounters,
   queues: measureQueues,
+  web: measureWeb,
 };
 
 /** Servers that a section starts for itself. */

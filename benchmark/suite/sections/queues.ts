@@ -10,12 +10,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker, type Job } from 'bullmq';
 
 import { createDeferred } from '../../../src/core/async/deferred.ts';
-import { recordLatency, createLatencyHistogram, computePercentiles } from '../../latencies.ts';
+import { recordLatency, createLatencyHistogram } from '../../latencies.ts';
 import { runInterleaved, type Bench } from '../bench.ts';
 import type { RunningContestant } from '../contestants.ts';
-import { readCpuSeconds, machineCpuSeconds } from '../process-stats.ts';
+import { measureLibrary } from '../measure-library.ts';
 import type { Point, Run, Section } from '../results.ts';
-import { round as rounded } from '../spread.ts';
 
 /** The number of concurrent adds, and the concurrency of each worker. */
 const atOnce = 32;
@@ -68,40 +67,19 @@ export async function measureJobs(
     new Worker<number>(name, work, { ...options, concurrency: atOnce }).on('error', ignore),
   );
   await Promise.all(workers.map((worker) => worker.waitUntilReady()));
-  const readingOf = () => ({
-    atMs: performance.now(),
-    machine: machineCpuSeconds(),
-    server: readCpuSeconds(server.pids) ?? 0,
-    loader: process.cpuUsage().user / 1e6 + process.cpuUsage().system / 1e6,
-  });
-  const before = readingOf();
   const add = async (): Promise<void> => {
     while (addedAtMs.length < jobs) {
       const job = addedAtMs.push(performance.now()) - 1;
       await added(adding[job % adding.length], job);
     }
   };
-  await Promise.all(Array.from({ length: atOnce }, add));
-  await done.promise;
-  const after = readingOf();
-  await Promise.all([...workers, ...adding].map((each) => each.close()));
-  const durationMs = after.atMs - before.atMs;
-  const [serverCpu, loaderCpu] = [after.server - before.server, after.loader - before.loader];
-  const neighbourCpu = after.machine - before.machine - serverCpu - loaderCpu;
-  return {
-    round,
-    durationMs: Math.round(durationMs),
-    operations: jobs,
-    operationsPerSecond: rounded((jobs * 1_000) / durationMs, 1),
-    latencyMs: computePercentiles(waited),
-    problems: {},
-    serverCpuMsPer1000: rounded((serverCpu * 1e6) / jobs, 2),
-    loaderCpuMsPer1000: rounded((loaderCpu * 1e6) / jobs, 2),
-    neighbourCores: rounded(Math.max(0, (neighbourCpu * 1_000) / durationMs), 2),
-    clientBytesPerOperation: 0,
-    peerBytesPerOperation: null,
-    diskBytesPerOperation: null,
+  const run = async (): Promise<number> => {
+    await Promise.all([...Array.from({ length: atOnce }, add), done.promise]);
+    return jobs;
   };
+  const result = await measureLibrary(server, { round, latencies: waited, run });
+  await Promise.all([...workers, ...adding].map((each) => each.close()));
+  return result;
 }
 
 /** Adds a job, retrying on errors, because a busy server may briefly reject it. */

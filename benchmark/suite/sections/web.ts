@@ -1,0 +1,85 @@
+/**
+ * What a Node web server sends for each request: a rate limiter's script, a session's `GET`, a cache's `GET`, and the session's `EXPIRE`.
+ *
+ * All requests share one ioredis connection to one node, as they do behind Sentinel. One request in ten saves its session instead of
+ * extending it, and one in twenty refills the cache.
+ */
+
+import assert from 'node:assert/strict';
+import { randomInt } from 'node:crypto';
+
+import { Redis } from 'ioredis';
+
+import { createLatencyHistogram, recordLatency } from '../../latencies.ts';
+import { runInterleaved, type Bench } from '../bench.ts';
+import type { RunningContestant } from '../contestants.ts';
+import { measureLibrary } from '../measure-library.ts';
+import type { Run, Section } from '../results.ts';
+
+const requestsAtOnce = 32;
+const userCount = 2_000;
+const pageCount = 2_000;
+const page = 'p'.repeat(1_500);
+const session = 's'.repeat(200);
+const sessionSeconds = 86_400;
+const limiterScript = `local hits = redis.call('INCR', KEYS[1])
+  if hits == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
+  return { hits, redis.call('PTTL', KEYS[1]) }`;
+
+/** Measures the section on all servers that speak the Redis protocol. */
+export async function measureWeb(bench: Bench): Promise<Pick<Section, 'settings' | 'points'>> {
+  const { rounds, runMs, serverWarmUpMs } = bench.profile;
+  const plans = bench.contestants
+    .filter(({ dialog }) => dialog.kind === 'redis')
+    .map((contestant) => ({ contestant, operation: 'web request', at: requestsAtOnce }));
+  // The warm-up also creates the sessions. Its turns are short, because V8 discards the compiled code of an idle process.
+  for (let round = 0; round < 2 * rounds; round++)
+    for (const { contestant } of plans)
+      await measureWebRequests(contestant, { durationMs: serverWarmUpMs / 2, round });
+  const points = await runInterleaved(bench, plans, {
+    rounds,
+    run: ({ contestant }, round) => measureWebRequests(contestant, { durationMs: 2 * runMs, round }),
+  });
+  return {
+    points,
+    settings: { connections: '1', users: String(userCount), 'cached pages': String(pageCount) },
+  };
+}
+
+/** Serves web requests in a closed loop. Rejects if a command fails. */
+export async function measureWebRequests(
+  { server }: Pick<RunningContestant, 'server'>,
+  { durationMs, round }: Readonly<Record<'durationMs' | 'round', number>>,
+): Promise<Run> {
+  const { hostname, port } = server.urls[0] ?? assert.fail();
+  const redis = new Redis(Number(port), hostname);
+  try {
+    const limiterSha = String(await redis.script('LOAD', limiterScript));
+    const latencies = createLatencyHistogram();
+    const endMs = performance.now() + durationMs;
+    let count = 0;
+    const serveUntilEnd = async (): Promise<void> => {
+      do {
+        const startMs = performance.now();
+        await serveRequest(redis, limiterSha);
+        recordLatency(latencies, performance.now() - startMs);
+        count++;
+      } while (performance.now() < endMs);
+    };
+    const run = (): Promise<number> =>
+      Promise.all(Array.from({ length: requestsAtOnce }, serveUntilEnd)).then(() => count);
+    return await measureLibrary(server, { round, latencies, run });
+  } finally {
+    redis.disconnect();
+  }
+}
+
+async function serveRequest(redis: Redis, limiterSha: string): Promise<void> {
+  await redis.evalsha(limiterSha, 1, `rl:${randomInt(userCount)}`, 60_000);
+  const [sessionKey, pageKey] = [`sess:${randomInt(userCount)}`, `cache:${randomInt(pageCount)}`];
+  const isNew = (await redis.get(sessionKey)) === null;
+  await redis.get(pageKey);
+  if (randomInt(20) === 0) await redis.set(pageKey, page, 'EX', 600);
+  if (isNew || randomInt(10) === 0) await redis.set(sessionKey, session, 'EX', sessionSeconds);
+  else await redis.expire(sessionKey, sessionSeconds);
+}
