@@ -1,6 +1,6 @@
 /**
  * A job queue outside key groups, as queue libraries build it: the key of a job is known only while the script runs. Producers and workers
- * have a connection each, and are spread over all nodes.
+ * are spread over all nodes.
  */
 
 import type { JobRequest, StoredQueue } from '../checkers/jobs-are-taken-once.ts';
@@ -32,6 +32,8 @@ export interface JobQueueOptions {
   readonly nodes: readonly SimNode[];
   /** How many of its two fixed keys a script declares. The frontend batches scripts that declare one. */
   readonly declaredKeyCount: number;
+  /** Whether a node's producers share one connection, and its workers another, as in a Node process. Only then can their scripts merge. */
+  readonly sharesConnections: boolean;
 }
 
 export class JobQueueWorkload {
@@ -48,16 +50,18 @@ export class JobQueueWorkload {
     kind: JobRequest['kind'],
     { clientCount, requestCount }: Readonly<Record<'clientCount' | 'requestCount', number>>,
   ): Promise<void> {
-    const { world, nodes, redis, declaredKeyCount } = this.#options;
+    const { world, nodes, redis, declaredKeyCount, sharesConnections } = this.#options;
     const keys = scripts[kind].keys.slice(0, declaredKeyCount);
     let remaining = requestCount;
+    const connections = new Map<number, SimRedisClient | undefined>();
     const runClient = async (index: number): Promise<void> => {
       const node = nodes[index % nodes.length];
       const client = `client ${index} of ${node?.id}`;
-      let connection: SimRedisClient | undefined;
+      const slot = sharesConnections ? index % nodes.length : index;
       while (node !== undefined && remaining-- > 0) {
         redis.startAll(nodes);
-        if (connection?.isClosed !== false) connection = redis.connect(node);
+        if (connections.get(slot)?.isClosed !== false) connections.set(slot, redis.connect(node));
+        const connection = connections.get(slot);
         if (connection === undefined) {
           await world.sleep(reconnectMicros);
           continue;
@@ -74,9 +78,10 @@ export class JobQueueWorkload {
         this.requests.push({ kind, client, token, jobId: toText(reply) ?? undefined, error });
         if (error !== undefined) await world.sleep(reconnectMicros);
       }
-      connection?.close();
+      if (!sharesConnections) connections.get(slot)?.close();
     };
     await Promise.all(Array.from({ length: clientCount }, (_, index) => runClient(index)));
+    if (sharesConnections) for (const connection of connections.values()) connection?.close();
   }
 
   /** Reads the queue once the clients have finished. Resolves to undefined if a read fails. */

@@ -32,3 +32,11 @@ for (const nodes of [3, 5]) {
     await coverRarePaths(plan, { paths: jobQueues.coveragePoints, firstSeed: 1 });
   });
 }
+
+for (const scenario of [healthyJobQueues, jobQueues]) {
+  test(`${scenario.name}: the guarantees hold while the scripts of shared connections merge [slow]`, async () => {
+    const faults = { ...benchmarkPlan.faults, armedCrashes: true };
+    const plan = { ...scenario.adaptPlan({ ...benchmarkPlan, faults }), nodes: 3, workers: 1 };
+    await coverRarePaths(plan, { paths: ['redis.merges'], firstSeed: 2 });
+  });
+}

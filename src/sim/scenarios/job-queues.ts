@@ -1,6 +1,7 @@
 /**
  * Scenarios: producers and workers share a job queue through all nodes (`job-queue-workload.ts`), on three nodes or five.
  * `job-queues` runs under the seed's faults. `healthy-job-queues` has none, so there no request may fail, and no worker may starve.
+ * With one seed in three, the clients of a node share connections.
  */
 
 import {
@@ -47,10 +48,19 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     groups: ['{}'],
     hasTinyPages: random.below(4) === 0,
   });
-  const context = { world, cluster, plan };
+  const sharesConnections = random.fork('sharing').below(3) === 0;
+  // Scripts merge only if several of them wait on one connection.
+  const clients = plan.workload.clients * (sharesConnections ? 2 : 1);
+  const context = { world, cluster, plan: { ...plan, workload: { ...plan.workload, clients } } };
   const { nodes } = cluster;
   const redis = new SimRedis(world, { drawDelayMicros: () => random.between(1, latencyMicrosMax) });
-  const workload = new JobQueueWorkload({ world, redis, nodes, declaredKeyCount: random.pick([1, 2, 2]) });
+  const workload = new JobQueueWorkload({
+    world,
+    redis,
+    nodes,
+    declaredKeyCount: random.pick([1, 2, 2]),
+    sharesConnections,
+  });
   const errors = (await startCluster(context)) ? [] : ['the cluster did not become ready'];
   const isHealthy = plan.scenario === healthyJobQueues.name;
   const faults = await runWithFaults(context, () =>
