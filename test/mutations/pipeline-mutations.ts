@@ -99,6 +99,22 @@ export const pipelineMutations: readonly Mutation[] = [
     tests: merges,
   },
   {
+    name: 'pipeline-merge-competes',
+    guarantee: 'scripts on several keys keep merging under contention',
+    file: scheduler,
+    find: 'if (members.length === 0 && records.size > 1) isContended = false;',
+    replace: '',
+    tests: merges,
+  },
+  {
+    name: 'pipeline-merge-cpu-limit',
+    guarantee: 'a merge holds contended records only for a limited CPU time',
+    file: 'src/frontends/redis/engine/operation.ts',
+    find: "mergeKind === 'competing'",
+    replace: 'false',
+    tests: merges,
+  },
+  {
     name: 'pipeline-merge-lists-no-keys',
     guarantee: "a pipelined script lists its own key group, not another script's",
     file: 'src/frontends/redis/engine/operation-handles.ts',

@@ -148,6 +148,10 @@ const table: Readonly<Record<string, string | readonly [pipeline: string, rounds
   'a merge ends before a contended record, and never skips it':
     'SET x | PUSH a + PUSH b | PUSH hot | EVAL lock + PUSH c',
   'a merge within one contended record is allowed': 'EVAL hot | EVAL hot + EXEC hot | EVAL a',
+  'the records of a first member with several records end no merge':
+    'SET x | EXEC a hot + PUSH hot + EXEC hot b',
+  'a contended record that only a later member declares still ends the merge':
+    'SET x | EXEC a b + EXEC b c | EXEC c hot',
   'a merge has a limit on records': 'SET x | EXEC a b + EXEC c d | EXEC e',
   'a merge has a limit on size, and a lane waits for it':
     'SET x | PUSH a + PUSH b + INCR b + INCR b + INCR b + INCR b | INCR b',
