@@ -8,6 +8,7 @@
  * killed. The program exits with 1 if a result differs from that on Redis. It needs Linux with network namespaces, and the programs of
  * `scripts/test/install-test-tools.mjs --applications`. It installs the libraries itself.
  *
+ * A scenario with workers is timed twice: with its workers spread over the nodes, and with all clients on the Sentinel master.
  * A time is the median of `--rounds` runs, after one that warms the server up. The server is emptied between runs.
  *
  * Some applications get a second row, with the key group that `status` proposes. `--baseline` adds the speed-up over another checkout, which
@@ -21,6 +22,9 @@ import { describeCpus } from '../../benchmark/suite/machine.ts';
 import { checkNamespaceSupport } from '../e2e/faults/network-namespace.ts';
 import { applications, type Application } from './applications.ts';
 import { runScenario, type Outcome, type Run } from './run-scenario.ts';
+
+/** A duration is undefined if the results differ from those on Redis. */
+type Times = readonly [spreadMs: number | undefined, sentinelMs: number | undefined];
 
 const names = applications.map(({ name }) => name);
 const { values } = parseArgs({
@@ -60,7 +64,8 @@ const titles = [
   'same result as Redis',
   'with a node killed',
   'time',
-  "time ÷ Redis's",
+  "÷ Redis's, workers on all nodes",
+  "÷ Redis's, Sentinel",
 ];
 if (values.baseline !== undefined) titles.push("baseline's time", 'speed-up');
 printRow(titles);
@@ -93,30 +98,32 @@ async function measure(application: Application): Promise<void> {
     values.baseline === undefined
       ? undefined
       : await compare('cluster', { program: resolve(values.baseline, programPath), groups: [] });
-  const formatTimes = (timeMs: number | undefined): readonly string[] => [
+  const compareLayouts = async (server: Run['server'], overrides?: Partial<Run>): Promise<Times> => {
+    const spreadMs = await compare(server, overrides);
+    return [
+      spreadMs,
+      application.hasWorkers ? await compare(server, { ...overrides, usesSentinel: true }) : spreadMs,
+    ];
+  };
+  const formatTimes = ([timeMs, sentinelMs]: Times): readonly string[] => [
     formatRatio(timeMs, 1_000, ' s'),
     formatRatio(timeMs, expected.durationMs),
+    formatRatio(sentinelMs, expected.durationMs),
     ...(values.baseline === undefined
       ? []
       : [formatRatio(baselineMs, 1_000, ' s'), formatRatio(baselineMs, timeMs)]),
   ];
-  const durationMs = await compare('cluster');
+  const times = await compareLayouts('cluster');
   const killVerdict = values.kill ? formatVerdict(await compare('node killed', { repetitions: 0 })) : '–';
-  printRow([
-    `${name} ${version}`,
-    scenario,
-    formatVerdict(durationMs),
-    killVerdict,
-    ...formatTimes(durationMs),
-  ]);
+  printRow([`${name} ${version}`, scenario, formatVerdict(...times), killVerdict, ...formatTimes(times)]);
   if (!application.takesAdvice || !values.advice) return;
-  const advisedMs = await compare('advised', { groups: [] });
+  const advisedTimes = await compareLayouts('advised', { groups: [] });
   printRow([
     '',
     'the same, with the key group that `status` proposes',
-    formatVerdict(advisedMs),
+    formatVerdict(...advisedTimes),
     '–',
-    ...formatTimes(advisedMs),
+    ...formatTimes(advisedTimes),
   ]);
 }
 
@@ -128,8 +135,8 @@ function formatRatio(dividend: number | undefined, divisor: number | undefined, 
   return dividend === undefined || divisor === undefined ? '–' : `${(dividend / divisor).toFixed(1)}${unit}`;
 }
 
-function formatVerdict(durationMs: number | undefined): string {
-  return durationMs === undefined ? '**no**' : 'yes';
+function formatVerdict(...durationsMs: readonly (number | undefined)[]): string {
+  return durationsMs.includes(undefined) ? '**no**' : 'yes';
 }
 
 function formatOutcome({ results, log }: Outcome): string {

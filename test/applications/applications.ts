@@ -24,6 +24,8 @@ export interface Application {
   readonly name: string;
   /** What the scenario does, for the table. */
   readonly scenario: string;
+  /** Whether the scenario has workers. Without them it uses one node, with or without Sentinel. */
+  readonly hasWorkers?: true;
   /** Whether the scenario can keep up its load while the key group that `status` proposes is added (node/fleet.ts). */
   readonly takesAdvice?: true;
   install(): Promise<Installation>;
@@ -49,11 +51,13 @@ export const applications: readonly Application[] = [
   {
     name: 'RQ',
     scenario: 'enqueues 2,000 jobs at once, runs 200, and empties the queue',
+    hasWorkers: true,
     install: () => buildScenario('python', { file: 'rq_jobs.py', library: 'rq' }),
   },
   {
     name: 'Dramatiq',
     scenario: 'sends and runs 2,000 messages, with retries and dead letters',
+    hasWorkers: true,
     install: () => buildScenario('python', { file: 'dramatiq_messages.py', library: 'dramatiq' }),
   },
   {
@@ -71,17 +75,20 @@ export const applications: readonly Application[] = [
   {
     name: 'BullMQ',
     scenario: 'with a prefix outside key groups: drains 2,000 jobs, then runs and cleans 2,000',
+    hasWorkers: true,
     install: () => useNodeScenario('bullmq.ts', tooling.devDependencies.bullmq),
   },
   {
     name: 'GroupMQ',
     scenario: 'adds and runs 400 jobs in 40 ordered groups',
+    hasWorkers: true,
     takesAdvice: true,
     install: () => useNodeScenario('groupmq.ts', tooling.devDependencies.groupmq),
   },
   {
     name: 'Bottleneck',
     scenario: 'runs 400 calls under one shared quota',
+    hasWorkers: true,
     takesAdvice: true,
     install: () => useNodeScenario('bottleneck.ts', tooling.devDependencies.bottleneck),
   },

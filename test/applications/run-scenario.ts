@@ -34,6 +34,8 @@ export interface Run {
    * shortly after the first result. With `advised`, the command that `status` prints is run during the scenario's warm-up.
    */
   readonly server: 'redis' | 'cluster' | 'node killed' | 'advised';
+  /** Whether the application and all its workers connect to the node that Sentinel names as the master. */
+  readonly usesSentinel?: boolean;
   /** The `mini-dynamo` program; by default that of this checkout. */
   readonly program?: string | undefined;
   /** Key groups to add to those of the default `nodes.json`. */
@@ -111,13 +113,24 @@ async function startServer(run: Run): Promise<Server> {
       typeof (await callRouteOrUndefined(address, 'GET /cluster'))?.cluster_id === 'string';
     assert.ok(await waitUntil(hasId, { timeoutMs: waitTimeoutMs }));
   }
+  const ports = cluster.nodes.slice(0, server === 'node killed' ? 2 : 3).map(({ address }) => address.port);
   return {
-    ports: cluster.nodes.slice(0, server === 'node killed' ? 2 : 3).map(({ address }) => address.port),
+    ports: run.usesSentinel === true ? [await findMasterPort(cluster)] : ports,
     ...(server === 'advised' && {
       followAdvice: () => followAdvice(run, cluster),
     }),
     ...(server === 'node killed' && { injectFault: () => cluster.kill('n3') }),
   };
+}
+
+async function findMasterPort({ nodes }: TemporaryCluster): Promise<number> {
+  const client = new Redis({ sentinels: nodes.map(({ address }) => address), name: 'mymaster' });
+  try {
+    await client.ping();
+    return client.stream.remotePort ?? assert.fail();
+  } finally {
+    client.disconnect();
+  }
 }
 
 /** Pastes the command that `status` prints into a shell, and waits until the existing keys are in their group. */
