@@ -50,7 +50,7 @@ async function probe(address: Address, path: string, options: ProbeOptions): Pro
     return {
       kind: 'no-reply',
       message: reply.message,
-      isConnected: reply.kind === 'unanswered',
+      isConnected: reply.kind === 'unanswered' || reply.isInHandshake === true,
       failure: reply.failure,
     };
   if (reply.status === 200) return { kind: 'ok' };

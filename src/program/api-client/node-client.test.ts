@@ -82,6 +82,16 @@ test('a request is unanswered if its node accepts it and then falls silent or di
   assert.equal((await requestNode(rude, { method: 'PUT', path: '/', timeoutMs: 5_000 })).kind, 'unanswered');
 });
 
+test('a port that accepts a connection but finishes no TLS handshake is connected, although nothing was sent', async (context) => {
+  const server = createServer((socket) => void socket.once('data', () => socket.destroy()));
+  const address = { ...(await listening(context, server)), tls: {} };
+  assert.partialDeepStrictEqual(await checkHealth(address), { kind: 'no-reply', isConnected: true });
+  assert.equal(
+    (await requestNode(address, { method: 'PUT', path: '/', timeoutMs: 5_000 })).kind,
+    'unreachable',
+  );
+});
+
 test('a health check returns yes, no with the reason, or no reply', async (context) => {
   const well = await httpServer(context, (_, reply) => reply.end('ok'));
   const full = await httpServer(context, (_, reply) => reply.writeHead(507).end('the disk is full\n'));

@@ -75,7 +75,13 @@ export type NodeReply =
       readonly headers: IncomingHttpHeaders;
       readonly body: Buffer;
     }
-  | { readonly kind: 'unreachable'; readonly message: string; readonly failure: RequestFailure }
+  | {
+      readonly kind: 'unreachable';
+      readonly message: string;
+      readonly failure: RequestFailure;
+      /** Set if the port accepted the TCP connection, but the TLS handshake did not finish. */
+      readonly isInHandshake?: true;
+    }
   | { readonly kind: 'unanswered'; readonly message: string; readonly failure: RequestFailure };
 
 /** Why a request got no reply: nothing listens on the port, the other end closed the connection, time ran out, or there is no route. */
@@ -110,6 +116,7 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
   const { authorization = getAuthorizationHeader() ?? '', ...headers } = options.headers ?? {};
   return new Promise((resolve) => {
     let isConnected = false;
+    let isAccepted = false;
     const { request, options: tlsOptions } = chooseHttpClient(address);
     const outgoing = request({
       ...tlsOptions,
@@ -135,13 +142,14 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
       resolve(reply);
     }
     function fail(message: string, failure: RequestFailure = 'other'): void {
-      finish({ kind: isConnected ? 'unanswered' : 'unreachable', message, failure });
+      if (isConnected) finish({ kind: 'unanswered', message, failure });
+      else finish({ kind: 'unreachable', message, failure, ...(isAccepted && { isInHandshake: true }) });
     }
 
     outgoing.on('socket', (socket) => {
       const connectEvent = address.tls === undefined ? 'connect' : 'secureConnect';
       if (!socket.connecting) isConnected = true;
-      else socket.once(connectEvent, () => (isConnected = true));
+      else socket.once('connect', () => (isAccepted = true)).once(connectEvent, () => (isConnected = true));
     });
     outgoing.on('error', (error) => fail(error.message, classifyFailure(error)));
     outgoing.on('response', (incoming) => {
