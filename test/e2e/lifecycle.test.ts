@@ -138,7 +138,6 @@ test('start brings the node back', async () => {
 test('status has a line for each node with its statistics', async () => {
   const status = await succeeds('status');
   const [heading, ...lines] = status.slice(status.search(/^NODE /m)).split('\n');
-  assert.match(status, /VOUCHES: has lost no acknowledged write/);
   assert.match(
     heading ?? '',
     /^NODE +ADDRESS +UP +READY +KEYS +LOG +HINTS +PARTITIONS +PEERS +IN-SYNC +FLOOR +VOUCHES +SPARE$/,

@@ -30,6 +30,7 @@ import { judgeLiveness, statusAdvice, type Liveness } from '../output/status-adv
 import { listProblems, type MemberReport } from '../output/status-problems.ts';
 import { inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import { formatAdvisedCommand, formatAdvisedDevCommand } from '../status/advised-command.ts';
+import { LookupProcess } from '../status/lookup-process.ts';
 import { redisFileWarnings } from '../status/redis-files.ts';
 import { surveyCluster, type Survey } from '../status/survey.ts';
 import { logPathOf } from '../../server/local-cluster/node-log.ts';
@@ -64,6 +65,7 @@ const columnTitles = [
   'SPARE',
 ];
 
+/** Only for a terminal: a script would take these lines for rows of the table. */
 const legend = [
   'LOG: stored data. HINTS: writes held for other nodes. PEERS: encryption. IN-SYNC: matches the other replicas.',
   'FLOOR: age from which tombstones are purged. VOUCHES: has lost no acknowledged write. SPARE: safe to stop.',
@@ -81,7 +83,8 @@ export interface StatusReport {
 async function status(given: InspectOptions & JsonOptions, command: Command): Promise<void> {
   const dev = await chooseDev(command, { followsNodesFile: true });
   const options = { ...given, ...(dev && locateDevNode(dev)) };
-  const survey = await surveyCluster(options);
+  const lookups = new LookupProcess();
+  const survey = await surveyCluster(options, { resolve: lookups.resolve }).finally(() => lookups.close());
   const { traffic, isAdmin } = survey;
   const rows = toRows(survey, options);
   const findings = traffic?.findings ?? [];
@@ -115,7 +118,7 @@ async function status(given: InspectOptions & JsonOptions, command: Command): Pr
         ),
         ...formatList('Consequences:', problems.consequences),
       ],
-      [formatTable([columnTitles, ...rows.map(toCells)]), legend],
+      [formatTable([columnTitles, ...rows.map(toCells)]), ...(process.stdout.isTTY ? [legend] : [])],
       [
         ...formatList('Warnings:', warnings),
         ...formatList(

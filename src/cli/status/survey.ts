@@ -12,7 +12,7 @@ import type { FileNodes } from '../../config/record-nodes.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { TrafficPage } from '../../frontends/http/console/traffic-schemas.ts';
 import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.ts';
-import { HostResolver } from '../../platform/network/host-resolver.ts';
+import { HostResolver, type HostResolverOptions } from '../../platform/network/host-resolver.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { checkHealth, checkReadiness, type InspectedNode } from '../../program/api-client/health-check.ts';
@@ -49,7 +49,10 @@ export interface Survey {
 type Deadline = (address: Address) => Pick<NodeRequest, 'timeoutMs' | 'signal' | 'agent'>;
 
 /** Throws `CONFIG_INVALID` if the nodes file is invalid, and `AuthFailure` if a node rejects the credentials. */
-export async function surveyCluster({ addr, config, dataDir, user }: InspectOptions): Promise<Survey> {
+export async function surveyCluster(
+  { addr, config, dataDir, user }: InspectOptions,
+  lookups: Pick<HostResolverOptions, 'resolve'> = {},
+): Promise<Survey> {
   const file = addr === undefined ? await readNodesFileOrDefault(config, dataDir) : undefined;
   const listed = addr === undefined ? (file?.nodes.map(toInspected) ?? []) : [toInspectedNode(addr)];
   const endMs = Math.max(deadlineMs, performance.now() + waitMsMin);
@@ -57,7 +60,11 @@ export async function surveyCluster({ addr, config, dataDir, user }: InspectOpti
   const { signal } = controller;
   setMaxListeners(0, signal);
   // With a look-up for each request, those of one silent name would keep the other names waiting.
-  const resolver = new HostResolver({ clock: new SystemClock(), observer: { log: () => undefined } });
+  const resolver = new HostResolver({
+    clock: new SystemClock(),
+    observer: { log: () => undefined },
+    ...lookups,
+  });
   const deadline: Deadline = (address) => ({
     timeoutMs: Math.max(1, Math.round(endMs - performance.now())),
     signal,
