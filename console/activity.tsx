@@ -10,6 +10,7 @@ import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts'
 import { describeEmptyFailureList } from './incident.ts';
 import { QueueSearch } from './queue-search.ts';
 import { fetchQueueCounts, type QueueCounts } from './queues.ts';
+import { groupSlowRequests, type SlowGroup } from './slow-groups.ts';
 import { usePolling } from './use-polling.ts';
 import { isIdle } from './user-activity.ts';
 import { Table, type Column } from './table.tsx';
@@ -35,7 +36,7 @@ interface ActivityProps {
 const scanIntervalMs = { background: 5_000, foreground: 1_000 } as const;
 
 export function ActivityPane({ snapshot, queueScan, tab, onTab, onOpen }: ActivityProps): JSX.Element {
-  const { failed, slow } = snapshot.requests;
+  const { failed } = snapshot.requests;
   const failedJobs = queueScan.queues.reduce((sum, queue) => sum + queue.failed, 0);
   const tabs: readonly (readonly [tab: Tab, title: string, count: string, isTrouble: boolean])[] = [
     ['commands', 'Commands', '', false],
@@ -75,22 +76,13 @@ export function ActivityPane({ snapshot, queueScan, tab, onTab, onOpen }: Activi
         <div class="terminal" hidden={tab !== 'commands'}>
           <CommandLine node={snapshot.cluster?.id ?? ''} />
         </div>
-        {tab === 'failed' && (
-          <Requests
-            requests={failed}
-            columns={failedColumns}
-            emptyText={describeEmptyFailureList(snapshot)}
-            onOpen={onOpen}
-          />
-        )}
-        {tab === 'slow' && (
-          <Requests
-            requests={slow}
-            columns={slowColumns}
-            emptyText="No request took more than 0.1 s in the last 10 minutes."
-            onOpen={onOpen}
-          />
-        )}
+        {tab === 'failed' &&
+          (failed.length === 0 ? (
+            <p>{describeEmptyFailureList(snapshot)}</p>
+          ) : (
+            <Requests requests={failed} columns={failedColumns} onOpen={onOpen} />
+          ))}
+        {tab === 'slow' && <SlowGroups snapshot={snapshot} onOpen={onOpen} />}
         {tab === 'queues' && <Queues {...queueScan} onOpen={onOpen} />}
         {tab === 'messages' && <Messages />}
       </div>
@@ -107,7 +99,7 @@ const client: Column<RequestRow> = { title: 'Client', className: 'wide', cell: (
 const node: Column<RequestRow> = { title: 'Node', className: 'wide', cell: (request) => request.node };
 const cause: Column<RequestRow> = {
   title: 'Cause',
-  className: 'wide grow',
+  className: 'wide prose',
   cell: (request) => request.cause,
 };
 
@@ -165,17 +157,60 @@ function Reason({ reason, phases_ms: phases = {} }: RecentRequest): JSX.Element 
   return <code title={lines.join('\n')}>{reason}</code>;
 }
 
+function SlowGroups({ snapshot, onOpen }: Pick<ActivityProps, 'snapshot' | 'onOpen'>): JSX.Element {
+  const [openName, setOpenName] = useState<string>();
+  const groups = groupSlowRequests(snapshot.requests.slow, snapshot.traffic?.findings);
+  if (groups.length === 0) return <p>No request took more than 0.1 s in the last 10 minutes.</p>;
+  const { isLowerBound } = countSlow(snapshot.requests);
+  const advise = (group: SlowGroup): string => [group.cause, group.remedy].filter(Boolean).join('. ');
+  const columns: readonly Column<SlowGroup>[] = [
+    {
+      title: 'Command and prefix',
+      className: 'request pattern',
+      cell: (group) => (
+        <code>
+          <button
+            type="button"
+            class="plain"
+            aria-expanded={group.name === openName}
+            onClick={() => setOpenName(group.name === openName ? undefined : group.name)}
+          >
+            <span aria-hidden="true">{group.name === openName ? '▾' : '▸'} </span>
+            {group.name}
+          </button>
+          <span class="narrow">{[group.reason, advise(group)].filter(Boolean).join(': ')}</span>
+        </code>
+      ),
+    },
+    {
+      title: 'Count',
+      className: 'n',
+      cell: ({ requests }) => `${isLowerBound ? 'at least ' : ''}${requests.length}`,
+    },
+    { title: 'Slowest', className: 'n', cell: ({ slowestMs }) => formatMs(slowestMs) },
+    { title: 'Reason', className: 'wide', cell: ({ reason }) => <code>{reason}</code> },
+    { title: 'Remedy', className: 'wide prose remedy', cell: advise },
+  ];
+  return (
+    <Table
+      columns={columns}
+      rows={groups}
+      keyOf={({ name }) => name}
+      details={({ name, requests }) =>
+        name === openName ? <Requests requests={requests} columns={slowColumns} onOpen={onOpen} /> : undefined
+      }
+    />
+  );
+}
+
 function Requests({
   requests,
   columns,
-  emptyText,
   onOpen,
 }: Pick<ActivityProps, 'onOpen'> & {
   readonly requests: readonly RecentRequest[];
   readonly columns: readonly Column<RequestRow>[];
-  readonly emptyText: string;
 }): JSX.Element {
-  if (requests.length === 0) return <p>{emptyText}</p>;
   return (
     <Table
       columns={columns}
@@ -187,10 +222,15 @@ function Requests({
 
 /** Renders a request. A request that names a key is rendered as a link to that key. */
 function Request({ onOpen, ...request }: RequestRow): JSX.Element {
-  if (request.key === undefined && request.key_base64 === undefined) return <>{request.request}</>;
+  const text = (
+    <span class="clamped" title={request.request}>
+      {request.request}
+    </span>
+  );
+  if (request.key === undefined && request.key_base64 === undefined) return text;
   return (
     <button type="button" class="plain" onClick={() => onOpen(toDisplayName(request))}>
-      {request.request}
+      {text}
     </button>
   );
 }

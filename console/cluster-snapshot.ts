@@ -49,3 +49,8 @@ export function markUnreachable(members: readonly Member[], localId: string): Me
 export function isAway({ state }: Member): boolean {
   return state === 'down' || state === notResponding;
 }
+
+/** Whether Sentinel clients use this member's node. The traffic is polled less often than the members, so it may name one that is gone. */
+export function isMaster(member: Member, { traffic, isUnreachable }: ClusterSnapshot): boolean {
+  return member.id === traffic?.master && !isUnreachable && !isAway(member);
+}

@@ -1,6 +1,7 @@
 /** Counts failed and slow requests. Nodes list only their most recent requests, so a count may be a lower bound. */
 
 import type { RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
+import { hasMoreSlow } from '../src/frontends/http/console/slow-count.ts';
 
 export interface RequestCount {
   readonly count: number;
@@ -8,18 +9,21 @@ export interface RequestCount {
   readonly isLowerBound: boolean;
 }
 
-/** A list of this length or more may have been truncated. A node lists up to 50 failures per second and, by default, 128 slow requests. */
+/** A list of this length or more may have been truncated. A node lists up to 50 failures per second. */
 const failuresListedMin = 50;
-const slowListedMin = 128;
 
 /** The number of failures in the last ten minutes. Only the last minute is counted exactly. */
-export function countFailed({ failed, failed_last_minute: lastMinute }: RequestsPage): RequestCount {
+export function countFailed({
+  failed,
+  failed_last_minute: lastMinute,
+  more_failed: hasMore = false,
+}: RequestsPage): RequestCount {
   const count = Math.max(failed.length, lastMinute);
-  return { count, isLowerBound: count > failed.length || count >= failuresListedMin };
+  return { count, isLowerBound: hasMore || count > failed.length || count >= failuresListedMin };
 }
 
-export function countSlow({ slow }: RequestsPage): RequestCount {
-  return { count: slow.length, isLowerBound: slow.length >= slowListedMin };
+export function countSlow(page: RequestsPage): RequestCount {
+  return { count: page.slow.length, isLowerBound: hasMoreSlow(page) };
 }
 
 /** Formats a count as `12`, or as `200+` if it is a lower bound. */

@@ -3,7 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterStats } from '../src/frontends/http/console/console-schemas.ts';
-import type { Member, ClusterSnapshot } from './cluster-snapshot.ts';
+import { isMaster, type Member, type ClusterSnapshot } from './cluster-snapshot.ts';
 import { countFailed } from './failure-counts.ts';
 import { Table } from './table.tsx';
 import { formatCount, pluralize, formatSize } from './format.ts';
@@ -25,7 +25,7 @@ export function Header({ snapshot, onHome }: HeaderProps): JSX.Element {
         <>
           <button class="nodes" popovertarget="nodes" title="Node details">
             {cluster.members.slice(0, 9).map((member) => (
-              <MemberLabel key={member.id} member={member} />
+              <MemberLabel key={member.id} member={member} isMaster={isMaster(member, snapshot)} />
             ))}
           </button>
           <Nodes cluster={cluster} snapshot={snapshot} />
@@ -46,14 +46,21 @@ export function Header({ snapshot, onHome }: HeaderProps): JSX.Element {
   );
 }
 
-/** A node's name, with its state unless it is up. */
-export function MemberLabel({ member }: { readonly member: Member }): JSX.Element {
+/** A node's name, with its state unless it is up, and a mark if it is the Sentinel master. */
+export function MemberLabel(props: { readonly member: Member; readonly isMaster: boolean }): JSX.Element {
+  const { member } = props;
   const { id, state } = member;
   return (
     <span class={isInTrouble(member) ? 'trouble' : ''}>
       <StateIcon member={member} />
       {id}
       {state !== 'up' && <span class={state === 'unknown' ? 'unseen' : ''}> {state}</span>}
+      {props.isMaster && (
+        <span class="faint" title="Sentinel clients use this node">
+          {' '}
+          (master)
+        </span>
+      )}
     </span>
   );
 }

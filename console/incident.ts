@@ -5,6 +5,7 @@
 
 import type { ClusterStats, RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
 import { isFault } from '../src/frontends/http/console/finding-kinds.ts';
+import { remedies } from '../src/frontends/http/console/remedies.ts';
 import type { Finding, TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import type { Member, RecentRequest, Readiness, ClusterSnapshot } from './cluster-snapshot.ts';
 import { countFailed } from './failure-counts.ts';
@@ -49,7 +50,7 @@ const advice: readonly (readonly [codes: RegExp, title: string, text: string])[]
   [
     /OVERLOADED|^BUSY/,
     'Send fewer concurrent requests',
-    'The nodes are overloaded. For a lasting fix, add nodes or use faster disks.',
+    `The nodes are overloaded. Check their CPU and disks. ${remedies.addCapacity}`,
   ],
   [/DISK_FULL/, 'Free space on the disk', 'Reads and deletes still work.'],
   [/DISK_|LOG_CORRUPT/, 'Check the disk', 'The node’s log shows the disk error.'],
@@ -164,6 +165,7 @@ function chooseHeadings({
   if (kind === 'hot-key') return ['A key is hot', 'Take load off the key'];
   if (kind === 'contended-prefix')
     return ['Transactions conflict across nodes', 'Use one node, or add a key group'];
+  if (kind === 'slow-prefix') return ['Scripts wait for a shared key', 'Consider a key group'];
   if (kind === 'big-value') return ['A value is big', 'Transfer less of it'];
   if (kind === 'slow-script') return ['A script is slow', 'Shorten the script'];
   return [`${node} is slow`, `Check the ${kind === 'slow-disk' ? 'disk' : 'machine'} of ${node}`];
@@ -178,7 +180,10 @@ function addSlowdown(failures: Incident['impact'], traffic: TrafficPage): Incide
     'The nodes cannot count the calls that clients gave up.',
   ];
   return {
-    title: failures.clients.length === 0 ? 'Clients may wait or time out' : `At least ${failures.title}`,
+    title:
+      failures.clients.length === 0
+        ? 'Clients may wait or time out'
+        : failures.title.replace(/^(?=\d)/, 'At least '),
     text: sentences.filter(Boolean).join(' '),
     clients: failures.clients,
   };
@@ -357,7 +362,7 @@ function describeImpact(page: RequestsPage, cluster: ClusterStats | undefined): 
   const isLowerBound = count > recent.length && countFailed(page).isLowerBound;
   const clients = [...byClient].sort(([, left], [, right]) => right.length - left.length);
   return {
-    title: `${pluralize(count, 'request')} failed in the last minute`,
+    title: `${page.more_failed === true ? 'At least ' : ''}${pluralize(count, 'request')} failed in the last minute`,
     text:
       clients.length > clientsMax
         ? `See below for ${pluralize(clients.length - clientsMax, 'more client')}.`

@@ -3,7 +3,7 @@
 import type { JSX } from 'preact';
 import type { TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import { Chart, type ChartDefinition } from './chart.tsx';
-import { isAway, type ClusterSnapshot, type Member } from './cluster-snapshot.ts';
+import { isAway, isMaster, type ClusterSnapshot, type Member } from './cluster-snapshot.ts';
 import { formatCount, formatLatency, formatRate, formatSize, joinNames } from './format.ts';
 import { MemberLabel } from './health.tsx';
 import { toDisplayName } from './key-names.ts';
@@ -48,7 +48,8 @@ const rankings = [
 ] as const;
 const rankedKeysMax = 5;
 
-export function Overview({ snapshot: { cluster, traffic, user }, ring, onOpen }: OverviewProps): JSX.Element {
+export function Overview({ snapshot, ring, onOpen }: OverviewProps): JSX.Element {
+  const { cluster, traffic, user } = snapshot;
   if (traffic === undefined || cluster === undefined)
     return (
       <p class="facts">
@@ -59,6 +60,7 @@ export function Overview({ snapshot: { cluster, traffic, user }, ring, onOpen }:
   const unreported = traffic.nodes.filter(({ resources }) => resources === null).map(({ id }) => id);
   const nodes = cluster.members.map((member) => ({
     member,
+    isMaster: isMaster(member, snapshot),
     resources: isAway(member) ? null : (traffic.nodes.find(({ id }) => id === member.id)?.resources ?? null),
   }));
   return (
@@ -124,6 +126,7 @@ type Resources = NonNullable<TrafficPage['nodes'][number]['resources']>;
 
 interface NodeRow {
   readonly member: Member;
+  readonly isMaster: boolean;
   readonly resources: Resources | null;
 }
 
@@ -131,7 +134,7 @@ const nodeColumns: readonly Column<NodeRow>[] = [
   {
     title: 'Node',
     isRowHeader: true,
-    cell: ({ member }) => <MemberLabel member={member} />,
+    cell: (row) => <MemberLabel member={row.member} isMaster={row.isMaster} />,
   },
   resourceColumn('CPU', ({ cpu }) => (
     <span title="100 % is one core">

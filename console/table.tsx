@@ -1,6 +1,6 @@
 /** A generic table. Each column defines how to render its cell for a given row. */
 
-import type { ComponentChild, ComponentChildren, JSX } from 'preact';
+import { Fragment, type ComponentChild, type ComponentChildren, type JSX } from 'preact';
 
 export interface Column<Row> {
   readonly title: ComponentChild;
@@ -17,9 +17,11 @@ interface TableProps<Row> {
   readonly keyOf: (row: Row) => string;
   /** The key of the highlighted row. */
   readonly selected?: string;
+  /** Renders what is shown below a row, across all columns; undefined if the row is closed. */
+  readonly details?: (row: Row) => JSX.Element | undefined;
 }
 
-export function Table<Row>({ columns, rows, keyOf, selected }: TableProps<Row>): JSX.Element {
+export function Table<Row>({ columns, rows, keyOf, selected, details }: TableProps<Row>): JSX.Element {
   return (
     <table>
       <thead>
@@ -33,18 +35,36 @@ export function Table<Row>({ columns, rows, keyOf, selected }: TableProps<Row>):
       </thead>
       <tbody>
         {rows.map((row) => (
-          <tr key={keyOf(row)} class={keyOf(row) === selected ? 'chosen' : ''}>
-            {columns.map(({ className, isRowHeader = false, cell }, at) => {
-              const Cell = isRowHeader ? 'th' : 'td';
-              return (
-                <Cell key={at} class={className} {...(isRowHeader && { scope: 'row' })}>
-                  {cell(row)}
-                </Cell>
-              );
-            })}
-          </tr>
+          <Fragment key={keyOf(row)}>
+            <tr class={keyOf(row) === selected ? 'chosen' : ''}>
+              {columns.map(({ className, isRowHeader = false, cell }, at) => {
+                const Cell = isRowHeader ? 'th' : 'td';
+                return (
+                  <Cell key={at} class={className} {...(isRowHeader && { scope: 'row' })}>
+                    {cell(row)}
+                  </Cell>
+                );
+              })}
+            </tr>
+            <DetailsRow span={columns.length} content={details?.(row)} />
+          </Fragment>
         ))}
       </tbody>
     </table>
+  );
+}
+
+function DetailsRow({
+  span,
+  content,
+}: {
+  readonly span: number;
+  readonly content: JSX.Element | undefined;
+}): JSX.Element | null {
+  if (content === undefined) return null;
+  return (
+    <tr class="opened">
+      <td colSpan={span}>{content}</td>
+    </tr>
   );
 }

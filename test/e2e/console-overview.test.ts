@@ -63,6 +63,10 @@ describe("the console's overview", { skip: withoutBrowser() }, () => {
     assert.equal(await countRequests(), countBefore);
   });
 
+  test('the Sentinel master is marked', async () => {
+    for (const part of ['.nodes', '.resources']) await says(page, part, /^[^(]*n\d[ a-z]* \(master\)[^(]*$/);
+  });
+
   test('traffic is charted, and a hot key is a link in plain text, for users who may read it', async (t) => {
     const name = `<img src=x><b>${'long'.repeat(30)}`;
     const read = (): Promise<unknown> =>

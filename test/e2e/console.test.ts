@@ -470,16 +470,24 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await says('.answers', '1) "mail"');
   });
 
-  test('a slow request is listed with its node and its reason, and leads to its key', async () => {
+  test('slow requests are grouped with a remedy, and a group opens to its requests, which lead to their keys', async () => {
     await run(['CONFIG', 'SET', 'slowlog-log-slower-than', 0]);
     await fetch(`${cluster.url('n2')}/kv/old:cart`, { headers: { 'User-Agent': 'archive/1' } });
+    const keys = Array.from({ length: 14 }, (_, index) => `bull:orders:part-${index}`);
+    for (const script of ['return 1', 'return 2']) await run(['EVAL', script, keys.length, ...keys]);
     await run(['CONFIG', 'SET', 'slowlog-log-slower-than', 60_000_000]);
     await page.locator('#tab-slow').click();
-    const row = page.locator('#panel tr', { hasText: /ms.*archive.*GET old:cart.*n2/ });
+    await says('#panel tr', /EVAL bull:orders:\*.*2[\d,]+ ms/);
+    await page.getByRole('button', { name: 'EVAL bull:orders:*' }).click();
+    await says('.opened', 'bull:orders:part-13');
+    assert.equal(await page.evaluate('panel.scrollWidth - panel.clientWidth'), 0);
+    await says('#panel tr', /GET old:\*.* msreplicas.*Look for a slow node/);
+    await page.getByRole('button', { name: 'GET old:*' }).click();
+    const row = page.locator('.opened tr', { hasText: /ms.*archive.*GET old:cart.*n2/ });
     const reason = row.locator('code[title]');
     assert.equal(await reason.textContent(), 'replicas');
     assert.match((await reason.getAttribute('title')) ?? '', /^replicas: [\d,]+ ms$/m);
-    const [titles, cells] = [page.locator('#panel th'), row.locator('td')];
+    const [titles, cells] = [page.locator('.opened th'), row.locator('td')];
     assert.deepEqual((await titles.allTextContents()).slice(4, 8), ['Reason', 'Queued', 'Runs', 'Rounds']);
     assert.deepEqual((await cells.allTextContents()).slice(4, 8), ['replicas', '0 ms', '1', '0']);
     await row.getByRole('button').click();
@@ -562,11 +570,11 @@ describe('the console', { skip: withoutBrowser() }, () => {
   test('a node behind a proxy that answers with errors is not drawn as healthy', async () => {
     const proxied = await openPage(browser);
     await proxied.goto(`${cluster.url('n1')}/ui`);
-    await says('.nodes', /^n1n2/, proxied);
+    await says('.nodes', /^n1( \(master\))?n2/, proxied);
     await proxied.route(/debug\//, (route) => route.fulfill({ status: 502, body: 'Bad Gateway' }));
     await says('.nodes .trouble', 'n1 not responding', proxied);
     await proxied.unroute(/debug\//);
-    await says('.nodes', /^n1n2/, proxied);
+    await says('.nodes', /^n1( \(master\))?n2/, proxied);
     await proxied.close();
   });
 

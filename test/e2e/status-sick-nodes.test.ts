@@ -11,7 +11,7 @@ import type { StatusReport } from '../../src/cli/commands/status.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { runCommand } from './run-command.ts';
+import { runCommand, startCommand } from './run-command.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 describe('status', () => {
@@ -53,6 +53,22 @@ describe('status', () => {
     await writeFile(path, JSON.stringify({ nodes }));
     return path;
   }
+
+  test('one node is marked as the Sentinel master', async () => {
+    const hasMaster = async (): Promise<boolean> => {
+      const { stdout } = await runCommand(['status', '--json', '--config', cluster.local.configPath]);
+      const marks = (JSON.parse(stdout) as StatusReport).nodes.map((node) => String(node.sentinel_master));
+      return marks.toSorted().join() === 'false,false,true';
+    };
+    assert.ok(await waitUntil(hasMaster, { timeoutMs: waitTimeoutMs }));
+  });
+
+  test('the legend is printed only to a terminal', async () => {
+    const args = ['status', '--config', cluster.local.configPath];
+    assert.doesNotMatch((await runCommand(args)).stdout, /^LOG: /m);
+    const nodeOptions = ['--import', 'data:text/javascript,process.stdout.isTTY=true'];
+    assert.match((await startCommand(args, { nodeOptions }).result).stdout, /^LOG: /m);
+  });
 
   test('a node that does not reply in time is slow, not down', async (t) => {
     const config = await replaceFirstPort(t, (socket) => void socket.resume());

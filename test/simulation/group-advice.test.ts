@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { createAdviceLogger } from '../../src/frontends/http/monitoring/group-advice.ts';
+import { addJob as addJobTo, keepRunning, readDiagnosis } from '../support/redis/simulated-advice.ts';
 import { withWorkers } from '../support/redis/simulated-workers.ts';
 import { second } from '../support/replica/sim-harness.ts';
 
@@ -58,6 +59,102 @@ for (const [title, { request, members = [0, 1, 2], workers = 1, groups }] of Obj
       logAdvice();
       assert.deepEqual(logged, groups === undefined ? [] : [groups]);
       assert.deepEqual(node.members.settings.groups, ['{}']);
+    }));
+}
+
+function evalOn(keys: readonly string[], ...calls: readonly string[]): string {
+  return `EVAL "${calls.map((call) => `redis.call(${call})`).join(' ')}" ${keys.length} ${keys.join(' ')}`;
+}
+
+const saveSession = (id: number): string[] => [
+  'MULTI',
+  `HSET shop:sess:${id} a 1`,
+  `EXPIRE shop:sess:${id} 600`,
+  `SADD shop:sess:all ${id}`,
+  'EXEC',
+];
+
+interface OneNodeWorkload {
+  /** Eight of these lists are sent at a time, over one connection. */
+  readonly requests: (id: number) => readonly string[];
+  readonly prefixes?: readonly string[];
+  /** If set, the replicas reply promptly, and the client pauses between its pipelines. */
+  readonly isLight?: true;
+}
+
+const oneNodeWorkloads: Readonly<Record<string, OneNodeWorkload>> = {
+  'a queue whose scripts are merged with other requests': {
+    requests: (id) => [
+      evalOn([`limit:${id}`], "'INCR', KEYS[1]"),
+      addJobTo('shop:mails:'),
+      ...saveSession(id),
+    ],
+    prefixes: ['shop:mails:'],
+  },
+  'each of two queues': {
+    requests: () => [addJobTo('shop:a:'), addJobTo('shop:b:')],
+    prefixes: ['shop:a:', 'shop:b:'],
+  },
+  'a queue of which only some scripts use a key of a wider prefix': {
+    requests: (id) => [
+      id % 3 === 0
+        ? evalOn(['mq:a:id', 'mq:total'], "'INCR', KEYS[1]", "'INCR', KEYS[2]")
+        : addJobTo('mq:a:'),
+    ],
+    prefixes: ['mq:'],
+  },
+  'a queue that declares one key': { requests: () => [addJob], prefixes: ['mq:mail:'] },
+  'a queue that locks each job with an expiry, and deletes both': {
+    requests: (id) => [
+      evalOn(
+        ['q:id', `q:${id}`, `q:${id}:lock`],
+        "'INCR', KEYS[1]",
+        "'SET', KEYS[2], 1",
+        "'SETEX', KEYS[3], 30, 1",
+      ),
+      evalOn(['q:id', `q:${id - 8}`, `q:${id - 8}:lock`], "'INCR', KEYS[1]", "'DEL', KEYS[2], KEYS[3]"),
+    ],
+    prefixes: ['q:'],
+  },
+  'a queue that is fast enough': { requests: () => [addJobTo('shop:mails:')], isLight: true },
+  'a queue in a key group': { requests: () => [addJobTo('shop:{mails}:')] },
+  'a tagged cache': {
+    requests: (id) => [
+      evalOn(
+        [`cache:${id}`, 'cache:tag:all', `cache:tag:${id}`],
+        "'SETEX', KEYS[1], 600, 1",
+        "'SADD', KEYS[2], KEYS[1]",
+        "'SADD', KEYS[3], KEYS[1]",
+      ),
+    ],
+  },
+  'a store of sessions that are saved by MULTI': { requests: saveSession },
+  'a store of sessions that are saved by MULTI and never expire': {
+    requests: (id) => saveSession(id).filter((request) => !request.startsWith('EXPIRE')),
+  },
+  'a prefix that holds both a queue and sessions': {
+    requests: (id) => [addJobTo('shop:'), ...saveSession(id)],
+  },
+  'a prefix whose scripts share no key': {
+    requests: (id) => [evalOn([`user:a${id}`, `user:b${id}`], "'INCR', KEYS[1]", "'INCR', KEYS[2]")],
+  },
+  'a prefix with mostly plain reads': {
+    requests: (id) => [addJobTo('shop:'), ...['a', 'b', 'c'].map((name) => `GET shop:${name}${id}`)],
+  },
+};
+
+for (const [title, { requests, prefixes = [], isLight = false }] of Object.entries(oneNodeWorkloads)) {
+  test(`through one node, ${title} gets ${prefixes.length === 0 ? 'no' : 'a'} key group proposed [slow]`, () =>
+    withWorkers(1, {}, async (harness) => {
+      const client = harness.connect(harness.machine(1));
+      harness.slowDown(1, isLight ? 0 : 80);
+      await keepRunning(harness, async (step) => {
+        const pipeline = Array.from({ length: 8 }, (_, index) => requests(8 * step + index)).flat();
+        await Promise.all(pipeline.map((request) => client.call(request)));
+        if (isLight) await harness.world.sleep(second / 2);
+      });
+      const { findings } = await readDiagnosis(harness);
+      assert.deepEqual(findings.flatMap((finding) => finding.prefixes ?? []).toSorted(), prefixes);
     }));
 }
 

@@ -201,6 +201,7 @@ function toNodeJson(row: Row, traffic: TrafficPage | undefined) {
     up: row.state === 'up' || row.state === 'slow',
     state: row.state,
     limping: row.isLimping,
+    sentinel_master: traffic?.master === undefined ? null : traffic.master === row.node,
     healthy: row.health.kind === 'ok',
     ready: isReady(row),
     keys: storage?.keys ?? null,

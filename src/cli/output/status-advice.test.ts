@@ -61,6 +61,22 @@ test('a member that accepts connections is not told to start', () => {
   assert.match(advice, /^n3 accepts connections, but does not answer: its process is paused[^\n]*$/);
 });
 
+test('one timeout is no reason to start, restart or remove a node', () => {
+  const witness = (silentMs: number): MemberState => {
+    const peers = ['n2', 'n3'].map((id) => ({ id, up: id === 'n2', encrypted: false, silent_ms: silentMs }));
+    return member('n1', { peers: { id: 'n1', tls: null, peers } });
+  };
+  for (const isHanging of [true, false]) {
+    const late = { ...silent, failure: 'timeout', isHanging } as const;
+    for (const advice of [adviceFor(late), adviceFor(witness(3_000), late)]) {
+      assert.match(advice, /^n3 did not answer in time.*Run status again/);
+      assert.doesNotMatch(advice, /start|remove/i);
+    }
+    assert.match(adviceFor(witness(10_000), late), isHanging ? /restart n3\.$/ : /remove n3$/);
+  }
+  assert.match(adviceFor(witness(3_000), { ...silent, failure: 'refused' }), /^Start n3/);
+});
+
 test('a replica that lags under load needs no repair, unless anti-entropy fails or is off', () => {
   const replica = { id: 'n3', level: false, last_compared_ms: 5, unfinished: 0, ahead: 2, last_error: '' };
   const advise = (changes: object): string =>
@@ -98,7 +114,7 @@ test('each cause that blocks the tombstone floor, a restart or writes gets its o
     [{ regions: { others: [{ name: 'us', problem: 'silent' }] } }, /region us.*mini-dynamo regions$/],
     [{ safeToStop: { spare: false, possible: false, waiting_for: [] } }, /lower r or w/],
     [{ peers: { id: 'n1', tls, peers: [] } }, /Renew the certificates/],
-    [{ load: { queued: 4 } }, /add nodes or workers/],
+    [{ load: { queued: 4 } }, /add nodes, or workers/],
     [{ floor: { partitions: [{ partition: 1, floor_ms: 0, reason: 'other' }] } }, /Run status again/],
   ];
   for (const [changes, expected] of cases) assert.match(adviceFor(member('n1', changes)), expected);

@@ -5,11 +5,16 @@
  */
 
 import { isFault } from '../../frontends/http/console/finding-kinds.ts';
+import { remedies } from '../../frontends/http/console/remedies.ts';
 import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
 import { formatSlowDiskRemedy } from '../../frontends/http/monitoring/diagnosis.ts';
 import { formatKey } from '../../frontends/http/monitoring/quote-text.ts';
 import { describeExhaustedDescriptors } from '../../frontends/http/monitoring/sick-nodes.ts';
-import { certificateWarnings, type AntiEntropyPage } from '../../frontends/http/monitoring/status-summary.ts';
+import {
+  certificateWarnings,
+  type AntiEntropyPage,
+  type PeersPage,
+} from '../../frontends/http/monitoring/status-summary.ts';
 import type { RequestFailure } from '../../program/api-client/node-client.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 import type { SafeToStopReply } from '../../program/api-client/safe-to-stop.ts';
@@ -52,6 +57,9 @@ export interface MemberState {
 /** `silent`: the member's port accepts connections, but this command gets no reply, and slowness does not explain that. */
 export type Liveness = 'up' | 'slow' | 'silent' | 'down';
 
+/** A busy node can miss this command's deadline and a few heartbeats. One that its peers have not heard for this long is not just busy. */
+const lostAfterMs = 10_000;
+
 const slowKinds: ReadonlySet<string> = new Set(['limping-node', 'slow-node', 'paused-node']);
 
 /** A member that misses this command's deadline is only slow, unless its peers have lost it too. */
@@ -69,7 +77,7 @@ export function judgeLiveness(
   return isHanging || (failure === 'closed' && isSeenByPeer) ? 'silent' : 'down';
 }
 
-function listViews(id: string, members: readonly MemberState[]): readonly { readonly up: boolean }[] {
+function listViews(id: string, members: readonly MemberState[]): PeersPage['peers'] {
   return members.flatMap(({ peers }) => peers?.peers.filter((peer) => peer.id === id) ?? []);
 }
 
@@ -100,14 +108,14 @@ export function statusAdvice(
           ...blockingKeyAdvice(member, command),
           ...repairAdvice(member, command, causes),
         ]);
-  const remedies = causes.map(({ kind, node: id = '', remedy, groups }) => {
+  const perCause = causes.map(({ kind, node: id = '', remedy, groups }) => {
     if (kind === 'crash-loop')
       return `${remedy} See ${locateLog(members.find((member) => member.id === id) ?? { node: id }, command)}.`;
     return groups === undefined
       ? remedy
       : `${remedy} To add the group, run: ${command('settings', '--groups', groups)}`;
   });
-  const advice = [...new Set([...reachability, ...remedies, ...perMember, ...repair])];
+  const advice = [...new Set([...reachability, ...perCause, ...perMember, ...repair])];
   if (advice.length > 0 || !members.some(hasBlockers)) return advice;
   return [
     'No persistent cause was found. Run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
@@ -228,13 +236,14 @@ interface MissingMemberContext {
   readonly unreachableFrom: readonly string[];
 }
 
-/** Advice on a member that this command, or some of its peers, cannot reach; undefined if nothing shows that it is running. */
+/** Advice on a member that this command, or some of its peers, cannot reach; undefined if it has probably stopped. */
 function adviseOnRunningMember(
   member: MemberState,
   { members, unreachableFrom }: MissingMemberContext,
 ): string | undefined {
   const { id, node, isUp, isHanging = false, failure } = member;
-  const isSeenByPeer = listViews(id, members).some(({ up }) => up);
+  const views = listViews(id, members);
+  const isSeenByPeer = views.some(({ up }) => up);
   if (!isUp && isSeenByPeer && failure === 'closed') {
     const { summary, remedy } = describeExhaustedDescriptors(id, node);
     return `${summary} ${remedy}`;
@@ -248,6 +257,13 @@ function adviseOnRunningMember(
   if (isSeenByPeer) {
     const suspects = failure === 'other' ? 'network and the certificates' : 'network';
     return `Other nodes can reach ${id}, but this command cannot: check the ${suspects} between this machine and ${id}.`;
+  }
+  const isLost = views.length > 0 && views.every((view) => (view.silent_ms ?? Infinity) >= lostAfterMs);
+  if (failure === 'timeout' && !isLost) {
+    const suspects = isHanging
+      ? 'whether its process is overloaded or paused, and then its network'
+      : 'its name, its machine and its network';
+    return `${id} did not answer in time, but may only be busy. Run status again in ${lostAfterMs / 1_000} s. If this persists, check ${suspects}.`;
   }
   if (isHanging)
     return `${id} accepts connections, but does not answer: its process is paused or hangs, is down behind a proxy, or its network loses packets. Resume or restart ${node}.`;
@@ -381,7 +397,9 @@ function maintenanceAdvice(
 
 function overloadAdvice({ id, load }: MemberState): readonly string[] {
   return (load?.queued ?? 0) > 0
-    ? [`If requests keep queueing at ${id}, add nodes or workers, or reduce the load.`]
+    ? [
+        `If requests keep queueing at ${id}, it is overloaded. ${remedies.limitConcurrency} ${remedies.addCapacity}`,
+      ]
     : [];
 }
 

@@ -1,6 +1,7 @@
 /**
  * The evidence for proposing a key group (http/monitoring/group-advice.ts): the key prefixes whose transactions keep conflicting across
- * nodes, and the other requests that a group would affect. Prefixes are in stored form, as Latin-1 text.
+ * nodes, those whose scripts are slow (slow-prefixes.ts), and the other requests that a group would affect. Prefixes are in stored form, as
+ * Latin-1 text.
  *
  * A transaction *conflicted* if it ran on a version that another node wrote while the transaction was waiting. That holds whether it waited
  * for a lease or lost a round, and never for the clients of a single node.
@@ -8,7 +9,8 @@
 
 import { actorNodeId, type Dot } from '../../core/record/dot.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { CurrentValue } from '../../replica/requests/api/update-request.ts';
+import type { CurrentValue, KeyMutation } from '../../replica/requests/api/update-request.ts';
+import { SlowPrefixes } from './slow-prefixes.ts';
 import { keyWindowMs, TopKeys, type Tally } from './top-keys.ts';
 
 /** An atomic update of several keys, whether it committed or not. */
@@ -49,11 +51,14 @@ const prefixDepthMax = 6;
 const wordLengthMin = 3;
 /** Per interval. Sampling reaches this only above half a million requests a second. */
 const samplesMax = 4_096;
+/** A script can have thousands of keys. It names the shared ones first. */
+const scriptKeysMax = 32;
 
 export class PrefixTraffic {
   readonly #currentConflicts = new TopKeys();
   /** One addition for each interval in which a prefix reached `conflictsMin`. */
   readonly #conflicts = new TopKeys();
+  readonly #slow = new SlowPrefixes();
   #currentSamples: Sample[] = [];
   #endedSamples: readonly { readonly endedAtMs: number; readonly samples: readonly Sample[] }[] = [];
 
@@ -75,6 +80,26 @@ export class PrefixTraffic {
     for (const prefix of listCommonPrefixes(keys)) this.#currentConflicts.add(prefix, weight);
   }
 
+  /** Records a script that stands for the `count` multi-key scripts of its batch or merge. Called on the member that ran them. */
+  recordScript(node: NodeApi, script: FinishedTransaction, count: number): void {
+    if (script.reads.some(({ key }) => node.groupOf(key))) return;
+    const keys = script.listKeys();
+    const prefix = listCommonPrefixes(keys).at(-1);
+    if (prefix === undefined || keys.some((key) => node.groupOf(key))) return;
+    const names = new Set(
+      keys
+        .slice(0, scriptKeysMax)
+        .map(toName)
+        .filter((name) => name.startsWith(prefix)),
+    );
+    this.#slow.recordScript({ prefix, names, count, tookMs: node.wallNow() - script.startedAtMs });
+  }
+
+  recordWrites(mutations: readonly KeyMutation[]): void {
+    if (!this.#slow.isWatching) return;
+    for (const { key, mutation } of mutations) this.#slow.recordWrite(toName(key), mutation);
+  }
+
   /** Records the first key of a request that stands for `weight` requests. */
   recordSample(key: Uint8Array, { weight, isPlain }: Omit<Sample, 'name'>): void {
     if (this.#currentSamples.length < samplesMax)
@@ -84,6 +109,11 @@ export class PrefixTraffic {
   /** The prefixes that keep conflicting. A conflict counts for each common prefix of its keys, such as `app:` and `app:mail:`. */
   listConflicts(): readonly Tally[] {
     return this.#conflicts.list().filter(({ count }) => count >= intervalsMin);
+  }
+
+  /** See `SlowPrefixes.list`. */
+  listSlow(): readonly Tally[] {
+    return this.#slow.list();
   }
 
   /** The last minute's requests under a prefix in any database, since a group covers all of them. */
@@ -101,6 +131,7 @@ export class PrefixTraffic {
       if (sum >= conflictsMin) this.#conflicts.add(name, count);
     this.#currentConflicts.clear();
     this.#conflicts.endInterval(nowMs);
+    this.#slow.endInterval(nowMs);
     const retained = this.#endedSamples.filter(({ endedAtMs }) => endedAtMs > nowMs - keyWindowMs);
     this.#endedSamples = [...retained, { endedAtMs: nowMs, samples: this.#currentSamples }];
     this.#currentSamples = [];
@@ -109,6 +140,7 @@ export class PrefixTraffic {
   clear(): void {
     this.#currentConflicts.clear();
     this.#conflicts.clear();
+    this.#slow.clear();
     this.#currentSamples = [];
     this.#endedSamples = [];
   }

@@ -117,6 +117,8 @@ export class RecentRequests {
   #failedRequests: readonly RecordedRequest[] = [];
   /** The number of slow requests since startup. */
   #slowTotal = 0;
+  /** When the latest request began that the full slow log has dropped. */
+  #droppedSlowAtMs = -Infinity;
   /** The number of failures in each second, including failures that were not stored. */
   readonly #failuresBySecond = new Map<number, number>();
 
@@ -137,6 +139,11 @@ export class RecentRequests {
   /** Slow requests, newest first. */
   get slow(): readonly RecordedRequest[] {
     return this.#slowRequests;
+  }
+
+  /** Whether `slow` lacks requests of the last `recentWindowMs`, because it was full. */
+  get hasDroppedSlow(): boolean {
+    return this.#droppedSlowAtMs > this.#wallNow() - recentWindowMs;
   }
 
   /** The sequence number of the latest slow request, counting from 0. */
@@ -162,7 +169,9 @@ export class RecentRequests {
   recordSlow(request: FinishedRequest, failure?: Failure): void {
     const recorded = this.#toRecorded(request, { failure, cause: this.#diagnose(request) });
     this.#slowTotal++;
-    this.#slowRequests = [recorded, ...this.#slowRequests].slice(0, this.slowLogMax);
+    const requests = [recorded, ...this.#slowRequests];
+    this.#droppedSlowAtMs = requests[this.slowLogMax]?.startedAtMs ?? this.#droppedSlowAtMs;
+    this.#slowRequests = requests.slice(0, this.slowLogMax);
   }
 
   /** Counts a failure, and stores the request unless `failuresPerSecondMax` is exceeded. `describe` is called only for a stored request. */
@@ -184,6 +193,7 @@ export class RecentRequests {
 
   clearSlow(): void {
     this.#slowRequests = [];
+    this.#droppedSlowAtMs = -Infinity;
   }
 
   #pruneBefore(second: number): void {
@@ -206,7 +216,7 @@ export class RecentRequests {
   /**
    * The likely cause of a failure or delay: a replica that is down or slow, overload on this node, or else the cost of the command itself.
    */
-  #diagnose({ keys: [key], bytes, slowHint = '' }: FinishedRequest): string {
+  #diagnose({ keys: [key], bytes, tookMs, explanation, slowHint = '' }: FinishedRequest): string {
     const { id } = this.#node;
     const replicaIds = key === undefined ? undefined : new Set(this.#node.placementOf(key).owners);
     const peers = this.#node.peers().filter((peer) => replicaIds === undefined || replicaIds.has(peer.id));
@@ -218,6 +228,8 @@ export class RecentRequests {
     const slowPeerIds = peers.filter(({ suspect }) => suspect).map((peer) => peer.id);
     if (slowPeerIds.length > 0)
       return `${slowPeerIds.join(' and ')} ${slowPeerIds.length === 1 ? 'is' : 'are'} responding slowly`;
-    return this.#node.admission().queued > 0 ? `${id} is overloaded` : slowHint;
+    if (this.#node.admission().queued > 0) return `${id} is overloaded`;
+    // A small value explains nothing. But `KEYS` reads all keys, however few it returns.
+    return key === undefined && (explanation?.queuedMs ?? 0) <= tookMs / 2 ? slowHint : '';
   }
 }

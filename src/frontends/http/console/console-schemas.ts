@@ -113,6 +113,11 @@ export const requestsSchema = z.object({
   failed_last_minute: z.number(),
   failed: z.array(requestSchema),
   slow: z.array(requestSchema),
+  more_failed: z.boolean().optional().describe('whether `failed_last_minute` is only a lower bound'),
+  more_slow: z
+    .boolean()
+    .optional()
+    .describe('whether more requests were slow than are listed; nodes of earlier releases omit it'),
 });
 export type RequestsPage = z.infer<typeof requestsSchema>;
 

@@ -9,7 +9,7 @@ const findingSchema = z.object({
   kind: z
     .string()
     .describe(
-      'unresponsive-node, crash-loop, no-descriptors, flapping-node, limping-node, paused-node, slow-disk, slow-node, broken-link, slow-link, slow-script, big-value, contended-prefix or hot-key',
+      'unresponsive-node, crash-loop, no-descriptors, flapping-node, limping-node, paused-node, slow-disk, slow-node, broken-link, slow-link, slow-script, big-value, contended-prefix, slow-prefix or hot-key',
     ),
   node: z.string().exactOptional(),
   peer: z.string().exactOptional().describe('the other end of a link'),
@@ -74,6 +74,7 @@ export const trafficSchema = z.object({
         .describe('null if the node did not report; its traffic is then missing'),
     }),
   ),
+  master: z.string().exactOptional().describe('the node that the serving node names to Sentinel clients'),
   hot_keys: z.object({
     busiest: createHotKeysSchema('the estimated number of requests in the last minute'),
     contended: createHotKeysSchema('the number of updates that conflicted or queued in the last minute'),
@@ -91,6 +92,9 @@ export type KeyRanking = z.infer<typeof rankingSchema>;
 
 const prefixConflictsSchema = z.object({ prefix: z.string(), conflicts: z.number() });
 export type PrefixConflicts = z.infer<typeof prefixConflictsSchema>;
+
+const slowPrefixSchema = z.object({ prefix: z.string(), scripts: z.number() });
+export type SlowPrefix = z.infer<typeof slowPrefixSchema>;
 
 const peerViewSchema = z.object({
   id: z.string(),
@@ -131,6 +135,7 @@ export const nodeTrafficSchema = z.object({
     delayed: rankingSchema,
   }),
   contended_prefixes: z.array(prefixConflictsSchema).exactOptional(),
+  slow_prefixes: z.array(slowPrefixSchema).exactOptional(),
   prefix_requests: z
     .array(z.object({ prefix: z.string(), plain: z.number(), other: z.number() }))
     .exactOptional()

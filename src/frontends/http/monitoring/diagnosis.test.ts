@@ -108,18 +108,16 @@ for (const [title, members, expected] of cases) {
   });
 }
 
-test('a proposed key group replaces the advice to spread the load of its keys', () => {
+test('a proposed key group replaces the advice on its busy keys', () => {
   const proposal = { kind: 'contended-prefix', prefixes: ['a'], summary: '', remedy: '' };
   const { findings, hot_keys: hotKeys } = diagnose([{ id: 'n1', ...member(victimSigns) }], proposal);
   assert.deepEqual([findings, hotKeys.busiest.keys[0]?.notable], [[proposal], false]);
 });
 
-test('a busy key in the group of a prefix gets no advice to use more keys', () => {
-  const remedies = { 'q:a': /one record/, '@db1/q:a': /one record/, 'q:{a}': /^Spread/, other: /^Spread/ };
-  for (const [key, remedy] of Object.entries(remedies)) {
-    const members = [{ id: 'n1', ...member({ busiest: rank({ [key]: 9_000 }) }) }];
-    const { findings, hot_keys: hotKeys } = diagnose(members, undefined, ['{}', 'q:', '']);
-    assert.match(findings[0]?.remedy ?? '', remedy);
-    assert.match(hotKeys.busiest.remedy, remedy);
-  }
+test('slow scripts get no key group proposed while a fault explains them, and hide no lack of CPU', () => {
+  const proposal = { kind: 'slow-prefix', prefixes: ['a'], summary: '', remedy: '' };
+  const listKinds = (signs: Signs): readonly string[] =>
+    diagnose([{ id: 'n1', ...member(signs) }], proposal).findings.map(({ kind }) => kind);
+  assert.deepEqual(listKinds({ slow_disk: true }), ['slow-disk']);
+  assert.deepEqual(listKinds(victimSigns), ['paused-node', 'slow-prefix']);
 });

@@ -6,14 +6,13 @@
  * bytes, a script's CPU time, or time in which a process did not run. Signs that a victim shows too count only if there is no such finding.
  */
 
-import { NamedGroups } from '../../../core/groups/named-groups.ts';
-import { keyBytes } from '../../../core/record/key-bytes.ts';
 import { formatRoughDuration } from '../../../core/text/format-duration.ts';
 import { formatRoundedSize } from '../../../core/text/format-size.ts';
 import { withoutDatabase } from '../../recent/prefix-traffic.ts';
 import { bigValueBytesMin } from '../../recent/recent-requests.ts';
 import { mergeTally } from '../../recent/top-keys.ts';
 import type { KeyFields } from '../../values/json-key.ts';
+import { remedies } from '../console/remedies.ts';
 import type { Finding, KeyRanking, NodeTraffic, TrafficPage } from '../console/traffic-schemas.ts';
 import { formatKey, quoteText } from './quote-text.ts';
 import {
@@ -50,23 +49,18 @@ const thresholds = {
   delayedRequests: 50,
 } as const;
 
-const remedies = {
-  busiest: 'Spread the load over several keys or hash tags, or cache the value in the application.',
-  grouped:
-    'A key group is one record, so more keys within it would not help. Connect its clients through Sentinel, and so to one node, or move some of the work to another prefix.',
-  contended:
-    'Replace the read-modify-write loop with an update that runs in the store (add, INCR, HINCRBY or a script), or split the key.',
-  largest:
-    'Split the value over several keys, read a collection in pages, or cache the value in the application.',
-  script:
-    'Split the work of the script into smaller calls. SLOWLOG GET shows who calls it, and SCRIPT KILL or FUNCTION KILL stops a run.',
+const advice = {
+  /** More keys would not help: the updates of one key share their Paxos rounds. */
+  busiest: `${remedies.combineUpdates} ${remedies.cacheValue}`,
+  contended: remedies.updateInStore,
+  largest: `${remedies.splitValue} ${remedies.readInPages} ${remedies.cacheValue}`,
+  script: `${remedies.splitScript} SLOWLOG GET shows who calls them, and SCRIPT KILL or FUNCTION KILL stops a run.`,
 } as const;
 
-/** `groupAdvice` is the finding of group-advice.ts. `groups` are the names of the existing key groups. */
+/** `groupAdvice` is the finding of group-advice.ts. */
 export function diagnose(
   members: readonly MemberTraffic[],
   groupAdvice?: Finding,
-  groups: readonly string[] = [],
 ): Pick<TrafficPage, 'hot_keys' | 'findings'> {
   const reports = members.flatMap(({ report }) => report ?? []);
   const merge = (name: keyof Rankings): KeyRanking => ({
@@ -82,22 +76,23 @@ export function diagnose(
     largest: merge('largest'),
     delayed: merge('delayed'),
   };
-  const causes = [
-    ...findNodeFaults(members),
-    ...findSlowScripts(reports),
-    ...findBigValues(rankings),
-    ...(groupAdvice === undefined ? [] : [groupAdvice]),
-    ...findContendedKeys(rankings),
-  ];
+  const costs = [...findNodeFaults(members), ...findSlowScripts(reports), ...findBigValues(rankings)];
+  // Each of these makes any script slow, and a group is permanent.
+  const proposal = groupAdvice?.kind === 'slow-prefix' && costs.length > 0 ? undefined : groupAdvice;
+  const proposals = proposal === undefined ? [] : [proposal];
+  const causes = [...costs, ...proposals, ...findContendedKeys(rankings)];
+  const delays =
+    [findLostTime(members, 'throttled'), findSlowNodes(members), findSlowLinks(members)].find(
+      ({ length }) => length > 0,
+    ) ?? [];
+  // Slow scripts may be the cause of a node's delays, or their victims.
   const candidates = [
-    causes,
-    findLostTime(members, 'throttled'),
-    findSlowNodes(members),
-    findSlowLinks(members),
-    findBusyKey(rankings, groups),
+    proposal?.kind === 'slow-prefix' ? [...delays, ...causes] : causes,
+    delays,
+    findBusyKey(rankings),
   ];
   return {
-    hot_keys: listHotKeys(rankings, groupAdvice?.prefixes ?? [], groups),
+    hot_keys: listHotKeys(rankings, groupAdvice?.prefixes ?? []),
     findings: [...(candidates.find(({ length }) => length > 0) ?? [])],
   };
 }
@@ -105,7 +100,6 @@ export function diagnose(
 function listHotKeys(
   { busiest, contended, largest }: Rankings,
   proposedGroups: readonly string[],
-  groups: readonly string[],
 ): TrafficPage['hot_keys'] {
   const list = (
     { top }: KeyRanking,
@@ -126,12 +120,12 @@ function listHotKeys(
       : entry,
   );
   return {
-    busiest: { keys: busiestKeys, remedy: chooseBusyRemedy(busiestKeys[0] ?? {}, groups) },
+    busiest: { keys: busiestKeys, remedy: advice.busiest },
     contended: {
       keys: list(contended, 'sum', Math.max(thresholds.conflicts, (contended.top[0]?.sum ?? 0) / 2)),
-      remedy: remedies.contended,
+      remedy: advice.contended,
     },
-    largest: { keys: list(largest, 'max', thresholds.valueBytes), remedy: remedies.largest },
+    largest: { keys: list(largest, 'max', thresholds.valueBytes), remedy: advice.largest },
   };
 }
 
@@ -223,7 +217,7 @@ function findSlowScripts(reports: readonly NodeTraffic[]): readonly Finding[] {
       summary:
         `Slow script: ${script}${text}${key} took up to ${formatRoughDuration(max)} of CPU time per run, ` +
         `and ${formatRoughDuration(sum)} in the last minute.`,
-      remedy: remedies.script,
+      remedy: advice.script,
     };
   });
 }
@@ -238,7 +232,7 @@ function findBigValues({ largest }: Rankings): readonly Finding[] {
     summary:
       `Big value: requests for ${formatKey(tally)} moved up to ${formatRoundedSize(tally.max)} each, ` +
       `and ${formatRoundedSize(tally.sum)} in the last minute.`,
-    remedy: remedies.largest,
+    remedy: advice.largest,
   }));
 }
 
@@ -251,28 +245,22 @@ function findContendedKeys({ contended, busiest }: Rankings): readonly Finding[]
     kind: 'hot-key',
     ...pickKey(tally),
     summary: `Hot key: ${tally.sum.toLocaleString('en-US')} updates of ${formatKey(tally)} conflicted or had to queue in the last minute.`,
-    remedy: remedies.contended,
+    remedy: advice.contended,
   }));
 }
 
 /** Finds a key that has most of the requests, or most of the slow and failed ones. */
-function findBusyKey({ busiest, delayed }: Rankings, groups: readonly string[]): readonly Finding[] {
+function findBusyKey({ busiest, delayed }: Rankings): readonly Finding[] {
   const find = ({ top: [tally], total }: KeyRanking, countMin: number, noun: string): Finding | undefined => {
     if (tally === undefined || tally.count < 10 || tally.sum < countMin || tally.sum <= total / 2)
       return undefined;
     const summary = `Hot key: ${formatKey(tally)} had ${Math.round((100 * tally.sum) / total)}% of the ${noun} in the last minute.`;
-    return { kind: 'hot-key', ...pickKey(tally), summary, remedy: chooseBusyRemedy(tally, groups) };
+    return { kind: 'hot-key', ...pickKey(tally), summary, remedy: advice.busiest };
   };
   const finding =
     find(delayed, thresholds.delayedRequests, 'slow and failed requests') ??
     find(busiest, thresholds.busyRequests, 'requests');
   return finding === undefined ? [] : [finding];
-}
-
-/** A hash tag's group, and the catch-all group, are relieved by more hash tags. */
-function chooseBusyRemedy({ key = '' }: KeyFields, groups: readonly string[]): string {
-  const group = new NamedGroups(groups).recordKeyOf(keyBytes(Buffer.from(key)));
-  return group === undefined || Buffer.from(group).includes('{') ? remedies.busiest : remedies.grouped;
 }
 
 /** Keeps the heaviest tally and those close to it. The others tend to be its victims, such as the other keys of a transaction. */

@@ -72,7 +72,10 @@ test('the advice keeps the existing groups, and states the price and the reversi
   await node.members.set({ groups: ['{}', 'bull:'] });
   const finding = advise(node, 'q:a q:b');
   assert.equal(finding?.command, "mini-dynamo settings --groups '{},bull:,q:'");
-  assert.match(finding.remedy, /Sentinel, and so to one node.*cannot be removed, and lives on 3 nodes/);
+  assert.match(
+    finding.remedy,
+    /Sentinel, and so to one node.*lives on 3 nodes.*cannot be a cache.*restore --merge.*new cluster/,
+  );
 });
 
 test('no group is proposed that the settings rule out', () => {
@@ -145,6 +148,27 @@ test('a prefix and its requests are shown only to users who may read its keys', 
   assert.deepEqual(await readProposal(http, 'watcher'), ['q:']);
   for (const path of ['/debug/traffic', `/debug/traffic/node?prefixes=${btoa('secret')}`])
     assert.doesNotMatch(await get(http, path, 'watcher'), /secret/);
+});
+
+test('slow scripts get a group proposed after two intervals, to users who may read their keys', async (context) => {
+  const { access } = createAccess({ ops: { isAdmin: true }, watcher: { isMonitor: true, read: ['x'] } });
+  const node = new MemoryNode();
+  const history = createRequestHistory(node);
+  const { prefixes } = history.traffic;
+  const http = await startHarness(context, { node, access, history });
+  const keys = ['q:a', 'q:b'].map((key) => Buffer.from(key));
+  const script = { startedAtMs: node.wallNow() - 5_000, reads: [], listKeys: () => keys };
+  // A single stalled script does not count.
+  for (const [index, count] of [20, 1, 20].entries()) {
+    assert.deepEqual(await readProposal(http, 'ops'), []);
+    prefixes.recordScript(node, script, count);
+    prefixes.recordWrites(keys.map((key) => ({ key, mutation: { kind: 'put', value: key } })));
+    prefixes.endInterval(5_000 * index);
+  }
+  assert.deepEqual(await readProposal(http, 'ops'), ['q:']);
+  assert.doesNotMatch(await get(http, '/debug/traffic/node', 'watcher'), /q:/);
+  prefixes.endInterval(70_000);
+  assert.deepEqual(await readProposal(http, 'ops'), []);
 });
 
 test('commits over HTTP count, if another node wrote their keys meanwhile', async (context) => {

@@ -1,7 +1,8 @@
 /**
- * Proposes key groups for the prefixes whose transactions keep conflicting across nodes (recent/prefix-traffic.ts).
+ * Proposes key groups for the prefixes whose transactions keep conflicting across nodes (recent/prefix-traffic.ts), or else for those whose
+ * scripts are slow (recent/slow-prefixes.ts).
  *
- * A group cannot be removed, so only an operator adds one. The proposal is the narrowest prefix that covers the conflicts, that `settings`
+ * A group cannot be removed, so only an operator adds one. The proposal is the narrowest prefix that covers the evidence, that `settings`
  * accepts, and whose requests are not mostly plain.
  */
 
@@ -13,22 +14,42 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
 import { withoutDatabase, type PrefixTraffic, type RequestMix } from '../../recent/prefix-traffic.ts';
 import { redactSecrets } from '../../recent/recent-requests.ts';
-import type { Finding, PrefixConflicts } from '../console/traffic-schemas.ts';
+import type { Tally } from '../../recent/top-keys.ts';
+import { remedies } from '../console/remedies.ts';
+import type { Finding, PrefixConflicts, SlowPrefix } from '../console/traffic-schemas.ts';
 import { quoteText } from './quote-text.ts';
+
+export type Candidate = PrefixConflicts | SlowPrefix;
 
 export const candidatesMax = 16;
 /** Bounds the memory of `createAdviceLogger`. */
 const loggedPrefixesMax = 256;
 
 /** This member's prefixes that could become groups, as far as the user may read all of their keys. */
-export function listCandidates(node: NodeApi, traffic: PrefixTraffic, user?: User): PrefixConflicts[] {
-  const candidates = traffic.listConflicts().flatMap(({ name, sum: conflicts }) => {
+export function listCandidates(node: NodeApi, traffic: PrefixTraffic, user?: User): Candidate[] {
+  return [
+    ...listEligible(node, traffic.listConflicts(), user).map(([prefix, conflicts]) => ({
+      prefix,
+      conflicts,
+    })),
+    ...listEligible(node, traffic.listSlow(), user).map(([prefix, scripts]) => ({ prefix, scripts })),
+  ];
+}
+
+type PrefixCount = readonly [prefix: string, count: number];
+
+function listEligible(
+  node: NodeApi,
+  tallies: readonly Tally[],
+  user: User | undefined,
+): readonly PrefixCount[] {
+  const candidates = tallies.flatMap(({ name, sum }): PrefixCount[] => {
     const bytes = Buffer.from(name, 'latin1');
     if (user?.mayRead(bytes) === false) return [];
     const prefix = redactSecrets(bytes).toString();
     // The text differs if it is not UTF-8, or holds a secret.
     return bytes.equals(Buffer.from(prefix)) && canAddGroups(node, [withoutDatabase(prefix)])
-      ? [{ prefix, conflicts }]
+      ? [[prefix, sum]]
       : [];
   });
   return candidates.slice(0, candidatesMax);
@@ -37,25 +58,42 @@ export function listCandidates(node: NodeApi, traffic: PrefixTraffic, user?: Use
 /** Returns one finding for all proposed groups, since each `settings --groups` replaces the whole list. */
 export function adviseGroups(
   node: NodeApi,
-  candidates: readonly PrefixConflicts[],
+  candidates: readonly Candidate[],
   countRequests: (prefix: string) => RequestMix,
 ): Finding | undefined {
+  const contended = chooseGroups(
+    node,
+    candidates.filter((each) => 'conflicts' in each).map(({ prefix, conflicts }) => [prefix, conflicts]),
+    countRequests,
+  );
+  if (contended.length > 0) return describeProposal(node, 'contended-prefix', contended);
+  const slow = chooseGroups(
+    node,
+    candidates.filter((each) => 'scripts' in each).map(({ prefix, scripts }) => [prefix, scripts]),
+    countRequests,
+  );
+  return slow.length > 0 ? describeProposal(node, 'slow-prefix', slow) : undefined;
+}
+
+function chooseGroups(
+  node: NodeApi,
+  candidates: readonly PrefixCount[],
+  countRequests: (prefix: string) => RequestMix,
+): readonly PrefixCount[] {
   const counts = new Map<string, number>();
-  for (const { prefix, conflicts } of candidates) {
+  for (const [prefix, count] of candidates) {
     const { plain, other } = countRequests(prefix);
-    if (plain > Math.max(other, conflicts)) continue;
+    if (plain > Math.max(other, count)) continue;
     const name = withoutDatabase(prefix);
-    counts.set(name, (counts.get(name) ?? 0) + conflicts);
+    counts.set(name, (counts.get(name) ?? 0) + count);
   }
-  // A prefix has at least the conflicts of the longer ones, so it precedes them only if it has more. Those then overlap it.
+  // A prefix precedes the longer ones only if it has a higher count. Those then overlap it.
   const ranked = [...counts].sort(
     ([left, leftCount], [right, rightCount]) => rightCount - leftCount || right.length - left.length,
   );
   const prefixes: string[] = [];
   for (const [prefix] of ranked) if (canAddGroups(node, [...prefixes, prefix])) prefixes.push(prefix);
-  if (prefixes.length === 0) return undefined;
-  const conflicts = prefixes.reduce((sum, prefix) => sum + (counts.get(prefix) ?? 0), 0);
-  return describeProposal(node, prefixes, conflicts);
+  return ranked.filter(([prefix]) => prefixes.includes(prefix));
 }
 
 /** Returns a function that logs each proposal once. It judges by this member's requests, since only a user may ask the others for theirs. */
@@ -86,19 +124,31 @@ function canAddGroups({ members: { record, settings }, caches }: NodeApi, added:
   return problem === undefined && !isReserved && record.regions === undefined;
 }
 
-function describeProposal(node: NodeApi, prefixes: string[], conflicts: number): Finding {
+function describeProposal(
+  node: NodeApi,
+  kind: 'contended-prefix' | 'slow-prefix',
+  chosen: readonly PrefixCount[],
+): Finding {
+  const prefixes = chosen.map(([prefix]) => prefix);
+  const count = chosen.reduce((sum, [, each]) => sum + each, 0);
+  const isContended = kind === 'contended-prefix';
   const existing = node.members.settings.groups;
   const groups = formatGroupList([...existing, ...prefixes]);
   const names = prefixes.map(quoteText).join(' and ');
   return {
-    kind: 'contended-prefix',
+    kind,
     prefixes,
     groups,
     command: `mini-dynamo settings --groups '${groups}'`,
-    summary: `Contended prefix: ${conflicts} transactions under ${names} conflicted across nodes in the last minute.`,
+    summary: isContended
+      ? `Contended prefix: at least ${count} transactions under ${names} conflicted across nodes in the last minute.`
+      : `Slow prefix: about ${count} multi-key scripts under ${names} kept a shared key busy in the last minute, outside any key group.`,
     remedy:
-      `Connect these clients through Sentinel, and so to one node, which can be undone. Or add a key group for ${names}: ` +
-      `a group cannot be removed, and lives on ${node.ring().quorum.n} nodes however large the cluster grows.` +
+      (isContended
+        ? `${remedies.useOneNode} That can be undone. ${remedies.addGroup} for ${names} if it is not enough. `
+        : `${remedies.addGroup} for ${names}, so that a script writes one record instead of one for each key. `) +
+      `A group lives on ${node.ring().quorum.n} nodes however large the cluster grows, and cannot be a cache. ` +
+      'It cannot be removed: the only way back is "restore --merge" of a backup into a new cluster.' +
       (existing.length === 0 ? ' If you need hash tags, also list {}, which cannot be added later.' : ''),
   };
 }

@@ -14,6 +14,7 @@ import {
 import type { RequestHistory } from '../../recent/request-history.ts';
 import { encodeBase64, toKeyFields, tryDecodeUtf8 } from '../../values/json-key.ts';
 import type { RequestsPage } from '../console/console-schemas.ts';
+import { hasMoreSlow } from '../console/slow-count.ts';
 import { escapeControls } from './quote-text.ts';
 
 const listedRequestsMax = 200;
@@ -33,15 +34,21 @@ export function buildRequestsPage(
   const failed = recent.failed.filter(isVisible);
   const toJson = (requests: readonly RecordedRequest[]): RequestsPage['slow'] =>
     requests.slice(0, listedRequestsMax).map((request) => requestJson(node.id, request, user));
+  const slow = recent.slow
+    .filter(isVisible)
+    .filter(({ startedAtMs }) => startedAtMs > nowMs - recentWindowMs);
+  // Only a stored failure has keys, so only those can be counted for a user who may not read all keys.
+  const isRestricted = user?.mayReadAll === false;
+  const countLastMinute = (requests: readonly RecordedRequest[]): number =>
+    requests.filter(({ startedAtMs }) => startedAtMs > nowMs - 60_000).length;
+  const failedCount = isRestricted ? countLastMinute(failed) : recent.countRecentFailures(60);
   return {
-    failed_last_minute:
-      user?.mayReadAll === false
-        ? failed.filter(({ startedAtMs }) => startedAtMs > nowMs - 60_000).length
-        : recent.countRecentFailures(60),
+    failed_last_minute: failedCount,
     failed: toJson(failed),
-    slow: toJson(
-      recent.slow.filter(isVisible).filter(({ startedAtMs }) => startedAtMs > nowMs - recentWindowMs),
-    ),
+    slow: toJson(slow),
+    more_failed:
+      isRestricted && failedCount > 0 && recent.countRecentFailures(60) > countLastMinute(recent.failed),
+    more_slow: recent.hasDroppedSlow || slow.length > listedRequestsMax,
   };
 }
 
@@ -92,10 +99,13 @@ function formatArg(arg: Uint8Array): string {
 export function mergeRequestPages(pages: readonly RequestsPage[]): RequestsPage {
   const newestFirst = (requests: RequestsPage['slow']): RequestsPage['slow'] =>
     requests.sort((left, right) => right.at - left.at).slice(0, listedRequestsMax);
+  const slow = pages.flatMap((page) => page.slow);
   return {
     failed_last_minute: pages.reduce((sum, page) => sum + page.failed_last_minute, 0),
     failed: newestFirst(pages.flatMap(({ failed }) => failed)),
-    slow: newestFirst(pages.flatMap(({ slow }) => slow)),
+    slow: newestFirst(slow),
+    more_failed: pages.some((page) => page.more_failed === true),
+    more_slow: pages.some(hasMoreSlow) || slow.length > listedRequestsMax,
   };
 }
 
@@ -122,7 +132,7 @@ export function requestWarnings(
     ...(failedCount === 0 || last === undefined
       ? []
       : [
-          `${nodeId}: ${formatRequestCount(failedCount)} failed in the last minute.` +
+          `${nodeId}: ${page.more_failed === true ? 'at least ' : ''}${formatRequestCount(failedCount)} failed in the last minute.` +
             quote(
               `The latest, from ${last.client}: ${last.request} ` +
                 `(${last.code}, ${refusals.includes(last) ? 'see above' : last.cause}). ${last.outcome}.`,
@@ -131,9 +141,9 @@ export function requestWarnings(
     ...(slowest === undefined
       ? []
       : [
-          `${nodeId}: ${formatRequestCount(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes.` +
+          `${nodeId}: ${hasMoreSlow(page) ? 'at least ' : ''}${formatRequestCount(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes.` +
             quote(
-              `The slowest, from ${slowest.client}: ${slowest.request}, ${Math.round(slowest.took_ms)} ms.`,
+              `The slowest${hasMoreSlow(page) ? ' of these' : ''}, from ${slowest.client}: ${slowest.request}, ${Math.round(slowest.took_ms)} ms.`,
             ),
         ]),
   ].map(escapeControls);

@@ -9,7 +9,7 @@ import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import { createRequestHistory } from '../../recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
-import { requestWarnings } from './recent-requests-json.ts';
+import { mergeRequestPages, requestWarnings } from './recent-requests-json.ts';
 
 const authAs = (name: string): { headers: Record<string, string> } => ({
   headers: { Authorization: `Bearer ${name}-token` },
@@ -382,4 +382,33 @@ test('a failed addition is recorded with its bounds', async (context) => {
   await http.request('POST', '/kv/cart/1?add=1&least=0&most=5', authAs('alice'));
   const { failed } = await read<RequestsPage>('/debug/requests');
   assert.equal(failed[0]?.request, 'POST cart/1?add=1&least=0&most=5');
+});
+
+test('a count that stops at the size of a buffer says "at least"', async (context) => {
+  const { memory, read } = await startWithUsers(context);
+  const { recent } = memory;
+  const request = {
+    tookMs: 200,
+    address: '',
+    client: '',
+    name: '',
+    args: [],
+    keys: [Buffer.from('cart/1')],
+    bytes: 0,
+  };
+  const readPage = (user?: string): Promise<RequestsPage> => read('/debug/requests', user);
+  const warn = async (user?: string): Promise<string> => requestWarnings('n1', await readPage(user)).join();
+  recent.slowLogMax = 3;
+  for (let count = 0; count < 3; count++) recent.recordSlow(request);
+  assert.match(await warn(), /n1: 3 requests were slow/);
+  const complete = await readPage();
+  assert.equal(mergeRequestPages(Array.from({ length: 70 }, () => complete)).more_slow, true);
+  recent.recordSlow(request);
+  assert.match(await warn(), /n1: at least 3 requests were slow.*The slowest of these/);
+  recent.clearSlow();
+  assert.equal((await readPage()).more_slow, false);
+  for (let count = 0; count < 60; count++)
+    recent.recordFailure({ code: 'BUSY', message: '', outcome: 'not-applied' }, () => request);
+  assert.match(await warn(), /n1: 60 requests failed/);
+  assert.match(await warn('alice'), /n1: at least 50 requests failed/);
 });

@@ -11,6 +11,7 @@ import { startRedisHarness } from '../../../../test/support/redis/test-harness.t
 import { createDeferred } from '../../../core/async/deferred.ts';
 import { createRequestHistory } from '../../recent/request-history.ts';
 import type { RequestsPage } from '../console/console-schemas.ts';
+import { remediesByReason } from '../console/remedies.ts';
 
 /** A request is slow only if the test moves the clock forward with `skipTime`. */
 async function start(context: TestContext, node = new MemoryNode()) {
@@ -76,12 +77,12 @@ test('execution: a command computes for long, over either protocol', async (cont
   assert.deepEqual(await listReasons(), ['execution', 'execution', 'execution']);
 });
 
-test('forwarding: a write waits for its home region', async (context) => {
+test('forwarding: a write waits for its home region, unless it is sent there', async (context) => {
   const [follower, home] = [new MemoryNode(), new MemoryNode()];
   const way = new RemoteHome(follower, home);
   const { redis, http, listReasons, skipTime } = await start(context, follower);
   await startHarness(context, { node: home });
-  await startRedisHarness(context, { node: home });
+  const homeRedis = await startRedisHarness(context, { node: home });
   for (const send of [() => http.request('PUT', '/kv/a', { body: 'x' }), () => redis.call('INCR', 'n')]) {
     const held = createDeferred<void>();
     way.hold = held.promise;
@@ -92,4 +93,7 @@ test('forwarding: a write waits for its home region', async (context) => {
     await sending;
   }
   assert.deepEqual(await listReasons(), ['forwarding', 'forwarding']);
+  assert.match(remediesByReason.forwarding, /send writes to the home region/);
+  await homeRedis.call('INCR', 'n');
+  assert.equal(way.sent.length, 2);
 });

@@ -175,6 +175,8 @@ export const peersSchema = z.object({
       id: z.string(),
       up: z.boolean(),
       encrypted: z.boolean(),
+      /** The time since the peer was last heard; null if it never was. */
+      silent_ms: z.number().nullish(),
       diverged: z.enum(['older', 'newer', 'shrunk']).optional(),
       /** With `shrunk`: the nodes that the peer's nodes file has dropped. Releases before 0.7.0 omit it. */
       dropped: z.array(z.string()).optional(),

@@ -33,7 +33,7 @@ import { isLimping, type MemberTraffic } from './sick-nodes.ts';
 export interface TrafficRoutesOptions {
   readonly node: NodeApi;
   readonly history: RequestHistory;
-  readonly recentLoad: RecentLoad;
+  readonly recentLoad: Pick<RecentLoad, 'intervals'>;
   readonly peerClient: PeerHttpClient;
   /** The node that this node names to Sentinel clients. */
   readonly masterId: () => NodeId | undefined;
@@ -128,7 +128,8 @@ export async function fetchTraffic(
       limping: isLimping(member, members),
       resources: member.report?.resources ?? null,
     })),
-    ...diagnose(members, groupAdvice, node.members.settings.groups),
+    ...(report.master !== undefined && { master: report.master }),
+    ...diagnose(members, groupAdvice),
   };
 }
 
@@ -164,16 +165,22 @@ function parseAddress(url = ''): { readonly host: string; readonly port: number 
   return host === undefined ? undefined : { host, port: Number(port) };
 }
 
-/** Asks the peers for their requests under the contended prefixes: a node without conflicts may serve the plain ones. */
+/** Asks the peers for their requests under the candidate prefixes: a node without conflicts may serve the plain ones. */
 async function fetchGroupAdvice(
   { node, history }: TrafficRoutesOptions,
   ownReport: NodeTraffic,
   peerReports: PeerReports,
   fetchReports: ReportFetcher,
 ): Promise<Finding | undefined> {
-  const candidates = [ownReport, ...peerReports.map(([, report]) => report)]
-    .flatMap((report) => report?.contended_prefixes ?? [])
-    .sort((left, right) => right.conflicts - left.conflicts);
+  const reports = [ownReport, ...peerReports.flatMap(([, report]) => report ?? [])];
+  const candidates = [
+    ...reports
+      .flatMap((report) => report.contended_prefixes ?? [])
+      .sort((left, right) => right.conflicts - left.conflicts),
+    ...reports
+      .flatMap((report) => report.slow_prefixes ?? [])
+      .sort((left, right) => right.scripts - left.scripts),
+  ];
   const prefixes = [...new Set(candidates.map(({ prefix }) => prefix))].slice(0, candidatesMax);
   if (prefixes.length === 0) return undefined;
   const ids = peerReports.flatMap(([id, report]) => (report?.contended_prefixes === undefined ? [] : [id]));
@@ -207,13 +214,21 @@ function reportPrefixes(
     .map((prefix) => ({ prefix: prefix.toString(), ...history.traffic.prefixes.countRequests(prefix) }));
 }
 
-async function buildReport(
-  { node, history: { traffic }, recentLoad, processStats, masterId }: TrafficRoutesOptions,
+/** This member's measurements, as far as the user may see them. */
+export async function buildReport(
+  {
+    node,
+    history: { traffic },
+    recentLoad,
+    processStats,
+    masterId,
+  }: Omit<TrafficRoutesOptions, 'peerClient'>,
   user: User | undefined,
 ): Promise<NodeTraffic> {
   const process = await processStats?.();
   const { logBytes, snapshotBytes } = node.storage();
   const [health, master] = [node.health(), masterId()];
+  const candidates = listCandidates(node, traffic.prefixes, user);
   const sumLostMs = (kind: string): number =>
     Math.round(traffic.lostTime.list().find(({ name }) => name === kind)?.sum ?? 0);
   return {
@@ -243,7 +258,8 @@ async function buildReport(
       largest: reportKeys(traffic.keys.largest, user),
       delayed: reportKeys(traffic.keys.delayed, user),
     },
-    contended_prefixes: listCandidates(node, traffic.prefixes, user),
+    contended_prefixes: candidates.filter((each) => 'conflicts' in each),
+    slow_prefixes: candidates.filter((each) => 'scripts' in each),
     scripts: traffic.scripts
       .list()
       .slice(0, reportedKeysMax)

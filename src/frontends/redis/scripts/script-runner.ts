@@ -65,6 +65,7 @@ export class ScriptRunner {
     const machine = this.#acquireMachine();
     const runningScript = { call, startedAtMs: operationClock.monotonicMs() };
     this.#runningScripts.add(runningScript);
+    handle.operation.beginScript?.(handle, call.keys);
     let script: LoadableScript | undefined;
     try {
       script = this.#getLoadableScript(call.script, machine);
@@ -87,6 +88,7 @@ export class ScriptRunner {
       // A compile error does not abort the enclosing transaction, since the script has not changed anything.
       throw error instanceof CommandError && script !== undefined ? new OperationAbortedError(error) : error;
     } finally {
+      handle.operation.endScript?.();
       this.#runningScripts.delete(runningScript);
       this.#releaseMachine(machine);
     }
