@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { createAdviceLogger } from '../../src/frontends/http/monitoring/group-advice.ts';
 import { addJob as addJobTo, keepRunning, readDiagnosis } from '../support/redis/simulated-advice.ts';
-import { withWorkers } from '../support/redis/simulated-workers.ts';
+import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
 import { second } from '../support/replica/sim-harness.ts';
 
 const limit = (prefix: string): string =>
@@ -66,6 +66,16 @@ function evalOn(keys: readonly string[], ...calls: readonly string[]): string {
   return `EVAL "${calls.map((call) => `redis.call(${call})`).join(' ')}" ${keys.length} ${keys.join(' ')}`;
 }
 
+/** Stores an entry with an expiry, and adds it to a shared tag and to tags of its own. */
+function cacheWithTags(id: number, ownCount: number): string {
+  const tags = ['all', ...Array.from({ length: ownCount }, (_, index) => `${id}.${index}`)];
+  return evalOn(
+    [`cache:${id}`, ...tags.map((tag) => `cache:tag:${tag}`)],
+    "'SETEX', KEYS[1], 600, 1",
+    ...tags.map((_, index) => `'SADD', KEYS[${index + 2}], KEYS[1]`),
+  );
+}
+
 const saveSession = (id: number): string[] => [
   'MULTI',
   `HSET shop:sess:${id} a 1`,
@@ -73,6 +83,11 @@ const saveSession = (id: number): string[] => [
   `SADD shop:sess:all ${id}`,
   'EXEC',
 ];
+
+async function listProposed(harness: Workers): Promise<readonly string[]> {
+  const { findings } = await readDiagnosis(harness);
+  return findings.flatMap(({ prefixes = [] }) => prefixes).toSorted();
+}
 
 interface OneNodeWorkload {
   /** Eight of these lists are sent at a time, over one connection. */
@@ -128,6 +143,19 @@ const oneNodeWorkloads: Readonly<Record<string, OneNodeWorkload>> = {
       ),
     ],
   },
+  'a tagged cache whose entries have many tags': { requests: (id) => [cacheWithTags(id, 5)] },
+  'a tagged cache whose entries are invalidated': {
+    requests: (id) => [
+      cacheWithTags(id, 1),
+      evalOn([`cache:${id}`, 'cache:version'], "'DEL', KEYS[1]", "'INCR', KEYS[2]"),
+    ],
+  },
+  'a tagged cache whose scripts write only the tags': {
+    requests: (id) => [
+      ...(id % 4 === 0 ? [`SET cache:${id} 1 EX 600`] : []),
+      evalOn(['cache:tag:all', `cache:tag:${id}`], `'ZADD', KEYS[1], 1, ${id}`, `'ZADD', KEYS[2], 1, ${id}`),
+    ],
+  },
   'a store of sessions that are saved by MULTI': { requests: saveSession },
   'a store of sessions that are saved by MULTI and never expire': {
     requests: (id) => saveSession(id).filter((request) => !request.startsWith('EXPIRE')),
@@ -153,8 +181,7 @@ for (const [title, { requests, prefixes = [], isLight = false }] of Object.entri
         await Promise.all(pipeline.map((request) => client.call(request)));
         if (isLight) await harness.world.sleep(second / 2);
       });
-      const { findings } = await readDiagnosis(harness);
-      assert.deepEqual(findings.flatMap((finding) => finding.prefixes ?? []).toSorted(), prefixes);
+      assert.deepEqual(await listProposed(harness), prefixes);
     }));
 }
 

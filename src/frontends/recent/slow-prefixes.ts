@@ -6,6 +6,7 @@
  */
 
 import type { Mutation } from '../../replica/requests/api/update-request.ts';
+import { kindByContentType } from '../values/collection-codec.ts';
 import { TopKeys, type Tally } from './top-keys.ts';
 
 /** A multi-key script that stands for `count` scripts, each of which took `tookMs`. */
@@ -22,8 +23,10 @@ const busyMsMin = 4_000;
 /** A few stalled scripts are not enough, and neither is one burst. */
 const scriptMsMax = busyMsMin / 10;
 const intervalsMin = 2;
-/** Less than half, because each entry of a cache may have a tag or two of its own, and tags need not expire. */
+/** Less than half, because each entry of a cache may have a version counter or two, which need not expire. */
 const expiringShareMax = 0.25;
+/** A queue has a key for each job. A cache whose entries were just invalidated is left with a few counters. */
+const watchedKeysMin = 16;
 const watchedKeysMax = 1_024;
 
 export class SlowPrefixes {
@@ -48,7 +51,7 @@ export class SlowPrefixes {
   }
 
   recordWrite(name: string, mutation: Mutation): void {
-    if (mutation.kind === 'keep') return;
+    if (mutation.kind === 'keep' || mayBeTag(mutation)) return;
     for (const [prefix, expiries] of this.#expiries) {
       if (!name.startsWith(prefix)) continue;
       if (mutation.kind !== 'delete') expiries.set(name, (mutation.expiresAtMs ?? 0) !== 0);
@@ -98,6 +101,14 @@ export class SlowPrefixes {
 
   #isPersistent(prefix: string): boolean {
     const expiries = [...(this.#expiries.get(prefix)?.values() ?? [])];
+    if (expiries.length < watchedKeysMin) return false;
     return expiries.filter(Boolean).length < expiringShareMax * expiries.length;
   }
+}
+
+/** The tags of a cache are sets or sorted sets. They may outnumber and outlive its entries, so their lack of an expiry proves nothing. */
+function mayBeTag(mutation: Exclude<Mutation, { readonly kind: 'keep' }>): boolean {
+  if (mutation.kind === 'delete' || (mutation.expiresAtMs ?? 0) !== 0) return false;
+  const kind = kindByContentType.get(mutation.contentType ?? '');
+  return kind === 'set' || kind === 'zset';
 }

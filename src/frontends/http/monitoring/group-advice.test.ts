@@ -156,12 +156,12 @@ test('slow scripts get a group proposed after two intervals, to users who may re
   const history = createRequestHistory(node);
   const { prefixes } = history.traffic;
   const http = await startHarness(context, { node, access, history });
-  const keys = ['q:a', 'q:b'].map((key) => Buffer.from(key));
+  const keys = Array.from({ length: 16 }, (_, index) => Buffer.from(`q:${index}`));
   const script = { startedAtMs: node.wallNow() - 5_000, reads: [], listKeys: () => keys };
   // A single stalled script does not count.
   for (const [index, count] of [20, 1, 20].entries()) {
     assert.deepEqual(await readProposal(http, 'ops'), []);
-    prefixes.recordScript(node, script, count);
+    for (let run = 0; run < count; run++) prefixes.recordScript(node, script, 1);
     prefixes.recordWrites(keys.map((key) => ({ key, mutation: { kind: 'put', value: key } })));
     prefixes.endInterval(5_000 * index);
   }
