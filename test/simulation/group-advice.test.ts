@@ -185,6 +185,17 @@ for (const [title, { requests, prefixes = [], isLight = false }] of Object.entri
     }));
 }
 
+test('a queue that is idle between short bursts gets no key group proposed [slow]', () =>
+  withWorkers(1, {}, async (harness) => {
+    const client = harness.connect(harness.machine(1));
+    harness.slowDown(1, 20);
+    await keepRunning(harness, async () => {
+      await Promise.all(Array.from({ length: 100 }, () => client.call(addJobTo('shop:mails:'))));
+      await harness.world.sleep(5 * second);
+    });
+    assert.deepEqual(await listProposed(harness), []);
+  }));
+
 test('a script gets its reply if it has not loaded a large value of its key group', () =>
   withWorkers(1, { nodes: 5 }, async ({ world, nodes, machine, connect }) => {
     assert.equal(await connect(machine(1)).call('SETRANGE {a}large 19999 x'), 20_000);

@@ -23,6 +23,8 @@ const busyMsMin = 4_000;
 /** A few stalled scripts are not enough, and neither is one burst. */
 const scriptMsMax = busyMsMin / 10;
 const intervalsMin = 2;
+/** The scripts of a batch or merge run at the same time. If all counted, one short pipeline would fill an interval. */
+const scriptsPerSampleMax = 4;
 /** Less than half, because each entry of a cache may have a version counter or two, which need not expire. */
 const expiringShareMax = 0.25;
 /** A queue has a key for each job. A cache whose entries were just invalidated is left with a few counters. */
@@ -44,7 +46,7 @@ export class SlowPrefixes {
   }
 
   recordScript({ prefix, names, count, tookMs }: ScriptSample): void {
-    const busyMs = count * Math.min(Math.max(0, tookMs), scriptMsMax);
+    const busyMs = Math.min(count, scriptsPerSampleMax) * Math.min(Math.max(0, tookMs), scriptMsMax);
     for (const name of names)
       this.#busyKeys.add(`${prefix.length} ${name}`, busyMs, { detail: { prefix, key: name } });
     this.#scriptCounts.add(prefix, count);
