@@ -196,6 +196,22 @@ test('a queue that is idle between short bursts gets no key group proposed [slow
     assert.deepEqual(await listProposed(harness), []);
   }));
 
+test('a queue gets no key group proposed if its prefix holds sessions in another database [slow]', () =>
+  withWorkers(1, {}, async (harness) => {
+    const [queue, sessions] = [harness.connect(harness.machine(1)), harness.connect(harness.machine(1))];
+    await sessions.call('SELECT 1');
+    harness.slowDown(1, 80);
+    await keepRunning(harness, (step) =>
+      Promise.all(
+        Array.from({ length: 8 }, (_, index) => [
+          queue.call(addJobTo('shop:')),
+          ...saveSession(8 * step + index).map((request) => sessions.call(request)),
+        ]).flat(),
+      ),
+    );
+    assert.deepEqual(await listProposed(harness), []);
+  }));
+
 test('a script gets its reply if it has not loaded a large value of its key group', () =>
   withWorkers(1, { nodes: 5 }, async ({ world, nodes, machine, connect }) => {
     assert.equal(await connect(machine(1)).call('SETRANGE {a}large 19999 x'), 20_000);

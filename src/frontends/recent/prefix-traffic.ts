@@ -97,7 +97,12 @@ export class PrefixTraffic {
 
   recordWrites(mutations: readonly KeyMutation[]): void {
     if (!this.#slow.isWatching) return;
-    for (const { key, mutation } of mutations) this.#slow.recordWrite(toName(key), mutation);
+    for (const { key, mutation } of mutations) {
+      const name = toName(key);
+      this.#slow.recordWrite(name, mutation, (prefix) =>
+        withoutDatabase(name).startsWith(withoutDatabase(prefix)),
+      );
+    }
   }
 
   /** Records the first key of a request that stands for `weight` requests. */

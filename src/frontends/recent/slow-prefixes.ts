@@ -52,10 +52,11 @@ export class SlowPrefixes {
     this.#scriptCounts.add(prefix, count);
   }
 
-  recordWrite(name: string, mutation: Mutation): void {
+  /** `isCoveredBy` tells whether a group for a prefix would hold the key. */
+  recordWrite(name: string, mutation: Mutation, isCoveredBy: (prefix: string) => boolean): void {
     if (mutation.kind === 'keep' || mayBeTag(mutation)) return;
     for (const [prefix, expiries] of this.#expiries) {
-      if (!name.startsWith(prefix)) continue;
+      if (!isCoveredBy(prefix)) continue;
       if (mutation.kind !== 'delete') expiries.set(name, (mutation.expiresAtMs ?? 0) !== 0);
       // A queue has a lock with an expiry for each job, but deletes it.
       else if (expiries.get(name) === true) expiries.delete(name);

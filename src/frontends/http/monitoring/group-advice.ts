@@ -146,7 +146,8 @@ function describeProposal(
     remedy:
       (isContended
         ? `${remedies.useOneNode} That can be undone. ${remedies.addGroup} for ${names} if it is not enough. `
-        : `${remedies.addGroup} for ${names}, so that a script writes one record instead of one for each key. `) +
+        : `${remedies.addGroup} for ${names}, so that a script writes one record instead of one for each key. ` +
+          'It takes all keys with the prefix, in every database, so first check that none are sessions or cache entries. ') +
       `A group lives on ${node.ring().quorum.n} nodes however large the cluster grows, and cannot be a cache. ` +
       'It cannot be removed: the only way back is "restore --merge" of a backup into a new cluster.' +
       (existing.length === 0 ? ' If you need hash tags, also list {}, which cannot be added later.' : ''),
