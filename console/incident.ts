@@ -232,7 +232,7 @@ function describeUnreachableNode({ cluster, atMs }: ClusterSnapshot): Incident {
       clients: [],
     },
     action: {
-      title: `Start ${localId}`,
+      title: `Start ${localId} if it has stopped`,
       text: otherNodes.length === 0 ? '' : 'Until then, use the console of another node:',
       command: member?.start ?? undefined,
       followUp: '',
@@ -291,11 +291,11 @@ function adviseRestart({ members }: ClusterStats): Incident['action'] {
   const host = parseHost(first?.url ?? null);
   const isRemote = host !== '' && !/^(?:127\.|localhost$|\[::1\])/.test(host);
   return {
-    title: `Start ${joinNames(down.map(({ id }) => id))}`,
+    title: `Start ${joinNames(down.map(({ id }) => id))} if ${down.length === 1 ? 'it has' : 'they have'} stopped`,
     text: isRemote ? `Run this on ${host}, the host of ${first?.id}:` : '',
     command:
       down.flatMap(({ start }, at) => (at === 0 || !isRemote ? (start ?? []) : [])).join(' && ') || undefined,
-    followUp: `If it crashes again, check ${describeLogLocation(first)}.`,
+    followUp: `If its process is still running, check whether it is paused, overloaded or cut off. If it crashes again, check ${describeLogLocation(first)}.`,
   };
 }
 

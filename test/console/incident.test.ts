@@ -81,6 +81,14 @@ test("a hot key and a node's fault do not hide each other", () => {
   assert.match(JSON.stringify(detect([hotKey], { members })?.cause), /n3 is down.*Hot key/);
 });
 
+test('a silent node is not assumed to have stopped', () => {
+  const { action } = detect([], { members }) ?? assert.fail();
+  assert.equal(action.title, 'Start n3 if it has stopped');
+  assert.match(action.followUp, /still running, check whether it is paused/);
+  const unreachable = detectIncident({ ...createSnapshot([]), isUnreachable: true });
+  assert.equal(unreachable?.action.title, 'Start n1 if it has stopped');
+});
+
 test('a node that reaches no other node claims no crash, and links to their consoles', () => {
   const peers = ['n2', 'n3'].map((id) => ({ id, state: 'down', url: `http://${id}` }));
   const incident = detect([], { alone: true, members: [...members.slice(0, 1), ...peers] });

@@ -537,7 +537,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
       /^n3 is down.*Reads and writes continue through n1 and n2\. If one more node stops, requests will fail\./,
       /\d+ requests? failed in the last minute/,
       /billing\d+ writes? to cart\/1, still failing\. These requests require 3 replicas.*With w=2 they would succeed/,
-      /Start n3(npx )?mini-dynamo start n3Copy/,
+      /Start n3 if it has stopped(npx )?mini-dynamo start n3Copy/,
     ])
       await says('.alarm', text, phone);
     assert.equal(await phone.evaluate('document.documentElement.scrollWidth'), 390);
