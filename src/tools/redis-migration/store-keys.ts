@@ -2,12 +2,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
-import {
-  databases,
-  defaultDatabase,
-  toKeyName,
-  toStoredKey,
-} from '../../frontends/redis/databases/database.ts';
+import { databases, toKeyName, toStoredKey } from '../../frontends/redis/databases/database.ts';
 import { withRecordExpiry } from '../../frontends/values/field-expiry.ts';
 import { toKeyFields, toPropertyName } from '../../frontends/values/json-key.ts';
 import type { KeyVersion } from '../version-writer.ts';
@@ -37,7 +32,7 @@ export function toValidStoredKey({ database, key }: RedisKey): Buffer {
   if (storedKey.length > limits.keyBytesMax)
     throw unstorableError(`the key has ${storedKey.length} bytes; the maximum is ${limits.keyBytesMax}`);
   if (key.length === 0) throw unstorableError('the key is empty');
-  if (target === defaultDatabase && toKeyName(target, key) === undefined)
+  if (database === 0 && toKeyName(target, key) === undefined)
     throw unstorableError('the key has a reserved prefix, which cannot be used in database 0');
   return storedKey;
 }

@@ -186,6 +186,8 @@ export class FakePrimary {
     if (this.isFutureVersion)
       parts.push(Buffer.of(0x60), encodeLength(5), Buffer.from('later'), Buffer.of(1, 2, 3));
     for (const key of this.#harness.node.records.keys()) {
+      // Redis does not keep its function libraries in a key.
+      if (key === '@db0/functions') continue;
       const dump = await this.#dump('DUMP', key);
       if (dump === undefined) continue;
       parts.push(
