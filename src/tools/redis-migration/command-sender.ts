@@ -239,7 +239,8 @@ export class CommandSender implements Disposable {
       const isOutcomeUnknown = reply instanceof ConnectionLostError || reply.message.startsWith('UNKNOWN');
       if (isOutcomeUnknown && !isIdempotent)
         throw new KeyRefusedError(`the command may or may not have been executed: ${reply.message}`);
-      if (!isOutcomeUnknown && !transientErrorPattern.test(reply.message))
+      const isRepeatable = isIdempotent && reply.message.startsWith('NOQUORUM');
+      if (!isOutcomeUnknown && !isRepeatable && !transientErrorPattern.test(reply.message))
         throw new KeyRefusedError(reply.message);
       // Fail the whole import, since the problem lies with the node or the cluster, not with this command.
       if (performance.now() > deadlineMs) throw new CommandFailure(reply.message);
