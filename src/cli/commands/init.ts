@@ -7,7 +7,13 @@ import { Command, Option } from 'commander';
 
 import { credentialsVariable } from '../../program/api-client/credentials.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { addMachines, createCluster, renewCertificates, replaceCa } from '../init/cluster-folder.ts';
+import {
+  addMachines,
+  createCluster,
+  installAllScript,
+  renewCertificates,
+  replaceCa,
+} from '../init/cluster-folder.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { withExamples } from '../options/command-options.ts';
 import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
@@ -129,7 +135,8 @@ async function initCluster(
     ['monitor.token', 'the token for Prometheus'],
   ];
   printLine(formatTable(secrets.map(([file = '', purpose = '']) => [`  ${file}`, purpose])));
-  printInstallInstructions(folder, machines);
+  printPrerequisites();
+  printLine(`  sh ${shellQuote(join(folder, installAllScript))} ${packageFile}`);
   const putCommand = formatCommandLine('put', 'greeting', 'hello', '--config', join(folder, 'nodes.json'));
   printLine(
     `\nThen write the first key:\n\n  ${credentialsVariable}="app:$(cat ${shellQuote(join(folder, 'app.token'))})" ${putCommand}`,
@@ -141,7 +148,8 @@ async function initCluster(
 async function add(folder: string, machines: readonly Machine[], hosts: readonly string[]): Promise<void> {
   await addMachines(folder, machines, hosts);
   printLine(`${folder} now contains a folder for ${machines.map(({ name }) => name).join(', ')}.`);
-  printInstallInstructions(folder, machines);
+  printPrerequisites();
+  for (const machine of machines) printInstallCommands(folder, machine, [packageFile]);
   const configArgs = ['--config', join(folder, 'nodes.json')];
   printLine(
     '\nA new machine owns no data after it joins. Plan a rebalance, or have the new machine replace an old one:\n',
@@ -150,10 +158,9 @@ async function add(folder: string, machines: readonly Machine[], hosts: readonly
   printLine(`  ${formatCommandLine('plan', ...configArgs)}`);
 }
 
-function printInstallInstructions(folder: string, machines: readonly Machine[]): void {
+function printPrerequisites(): void {
   printLine('\nEach machine needs Node 22.3 or newer, or Node 20 from 20.16 on.');
   printLine(`Save the package as ${packageFile}, then run:\n`);
-  for (const machine of machines) printInstallCommands(folder, machine, [packageFile]);
 }
 
 function printInstallCommands(

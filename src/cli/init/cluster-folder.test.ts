@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
@@ -199,3 +200,38 @@ test('a certificate does not outlive its CA [slow]', { skip }, async (context) =
   context.mock.method(Date, 'now', () => endMs - 10 * 86_400_000);
   assert.equal((await renewCertificates(folder, ['a'], [])).expiresAtMs, endMs);
 });
+
+test(
+  'one script installs all machines, each with only its own folder, and stops at a failure',
+  { skip },
+  async (context) => {
+    const home = realpathSync(await temporaryFolder(context));
+    await createCluster(join(home, 'my: shop'), { clusterName: 'shop', machines: three, hosts: [] });
+    writeFileSync(join(home, 'a $b.tgz'), '');
+    for (const name of ['ssh', 'scp']) {
+      const standIn = `#!/bin/sh\nIFS='|'\necho "${name}|$*"\n[ "$1" != "$DOWN" ]\n`;
+      writeFileSync(join(home, name), standIn, { mode: 0o700 });
+    }
+    const install = (args: readonly string[], down = '') => {
+      const env = { PATH: `${home}:${process.env['PATH']}`, DOWN: down };
+      const result = spawnSync('sh', ['my: shop/install-all.sh', ...args], {
+        cwd: home,
+        env,
+        encoding: 'utf8',
+      });
+      return { ...result, calls: result.stdout.replaceAll(home, '~').match(/^(?:ssh|scp).*/gm) ?? [] };
+    };
+    const complete = install(['a $b.tgz']);
+    assert.deepEqual([complete.status, complete.calls.length], [0, 9]);
+    assert.deepEqual(complete.calls.slice(3, 6), [
+      'scp|-r|~/my: shop/b|root@[fd00::2]:',
+      'scp|~/a $b.tgz|root@[fd00::2]:mini-dynamo.tgz',
+      'ssh|root@fd00::2|sh|b/install.sh|mini-dynamo.tgz',
+    ]);
+    const stopped = install([], 'root@fd00::2');
+    assert.deepEqual([stopped.status, stopped.calls.at(-1)], [1, 'ssh|root@fd00::2|sh|b/install.sh']);
+    assert.match(stopped.stderr, /stopped at b\./);
+    const mistyped = install(['missing.tgz']);
+    assert.deepEqual([mistyped.status, mistyped.calls], [1, []]);
+  },
+);

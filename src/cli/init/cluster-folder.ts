@@ -4,6 +4,7 @@
  *   ca.key                           the CA's private key, never copied to a machine
  *   ca.crt, nodes.json, users.json   for commands that run in this folder, and for machines that are added
  *   admin.env, app.token, monitor.token
+ *   install-all.sh                   installs the first machines over ssh
  *   <machine>/                       everything that this machine needs, with install.sh
  *   retired.<time>/                  certificates and keys from before a renewal, or before a new CA
  */
@@ -39,6 +40,9 @@ type Files = Readonly<Record<string, string>>;
 
 /** The files that are copied into every machine's folder. */
 type SharedFiles = Readonly<Record<'nodes.json' | 'users.json' | 'ca.crt' | 'admin.env', string>>;
+
+/** The name of the script that installs all machines of a new cluster. */
+export const installAllScript = 'install-all.sh';
 
 const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
 /** The minimum partition count. The count cannot be changed later, so even the minimum is enough for dozens of machines. */
@@ -81,6 +85,10 @@ export async function createCluster(
     'ca.key': ca.key,
     'app.token': `${app}\n`,
     'monitor.token': `${monitor}\n`,
+    // Names and hosts need no quoting (`machines.ts`).
+    [installAllScript]:
+      (await readText(deployFolder, installAllScript)) +
+      machines.map(({ name, address }) => `install_machine ${name} ${address.host}\n`).join(''),
   };
   for (const machine of machines)
     Object.assign(files, await buildMachineFiles(machine, { shared, ca, hosts, allMachines: machines }));

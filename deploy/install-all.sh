@@ -1,0 +1,30 @@
+#!/bin/sh
+# Installs the first machines of a cluster over ssh, one after the other. `mini-dynamo init` puts this script into the cluster's folder.
+#
+#   sh install-all.sh [mini-dynamo.tgz]     the package is not needed if all machines have it already
+#
+# It logs in as root. Set ports, keys and jump hosts in ~/.ssh/config. After a failure, run it again: the machines keep their data.
+set -eu
+
+fail() {
+  printf '%s\n' "$*" >&2
+  exit 1
+}
+
+[ $# -le 1 ] || fail "Usage: sh $0 [mini-dynamo.tgz]"
+[ $# = 0 ] || [ -f "$1" ] || fail "$1 is not a file. Build the package with \"npm run package\" in a checkout."
+# Both paths are absolute, because scp reads a relative path with a colon as a host.
+package=${1:+$(realpath -- "$1")}
+folder=$(dirname "$(realpath -- "$0")")
+
+# install_machine NAME HOST
+install_machine() {
+  echo "Installing $1 on $2."
+  case $2 in *:*) target="root@[$2]:" ;; *) target="root@$2:" ;; esac
+  scp -r "$folder/$1" "$target" &&
+    { [ -z "$package" ] || scp "$package" "${target}mini-dynamo.tgz"; } &&
+    ssh "root@$2" sh "$1/install.sh" ${package:+mini-dynamo.tgz} ||
+    fail "The installation stopped at $1. Fix the error above, and run this script again."
+}
+
+# init adds a line for each machine.
