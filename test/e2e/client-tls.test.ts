@@ -19,7 +19,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, hashToken } from '../../src/frontends/access/password-hash.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
-import { repositoryRoot, runCommand } from './run-command.ts';
+import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
 
 const host = '127.0.0.1';
 const fixtures = join(repositoryRoot, 'test', 'fixtures');
@@ -70,6 +70,21 @@ describe('nodes that speak TLS with clients and with each other', () => {
     const page = await fetch(`http://${host}:${portOf('n1')}/kv/cart/1`);
     assert.equal(page.status, 400);
     assert.match(await page.text(), /speaks TLS only: connect with https:\/\//);
+  });
+
+  test('each next step works that a command names when --addr lacks TLS', async () => {
+    const address = `${host}:${portOf('n1')}`;
+    const get = ['get', 'cart/1', '--user', 'ops:ops'];
+    for (const command of [get, ['status'], ['export'], ['follow', address, '--user', 'ops:ops']]) {
+      const { stdout, stderr } = await runCommand([...command, '--addr', address]);
+      assert.match(stdout + stderr, /without --addr, in the folder of the cluster's nodes\.json/);
+    }
+    assert.match((await runCommand(get, { cwd: cluster.folder })).stdout, /^apples/);
+    const env = { ...process.env, NODE_EXTRA_CA_CERTS: fixture('ca.crt') };
+    for (const url of [`https://${address}`, `rediss://${address}`]) {
+      const { stdout } = spawnSync(process.execPath, [mainPath, ...get, '--addr', url], { env });
+      assert.match(String(stdout), /^apples/);
+    }
   });
 
   test('a backup includes nodes that the nodes file does not list, with the same certificates', async () => {
@@ -209,7 +224,10 @@ test(
       const url = `https://${host}:${cluster.node('n1').address.port}/kv/a`;
       return spawnSync('curl', ['-s', '--cacert', tls.ca, ...words, url], { encoding: 'utf8' }).stdout;
     };
-    assert.equal(curl(), 'this node requires a client certificate: the client presented no certificate\n');
+    assert.match(
+      curl(),
+      /^this node requires a client certificate: the client presented no certificate\. .* without --addr/,
+    );
     assert.equal(curl('--cert', fixture('client.crt'), '--key', fixture('client.key')), 'b');
   },
 );

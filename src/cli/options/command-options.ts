@@ -85,10 +85,10 @@ function warnIfAmbiguous(text: string, max: number): void {
   if (warning !== undefined) printDiagnostic(`Warning: ${warning}.`);
 }
 
-/** Parses the address of a running node. An `https://` prefix selects TLS. */
+/** Parses the address of a running node. An `https://` or `rediss://` prefix selects TLS. */
 export function parseNodeAddress(text: string): Address {
-  const [, scheme, address = ''] = /^(https?:\/\/)?(.*?)\/?$/is.exec(text) ?? [];
+  const [, scheme = '', address = ''] = /^(?:(https?|rediss?):\/\/)?(.*?)\/?$/is.exec(text) ?? [];
   const parsed = parseAddress(address);
   if (!parsed.ok) throw new InvalidArgumentError(`It must be ${parsed.expected}.`);
-  return scheme?.toLowerCase() === 'https://' ? { ...parsed.address, tls: {} } : parsed.address;
+  return /^(?:https|rediss)$/i.test(scheme) ? { ...parsed.address, tls: {} } : parsed.address;
 }

@@ -11,17 +11,20 @@ interface ProtocolHandler {
   readonly accept: (socket: Socket) => void;
 }
 
+/** `--addr` ignores the nodes file, and so its certificates. */
+const commandAdvice = "Run mini-dynamo commands without --addr, in the folder of the cluster's nodes.json";
+
 /** Redis and HTTP handlers that refuse a client without TLS. */
 export const tlsRequiredHandlers = createRefusalHandlers({
   code: 'TLS_REQUIRED',
-  message: 'this node speaks TLS only: connect with https:// or rediss://',
+  message: `this node speaks TLS only: connect with https:// or rediss://, and trust the cluster's CA. ${commandAdvice}`,
 });
 
 /** Redis and HTTP handlers that refuse a client without a valid certificate. */
 export function createCertificateRefusalHandlers(reason: string): readonly ProtocolHandler[] {
   return createRefusalHandlers({
     code: 'CERTIFICATE_REFUSED',
-    message: `this node requires a client certificate: ${reason}`,
+    message: `this node requires a client certificate: ${reason}. ${commandAdvice}`,
   });
 }
 

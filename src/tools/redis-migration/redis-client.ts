@@ -6,6 +6,7 @@ import { addAbortSignal } from 'node:stream';
 import { errorMessageOf } from '../../core/errors.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { loadTlsOptions } from '../../program/api-client/node-client.ts';
+import { describeConnectionError, plaintextAdvice } from '../../program/api-client/tls-advice.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { encodeCommand, RedisError, readReply, type RedisReply, type Arg } from './resp.ts';
@@ -23,6 +24,8 @@ export interface RedisServer {
 
 /** A server that sends nothing for this long is considered dead. A Redis master pings its replicas every ten seconds. */
 const idleTimeoutMs = 60_000;
+/** A Redis server without TLS takes a handshake for the start of a command, and never answers it. */
+const handshakeTimeoutMs = 15_000;
 
 /** The connection failed or was lost. Commands that got no reply may still have been executed. */
 export class ConnectionLostError extends CommandFailure {}
@@ -149,9 +152,20 @@ export class RedisClient implements Disposable {
         yield next.value;
       }
     } catch (error) {
-      throw new ConnectionLostError(`${this.#serverName}: ${errorMessageOf(error)}`, { cause: error });
+      throw new ConnectionLostError(
+        `${this.#serverName}: ${errorMessageOf(error).trim()}${this.#adviseOnTls()}`,
+        { cause: error },
+      );
     }
-    throw new ConnectionLostError(`${this.#serverName} has closed the connection.`);
+    throw new ConnectionLostError(`${this.#serverName} has closed the connection.${this.#adviseOnTls()}`);
+  }
+
+  /** Redis disconnects a client that lacks TLS or a certificate before its first reply, and gives no reason. */
+  #adviseOnTls(): string {
+    if (this.#socket.bytesRead > 0) return '';
+    return 'encrypted' in this.#socket
+      ? '\nIf this is a Redis server that requires a client certificate, pass --cert and --key.'
+      : `\nIf the server requires TLS, use rediss://${this.#serverName}.`;
   }
 }
 
@@ -167,9 +181,16 @@ function connectSocket(address: Address, name: string): Promise<Socket> {
         ? connect({ host, port })
         : process.getBuiltinModule('node:tls').connect({ host, port, ...sni, ...loadTlsOptions(address) });
     const fail = (error: Error): void =>
-      reject(new ConnectionLostError(`${name} cannot be reached: ${error.message}`, { cause: error }));
+      reject(
+        new ConnectionLostError(`${name} cannot be reached: ${describeConnectionError(error, address)}`, {
+          cause: error,
+        }),
+      );
+    const giveUp = (): void =>
+      void socket.destroy(new Error(`the TLS handshake got no answer. ${plaintextAdvice}`));
+    socket.once('connect', () => socket.setTimeout(handshakeTimeoutMs, giveUp));
     socket.once('error', fail).once(tls === undefined ? 'connect' : 'secureConnect', () => {
-      socket.off('error', fail);
+      socket.off('error', fail).off('timeout', giveUp);
       resolve(socket);
     });
   });
