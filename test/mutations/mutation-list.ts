@@ -24,6 +24,7 @@ import type { Mutation } from './mutation.ts';
 import { droppedNodeMutations } from './dropped-node-mutations.ts';
 import { lineageMutations } from './lineage-mutations.ts';
 import { logTailMutations } from './log-tail-mutations.ts';
+import { migrationMutations } from './migration-mutations.ts';
 import { namingMutations } from './naming-mutations.ts';
 import { operatorMutations } from './operator-mutations.ts';
 import { overloadMutations } from './overload-mutations.ts';
@@ -80,6 +81,7 @@ export const mutations: readonly Mutation[] = [
   ...doublewriteMutations,
   ...fullDiskMutations,
   ...backupMutations,
+  ...migrationMutations,
   ...logBoundMutations,
   ...edgeMutations,
   ...peerTlsMutations,

@@ -1,6 +1,9 @@
 /** `mini-dynamo follow <url>`: replicates a Redis server into a running cluster: first all keys, then every change. */
 
 import { tmpdir } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { Option } from 'commander';
 
 import { formatAddress } from '../../program/address.ts';
 import { getCredentials } from '../../program/api-client/credentials.ts';
@@ -23,8 +26,10 @@ import {
 } from '../../tools/redis-migration/store-keys.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
+import { formatMigrationPlan, isPlanClear, toMigrationPlanJson } from '../output/migration-plan-text.ts';
 
 interface FollowCommandOptions extends ClientOptions, JsonOptions {
+  readonly plan?: boolean;
   readonly check?: boolean;
   readonly delete?: boolean;
   readonly acceptLoss?: boolean;
@@ -46,6 +51,11 @@ export const followCommand = withExamples(
       `redis://[user[:password]@]host[:port], or rediss:// for TLS; the password may be in ${passwordVariable}`,
       (text) => parseRedisUrl(text, process.env),
     )
+    .addOption(
+      new Option('--plan', 'only report what would not move; writes nothing, and needs no cluster').conflicts(
+        ['check', 'delete', 'acceptLoss'],
+      ),
+    )
     .option('--check', 'compare the server with the cluster instead of replicating; both can stay in use')
     .option(
       '--delete',
@@ -55,22 +65,36 @@ export const followCommand = withExamples(
       '--accept-loss',
       'allow data loss: overwrite or delete keys even if the cluster may hold the only copy, for example after the server was flushed or rolled back',
     )
-    .option('--skip', 'exit 0 even if some keys differ or could not be written')
+    .option('--skip', 'exit 0 even if some keys differ or could not be written, or the plan has findings')
     .option('--folder <folder>', 'temporary folder for the RDB snapshot of the server', tmpdir())
-    .option('--cacert <file>', 'the CA certificate to verify the server with')
-    .option('--cert <file>', 'the client certificate to present to the server')
+    .option('--cacert <file>', 'the CA certificate to verify the Redis server with')
+    .option('--cert <file>', 'the client certificate to present to the Redis server')
     .option('--key <file>', 'the private key of the client certificate')
     .addOption(jsonOption())
     .action((server: RedisServer, options: FollowCommandOptions) =>
-      runLongTask((task) =>
-        (options.check === true ? check : followServer)(task, withCertificates(server, options), options),
-      ),
+      runLongTask((task) => chooseAction(options)(task, withCertificates(server, options), options)),
     ),
   [
-    ['follow redis://old:6379 --addr node:9001 --delete', 'into an empty cluster'],
-    ['follow redis://old:6379 --addr node:9001 --check', 'verify that both have the same data'],
+    ['follow redis://old:6379 --plan', 'report what would not move; needs no cluster'],
+    ['follow redis://old:6379 --delete', 'into an empty cluster, in the folder of its nodes.json'],
+    ['follow redis://old:6379 --check', 'verify that both have the same data'],
   ],
 );
+
+function chooseAction(options: FollowCommandOptions): typeof followServer {
+  if (options.plan === true) return reportPlan;
+  return options.check === true ? check : followServer;
+}
+
+async function reportPlan(task: LongTask, server: RedisServer, options: FollowCommandOptions): Promise<void> {
+  // The plan needs the table of all Redis commands, which loads slowly.
+  const { planMigration } = await import('../../tools/redis-migration/plan/migration-plan.ts');
+  const plan = await planMigration(server, { task, sleep });
+  printText(options, formatMigrationPlan(plan));
+  printJson(options, toMigrationPlanJson(plan));
+  if (!isPlanClear(plan) && options.skip !== true)
+    throw new CommandFailure('Some commands or keys would not move, or could not be checked.');
+}
 
 async function followServer(
   task: LongTask,
@@ -155,7 +179,10 @@ function withCertificates(server: RedisServer, { cacert, cert, key }: FollowComm
   if (cacert === undefined && cert === undefined && key === undefined) return server;
   const { address } = server;
   if (address.tls === undefined)
-    throw new UsageFailure(`--cacert, --cert and --key require TLS. Use rediss://${formatAddress(address)}.`);
+    throw new UsageFailure(
+      `--cacert, --cert and --key are for the Redis server, and require TLS. If it has TLS, use rediss://${formatAddress(address)}.\n` +
+        "For the cluster's TLS, leave out these options and --addr, and run the command in the folder of its nodes.json.",
+    );
   if ((cert === undefined) !== (key === undefined))
     throw new UsageFailure('--cert and --key must be given together.');
   const clientCertificate = cert === undefined || key === undefined ? undefined : { cert, key };

@@ -1,0 +1,70 @@
+/** `follow --plan`: finds what would not move from a Redis server to a cluster with the default settings. It only reads, and only the server. */
+
+import { databaseCount } from '../../../frontends/redis/databases/database.ts';
+import { UsageFailure } from '../../../program/command-failure.ts';
+import { RedisClient, type RedisServer } from '../redis-client.ts';
+import { passwordVariable } from '../redis-url.ts';
+import { RedisError } from '../resp.ts';
+import { countKeys, parseInfo } from '../server-state.ts';
+import { encodeKeyId } from '../store-keys.ts';
+import { PacedReader, type Pacing } from './paced-reader.ts';
+import { chooseQueueGroups, recognizeQueue, type QueueGroups } from './queue-groups.ts';
+import { findRefusedKeys } from './refused-keys.ts';
+import { findRefusedCommands, type RefusedCommands } from './used-commands.ts';
+
+/** Further refused keys are only counted: a module may own millions. */
+const listedKeysMax = 1_000;
+
+export interface MigrationPlan extends RefusedCommands, QueueGroups {
+  readonly modules: readonly string[];
+  readonly scannedCount: number;
+  readonly refusedCount: number;
+  /** The first refused keys, by `encodeKeyId`, each with the reason. */
+  readonly refused: ReadonlyMap<string, string>;
+  /** What could not be read, each with the reason. */
+  readonly unread: ReadonlyMap<string, string>;
+}
+
+/** Throws `UsageFailure` if the login fails, and `CommandFailure` if the connection is lost or the task is interrupted. */
+export async function planMigration(server: RedisServer, pacing: Pacing): Promise<MigrationPlan> {
+  using client = await RedisClient.connect(server);
+  const greeting = await client.call('PING');
+  if (greeting instanceof RedisError && greeting.message.startsWith('NOAUTH'))
+    throw new UsageFailure(`The server requires a password. Set ${passwordVariable}.`);
+  const reader = await PacedReader.open(client, pacing);
+  const commands = findRefusedCommands((await readInfo(reader, 'commandstats')) ?? '');
+  const modules = (await readInfo(reader, 'modules'))?.match(/(?<=^module:name=)[\w.-]+/gm) ?? [];
+  const keyspace = await readInfo(reader, 'keyspace');
+  const { keyCounts } = parseInfo(keyspace ?? '');
+  const databases =
+    keyspace === undefined
+      ? Array.from({ length: databaseCount }, (_, index) => index)
+      : [...keyCounts.keys()];
+  const refused = new Map<string, string>();
+  const queues = new Set<string>();
+  let [scannedCount, refusedCount] = [0, 0];
+  for await (const keys of reader.scan(databases)) {
+    for (const [key, reason] of await findRefusedKeys(reader, keys)) {
+      if (!refused.has(encodeKeyId(key))) refusedCount++;
+      if (refused.size < listedKeysMax) refused.set(encodeKeyId(key), reason);
+    }
+    for (const queue of await Promise.all(keys.map((key) => recognizeQueue(reader, key))))
+      if (queue !== undefined) queues.add(queue);
+    scannedCount += keys.length;
+    const text = `${scannedCount} keys checked`;
+    if (scannedCount < countKeys(keyCounts))
+      pacing.task.progress(scannedCount / countKeys(keyCounts), () => text);
+    else pacing.task.show(() => text);
+  }
+  const groups = await chooseQueueGroups(reader, databases, queues);
+  return { ...commands, ...groups, modules, scannedCount, refusedCount, refused, unread: reader.unread };
+}
+
+/** Returns undefined if the server refuses the section, or leaves it out, as some hosted services do. */
+async function readInfo(reader: PacedReader, section: string): Promise<string | undefined> {
+  const subject = `INFO ${section}`;
+  const text = (await reader.read(subject, 'INFO', section))?.toString();
+  if (text === undefined || text.toLowerCase().includes(`# ${section}`)) return text;
+  reader.unread.set(subject, 'the server has no such section');
+  return undefined;
+}

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import fc from 'fast-check';
+
+import { findRefusedCommands } from './used-commands.ts';
+
+const harmless = [
+  'get',
+  'evalsha',
+  'client',
+  'client|setinfo',
+  'command|docs',
+  'cluster|slaves',
+  'psync',
+  'replconf',
+];
+const unsupported = ['swapdb', 'JSON.SET', 'ft.search', 'memory|doctor', 'acl|setuser', 'constructor'];
+const flushes = ['flushdb', 'flushall'];
+
+test('of any command statistics, exactly the refused commands that were called are reported', () => {
+  const row = fc.tuple(fc.constantFrom(...harmless, ...unsupported, ...flushes), fc.nat());
+  fc.assert(
+    fc.property(fc.array(row), fc.constantFrom('\n', '\r\n'), (rows, lineEnd) => {
+      const lines = rows.map(([name, calls]) => `cmdstat_${name}:calls=${calls},usec=9,rejected_calls=1`);
+      const select = (names: readonly string[]): unknown =>
+        rows
+          .filter(([name, calls]) => names.includes(name) && calls > 0)
+          .toSorted((left, right) => right[1] - left[1])
+          .map(([name, calls]) => ({ command: name.toUpperCase().replace('|', ' '), calls }));
+      assert.deepEqual(findRefusedCommands(['# Commandstats', ...lines].join(lineEnd)), {
+        unsupported: select(unsupported),
+        flushes: select(flushes),
+      });
+    }),
+    { seed: 1 },
+  );
+});

@@ -1,0 +1,33 @@
+/** Mutations of the rules by which a migration from Redis protects its source and its target. */
+
+import type { Mutation } from './mutation.ts';
+
+const folder = 'src/tools/redis-migration';
+const tests = [`${folder}/plan/migration-plan.test.ts`];
+
+export const migrationMutations: readonly Mutation[] = [
+  {
+    name: 'migration-keeps-databases-apart',
+    guarantee: 'a copied key never overwrites a key of another database',
+    file: `${folder}/store-keys.ts`,
+    find: 'database === 0 && toKeyName(target, key) === undefined',
+    replace: 'false',
+    tests: [`${folder}/store-keys.test.ts`],
+  },
+  {
+    name: 'migration-plan-keeps-idle-times',
+    guarantee: 'a plan reads no value if that would reset its idle time',
+    file: `${folder}/plan/refused-keys.ts`,
+    find: 'if (!reader.canReadValues) {',
+    replace: 'if (false) {',
+    tests,
+  },
+  {
+    name: 'migration-plan-groups-only-known-keys',
+    guarantee: 'a plan proposes no key group unless it has seen all keys',
+    file: `${folder}/plan/queue-groups.ts`,
+    find: 'if (!reader.hasListedAll)',
+    replace: 'if (false)',
+    tests,
+  },
+];
