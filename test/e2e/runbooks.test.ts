@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test, type TestContext } from 'node:test';
 
+import { withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { buildPreviousPackage } from '../support/releases/previous-package.ts';
 import { withoutRelease } from '../support/releases/previous-release.ts';
 import { supportedReleases } from '../support/releases/release-list.ts';
@@ -34,6 +35,12 @@ describe('the manual', { skip, concurrency: true }, () => {
     (context) => runRunbooks(context, 'pods'),
   );
 });
+
+test(
+  'the migration guide moves a shop under traffic, which survives a killed master and a lost quorum, and moves it back',
+  { skip: skip || withoutProgram('redis-cli') || withoutReferenceRedis() },
+  (context) => runRunbooks(context, 'migration'),
+);
 
 describe('the runbooks for an upgrade and its rollback', { skip, concurrency: true }, () => {
   for (const release of supportedReleases) {

@@ -167,10 +167,8 @@ const jobs: readonly Job[] = [
             sendCommand: (command: string, ...words: string[]) => client.call(command, ...words) as never,
           }),
       );
-      for (const store of stores) await store.init({ windowMs: 60_000 });
-      const hits = await atBoth(stores, 20, async (store) =>
-        Number((await store.increment('visitor')).totalHits),
-      );
+      for (const store of stores) await store.init({ windowMs: 60_000 } as never);
+      const hits = await atBoth(stores, 20, async (store) => (await store.increment('visitor')).totalHits);
       assert.deepEqual(
         hits.toSorted((left, right) => left - right),
         Array.from(hits, (_, index) => index + 1),

@@ -8,12 +8,18 @@ import { waitUntil } from '../../../src/program/wait-until.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 
 /**
- * Returns the shell code blocks under a heading. Asserts that there are exactly `count`, so that a newly added block cannot go untested.
+ * Returns the code blocks under a heading. Asserts that there are exactly `count`, so that a newly added block cannot go untested.
  */
-export function readCodeBlocks(page: string, heading: string, count: number): readonly string[] {
+export function readCodeBlocks(
+  page: string,
+  heading: string,
+  count: number,
+  language = 'sh',
+): readonly string[] {
   const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
   const section = text.split(/^(?=#+ )/m).find((part) => part.replace(/^#+ /, '').startsWith(`${heading}\n`));
-  const blocks = Array.from(section?.matchAll(/^```sh\n([^]*?)^```/gm) ?? [], ([, block = '']) => block);
+  const pattern = new RegExp('^```' + language + '\\n([^]*?)^```', 'gm');
+  const blocks = Array.from(section?.matchAll(pattern) ?? [], ([, block = '']) => block);
   assert.equal(blocks.length, count, `blocks below "${heading}" in ${page}`);
   return blocks;
 }
