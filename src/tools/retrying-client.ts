@@ -66,6 +66,8 @@ export class RetryingClient implements Disposable {
       if (reply.kind === 'answered' && reply.status !== 403) throwIfAuthFailed(this.#address, reply);
       if (reply.kind === 'answered' && (reply.status < 500 || permanentStatuses.has(reply.status)))
         return reply;
+      if (reply.kind === 'unreachable' && reply.isUntrusted === true)
+        throw new CommandFailure(`${formatAddress(this.#address)}: ${reply.message}`);
       if (performance.now() + backoffMs > deadlineMs) {
         const isKeySpecific = reply.kind === 'answered' && (await this.#isReady());
         throw new (isKeySpecific ? KeyUnavailableError : CommandFailure)(this.#describeFailure(reply));

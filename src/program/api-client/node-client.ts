@@ -15,6 +15,7 @@ import type { ConnectionOptions, PeerCertificate } from 'node:tls';
 import { programLimits } from '../program-limits.ts';
 import type { Address } from '../address.ts';
 import { getAuthorizationHeader } from './credentials.ts';
+import { adviseOnCertificate, describeConnectionError } from './tls-advice.ts';
 
 /**
  * Returns the HTTP or HTTPS request function for an address, and its options. The module is loaded with `getBuiltinModule` because a static
@@ -81,6 +82,8 @@ export type NodeReply =
       readonly failure: RequestFailure;
       /** Set if the port accepted the TCP connection, but the TLS handshake did not finish. */
       readonly isInHandshake?: true;
+      /** Set if this process rejected the node's certificate, which no retry cures. */
+      readonly isUntrusted?: true;
     }
   | { readonly kind: 'unanswered'; readonly message: string; readonly failure: RequestFailure };
 
@@ -151,7 +154,11 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
       if (!socket.connecting) isConnected = true;
       else socket.once('connect', () => (isAccepted = true)).once(connectEvent, () => (isConnected = true));
     });
-    outgoing.on('error', (error) => fail(error.message, classifyFailure(error)));
+    outgoing.on('error', (error) => {
+      const message = describeConnectionError(error, address);
+      if (adviseOnCertificate(error, address) === undefined) fail(message, classifyFailure(error));
+      else finish({ kind: 'unreachable', message, failure: 'other', isUntrusted: true });
+    });
     outgoing.on('response', (incoming) => {
       const chunks: Buffer[] = [];
       let length = 0;
