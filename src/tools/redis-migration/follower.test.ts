@@ -475,6 +475,21 @@ test('a key that the cluster refuses is reported until it is accepted', async (t
   assert.match(refused.get('0/a') ?? '', /200 bytes/);
 });
 
+test('a key with an invalid name is reported until the server lacks it, and affects no other key', async (t) => {
+  const [server, cluster] = await bothSides(t);
+  await cluster.request('PUT', '/kv/@db1%2Fgone', { body: 'own' });
+  await server.write('SET', 'first', '1');
+  const { stop } = startFollower(t, server, cluster, false);
+  await until(() => valueIn(cluster, 'first') === '1');
+  await server.write('SET', '@db1/kept', '1');
+  await server.write('SET', '@db1/gone', '1');
+  await server.write('DEL', '@db1/gone');
+  await server.write('SET', 'last', '1');
+  await until(() => valueIn(cluster, 'last') === '1');
+  assert.deepEqual([...(await stop()).refused.keys()], ['0/@db1/kept']);
+  assert.deepEqual([valueIn(cluster, '@db1/gone'), valueIn(cluster, '@db1/kept')], ['own', undefined]);
+});
+
 test('both sides are compared key by key, and differences are named [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   const address = (port: number): RedisServer => ({ address: { host: '127.0.0.1', port } });

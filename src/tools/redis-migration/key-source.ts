@@ -16,7 +16,7 @@ import { KeyMovedError } from './redis-client.ts';
 import type { RedisReply } from './resp.ts';
 import type { CommandSender } from './command-sender.ts';
 import { parseInfo } from './server-state.ts';
-import { toValidStoredKey, type RedisKey } from './store-keys.ts';
+import { isStorable, toValidStoredKey, type RedisKey } from './store-keys.ts';
 
 /** The reply to `PTTL` for a missing key. */
 const missingKeyTtl = -2;
@@ -90,6 +90,8 @@ export async function copyKey(
   redisKey: RedisKey,
 ): Promise<number> {
   const { client, sender } = node;
+  // A key with an invalid name was never copied, so nothing is left to do once the server lacks it too.
+  if (!isStorable(redisKey) && (await source.findMissing([redisKey])).length > 0) return 0;
   const version = await mapStoreErrors(() => source.read(redisKey));
   const { key, value, contentType = '', expiresAtMs = 0 } = version;
   if (value === undefined && !(await mayRemove())) return 0;
