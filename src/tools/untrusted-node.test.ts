@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
 import type { AddressTls } from '../program/address.ts';
+import { CommandSender } from './redis-migration/command-sender.ts';
 import { RetryingClient } from './retrying-client.ts';
 
 const fixture = (file: string): string => join(import.meta.dirname, '../../test/fixtures/client-tls', file);
@@ -21,7 +22,7 @@ async function send(context: TestContext, server: Server, tls: AddressTls, retry
   await client.send({ method: 'GET', path: '/keys' });
 }
 
-test('a rejected certificate ends a request without a retry, and names the next step', async (context) => {
+test('a rejected certificate ends a request or a Redis command without a retry, and names the next step', async (context) => {
   for (const [name, tls, advice] of [
     ['node', {}, /Set NODE_EXTRA_CA_CERTS/],
     ['node', { ca: fixture('../peer-tls/ca.crt') }, /Add the certificate of the server's CA to /],
@@ -32,7 +33,10 @@ test('a rejected certificate ends a request without a retry, and names the next 
     const [cert, key] = ['crt', 'key'].map((ending) => readFileSync(fixture(`${name}.${ending}`)));
     const server = createServer({ cert, key }).on('connection', () => connectionCount++);
     await assert.rejects(send(context, server, tls), advice);
-    assert.equal(connectionCount, 1);
+    const { port } = server.address() as AddressInfo;
+    using sender = new CommandSender({ address: { host: '127.0.0.1', port, tls } });
+    await assert.rejects(sender.runIdempotent(0, 'PING'), advice);
+    assert.equal(connectionCount, 2);
   }
 });
 

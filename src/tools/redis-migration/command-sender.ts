@@ -10,6 +10,7 @@ import { lookupCommand } from '../../frontends/redis/command/command-table.ts';
 import { extractKeys } from '../../frontends/redis/command/command.ts';
 import { toKeyword } from '../../frontends/redis/command/command-args.ts';
 import { CommandError } from '../../frontends/redis/protocol/reply.ts';
+import { adviseOnCertificate } from '../../program/api-client/tls-advice.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import type { ExecutableEntry, ImportEntry } from '../import-keys.ts';
 import { KeyRefusedError } from '../retrying-client.ts';
@@ -258,6 +259,9 @@ export class CommandSender implements Disposable {
       return await call(client);
     } catch (error) {
       if (!(error instanceof ConnectionLostError)) throw error;
+      // No retry cures a rejected certificate.
+      if (error.cause instanceof Error && adviseOnCertificate(error.cause, this.#node.address) !== undefined)
+        throw new CommandFailure(error.message, { cause: error });
       return client === undefined ? new RedisError(`NOT_READY ${error.message}`) : error;
     }
   }
