@@ -16,7 +16,7 @@ import { nodeRedis, queueConnection, redis, subscriber } from './connections.mjs
 
 const queueOptions = { connection: queueConnection, prefix: 'shop' };
 const orders = new Queue('orders', { ...queueOptions, defaultJobOptions: { attempts: 5, backoff: 1000 } });
-const worker = new Worker('orders', ship, { ...queueOptions, concurrency: 8 });
+const worker = new Worker('orders', ship, { ...queueOptions, concurrency: 8, maxStalledCount: 5 });
 
 // A job may run twice, so shipping is idempotent.
 async function ship({ data: { id, cart } }) {
