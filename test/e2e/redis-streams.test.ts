@@ -12,9 +12,6 @@ import { commandsOnStreams, normalizeReply, randomStreamCalls } from '../support
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { multibulk, type RawRedisClient } from '../support/redis/test-harness.ts';
 
-/** Earlier releases accept such an `XSETID`, as Redis 7.0 does, so it stays accepted. */
-const refusedOnlyByRedis = 'smaller than current max_deleted_entry_id';
-
 test(
   'random commands on a stream get the replies of Redis',
   { skip: withoutReferenceRedis() },
@@ -32,7 +29,6 @@ test(
         keys.protocol = protocol;
         keys.nowMs = Date.now();
         for (const [index, line] of lines.slice(2).entries()) {
-          if (theirs[index]?.includes(refusedOnlyByRedis) === true) continue;
           const ours = keys.run(line.map((word) => Buffer.from(word)));
           const told = lines.slice(2, index + 3).map((words) => words.join(' '));
           assert.equal(normalizeReply(ours), normalizeReply(theirs[index] ?? ''), told.join('\n'));

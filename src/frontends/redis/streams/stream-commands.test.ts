@@ -23,6 +23,16 @@ test('a large stream gives the same replies as a small one [slow]', () => {
   }
 });
 
+test('XSETID does not go below a deleted id, so no id is given out twice', () => {
+  new CommandKeys(commandsOnStreams, 1 << 20).assertReplies([
+    ['XADD k 5-0 a b', '5-0'],
+    ['XDEL k 5-0', 1],
+    ['XSETID k 0-1', '-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id'],
+    ['XSETID k 5-0', 'OK'],
+    ['XADD k 5-* c d', '5-1'],
+  ]);
+});
+
 test('no stream is written while a member could not read it', () => {
   const keys = new CommandKeys(commandsOnStreams);
   const refusal =

@@ -257,6 +257,8 @@ function setId(handle: KeyHandle, args: Args): Reply {
   }
   const stream = handle.as('stream');
   if (stream === undefined) throw new CommandError('ERR no such key');
+  if (lastId < stream.metadata.maxDeletedId)
+    throw new CommandError('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
   if (lastId < stream.lastEntryId) {
     throw new CommandError('ERR The ID specified in XSETID is smaller than the target stream top item');
   }
