@@ -18,7 +18,7 @@ import type {
 import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { TimeBounds } from '../core/clock/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
-import type { AdmissionStatus, WaitingClient } from './requests/admission/admission-gate.ts';
+import type { AdmissionStatus } from './requests/admission/admission-gate.ts';
 import type { DroppedNode } from '../core/ring/dropped-nodes.ts';
 import type { Lineage } from '../core/ring/lineage.ts';
 import type { Divergence } from './peers/identity/lineage-guard.ts';
@@ -42,6 +42,8 @@ import type {
 import type { ClientRequests, KeyRequest } from './requests/api/client-request.ts';
 import type {
   KeyEntry,
+  ClientWrite,
+  DeleteRequest,
   PutRequest,
   RangePage,
   RangeRequest,
@@ -55,6 +57,7 @@ import type { Refusal } from './requests/api/write-validation.ts';
 import type { SiblingsApi } from './siblings/siblings-api.ts';
 import type { WorkersApi } from './workers/worker-requests.ts';
 import type { RequestDurations } from './requests/coordinator/request-durations.ts';
+import type { DropCause, WaitingClient } from './requests/admission/departed-clients.ts';
 
 /** A consistent snapshot of several keys. Use `withPages` to read their values, since large values are loaded on demand. */
 export type SnapshotOutcome =
@@ -289,12 +292,12 @@ export interface KeyValueApi {
   /** The batch interface for client requests: all requests of one event-loop tick are submitted in one call. */
   readonly requests: ClientRequests;
   /** `put`, `get` and `delete` send a single request and return a `Promise`. */
-  put(request: PutRequest): Promise<WriteOutcome>;
+  put(request: DirectRequest<PutRequest>): Promise<WriteOutcome>;
   get(request: RequestOptions & { readonly key: Uint8Array }): Promise<ReadOutcome>;
-  delete(request: RequestOptions & { readonly key: Uint8Array }): Promise<WriteOutcome>;
+  delete(request: DirectRequest<DeleteRequest>): Promise<WriteOutcome>;
 
   /** Reads and writes of keys that keep siblings. */
-  readonly siblings: SiblingsApi;
+  readonly siblings: SiblingsApi<Partial<ClientWrite>>;
 
   /**
    * Calls `onChange` as soon as a replica of the key holds a version other than `knownVersion`, and again after each later version. Some calls are
@@ -339,9 +342,9 @@ export interface KeyValueApi {
 /** Atomic updates and snapshot reads, and what the frontends must know to plan them. */
 export interface UpdateApi {
   /** An atomic read-modify-write of one key, by consensus among its replicas. */
-  update<Result>(request: UpdateRequest<Result>): Promise<UpdateOutcome<Result>>;
+  update<Result>(request: DirectRequest<UpdateRequest<Result>>): Promise<UpdateOutcome<Result>>;
   /** An atomic update of several keys. */
-  updateKeys<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>>;
+  updateKeys<Result>(request: DirectRequest<MultiKeyUpdateRequest<Result>>): Promise<UpdateOutcome<Result>>;
   /** Reads a consistent snapshot of several keys. `key` is any one of them, and `keys` lists the others that are known in advance. */
   readSnapshot(request: KeyRequest & Pick<MultiKeyUpdateRequest<unknown>, 'keys'>): Promise<SnapshotOutcome>;
   /**
@@ -379,11 +382,17 @@ export interface AdmissionApi {
   readonly isSaturated: boolean;
   /** Calls `listener` with the number of times that this process has stalled: once immediately, and again after each stall. */
   watchStalls(listener: (stallCount: number) => void): void;
+  /** Whether the process has paused since it had stalled `stallCount` times. A stall of the disk is no pause. */
+  hasPausedSince(stallCount: number): boolean;
   /**
-   * True if the client has disconnected, and may have sent its request before or during a recent stall of this process. Such a request must
-   * not be executed, because the client may since have written a newer value through another node.
+   * True if the client may have given up during a recent stall (requests/admission/departed-clients.ts). Its request must not be executed,
+   * because the client may since have written a newer value through another node.
    */
   isAbandoned(client: WaitingClient): boolean;
+  /** Like `isAbandoned`, and records the drop. If it returns true, the caller must refuse the write. */
+  dropIfAbandoned(client: WaitingClient): boolean;
+  /** Counts and logs a write that a frontend has not started. */
+  recordDrop(cause: DropCause): void;
 }
 
 /** The node's status, for monitoring and diagnosis. It never contacts another node. */
@@ -431,4 +440,16 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
 
   /** Cache eviction; undefined until `startCaches` sets it. */
   caches: CachesApi | undefined;
+}
+
+/** A write of a caller that has no connection, such as a background task or a test. */
+export type DirectRequest<Request extends ClientWrite> = Omit<Request, 'client'> & Partial<ClientWrite>;
+
+/** The node as the frontends see it: a write that does not name its client does not compile. */
+export interface FrontendNodeApi extends NodeApi {
+  readonly siblings: SiblingsApi;
+  put(request: PutRequest): Promise<WriteOutcome>;
+  delete(request: DeleteRequest): Promise<WriteOutcome>;
+  update<Result>(request: UpdateRequest<Result>): Promise<UpdateOutcome<Result>>;
+  updateKeys<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>>;
 }

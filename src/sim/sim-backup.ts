@@ -75,7 +75,11 @@ export async function mergeBackup(
     const originalVersion = toOriginalVersion(record);
     const { tombstone: isDelete, value, contentType, expiresAtMs } = version;
     await client.call(random.pick(cluster.nodes.filter(({ isServing }) => isServing)), (api) =>
-      writeUnlessNewer(api, { key, value, contentType, expiresAtMs }, { originalVersion, isDelete }),
+      writeUnlessNewer(
+        api,
+        { key, value, contentType, expiresAtMs, client: undefined },
+        { originalVersion, isDelete },
+      ),
     );
   }
 }

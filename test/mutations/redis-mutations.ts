@@ -335,7 +335,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-batch-drops-stalled-requests',
     guarantee: 'a request whose client gave up during a stall replaces no newer write, also in a batch',
     file: 'src/frontends/redis/engine/operation-queues.ts',
-    find: 'node.isAbandoned(request.session)',
+    find: 'node.dropIfAbandoned(request.session)',
     replace: 'node === undefined',
     tests: ['src/frontends/redis/transactions/stalled-batch.test.ts'],
   },

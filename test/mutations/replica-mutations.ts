@@ -211,7 +211,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'context-observed',
     guarantee: 'a write gets a later timestamp than its causal context',
     file: 'src/replica/requests/coordinator/request-sender.ts',
-    find: 'if (causalContext !== undefined && !nodeClock.observe(causalContext)) {',
+    find: 'if (causalContext !== undefined && !this.#canFollow(causalContext, arrival)) {',
     replace: 'if (causalContext !== undefined && causalContext.wallMs < 0) {',
     tests: [nodeContext],
   },

@@ -11,6 +11,7 @@ import { CommitOperations } from '../../src/frontends/redis/transactions/commit-
 import { SimulatedRedis } from '../support/redis/simulated-redis.ts';
 import { corruptValue } from '../support/replica/corrupt-value.ts';
 import { second, withSimCluster } from '../support/replica/sim-harness.ts';
+import { ClientPresence } from '../../src/replica/requests/admission/departed-clients.ts';
 
 interface Attempt {
   readonly outcome?: string | undefined;
@@ -26,6 +27,7 @@ function commit(server: DatabaseContext, body: object, { retryOf }: Attempt): Pr
       bufferedBody: Buffer.from(JSON.stringify(body)),
       reservation: new Reservation(new ReplyAccount(server.replyBudget), alwaysNext),
       isDisconnected: false,
+      presence: new ClientPresence(),
       send: () => resolve({ outcome: 'applied' }),
       sendError: refuse,
       refuse,

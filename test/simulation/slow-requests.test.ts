@@ -16,6 +16,7 @@ import { exhaust } from '../support/frontends/reply-budgets.ts';
 import type { SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
 import { bytes } from '../support/replica/sim-harness.ts';
+import { ClientPresence } from '../../src/replica/requests/admission/departed-clients.ts';
 
 const millisecond = 1_000;
 
@@ -53,6 +54,7 @@ function overHttp(method: string, key: string, query = ''): Sender {
       const fail = ({ message }: { readonly message: string }): void => reject(new Error(message));
       const exchange = {
         ...{ method, timeline, requestHeaders: {}, remoteAddress: '', isDisconnected: false },
+        presence: new ClientPresence(),
         clientDeadlineMs: undefined,
         bufferedBody: bytes(method === 'PUT' ? '1' : ''),
         reservation: new Reservation(new ReplyAccount(replyBudget), alwaysNext, { timeline }),

@@ -2,6 +2,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { GatewayClient } from '../operations/redis-gateway.ts';
+import type { ClientPresence } from '../../replica/requests/admission/departed-clients.ts';
 
 const nameLengthMax = 64;
 /** Keyed by a request's headers object, which a connection on the fast path reuses between requests. */
@@ -29,10 +30,12 @@ export function isFromConsole(headers: IncomingHttpHeaders): boolean {
 }
 
 /** Describes the sender of Redis commands. */
-export function identifyClient({
-  req: { headers, socket },
-}: {
-  readonly req: IncomingMessage;
-}): GatewayClient {
-  return { name: findProgramName(headers), isConsole: isFromConsole(headers), socket };
+export function identifyClient(
+  {
+    req: { headers, socket },
+    presence,
+  }: { readonly req: IncomingMessage; readonly presence: ClientPresence },
+  deadlineMs?: number,
+): GatewayClient {
+  return { name: findProgramName(headers), isConsole: isFromConsole(headers), socket, presence, deadlineMs };
 }

@@ -49,6 +49,7 @@ import type { Route } from './route.ts';
 import { serveForwardedTransaction, type TransactionServices } from './keys/transaction-route.ts';
 import type { ClientTlsStatus, PeerTlsStatus, PersistencePaths } from './monitoring/status-routes.ts';
 import { withPermissionRecheck } from './kv/long-poll-exchange.ts';
+import { StallBacklog } from '../operations/stall-backlog.ts';
 
 export interface HttpFrontendConfig {
   readonly valueBytesMax: number;
@@ -187,6 +188,8 @@ export function createHttpFrontend(options: {
       replyBudget,
       observer,
       replyRecorder: new ReplyRecorder(history, node.partitioner, config.redis),
+      stalls: new StallBacklog(node, store),
+      recordDrop: (cause) => node.recordDrop(cause),
       isSaturated: () => node.isSaturated,
       serve,
     },

@@ -11,7 +11,7 @@ import type { NodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { NodeId } from '../../core/config.ts';
-import type { NodeApi } from '../../replica/node-api.ts';
+import type { FrontendNodeApi } from '../../replica/node-api.ts';
 import { backupRoutes, type BackupCopyStore } from './admin/backup-routes.ts';
 import { validateInput } from './validate-input.ts';
 import type { FrontendLoad } from './kv/key-request-context.ts';
@@ -54,9 +54,10 @@ import {
   type PeerTlsStatus,
   type PersistencePaths,
 } from './monitoring/status-routes.ts';
+import { readPendingInput } from '../operations/stall-backlog.ts';
 
 export interface RouterOptions {
-  readonly node: NodeApi;
+  readonly node: FrontendNodeApi;
   readonly store: NodeAccess;
   readonly load: FrontendLoad;
   readonly observer: Observer;
@@ -93,6 +94,11 @@ const listingRoutes: ReadonlySet<Route['name']> = new Set([
   'POST /internal/keys',
   'GET /debug/requests',
 ]);
+
+/** A body with more JSON values can keep the event loop busy for milliseconds. */
+const quickBodyValuesMax = 100;
+/** The wait for the EOF behind such a body takes a few ticks, unless connections keep arriving. */
+const eofWaitMsMax = 50;
 
 export class Router {
   readonly #options: RouterOptions;
@@ -137,7 +143,7 @@ export class Router {
       ...(redis === undefined
         ? []
         : [
-            ...commandsRoutes(redis, valueBytesMax, () => node.wallNow()),
+            ...commandsRoutes(redis, valueBytesMax, () => node.timestampNow()),
             commandWaitRoute({ ...options, redis, streams }),
             ...redisRoutes(redis, pubsubStreams),
           ]),
@@ -252,6 +258,9 @@ export class Router {
     const { hasCommands = false } = route;
     const valuesMax = hasCommands ? jsonLimits.commandValuesMax : jsonLimits.valuesMax;
     const { valueCount, inexactOffsets } = await scanJson(bytes, valuesMax);
+    // A client that closes at once sends only this request. Read its EOF first, or the work on a long pipeline would count as its wait.
+    if (valueCount > quickBodyValuesMax && exchange.req.socket.bytesWritten === 0)
+      await readPendingInput(this.#options.store, eofWaitMsMax);
     releases.push(
       this.#options.heap.json.charge(bytes.length * heapCosts.jsonByte + valueCount * heapCosts.jsonValue),
     );

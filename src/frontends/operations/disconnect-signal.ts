@@ -1,20 +1,30 @@
-/** Tells the requests of an HTTP connection that their client has left, so that a stalled node drops their writes (`stall-detector.ts`). */
+/** Tells the requests of an HTTP connection that their client has left (replica/requests/admission/departed-clients.ts). */
 
 import { setMaxListeners } from 'node:events';
 import type { Socket } from 'node:net';
+import type { ClientPresence } from '../../replica/requests/admission/departed-clients.ts';
 
-const signals = new WeakMap<Socket, AbortSignal>();
+const signals = new WeakMap<Socket | ClientPresence, AbortSignal>();
 
 /** A signal that aborts once the client has closed its side of the connection. All requests of the connection share it. */
 export function watchDisconnect(socket: Socket): AbortSignal {
-  const known = signals.get(socket);
-  if (known !== undefined) return known;
+  return signals.get(socket) ?? createSignal(socket, undefined);
+}
+
+/** Like `watchDisconnect`, but the signal does not abort for a client that has left at once. */
+export function watchGiveUp(socket: Socket, presence: ClientPresence): AbortSignal {
+  return signals.get(presence) ?? createSignal(socket, presence);
+}
+
+function createSignal(socket: Socket, presence: ClientPresence | undefined): AbortSignal {
   const controller = new AbortController();
-  const abort = (): void => controller.abort();
+  const abort = (): void => {
+    if (presence?.hasLeftAtOnce !== true) controller.abort();
+  };
   if (socket.destroyed || socket.readableEnded) abort();
   else socket.once('end', abort).once('close', abort);
   // Each pipelined request listens to the signal.
   setMaxListeners(0, controller.signal);
-  signals.set(socket, controller.signal);
+  signals.set(presence ?? socket, controller.signal);
   return controller.signal;
 }

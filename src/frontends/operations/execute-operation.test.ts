@@ -36,6 +36,7 @@ function workOf(mode: AccessMode, mutation?: Mutation): Operation<string> {
     mode,
     key,
     decide: (held) => ({ mutations, result: Buffer.from(held(key)?.value ?? []).toString() }),
+    client: undefined,
   };
 }
 
@@ -70,6 +71,7 @@ test('an unfinished operation continues in every mode', async () => {
       mode,
       key,
       decide: (...run) => (parts-- > 0 ? 'unfinished' : decide(...run)),
+      client: undefined,
     };
     assert.equal((await executeOperation(await storeWithCart(), work)).kind, 'done', mode);
     assert.ok(parts < 0, mode);
@@ -80,7 +82,12 @@ test('nothing is decided or written after a read that too few replicas answered'
   for (const mode of ['read', 'plain read', 'plain delete', 'touch'] as const) {
     const store = await storeWithCart();
     store.node.read = () => Promise.resolve(quorumNotMet);
-    const outcome = await executeOperation(store, { mode, key, decide: () => assert.fail('it was decided') });
+    const outcome = await executeOperation(store, {
+      mode,
+      key,
+      decide: () => assert.fail('it was decided'),
+      client: undefined,
+    });
     assert.equal(outcome.kind === 'refused' && outcome.code, 'QUORUM_NOT_MET', mode);
   }
 });
@@ -116,6 +123,7 @@ test('plain writes of several keys share a batch, each has its own outcome, and 
     key,
     decide: () => ({ mutations, result: '' }),
     onWritten: (written, at) => void (told[at] = written),
+    client: undefined,
   });
   assert.deepEqual([outcome.kind, told, store.node.batchSizes], ['unknown', Object.values(outcomes), [3]]);
 });

@@ -13,7 +13,7 @@ import { noDot } from '../../core/record/dot.ts';
 import { computeExpiryUpdateTimes } from '../../core/record/expiry-update.ts';
 import { findSiblingTime } from '../../core/siblings/sibling-record.ts';
 import { exactTime, type TimeBounds } from '../../core/clock/time-bounds.ts';
-import type { NodeApi } from '../../replica/node-api.ts';
+import type { FrontendNodeApi } from '../../replica/node-api.ts';
 import {
   DelegatingPageLoader,
   pagesUnavailableRefusal,
@@ -86,7 +86,7 @@ export interface Operation<Result> extends Omit<MultiKeyUpdateRequest<Result>, '
 
 /** A frontend's access to the node. */
 export interface NodeAccess extends EventLoop {
-  readonly node: NodeApi;
+  readonly node: FrontendNodeApi;
   readonly batcher: RequestBatcher;
   /** Returns the wall-clock time in milliseconds. */
   readonly wallNow: () => number;
@@ -94,7 +94,7 @@ export interface NodeAccess extends EventLoop {
 
 /** Creates a `NodeAccess`. Quorum reads and writes are sent to `requests`. */
 export function createNodeAccess(
-  node: NodeApi,
+  node: FrontendNodeApi,
   wallNow: () => number,
   requests = node.requests,
   eventLoop = processEventLoop,

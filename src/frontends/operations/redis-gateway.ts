@@ -5,12 +5,16 @@ import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 import type { KeyMutation, UpdateInput } from '../../replica/requests/api/update-request.ts';
 import type { User } from '../access/users.ts';
 import type { Reservation } from '../memory/reservation.ts';
+import type { ClientPresence } from '../../replica/requests/admission/departed-clients.ts';
 
 export interface GatewayClient {
   /** The name of the client's program; empty if unknown. */
   readonly name: string;
   readonly isConsole: boolean;
   readonly socket: Socket;
+  readonly presence: ClientPresence;
+  /** See `WaitingClient.clientDeadlineMs`. */
+  readonly deadlineMs: number | undefined;
 }
 
 export interface GatewayRequest {
@@ -21,7 +25,7 @@ export interface GatewayRequest {
   readonly isReadOnly?: boolean;
   readonly user: User | undefined;
   readonly address: string;
-  readonly client?: GatewayClient;
+  readonly client: GatewayClient | undefined;
   /** The reservation to which the replies are charged. Without it, their memory is not limited. */
   readonly reservation?: Reservation;
 }

@@ -21,7 +21,7 @@ test('all requests of a tick are passed in one batch, and the node then flushes 
   const key = new TextEncoder().encode('key');
   const onThrown = (error: unknown): void => assert.fail(String(error));
   gathering.read({ ...createRead(murmur3, { key }, () => {}), onThrown });
-  gathering.write({ ...createWrite(murmur3, { key, value: key }, () => {}), onThrown });
+  gathering.write({ ...createWrite(murmur3, { key, value: key, client: undefined }, () => {}), onThrown });
   gathering.read({ ...createRead(murmur3, { key }, () => {}), onThrown });
   assert.deepEqual(calls, []);
   await new Promise((resolve) => setImmediate(resolve));

@@ -8,7 +8,7 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
-import type { WaitingClient } from '../../replica/requests/admission/admission-gate.ts';
+import { ClientPresence, type WaitingClient } from '../../replica/requests/admission/departed-clients.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import type { Span } from '../../ports/tracing.ts';
@@ -21,7 +21,7 @@ import type { GatewayRequest } from '../operations/redis-gateway.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
 import { unmapIpv4 } from '../sockets/socket-address.ts';
 import type { StepDownCause } from '../../replica/advertised-node/master-tracker.ts';
-import type { NodeApi } from '../../replica/node-api.ts';
+import type { FrontendNodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { CommandError, ProtocolVersion, Reply } from './protocol/reply.ts';
 import { toStoredKey, type Database } from './databases/database.ts';
@@ -162,13 +162,16 @@ export interface SessionOptions {
   readonly localAddress: string;
   /** Whether the session runs requests that were forwarded from another region or worker. Such requests are never forwarded again. */
   readonly isForwarded?: boolean;
+  /** For a client without a Redis connection, its presence on the connection that it does have. */
+  readonly presence?: ClientPresence | undefined;
+  readonly clientDeadlineMs?: number | undefined;
 }
 
 export class Session implements WaitingClient {
   readonly id: number;
   /** The view of the client's database. */
   server: DatabaseContext;
-  readonly node: NodeApi;
+  readonly node: FrontendNodeApi;
   readonly address: string;
   readonly localAddress: string;
   connectedAtMs: number;
@@ -205,11 +208,8 @@ export class Session implements WaitingClient {
   isClosing = false;
   /** Whether the client has closed its side of the connection. If so, its queued requests may be skipped. */
   isDisconnected = false;
-  /**
-   * The number of process stalls known to have ended before the client's latest input was sent. The connection updates this
-   * count.
-   */
-  stallCountAtSend: number | undefined = undefined;
+  readonly presence: ClientPresence;
+  readonly clientDeadlineMs: number | undefined;
   readonly isForwarded: boolean;
   /** For a client in another region, the version id that the client wrote to each stored key. Undefined for a local client. */
   readonly writtenVersions: Map<string, Dot> | undefined;
@@ -237,11 +237,17 @@ export class Session implements WaitingClient {
     this.node = options.server.node;
     this.address = unmapIpv4(options.address);
     this.localAddress = unmapIpv4(options.localAddress);
+    this.presence = options.presence ?? new ClientPresence();
+    this.clientDeadlineMs = options.clientDeadlineMs;
     this.isForwarded = options.isForwarded === true;
     this.writtenVersions = this.isForwarded ? new Map() : undefined;
     this.subscriptions = new SessionSubscriptions(this);
     this.connectedAtMs = options.server.wallNow();
     this.lastCommandAtMs = this.connectedAtMs;
+  }
+
+  get stallCountAtSend(): number {
+    return this.presence.stallCountAtSend;
   }
 
   /** The address of the client without its port. */
@@ -404,11 +410,11 @@ export class Session implements WaitingClient {
 }
 
 /** Whether two stored keys can be updated atomically together. */
-export function canUpdateAtomically(node: NodeApi, key: Uint8Array, other: Uint8Array): boolean {
+export function canUpdateAtomically(node: FrontendNodeApi, key: Uint8Array, other: Uint8Array): boolean {
   return node.supportsTransactions || equalBytes(key, other) || isInGroup(node, node.groupOf(key), other);
 }
 
-function isInGroup(node: NodeApi, group: Uint8Array | undefined, key: Uint8Array): boolean {
+function isInGroup(node: FrontendNodeApi, group: Uint8Array | undefined, key: Uint8Array): boolean {
   const keyGroup = node.groupOf(key);
   return group !== undefined && keyGroup !== undefined && equalBytes(group, keyGroup);
 }

@@ -25,7 +25,7 @@ test('a rerun waits for no further lease or queue', async ({ mock }) => {
   } as unknown as RoundOptions;
   const queues = new KeyQueues<PendingUpdate>(clock, (batch) => new BatchRounds(batch, options).start());
   const add = (name: string): PendingUpdate => {
-    const request = { key: bytes(name), decide: () => assert.fail() };
+    const request = { key: bytes(name), decide: () => assert.fail(), client: undefined };
     const update = new PendingUpdate(
       { request, purpose: 'request', timeoutMs: 1_000, onOutcome: () => undefined },
       { clock, partitioner: murmur3 } as unknown as UpdateContext,

@@ -17,7 +17,11 @@ for (const [behind, waitMs] of [
     const clock = new ManualClock();
     const outcomes: Outcome[] = [];
     let [timeouts, waitedMs] = [0, 0];
-    const request = { key: Uint8Array.of(1), decide: () => ({ mutations: [], result: undefined }) };
+    const request = {
+      key: Uint8Array.of(1),
+      decide: () => ({ mutations: [], result: undefined }),
+      client: undefined,
+    };
     const change = new PendingUpdate(
       { request, purpose: 'request', timeoutMs, onOutcome: (outcome) => outcomes.push(outcome) },
       {

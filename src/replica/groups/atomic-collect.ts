@@ -129,6 +129,7 @@ async function readAtomically(
       mutations: [],
       result: busy.map((record) => [record, { kind: 'chosen', value: getValue(record.key) }] as const),
     }),
+    client: undefined,
   });
   return new Map(outcome.kind === 'done' ? outcome.result : []);
 }

@@ -222,10 +222,10 @@ test('keys of groups are unavailable until a new cluster is founded', async () =
   });
   const key = bytes('{m}1');
   const outcomes = [
-    await groups.updateKeys({ key, decide: () => ({ mutations: [], result: undefined }) }),
+    await groups.updateKeys({ key, decide: () => ({ mutations: [], result: undefined }), client: undefined }),
     await groups.readSnapshot({ key }),
     await new Promise<WriteOutcome>((resolve) =>
-      groups.requests.put([createDelete(murmur3, { key }, resolve)]),
+      groups.requests.put([createDelete(murmur3, { key, client: undefined }, resolve)]),
     ),
     await new Promise<ReadOutcome>((resolve) => groups.requests.get([createRead(murmur3, { key }, resolve)])),
   ];

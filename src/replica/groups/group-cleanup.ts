@@ -76,6 +76,7 @@ export function removeExpiredKeys(
             : { kind: 'keep' };
         return { mutation, result: mutation.kind === 'put-trees' ? mutation.trees[0] : undefined };
       },
+      client: undefined,
     }),
   );
 }

@@ -89,6 +89,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
       mutation: treeOf(value).applyMutations([put], { dot, nowMs }),
       result: undefined,
     }),
+    client: undefined,
   });
   letGo();
   assert.equal(await late, undefined);

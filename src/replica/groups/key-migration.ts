@@ -31,7 +31,7 @@ import { copyKey, keyBytes, keyView, keyToString } from '../../core/record/key-b
 import type { StoredRecord } from '../../core/record/record.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
-import type { NodeApi } from '../node-api.ts';
+import type { FrontendNodeApi, NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
 import {
@@ -50,7 +50,7 @@ import type { MutationContext, GroupTree, MigrationState } from './group-tree.ts
 /** Requests on whole records, below the layer that implements key groups. */
 export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
   readonly requests: ClientRequests;
-  readonly updateRecords: NodeApi['updateKeys'];
+  readonly updateRecords: FrontendNodeApi['updateKeys'];
   /** See `NodeApi.supportsTransactions`. While it returns false, an update may access only one record. */
   readonly supportsTransactions: () => boolean;
   /** Whether the cluster's compatibility level allows group entries to store write times. */
@@ -147,6 +147,7 @@ export class KeyMigration {
       await this.#updateRecord({
         key,
         decide: (current) => ({ mutation: toMutation(current), result: undefined }),
+        client: undefined,
       }),
     );
   }
@@ -172,6 +173,7 @@ export class KeyMigration {
       key,
       isRewrite: true,
       decide: (current) => ({ mutation: { kind: 'keep' }, result: current?.dot }),
+      client: undefined,
     });
     if (rewriteOutcome.kind !== 'done') return toMigrationRefusal(rewriteOutcome);
     const readOutcome = await read({ key });
@@ -248,6 +250,7 @@ export class KeyMigration {
         const { mutation, result } = decide(openTree(current, groupKey), dot);
         return { mutations: [{ key: groupKey, mutation }], result };
       },
+      client: undefined,
     });
   }
 

@@ -12,12 +12,13 @@ import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messa
 import { createRefusal } from '../../protocol/message-codec.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { regionLimits } from '../regions/region-limits.ts';
-import type { WaitingClient } from '../requests/admission/admission-gate.ts';
+import { ClientPresence, type WaitingClient } from '../requests/admission/departed-clients.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
 import type { CallResult, OnResult } from './rpc/remote-calls.ts';
 
 /** The client of a request that a peer has forwarded to this node. */
 export interface RemoteClient extends WaitingClient {
+  readonly presence: ClientPresence;
   /** Called once, when the client disconnects or its node becomes unreachable. */
   onGone: () => void;
 }
@@ -30,7 +31,7 @@ export interface ForwardedRequest {
   readonly content: Uint8Array;
   /** How long to wait for the reply. The default is long enough for any non-blocking request. */
   readonly timeoutMs?: number | undefined;
-  /** Aborts when the client disconnects. */
+  /** Aborts when the client may have given up. The receiver then takes it for disconnected. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -188,6 +189,7 @@ export class ForwardedRequests {
 }
 
 class ForwardedClient implements RemoteClient {
+  readonly presence = new ClientPresence();
   isDisconnected = false;
   onGone = (): void => undefined;
 

@@ -4,6 +4,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import type { Sibling } from '../../core/siblings/sibling-state.ts';
 import type {
+  ClientWrite,
   PutRequest,
   ReadOutcome,
   RequestOptions,
@@ -39,7 +40,7 @@ export type SiblingWriteOutcome = WriteOutcome & { readonly context?: string };
 
 type SiblingOptions = Omit<RequestOptions, 'context' | 'originalVersion' | 'onDotAssigned'>;
 
-export interface SiblingsApi {
+export interface SiblingsApi<Writer extends Partial<ClientWrite> = ClientWrite> {
   /** The keys that keep siblings. Use this interface for these keys, and ordinary reads and writes for all other keys. */
   readonly keys: SiblingKeys;
   /** True if every member can store expiry updates (core/siblings/sibling-expiry.ts). */
@@ -47,7 +48,8 @@ export interface SiblingsApi {
   read(request: SiblingOptions & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
   /** Replaces the siblings that the context covers. All other siblings are kept alongside the new value. */
   write(
-    request: SiblingOptions &
+    request: Writer &
+      SiblingOptions &
       Omit<PutRequest, keyof RequestOptions> & { readonly context?: string | undefined },
   ): Promise<SiblingWriteOutcome>;
   /**
@@ -55,14 +57,15 @@ export interface SiblingsApi {
    * whether before or after this write. Requires `storesExpiryUpdates`.
    */
   updateExpiry(
-    request: SiblingOptions & {
-      readonly key: Uint8Array;
-      readonly dots: readonly Dot[];
-      readonly expiresAtMs: number;
-    },
+    request: Writer &
+      SiblingOptions & {
+        readonly key: Uint8Array;
+        readonly dots: readonly Dot[];
+        readonly expiresAtMs: number;
+      },
   ): Promise<WriteOutcome>;
   /** Deletes the siblings that the context covers. Without a context, reads the key first and deletes the siblings that it finds. */
   delete(
-    request: SiblingOptions & { readonly key: Uint8Array; readonly context?: string | undefined },
+    request: Writer & SiblingOptions & { readonly key: Uint8Array; readonly context?: string | undefined },
   ): Promise<SiblingWriteOutcome>;
 }

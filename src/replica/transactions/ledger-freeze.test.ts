@@ -19,6 +19,7 @@ for (const quorum of [
           mutations: keys.map((key) => ({ key, mutation: { kind: 'put', value: bytes(text) } })),
           result: undefined,
         }),
+        client: undefined,
       });
       assert.equal((await node(1).updateKeys(request('1'))).kind, 'done');
       const freeze = (msMax: number): Promise<readonly (() => boolean)[]> =>

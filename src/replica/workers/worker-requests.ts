@@ -28,7 +28,7 @@ import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from '../regions/region-limits.ts';
-import type { WaitingClient } from '../requests/admission/admission-gate.ts';
+import type { WaitingClient } from '../requests/admission/departed-clients.ts';
 import type { StallDetector } from '../requests/admission/stall-detector.ts';
 
 /** A declined request has changed nothing. */

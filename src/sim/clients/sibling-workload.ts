@@ -160,7 +160,9 @@ export class SiblingWriter {
     const write: Write = { id, replacedIds, isDelete, isAcknowledged: false, isRefused: false };
     writes.push(write);
     const outcome = await this.#call((api) =>
-      isDelete ? api.delete({ key, context }) : api.write({ key, value: encodeId(id), context }),
+      isDelete
+        ? api.delete({ key, context, client: undefined })
+        : api.write({ key, value: encodeId(id), context, client: undefined }),
     );
     write.isAcknowledged = outcome.kind === 'stored';
     write.isRefused = outcome.kind === 'refused' || outcome.kind === 'not-sent';

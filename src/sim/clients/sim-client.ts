@@ -11,7 +11,7 @@ import type {
   RequestOptions,
   WriteOutcome,
 } from '../../replica/requests/api/request-outcomes.ts';
-import type { WaitingClient } from '../../replica/requests/admission/admission-gate.ts';
+import type { WaitingClient } from '../../replica/requests/admission/departed-clients.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import type { History, NoReply, ReadOperation, WriteOperation } from './history.ts';
 import type { SimBatcher } from './sim-batcher.ts';

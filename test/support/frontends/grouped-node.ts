@@ -4,7 +4,7 @@ import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { keyBytes } from '../../../src/core/record/key-bytes.ts';
 import { murmur3 } from '../../../src/core/ring/partitioner.ts';
-import type { NodeApi } from '../../../src/replica/node-api.ts';
+import type { FrontendNodeApi, NodeApi } from '../../../src/replica/node-api.ts';
 import { toMultiKeyRequest } from '../../../src/replica/requests/api/update-request.ts';
 import { createDelete, createRead, createWrite } from '../../../src/replica/requests/api/client-request.ts';
 import type { MemoryNode } from './memory-node.ts';
@@ -26,7 +26,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     config: () => ({ quorum: node.ring().quorum, members: [], valueBytesMax: 1 << 20 }),
   });
   const { requests } = grouped;
-  const overrides: Partial<NodeApi> = {
+  const overrides: Partial<FrontendNodeApi> = {
     requests,
     get: (request) => new Promise((resolve) => requests.get([createRead(murmur3, request, resolve)])),
     put: (request) => new Promise((resolve) => requests.put([createWrite(murmur3, request, resolve)])),
@@ -39,7 +39,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     scan: (request) => grouped.scan(request),
     watch: (...watch) => grouped.watch(...watch),
   };
-  const proxy = new Proxy<NodeApi>(node, {
+  const proxy = new Proxy<FrontendNodeApi>(node, {
     get: (_, name): unknown => {
       if (Object.hasOwn(overrides, name)) return Reflect.get(overrides, name) as unknown;
       const value: unknown = Reflect.get(node, name, node);

@@ -35,6 +35,7 @@ import type {
   PeerStatus,
   SnapshotOutcome,
   RingStatus,
+  DirectRequest,
 } from '../../../src/replica/node-api.ts';
 import type { Readiness } from '../../../src/replica/operator/readiness.ts';
 import type {
@@ -132,7 +133,7 @@ export class MemoryNode implements NodeApi {
   /** The reasons why this node is not safe to stop; empty if it is safe. */
   stopBlockers: readonly string[] = [];
   /** The client requests received, in order of arrival. */
-  readonly puts: PutRequest[] = [];
+  readonly puts: DirectRequest<PutRequest>[] = [];
   readonly gets: (RequestOptions & { readonly key: Uint8Array })[] = [];
   /** The number of requests in each batch. */
   readonly batchSizes: number[] = [];
@@ -174,7 +175,7 @@ export class MemoryNode implements NodeApi {
     return this.wallMs;
   }
 
-  put(request: PutRequest): Promise<WriteOutcome> {
+  put(request: DirectRequest<PutRequest>): Promise<WriteOutcome> {
     this.puts.push(request);
     if (this.write !== undefined) return this.write(request);
     const { key, value, contentType, expiresAtMs } = request;
@@ -228,8 +229,8 @@ export class MemoryNode implements NodeApi {
   /** The version ids of update attempts that took effect although the client received no reply. */
   readonly unacknowledgedAttempts: Dot[] = [];
 
-  update<Answer>(request: UpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> {
-    return this.changeRecords(toMultiKeyRequest(request));
+  update<Answer>(request: DirectRequest<UpdateRequest<Answer>>): Promise<UpdateOutcome<Answer>> {
+    return this.changeRecords(toMultiKeyRequest({ client: undefined, ...request }));
   }
 
   /** Runs the `decide` callback twice, as a coordinator does on a retry, and applies the second result. */
@@ -430,6 +431,9 @@ export class MemoryNode implements NodeApi {
   onStall: (stalls: number) => void = () => {};
 
   isAbandoned: NodeApi['isAbandoned'] = () => false;
+  dropIfAbandoned: NodeApi['dropIfAbandoned'] = () => false;
+  hasPausedSince: NodeApi['hasPausedSince'] = () => false;
+  recordDrop: NodeApi['recordDrop'] = () => {};
 
   watchStalls(listener: (stalls: number) => void): void {
     this.onStall = listener;

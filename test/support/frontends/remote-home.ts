@@ -6,6 +6,7 @@
 import type { ForwardOutcome, ForwardHandler } from '../../../src/replica/peers/forwarded-requests.ts';
 import type { HomeApi, HomeRegionRequest } from '../../../src/replica/regions/home-forwarder.ts';
 import type { MemoryNode } from './memory-node.ts';
+import { ClientPresence } from '../../../src/replica/requests/admission/departed-clients.ts';
 
 export class RemoteHome {
   /** The requests forwarded to the home region, in order. */
@@ -51,7 +52,7 @@ export class RemoteHome {
     if (this.cannedReply !== undefined || execute === undefined) {
       return this.cannedReply ?? { kind: 'refused', code: 'NOT_READY', message: 'nobody serves' };
     }
-    const client = { isDisconnected: false, onGone: () => {} };
+    const client = { isDisconnected: false, presence: new ClientPresence(), onGone: () => {} };
     request.signal?.addEventListener('abort', () => {
       client.isDisconnected = true;
       client.onGone();

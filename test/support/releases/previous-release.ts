@@ -17,6 +17,7 @@ import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import { missing, systemOnly } from '../skips.ts';
 import { installCached, npm } from './install-cache.ts';
 import type { Release } from './release-list.ts';
+import type { AdmissionApi } from '../../../src/replica/node-api.ts';
 import renamed from './renamed-members.json' with { type: 'json' };
 
 const repository = path.join(import.meta.dirname, '../../..');
@@ -43,6 +44,15 @@ const renamedMembers: readonly RenamedMember[] = [
   { file: 'replica/node.ts', type: 'DynamoNode', former: 'takesSteps', present: 'supportsTransactions' },
   { file: 'core/record/record.ts', type: 'StoredRecord', former: 'isOpen', present: 'isIntent' },
 ];
+
+/** What today's frontends call, and releases before 0.8.0 lack. Later releases hide these with fields of their own. */
+const admissionDefaults: Partial<AdmissionApi> & ThisType<AdmissionApi> = {
+  hasPausedSince: () => true,
+  recordDrop: () => {},
+  dropIfAbandoned(client) {
+    return this.isAbandoned(client);
+  },
+};
 
 /** Packages that a release imports at run time but lists as development dependencies, because its build bundles them. */
 const bundledPackages = ['commander', 'wasmoon-lua5.1', 'zod'];
@@ -106,6 +116,7 @@ export async function loadPreviousRelease({
   // The simulator's clients ask a node for its partitioner. Releases before there was a choice always use murmur3.
   const { prototype } = loaded.DynamoNode;
   if (level < levelOfPartitioners) Object.defineProperty(prototype, 'partitioner', { value: murmur3 });
+  Object.assign(prototype, admissionDefaults);
   return { nodes: { ...loaded, level }, folder };
 }
 

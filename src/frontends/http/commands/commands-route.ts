@@ -47,7 +47,7 @@ const argumentCodec: ArgumentCodec = {
 export function commandsRoutes(
   redis: RedisGateway,
   bodyBytesMax: number,
-  wallNow: () => number,
+  timestampNow: () => number,
 ): readonly Route[] {
   const runRoute = routeWithCommands(
     'POST /commands',
@@ -60,7 +60,7 @@ export function commandsRoutes(
         return command;
       });
       // Do not run the commands after the client's deadline, since it may already have retried through another node.
-      if (wallNow() > (exchange.clientDeadlineMs ?? Infinity))
+      if (timestampNow() > (exchange.clientDeadlineMs ?? Infinity))
         throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
       const { user, remoteAddress: address, reservation } = exchange;
       const replies = await redis.run({
@@ -69,7 +69,7 @@ export function commandsRoutes(
         user,
         address,
         reservation,
-        client: identifyClient(exchange),
+        client: identifyClient(exchange, exchange.clientDeadlineMs),
       });
       return {
         type: jsonType,

@@ -23,6 +23,9 @@ import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts
 import type { FrontendLoad } from '../kv/key-request-context.ts';
 import { STATUS_CODES } from './node-http.ts';
 import type { ReplyRecorder } from '../kv/reply-recorder.ts';
+import type { DepartureTimer, StallHistory } from '../../operations/departure-timer.ts';
+import type { ClientPresence, DropCause } from '../../../replica/requests/admission/departed-clients.ts';
+import { clientGoneRefusal } from '../../../replica/requests/api/write-validation.ts';
 
 export interface PipelineLimits {
   /** Maximum unfinished requests per connection. A request counts from when it starts until its reply is flushed. */
@@ -46,6 +49,8 @@ export interface ConnectionContext {
   readonly replyBudget: ReplyBudget;
   readonly observer: Observer;
   readonly replyRecorder: ReplyRecorder;
+  readonly stalls: StallHistory;
+  readonly recordDrop: (cause: DropCause) => void;
   /** Whether the node's admission queue is so long that a connection should run only one request at a time. */
   readonly isSaturated: () => boolean;
   /** Handles a request once it is allowed to start. The reply may be sent asynchronously. */
@@ -96,6 +101,9 @@ export class ClientConnection implements ReplyConnection {
   readonly #stallTimer: ReadStallTimer;
   readonly #socket: Socket;
   readonly #context: ConnectionContext;
+  readonly #departure: DepartureTimer;
+  /** The running request, unless it has waited behind another. Only then is the time of its upload no wait for the client. */
+  #firstReply: ClientReply | undefined;
   #queue: ClientReply[] = [];
   #runningCount = 0;
   /** Whether a request other than GET or HEAD is running. If so, no other request may start. */
@@ -111,7 +119,8 @@ export class ClientConnection implements ReplyConnection {
   #isClosed = false;
   #lastUsedMs = Date.now();
 
-  constructor(socket: Socket, context: ConnectionContext) {
+  constructor(socket: Socket, context: ConnectionContext, departure: DepartureTimer) {
+    this.#departure = departure;
     this.#socket = socket;
     this.#context = context;
     this.account = new ReplyAccount(context.replyBudget);
@@ -121,6 +130,13 @@ export class ClientConnection implements ReplyConnection {
       if (this.#isPaused) socket.pause();
     });
     socket.on('close', () => this.#onSocketClosed());
+    const onLeft = (): void => departure.onClientLeft(this.#firstReply?.timeline.explain().phasesMs.upload);
+    // The other listeners must already know how the client has left.
+    socket.prependListener('end', onLeft).prependListener('error', onLeft);
+  }
+
+  get presence(): ClientPresence {
+    return this.#departure.presence;
   }
 
   /** Whether the connection has failed, so that no further request can be read from it. */
@@ -169,6 +185,7 @@ export class ClientConnection implements ReplyConnection {
   onReplying(reply: ClientReply, bodyBytes: number): void {
     if (this.#isClosed || reply.phase !== 'running') return;
     reply.phase = 'answered';
+    this.#firstReply = undefined;
     this.record(reply, bodyBytes);
     reply.outputBytes = bodyBytes + replyOverheadBytes;
     if (bodyBytes > unreservedBytesMax || reply.activeReservation !== undefined)
@@ -265,6 +282,7 @@ export class ClientConnection implements ReplyConnection {
   }
 
   destroy(): void {
+    this.#departure.onNodeClosed();
     this.#socket.destroy();
   }
 
@@ -283,12 +301,19 @@ export class ClientConnection implements ReplyConnection {
     const { limits, load, serve } = this.#context;
     reply.phase = 'running';
     reply.startedAtMs = performance.now();
+    if (this.#runningCount === 0 && !this.#isPumping) {
+      this.#departure.onIdleInput(reply.startedAtMs);
+      this.#firstReply = reply;
+    }
     this.#runningCount++;
     this.#isWriteRunning = !isRead(reply);
     if (load.stopping) {
       refuseNotApplied(reply, { code: 'STOPPING', message: 'this node is stopping; use another node' });
     } else if (load.requests > limits.requestsMax) {
       refuseNotApplied(reply, { code: 'OVERLOADED', message: 'this node has too many requests in flight' });
+    } else if (this.presence.hasDroppedWrite) {
+      if (!isRead(reply)) this.#context.recordDrop('earlier-drop');
+      refuseNotApplied(reply, clientGoneRefusal);
     } else {
       serve(reply);
     }
@@ -299,8 +324,13 @@ export class ClientConnection implements ReplyConnection {
     const mustPause = this.#queue.length > 0 || this.#failure !== undefined;
     if (mustPause !== this.#isPaused) {
       this.#isPaused = mustPause;
-      if (mustPause) this.#socket.pause();
-      else this.#socket.resume();
+      if (mustPause) {
+        this.#departure.onReadingPaused();
+        this.#socket.pause();
+      } else {
+        this.#departure.onReadingResumed();
+        this.#socket.resume();
+      }
     }
     // If requests are held but none is running, they are waiting for the client to read its replies.
     const isReadStalled = this.#queue.length > 0 && this.#runningCount === 0;
@@ -318,6 +348,7 @@ export class ClientConnection implements ReplyConnection {
     this.account.close();
     load.requests -= this.#runningCount + this.#queue.length;
     load.outputBytes -= this.#unflushedBytes;
+    for (const reply of this.#queue) if (!isRead(reply)) this.#context.recordDrop('reset');
     this.#queue = [];
   }
 
@@ -334,7 +365,7 @@ export class ClientConnection implements ReplyConnection {
 
   #disconnect(reason: string): void {
     this.#context.observer.count(`http.disconnected.${reason}`);
-    this.#socket.destroy();
+    this.destroy();
   }
 }
 

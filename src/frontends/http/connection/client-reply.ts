@@ -14,12 +14,13 @@ import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { Reservation, type ReplyAccount, type ReplyOrder } from '../../memory/reservation.ts';
 import { unmapIpv4 } from '../../sockets/socket-address.ts';
-import { watchDisconnect } from '../../operations/disconnect-signal.ts';
+import { watchGiveUp } from '../../operations/disconnect-signal.ts';
 import { admitBody, BodyReader, type PendingBody } from './body-reader.ts';
 import { renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyRequestContext, FrontendLoad, BodyLimits } from '../kv/key-request-context.ts';
 import { parseDeadlineMs } from '../kv/key-headers.ts';
 import { ServerResponse } from './node-http.ts';
+import type { ClientPresence } from '../../../replica/requests/admission/departed-clients.ts';
 
 /**
  * The phase of a request and its reply. `queued`: waiting to start. `running`: a handler is working on it. `answered`: written to the socket,
@@ -34,6 +35,7 @@ export interface ReplyConnection {
   readonly isStopping: boolean;
   readonly lingerMs: number;
   readonly account: ReplyAccount;
+  readonly presence: ClientPresence;
   /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
   setPendingBody(body: PendingBody | undefined): void;
   /** Adds a request to the node's statistics, at most once. */
@@ -100,8 +102,13 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyR
     return this.destroyed || this.req.socket.readableEnded;
   }
 
-  get disconnectSignal(): AbortSignal {
-    return watchDisconnect(this.req.socket);
+  get presence(): ClientPresence {
+    assert(this.clientConnection !== undefined, 'expected a connection before a request runs');
+    return this.clientConnection.presence;
+  }
+
+  get giveUpSignal(): AbortSignal {
+    return watchGiveUp(this.req.socket, this.presence);
   }
 
   get clientDeadlineMs(): number | undefined {

@@ -20,19 +20,21 @@ import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { unmapIpv4 } from '../../sockets/socket-address.ts';
-import { watchDisconnect } from '../../operations/disconnect-signal.ts';
+import { watchGiveUp } from '../../operations/disconnect-signal.ts';
 import { ReadStallTimer, replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
 import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyRequestContext } from '../kv/key-request-context.ts';
 import { parseDeadlineMs } from '../kv/key-headers.ts';
 import { STATUS_CODES } from './node-http.ts';
 import { FastPathRequestReader, type FastPathRequest } from './fast-path-request.ts';
+import type { DepartureTimer } from '../../operations/departure-timer.ts';
 
 export interface FastPathOptions {
   readonly context: Pick<ConnectionContext, 'limits' | 'load' | 'observer' | 'replyRecorder' | 'replyBudget'>;
   readonly bodyBytesMax: number;
   readonly bodyBytesInFlightMax: number;
   readonly keepAliveMs: number;
+  readonly departure: DepartureTimer;
   /** Handles one request, and replies through `exchange`, possibly asynchronously. */
   readonly serve: (exchange: KeyRequestContext, target: string) => void;
   /** Hands the connection over to `node:http`. All unparsed bytes have been put back in the socket's buffer. */
@@ -41,6 +43,7 @@ export interface FastPathOptions {
 
 export class FastPathConnection {
   readonly account: ReplyAccount;
+  readonly departure: DepartureTimer;
   readonly #stallTimer: ReadStallTimer;
   readonly #socket: Socket;
   readonly #options: FastPathOptions;
@@ -60,6 +63,7 @@ export class FastPathConnection {
   constructor(socket: Socket, options: FastPathOptions) {
     this.#socket = socket;
     this.#options = options;
+    this.departure = options.departure;
     this.account = new ReplyAccount(options.context.replyBudget);
     this.#stallTimer = new ReadStallTimer(socket, options.context);
     const keepAliveSeconds = Math.floor(options.keepAliveMs / 1_000);
@@ -79,8 +83,8 @@ export class FastPathConnection {
     return unmapIpv4(this.#socket.remoteAddress ?? '');
   }
 
-  get disconnectSignal(): AbortSignal {
-    return watchDisconnect(this.#socket);
+  get giveUpSignal(): AbortSignal {
+    return watchGiveUp(this.#socket, this.departure.presence);
   }
 
   get idleSinceMs(): number | undefined {
@@ -89,6 +93,7 @@ export class FastPathConnection {
   }
 
   destroy(): void {
+    this.departure.onNodeClosed();
     this.#socket.destroy();
   }
 
@@ -128,6 +133,7 @@ export class FastPathConnection {
     exchange.reservation.resize(body.length);
     const queuedBytes = body.length + replyOverheadBytes;
     load.outputBytes += queuedBytes;
+    this.departure.onReadingPaused();
     this.#socket.pause();
     this.#stallTimer.start();
     // The callback of an empty write runs once all earlier writes are flushed. If they are never flushed, the callback may never run.
@@ -137,6 +143,7 @@ export class FastPathConnection {
       this.#isFlushing = false;
       if (this.#socket.destroyed) return;
       this.#socket.setTimeout(this.#options.keepAliveMs);
+      this.departure.onReadingResumed();
       if (!this.#needsHandOver) this.#socket.resume();
       this.#onFlushed(shouldClose);
     });
@@ -166,6 +173,7 @@ export class FastPathConnection {
     this.#socket.unshift(packet);
     this.#needsHandOver = true;
     if (this.#exchange === undefined && !this.#isFlushing) this.#handOver();
+    else this.departure.onReadingPaused();
   };
 
   #run(request: FastPathRequest): void {
@@ -173,6 +181,7 @@ export class FastPathConnection {
     const { load } = context;
     const exchange = new FastPathExchange(this, request);
     this.#exchange = exchange;
+    this.departure.onIdleInput(exchange.startedAtMs);
     load.requests++;
     this.#bodyBytes = request.body.length;
     load.bodyBytes += this.#bodyBytes;
@@ -213,17 +222,20 @@ export class FastPathConnection {
     socket.off('data', this.#onData).off('end', this.#onEnd).off('close', this.#onClose);
     socket.off('error', this.#onError).off('timeout', this.#onTimeout);
     socket.setTimeout(0);
+    this.departure.onReadingResumed();
     this.#options.onHandOver(socket);
     socket.resume();
   }
 
   /** Handles a half-close. The client may still be waiting for its reply, so only an idle connection is closed. */
   readonly #onEnd = (): void => {
+    this.departure.onClientLeft();
     this.#isHalfClosed = true;
     if (this.#exchange === undefined && !this.#isFlushing) this.#socket.destroySoon();
   };
 
   readonly #onError = (): void => {
+    this.departure.onClientLeft();
     this.#options.context.observer.count('http.socket_errors');
   };
 
@@ -286,8 +298,12 @@ class FastPathExchange implements KeyRequestContext {
     return !this.#connection.isServing(this);
   }
 
-  get disconnectSignal(): AbortSignal {
-    return this.#connection.disconnectSignal;
+  get presence(): KeyRequestContext['presence'] {
+    return this.#connection.departure.presence;
+  }
+
+  get giveUpSignal(): AbortSignal {
+    return this.#connection.giveUpSignal;
   }
 
   get clientDeadlineMs(): number | undefined {

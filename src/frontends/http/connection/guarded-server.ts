@@ -15,6 +15,9 @@ import type { ErrorReply } from './error-reply.ts';
 import { createServer } from './node-http.ts';
 import { FastPathConnection, type FastPathOptions } from './fast-path.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
+import { DepartureTimer } from '../../operations/departure-timer.ts';
+import { ClientPresence } from '../../../replica/requests/admission/departed-clients.ts';
+import { processEventLoop } from '../../operations/event-loop.ts';
 
 export interface HttpTimeouts {
   readonly headersMs: number;
@@ -86,7 +89,7 @@ export function createGuardedServer(
 
   server.on('connection', (socket: Socket) => {
     if (isClosed) return socket.destroy();
-    const connection = new ClientConnection(socket, context);
+    const connection = new ClientConnection(socket, context, departureTimerOf(socket, context));
     connectionsBySocket.set(socket, connection);
     connections.add(connection);
     socket.setNoDelay(true);
@@ -104,6 +107,7 @@ export function createGuardedServer(
     const fastConnection = new FastPathConnection(socket, {
       ...fastPath,
       context,
+      departure: departureTimerOf(socket, context),
       keepAliveMs: timeouts.keepAliveMs,
       onHandOver: () => {
         server.emit('connection', socket);
@@ -167,6 +171,17 @@ export function createGuardedServer(
   const closeIdle = (): boolean => closeLongestIdle(connections, Date.now());
 
   return { server, accept: acceptSocket, closeIdle, close };
+}
+
+const departureTimers = new WeakMap<Socket, DepartureTimer>();
+
+/** A connection keeps its timer when it moves from the fast path to `node:http`. */
+function departureTimerOf(socket: Socket, { stalls }: ConnectionContext): DepartureTimer {
+  const timer =
+    departureTimers.get(socket) ??
+    new DepartureTimer(new ClientPresence(), stalls, processEventLoop.monotonicNow);
+  departureTimers.set(socket, timer);
+  return timer;
 }
 
 export function unknownMethodError(method: string): ErrorReply {

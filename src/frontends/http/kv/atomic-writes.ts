@@ -85,7 +85,10 @@ export function checkAtomicOptions({ r, w, quorumMode, context, originalVersion 
   );
 }
 
-export type UpdateClient = Pick<KeyRequestContext, 'isDisconnected' | 'clientDeadlineMs' | 'sendError'>;
+export type UpdateClient = Pick<
+  KeyRequestContext,
+  'isDisconnected' | 'presence' | 'clientDeadlineMs' | 'sendError'
+>;
 
 /** Runs an atomic update under consensus. On failure, sends the error to the client and resolves to undefined. */
 export async function runAtomicUpdate<Result>(

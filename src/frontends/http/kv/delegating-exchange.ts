@@ -35,8 +35,12 @@ export class DelegatingExchange implements KeyRequestContext {
     return this.#exchange.isDisconnected;
   }
 
-  get disconnectSignal(): AbortSignal | undefined {
-    return this.#exchange.disconnectSignal;
+  get presence(): KeyRequestContext['presence'] {
+    return this.#exchange.presence;
+  }
+
+  get giveUpSignal(): AbortSignal | undefined {
+    return this.#exchange.giveUpSignal;
   }
 
   get clientDeadlineMs(): number | undefined {

@@ -48,6 +48,8 @@ interface ReplyHead {
   readonly effects?: ForwardedContext['effects'];
   /** Where the time went on another worker. Regions and older releases omit this field. */
   readonly timeline?: TimelineTotals | undefined;
+  /** Set if a write was dropped because the client had given up. Earlier releases omit the field. */
+  readonly hasDroppedWrite?: true | undefined;
 }
 
 export interface ForwardedContext extends KeyRequestContext {
@@ -64,7 +66,7 @@ interface Failure {
 
 export type ForwardableRequest = Pick<
   KeyRequestContext,
-  'method' | 'requestHeaders' | 'timeline' | 'send' | 'refuse'
+  'method' | 'requestHeaders' | 'timeline' | 'isDisconnected' | 'presence' | 'send' | 'refuse'
 >;
 
 /** The region to forward a request to; undefined if the request is served locally. */
@@ -147,7 +149,8 @@ export function relayReply(exchange: ForwardableRequest, result: ForwardOutcome)
   switch (result.kind) {
     case 'answered': {
       const { header: replyHead, parts } = decodeForwarded<ReplyHead>(result.content);
-      const { failure, timeline } = replyHead;
+      const { failure, timeline, hasDroppedWrite } = replyHead;
+      if (hasDroppedWrite === true && exchange.isDisconnected) exchange.presence.onDrop();
       if (timeline !== undefined) exchange.timeline.include(timeline);
       if (failure !== undefined && isErrorCode(failure.error.code))
         return exchange.refuse(failure.error, failure.further);
@@ -223,6 +226,10 @@ class ForwardedExchange implements ForwardedContext {
     return this.#client.isDisconnected;
   }
 
+  get presence(): RemoteClient['presence'] {
+    return this.#client.presence;
+  }
+
   get clientDeadlineMs(): number | undefined {
     return parseDeadlineMs(this.requestHeaders);
   }
@@ -234,7 +241,14 @@ class ForwardedExchange implements ForwardedContext {
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = noBody): void {
     const bytes = typeof body === 'string' ? Buffer.from(body) : body;
     const timeline = this.#sender === 'worker' ? this.timeline.toTotals() : undefined;
-    const header: ReplyHead = { status, headers, failure: this.#failure, effects: this.effects, timeline };
+    const header: ReplyHead = {
+      status,
+      headers,
+      failure: this.#failure,
+      effects: this.effects,
+      timeline,
+      hasDroppedWrite: this.presence.hasDroppedWrite || undefined,
+    };
     this.reservation.account.close();
     this.#resolve(encodeForwarded({ header, parts: [bytes] }));
   }

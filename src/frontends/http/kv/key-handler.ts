@@ -27,7 +27,7 @@ import { isExpiringHash } from '../../values/collection-codec.ts';
 import { checkFieldExpirySupport } from '../../values/field-expiry.ts';
 import { loadFullValue, type FullRead } from '../../values/load-full-value.ts';
 import type { Span, Tracing } from '../../../ports/tracing.ts';
-import type { NodeApi } from '../../../replica/node-api.ts';
+import type { FrontendNodeApi } from '../../../replica/node-api.ts';
 import type {
   PutRequest,
   ReadOutcome,
@@ -83,7 +83,7 @@ const { unreservedBytesMax } = clientLimits;
 
 export class KeyHandler {
   readonly #options: KeyHandlerOptions;
-  readonly #node: NodeApi;
+  readonly #node: FrontendNodeApi;
   readonly #replicationFactor: number;
   readonly #siblingHandler: SiblingHandler;
   readonly #rangeHandler: RangeHandler;

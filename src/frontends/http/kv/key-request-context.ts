@@ -10,6 +10,7 @@ import type { Span } from '../../../ports/tracing.ts';
 import type { User } from '../../access/users.ts';
 import type { Reservation } from '../../memory/reservation.ts';
 import type { ErrorReply } from '../connection/error-reply.ts';
+import type { ClientPresence } from '../../../replica/requests/admission/departed-clients.ts';
 
 /** Load counters that all connections share and update. */
 export interface FrontendLoad {
@@ -58,12 +59,13 @@ export interface KeyRequestContext {
   /** The body, if it arrived in the same packet as the headers. Such a body is already counted in the memory budget. */
   readonly bufferedBody: Uint8Array | undefined;
   /**
-   * Whether the client has closed its side of the connection. This nearly always means that the client has given up, so the request need
-   * not be started. A reply is sent anyway, in case the client is still reading (RFC 9112, §9.6).
+   * Whether the client has closed its side of the connection. The client may have given up, and then the request need not be
+   * started. A reply is sent anyway, in case the client is still reading (RFC 9112, §9.6).
    */
   readonly isDisconnected: boolean;
-  /** Aborts when `isDisconnected` turns true. Created on first use, and absent from a request that was forwarded to this process. */
-  readonly disconnectSignal?: AbortSignal | undefined;
+  readonly presence: ClientPresence;
+  /** Aborts when the client may have given up. Created on first use, and absent from a request that was forwarded to this process. */
+  readonly giveUpSignal?: AbortSignal | undefined;
   /** The client's deadline from `X-Counts-Until`. A write is never given a timestamp after this deadline. */
   readonly clientDeadlineMs: number | undefined;
   /** Starts receiving a body that has not arrived yet. Throws `VALUE_TOO_LARGE` if its `Content-Length` is over the limit. */

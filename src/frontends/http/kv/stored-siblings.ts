@@ -11,7 +11,7 @@ import type { StoredRecord } from '../../../core/record/record.ts';
 import { decodeSiblings, encodeSiblings, siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
 import { readSiblings } from '../../../core/siblings/sibling-record.ts';
 import { joinStates, latestWriteTime } from '../../../core/siblings/sibling-state.ts';
-import type { NodeApi } from '../../../replica/node-api.ts';
+import type { FrontendNodeApi } from '../../../replica/node-api.ts';
 import type { PutRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import type { SiblingsApi } from '../../../replica/siblings/siblings-api.ts';
 import type { RestoreWriter } from './write-unless-newer.ts';
@@ -29,7 +29,10 @@ export function isRawValueRequest({ method, requestHeaders }: KeyRequestContext)
  * Chooses how to write a restored version: directly through the node, or through an adapter that converts between single values and
  * siblings.
  */
-export function createRestoreWriter(node: NodeApi, { key, value, contentType }: PutRequest): RestoreWriter {
+export function createRestoreWriter(
+  node: FrontendNodeApi,
+  { key, value, contentType }: PutRequest,
+): RestoreWriter {
   const { siblings } = node;
   if (!siblings.keys.has(keyBytes(key))) {
     return contentType === siblingsContentType ? createSingleValueWriter(node) : node;
@@ -63,7 +66,7 @@ function isAlreadyMerged(stored: StoredRecord, value: Uint8Array): boolean {
  * Returns a writer that restores stored siblings to a key that has siblings disabled. A single sibling becomes the value, an empty list
  * deletes the key, and multiple siblings are refused.
  */
-function createSingleValueWriter(node: NodeApi): RestoreWriter {
+function createSingleValueWriter(node: FrontendNodeApi): RestoreWriter {
   return {
     get: (request) => node.get(request),
     put: async (request) => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { buildRequest, startHarness, until } from '../../../../test/support/frontends/test-harness.ts';
@@ -10,7 +11,7 @@ for (const [name, request] of [
   ['a conditional write', buildRequest('PUT', '/kv/a', { headers: { 'If-Match': '*' }, body: 'old' })],
   ['a transaction', buildRequest('POST', '/keys', { body: '{"changes":[{"key":"a","value":"old"}]}' })],
 ] as const) {
-  test(`the worker that runs ${name} learns that its client has disconnected`, async (t) => {
+  test(`the worker that runs ${name} learns that its client has given up`, async (t) => {
     const forwarded: WorkerRequest[] = [];
     let answer: ((reply: WorkerReply) => void) | undefined;
     const workers: WorkersApi = {
@@ -27,6 +28,8 @@ for (const [name, request] of [
     await until(() => forwarded.length === 1);
     const signal = forwarded[0]?.signal;
     const wasAborted = signal?.aborted;
+    // A client that closes at once has not given up.
+    await sleep(60);
     client.close();
     if (signal !== undefined) await until(() => signal.aborted);
     answer?.({ kind: 'unknown', message: 'the worker has stalled' });

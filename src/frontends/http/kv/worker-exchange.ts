@@ -42,7 +42,7 @@ export function findWorkerForKeys(
 /** Forwards a request and relays the reply. Resolves to false if the worker has declined the request, which must then run here. */
 export async function tryForwardToWorker(
   { node }: NodeAccess,
-  exchange: ForwardableRequest & Pick<KeyRequestContext, 'isDisconnected' | 'disconnectSignal'>,
+  exchange: ForwardableRequest & Pick<KeyRequestContext, 'giveUpSignal'>,
   {
     worker,
     target,
@@ -57,7 +57,7 @@ export async function tryForwardToWorker(
     content,
     updateCount: 1,
     client: exchange,
-    signal: exchange.disconnectSignal,
+    signal: exchange.giveUpSignal,
   });
   if (outcome.kind === 'declined') exchange.timeline.enter('replicas');
   else relayReply(exchange, outcome);

@@ -98,7 +98,7 @@ test('of several imports the newest version wins in whichever order they come, b
         const isDelete = value === undefined;
         const outcome = await writeUnlessNewer(
           node(2),
-          { key, value: bytes(value ?? '') },
+          { key, value: bytes(value ?? ''), client: undefined },
           { originalVersion, isDelete },
         );
         const read = await node(3).get({ key });
@@ -142,7 +142,7 @@ for (const change of ['rewritten', 'given an expiry'] as const) {
       assert.equal(await key.healAndRead(), 'missing');
       const { kind } = await writeUnlessNewer(
         apiOf(a),
-        { key: key.key, value: read.version.value },
+        { key: key.key, value: read.version.value, client: undefined },
         { originalVersion: toOriginalVersion(read.record), isDelete: false },
       );
       assert.equal(kind, 'newer');

@@ -16,7 +16,7 @@ import { toOriginalVersion } from '../../../core/record/history.ts';
 import { compareWriteTimes } from '../../../core/record/imported-dot.ts';
 import { badRequest } from '../../../core/errors.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
-import type { KeyValueApi } from '../../../replica/node-api.ts';
+import type { FrontendNodeApi } from '../../../replica/node-api.ts';
 import {
   newestVersionOf,
   type PutRequest,
@@ -33,7 +33,7 @@ export type RestoreOutcome =
   /** The key has exactly this version, or a delete found no value. */
   | ({ readonly kind: 'same'; readonly dot: Dot | undefined } & ReplicaCounts);
 
-export interface RestoreWriter extends Pick<KeyValueApi, 'get' | 'put' | 'delete'> {
+export interface RestoreWriter extends Pick<FrontendNodeApi, 'get' | 'put' | 'delete'> {
   /** Whether the stored record already includes the value being restored. Without this function, timestamps decide whether to write. */
   readonly isAlreadyMerged?: (stored: StoredRecord) => boolean;
 }

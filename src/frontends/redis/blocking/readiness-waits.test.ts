@@ -14,7 +14,7 @@ test('an element that a woken client leaves is offered to the next, and a node w
     for (const [index, key] of ['jobs', 'jobs', 'other'].entries()) {
       const args = ['BLPOP', key, '0'].map((arg) => Buffer.from(arg));
       const listener = { onReady: () => woken.push(index), onHeartbeat: () => heartbeatCount++ };
-      waits.prepare({ args, user: undefined, address: '' }).start(listener);
+      waits.prepare({ args, user: undefined, address: '', client: undefined }).start(listener);
     }
     await world.sleep(31 * second);
     assert.deepEqual([woken.length, heartbeatCount], [0, 30]);

@@ -13,7 +13,8 @@ import { computeBatchSize } from '../engine/key-batches.ts';
 import { requestKinds } from '../pipeline/order-rules.ts';
 import { Scheduler } from '../pipeline/scheduler.ts';
 import { recordRejection } from './call-diagnostics.ts';
-import { createPendingRequest, PendingRequest, type Requester } from './pending-request.ts';
+import { createPendingRequest, PendingRequest, refuseAfterDrop, type Requester } from './pending-request.ts';
+import { deadlineReply, isPastDeadline } from '../engine/store-replies.ts';
 
 /** A single call or a transaction. `args` is undefined for a transaction. */
 export interface ConnectionlessCall {
@@ -44,6 +45,7 @@ export class ConnectionlessCalls implements Requester {
   #runningCount = 0;
   #replyBytes = 0;
   #finishedCount = 0;
+  #hasMissedDeadline = false;
   #onFinished = (): void => {};
 
   /**
@@ -76,6 +78,8 @@ export class ConnectionlessCalls implements Requester {
         pending.kind !== requestKinds.publish
       )
         pending.reply ??= this.#overflow?.skippedReply;
+      if (this.session.presence.hasDroppedWrite) pending.reply ??= refuseAfterDrop(pending);
+      if (this.#hasMissedDeadline) pending.reply ??= deadlineReply;
       startedRequests.push(pending);
       // A forwarded call is accounted for by the node that received it from its client.
       if (pending.reply?.kind === 'error' && !this.session.isForwarded)
@@ -100,6 +104,7 @@ export class ConnectionlessCalls implements Requester {
   settle(pending: PendingRequest, reply: Reply): void {
     this.#scheduler.finish(pending);
     this.#runningCount--;
+    this.#hasMissedDeadline ||= isPastDeadline(reply);
     const bytes = measureReply(reply);
     this.#replyBytes += bytes;
     // `tooLargeReply` says that the call was executed, so it must not hide a failure.

@@ -19,13 +19,17 @@ import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, measureReply, type Reply } from '../protocol/reply.ts';
 import { runNestedCall } from '../engine/run-call.ts';
 import type { Session, DatabaseContext } from '../session.ts';
-import { errorToReply } from '../engine/store-replies.ts';
+import { errorToReply, isPastDeadline } from '../engine/store-replies.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import { ConnectionlessCalls } from './connectionless-calls.ts';
 import { recordCall, recordRejection } from './call-diagnostics.ts';
 import { measureArgs } from './key-uses.ts';
+import { deadlineRefusal } from '../../../replica/requests/api/write-validation.ts';
 
-/** Implements `RedisGateway.run`. Throws `FOREIGN_PAGE` if a read-only request contains a command that may write. */
+/**
+ * Implements `RedisGateway.run`. Throws `FOREIGN_PAGE` if a read-only request contains a command that may write, and
+ * `REQUEST_TIMEOUT` if the client's deadline has passed before any command could run.
+ */
 export async function runHttpCalls(server: DatabaseContext, request: GatewayRequest): Promise<Buffer> {
   const { calls, client, isReadOnly = false } = request;
   if (isReadOnly && calls.some(mayWrite)) throw new StoreError('FOREIGN_PAGE', writeRefusedMessage);
@@ -59,6 +63,8 @@ async function runInSession(session: Session, request: GatewayRequest): Promise<
     : await new ConnectionlessCalls(session, metered, { tooLargeReply, skippedReply, slices }).run(
         runnableCalls,
       );
+  if (replies.length > 0 && replies.every(isPastDeadline) && (isTransaction || calls.every(isAllOrNothing)))
+    throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
   const encoder = new ReplyEncoder();
   for (const reply of replies) {
     encoder.encode(reply, 2);
@@ -67,6 +73,16 @@ async function runInSession(session: Session, request: GatewayRequest): Promise<
   // The caller converts the replies to JSON, which takes about two more copies.
   request.reservation?.resize(3 * encoder.pendingBytes);
   return Buffer.concat(encoder.take());
+}
+
+/** False for a command that may write its keys one by one, and so may have written some before its deadline. */
+function isAllOrNothing(args: readonly Buffer[]): boolean {
+  const command = lookupCommand(args);
+  return (
+    command.script !== undefined ||
+    !command.flags.includes('write') ||
+    extractKeys(command, args).length === 1
+  );
 }
 
 const writeRefusedMessage =

@@ -29,6 +29,8 @@ export class HttpSessions {
       server,
       address: `${address}:${socket?.remotePort ?? 0}`,
       localAddress: `${socket?.localAddress ?? '?'}:${socket?.localPort ?? 0}`,
+      presence: client?.presence,
+      clientDeadlineMs: client?.deadlineMs,
     });
     session.connectedAtMs = previous?.connectedAtMs ?? session.connectedAtMs;
     session.user = user;

@@ -25,7 +25,13 @@ import type { ScheduledRequest } from '../pipeline/scheduler.ts';
 import type { PlainCommandReader } from '../protocol/plain-command.ts';
 import type { ProtocolVersion, Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
-import { readToReply, errorToReply, writeErrorToReply, writeToReply } from '../engine/store-replies.ts';
+import {
+  readToReply,
+  errorToReply,
+  writeErrorToReply,
+  writeToReply,
+  droppedReply,
+} from '../engine/store-replies.ts';
 import { Transaction } from '../transactions/transaction.ts';
 
 /** The connection of a request. */
@@ -305,4 +311,10 @@ export function toCall(pending: PendingRequest): Call {
 /** Returns the calls that a request runs: those of its transaction, or else its own. */
 export function listCalls(pending: PendingRequest): readonly Call[] {
   return pending.transaction?.calls ?? [toCall(pending)];
+}
+
+/** Returns the reply to a command that must not start, because an earlier write of its connection was dropped. */
+export function refuseAfterDrop({ client, isWrite }: PendingRequest): Reply {
+  if (isWrite) client.node.recordDrop('earlier-drop');
+  return droppedReply;
 }

@@ -23,7 +23,7 @@ import { Transaction } from '../transactions/transaction.ts';
 import { toTrackedCall } from '../tracking/tracking-commands.ts';
 import { recordCall, recordRejection } from './call-diagnostics.ts';
 import type { ExecutedTransaction } from './key-uses.ts';
-import { toCall, type PendingRequest, type Requester } from './pending-request.ts';
+import { refuseAfterDrop, toCall, type PendingRequest, type Requester } from './pending-request.ts';
 
 export interface RunnerContext {
   readonly limits: RedisLimits;
@@ -161,12 +161,18 @@ export class RequestRunner {
   }
 
   #start(pending: PendingRequest): void {
+    if (this.#session.presence.hasDroppedWrite)
+      return this.#requester.settle(pending, refuseAfterDrop(pending));
     this.#recordStart(pending);
     this.run(pending);
   }
 
   /** Never rejects. */
   async #startMerge(members: readonly PendingRequest[]): Promise<void> {
+    if (this.#session.presence.hasDroppedWrite) {
+      for (const member of members) this.#requester.settle(member, refuseAfterDrop(member));
+      return;
+    }
     const { observer } = this.#session.server;
     for (const member of members) this.#recordStart(member);
     const timeline = members[0]?.timeline;

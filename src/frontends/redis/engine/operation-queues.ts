@@ -26,7 +26,7 @@ import {
   type OperationListener,
   type OperationRequest,
 } from './operation.ts';
-import { errorToReply, isRefusal, toRefusalReply } from './store-replies.ts';
+import { deadlineReply, droppedReply, errorToReply, isRefusal, toRefusalReply } from './store-replies.ts';
 
 /** One client's request in a batch. */
 interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeline'> {
@@ -35,13 +35,11 @@ interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeli
   readonly resolve: (reply: Reply) => void;
   /** The queue's `ageMs` when the request arrived. */
   readonly queuedAtMs: number;
+  /** It stays set, so that a batch that runs again counts the drop only once. */
+  isDropped: boolean;
 }
 
 const noKeys: readonly Buffer[] = [];
-
-const abandonedReply = errorReply(
-  'BUSY the client closed its connection while this node was stalled; nothing was changed',
-);
 
 const queueTimeoutReply = errorReply(
   `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on the same keys, and timed out; nothing was changed`,
@@ -70,7 +68,7 @@ export function enqueueUpdate(
   const span = server.isTraced ? currentSpan() : undefined;
   timeline?.enter('key-queue');
   return new Promise((resolve) =>
-    queue.add({ session, keys, work, timeline, resolve, span, queuedAtMs: queue.ageMs }),
+    queue.add({ session, keys, work, timeline, resolve, span, queuedAtMs: queue.ageMs, isDropped: false }),
   );
 }
 
@@ -206,8 +204,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     for (const { session } of this.#requests.slice(sessions.length)) {
       // After this process has stalled (been frozen), a new batch waits until the node knows which connections closed during the stall. A
       // request must not bypass that check by joining a running batch.
-      const { stallCountAtSend } = session;
-      if (this.#server.node.isAbandoned({ isDisconnected: true, stallCountAtSend })) return;
+      if (this.#server.node.isAbandoned({ isDisconnected: true, presence: session.presence })) return;
       sessions.push(session);
     }
   }
@@ -223,14 +220,22 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   /** Runs as many requests as fit into the time slice. */
   #runAll(handle: KeyHandle): MaybeSliced<readonly Reply[]> {
     const requests = this.#requests.slice(0, this.#sessions.length);
-    const { wallNow, node } = this.#server;
+    const { wallNow } = this.#server;
     const deadlineMs = wallNow() + batchCpuMsMax;
     return runInOrder(
       requests,
-      // Check each client here, because the node drops a batch only if all of its clients have disconnected.
-      (request) => (node.isAbandoned(request.session) ? abandonedReply : request.work(handle)),
+      (request) => this.#findRefusal(request) ?? request.work(handle),
       () => (wallNow() > deadlineMs ? 'stop' : 'continue'),
     );
+  }
+
+  /** Checks one client of a batch. The node itself refuses a batch only if all of its clients have given up. */
+  #findRefusal(request: QueuedRequest): Reply | undefined {
+    const { node } = this.#server;
+    const { clientDeadlineMs } = request.session;
+    if (clientDeadlineMs !== undefined && node.timestampNow() > clientDeadlineMs) return deadlineReply;
+    request.isDropped ||= node.dropIfAbandoned(request.session);
+    return request.isDropped ? droppedReply : undefined;
   }
 
   /** Runs a request from a failed batch on its own, since another request may have caused the failure. */

@@ -138,7 +138,8 @@ export class SiblingResolver implements ClientRequests {
 }
 
 /** A request without the options that refer to a dot. One dot is not enough to describe a key with several siblings. */
-type SiblingRequest = Omit<KeyRequest, 'context' | 'originalVersion' | 'onDotAssigned'>;
+type SiblingRequest = Omit<KeyRequest, 'context' | 'originalVersion' | 'onDotAssigned'> &
+  Pick<WriteRequest, 'client'>;
 
 function toSiblingRequest(request: ReadRequest | WriteRequest): SiblingRequest {
   const {

@@ -25,6 +25,7 @@ import {
   type ErrorReply,
   type Reply,
 } from '../protocol/reply.ts';
+import { clientGoneRefusal, deadlineRefusal } from '../../../replica/requests/api/write-validation.ts';
 
 /** Maps error codes of the store to the codes that Redis clients see. */
 const redisErrorCodes: Partial<Readonly<Record<ErrorCode, string>>> = {
@@ -49,6 +50,16 @@ type Failure =
 /** The Redis error text for an error code and message of the store. */
 export function formatStoreError(code: ErrorCode, message: string): string {
   return `${redisErrorCodes[code] ?? code} ${message}`;
+}
+
+export const droppedReply = errorReply(formatStoreError(clientGoneRefusal.code, clientGoneRefusal.message));
+export const deadlineReply = errorReply(formatStoreError(deadlineRefusal.code, deadlineRefusal.message));
+
+/** Whether a write was refused because its client's deadline had passed. */
+export function isPastDeadline(reply: Reply): boolean {
+  return (
+    reply.kind === 'error' && reply.isFromScript !== true && reply.text.startsWith(`${deadlineRefusal.code} `)
+  );
 }
 
 /** Converts a read outcome to the value, null, or an error. A value that is not a string causes `WRONGTYPE`. */

@@ -182,6 +182,7 @@ export function encodeOperations(
     database: server.database.index,
     protocol: session.protocol,
     mode: session.declaredMode,
+    deadlineMs: session.clientDeadlineMs,
     rights: users && (session.resolveUser(users)?.rights ?? noRights),
     steps: operations.map(({ calls, watched }) => ({
       words: calls.map(({ args }) => args.length),

@@ -23,6 +23,8 @@ export interface RequestHeader {
    * access undeclared keys.
    */
   readonly rights: User['rights'] | undefined;
+  /** The client's `X-Counts-Until`; null if that is invalid. Earlier releases ignore it. */
+  readonly deadlineMs?: number | null | undefined;
   readonly steps: readonly OperationHeader[];
 }
 

@@ -172,7 +172,7 @@ test('blocking commands over HTTP go to the home region, and return at once as t
     'BLPOP stream 0',
     'BLPOP none -1',
   ].map(splitArgs);
-  const request = { calls, isTransaction: false, user: undefined, address: '127.0.0.1' };
+  const request = { calls, isTransaction: false, user: undefined, address: '127.0.0.1', client: undefined };
   const replies = await us.frontend.gateway.run(request);
   assert.deepEqual(replies, await alone.frontend.gateway.run(request));
   assert.match(replies.toString(), new RegExp(`^\\+OK\r\n(?:[*$]-1\r\n){${blocking.length}}:5\r\n`));

@@ -78,7 +78,13 @@ export class ForwardedSessions {
     const server = this.#getContext(header.rights).databases.at(header.database);
     if (server === undefined) throw new CommandError('ERR DB index is out of range');
     const options = { address: 'another region:0', localAddress: '', isForwarded: true };
-    const session = new Session({ id: header.client, server, ...options });
+    const session = new Session({
+      id: header.client,
+      server,
+      presence: client.presence,
+      clientDeadlineMs: header.deadlineMs ?? undefined,
+      ...options,
+    });
     session.protocol = header.protocol;
     session.declaredMode = header.mode;
     session.user = header.rights && server.access.users?.findByName(header.rights.name);

@@ -81,7 +81,11 @@ export class KeyspaceEvents {
 
   /** Stores the setting for all nodes. On this node it takes effect immediately. */
   async storeFlags(flags: string): Promise<WriteOutcome> {
-    const outcome = await this.#server.node.put({ key: settingKey, value: Buffer.from(flags) });
+    const outcome = await this.#server.node.put({
+      key: settingKey,
+      value: Buffer.from(flags),
+      client: undefined,
+    });
     if (outcome.kind === 'stored') this.flags = flags;
     return outcome;
   }

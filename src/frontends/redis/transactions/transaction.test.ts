@@ -130,6 +130,7 @@ test('a batch stops reading once its replies are too large, but still writes', a
     isTransaction: true,
     user: undefined,
     address: 'here',
+    client: undefined,
   });
   assert.match(
     replies.subarray(-200).toString(),

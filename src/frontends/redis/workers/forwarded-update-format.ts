@@ -29,6 +29,8 @@ export interface ResultsHeader {
   /** The number of replicas that acknowledged the least-replicated write; undefined if nothing was written. */
   readonly acknowledged: number | undefined;
   readonly results: readonly UpdateResult[];
+  /** Set if a write was dropped because the client had given up. Earlier releases omit the field. */
+  readonly hasDroppedWrite?: true | undefined;
   /** For each published message, whether it is for `SSUBSCRIBE`. */
   readonly sharded: readonly boolean[];
   /** The indexes of the parts that are errors of scripts. Earlier releases omit the field. */

@@ -84,6 +84,7 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
       header: {
         acknowledged,
         results,
+        hasDroppedWrite: session.presence.hasDroppedWrite || undefined,
         sharded: messages.map(({ isSharded }) => isSharded),
         scriptErrors: findScriptErrors(replies),
         timelines: mayBeReported(server, startedAtMs) ? timelines.map((each) => each.toTotals()) : undefined,

@@ -82,7 +82,7 @@ interface Message {
 class UpdateRouter {
   readonly #session: Session;
   readonly #workers: WorkersApi;
-  /** Tells the other workers that the client has left, so that they may skip its queued updates. */
+  /** Tells the other workers that the client may have given up, so that they may skip its queued updates. */
   readonly #disconnectSignal: AbortSignal;
   readonly #routes = new Map<string, Route>();
   /** The messages that still take updates. */
@@ -92,7 +92,9 @@ class UpdateRouter {
     this.#session = session;
     this.#workers = workers;
     const controller = new AbortController();
-    session.disconnectHook = () => controller.abort();
+    session.disconnectHook = () => {
+      if (!session.presence.hasLeftAtOnce) controller.abort();
+    };
     // Each message in flight listens to the signal.
     setMaxListeners(0, (this.#disconnectSignal = controller.signal));
   }
@@ -221,12 +223,14 @@ class UpdateRouter {
     if (response.kind === 'unknown')
       return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${response.message}`));
     const {
-      header: { acknowledged, results, scriptErrors, sharded, timelines = [] },
+      header: { acknowledged, results, hasDroppedWrite, scriptErrors, sharded, timelines = [] },
       parts: responseParts,
     } = decodeForwarded<ResultsHeader>(response.content);
     if (results.length !== updates.length)
       throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
     for (const [index, totals] of timelines.entries()) updates[index]?.entry.update.timeline?.include(totals);
+    // The other worker also drops writes if it loses contact with this one, and a connected client must stay usable.
+    if (hasDroppedWrite === true && session.isDisconnected) session.presence.onDrop();
     if (acknowledged !== undefined) session.recordAckCount(acknowledged);
     const declinedCount = results.filter((result) => result === 'declined').length;
     if (declinedCount > 0) session.server.observer.count('redis.updates_handed_back', declinedCount);

@@ -6,8 +6,10 @@ import { limits } from '../../../core/limits.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { AdmissionGate, type Admission } from './admission-gate.ts';
-import { createWrite } from '../api/client-request.ts';
+import { createWrite, type WriteRequest } from '../api/client-request.ts';
 import { LargeWriteLimiter } from './large-write-limiter.ts';
+import { silentObserver } from '../../../ports/observer.ts';
+import { ClientPresence } from './departed-clients.ts';
 
 const longTimeoutMs = 10_000;
 
@@ -284,23 +286,27 @@ test('the status reports the queue and the latencies', () => {
 
 test('large values are written a few at a time, in order, and not for a disconnected client', () => {
   const clock = new ManualClock();
-  const longWrites = new LargeWriteLimiter(clock);
+  const longWrites = new LargeWriteLimiter({ clock, observer: silentObserver });
   const value = new Uint8Array(replicaLimits.largeWriteBytesMax / 2);
   const told: string[] = [];
   const enter = (
     name: string,
     options: { timeoutMs?: number; client?: { isDisconnected: boolean } } = {},
-  ): void => {
-    const write = createWrite(murmur3, { key: Buffer.from(name), value, ...options }, () => undefined);
+  ): WriteRequest => {
+    const write = createWrite(
+      murmur3,
+      { key: Buffer.from(name), value, client: undefined, ...options },
+      () => undefined,
+    );
     assert.ok(LargeWriteLimiter.isLarge(write));
     longWrites.acquire(write, {
       start: () => told.push(name),
       refuse: (reason) => told.push(`${name} ${reason}`),
     });
+    return write;
   };
   const client = { isDisconnected: false };
-  enter('a');
-  enter('b');
+  const [a, b] = [enter('a'), enter('b')];
   enter('c');
   enter('impatient', { timeoutMs: 100 });
   enter('gone', { client });
@@ -309,29 +315,32 @@ test('large values are written a few at a time, in order, and not for a disconne
   assert.deepEqual(told.splice(0), ['a', 'b']);
   clock.advance(1_000);
   client.isDisconnected = true;
-  longWrites.release(value.length);
+  longWrites.release(a);
   assert.deepEqual(told.splice(0), ['c']);
-  longWrites.release(value.length);
+  longWrites.release(b);
   assert.deepEqual(told.splice(0), ['impatient too-late', 'gone client-gone', 'd']);
   longWrites.stop();
   assert.deepEqual(told, ['e stopping']);
 });
 
-test('a large write of a disconnected client starts at once, but is dropped after any wait', () => {
-  const clock = new ManualClock();
-  const limiter = new LargeWriteLimiter(clock);
-  const value = new Uint8Array(replicaLimits.largeWriteBytesMax);
-  const told: string[] = [];
-  for (const name of ['a', 'b']) {
-    const request = { key: Buffer.from(name), value, client: { isDisconnected: true } };
-    limiter.acquire(
-      createWrite(murmur3, request, () => undefined),
-      {
-        start: () => told.push(name),
-        refuse: (reason) => told.push(`${name} ${reason}`),
-      },
-    );
-  }
-  limiter.release(value.length);
-  assert.deepEqual(told, ['a', 'b client-gone']);
-});
+for (const [hasLeftAtOnce, ahead, expected] of [
+  [false, 'its own', 'client-gone'],
+  [false, "another client's", 'client-gone'],
+  [true, 'its own', 'started'],
+  [true, "another client's", 'client-gone'],
+] as const) {
+  test(`a large write of a client that has left ${hasLeftAtOnce ? 'at once' : 'later'}, behind ${ahead}: ${expected}`, () => {
+    const limiter = new LargeWriteLimiter({ clock: new ManualClock(), observer: silentObserver });
+    const value = new Uint8Array(replicaLimits.largeWriteBytesMax);
+    const presence = Object.assign(new ClientPresence(), { hasLeftAtOnce });
+    const client = { isDisconnected: true, presence };
+    const second = createWrite(murmur3, { key: Buffer.from('k'), value, client }, () => undefined);
+    const first = { ...second, client: ahead === 'its own' ? client : { isDisconnected: true } };
+    const told: string[] = [];
+    for (const write of [first, second])
+      limiter.acquire(write, { start: () => told.push('started'), refuse: (reason) => told.push(reason) });
+    limiter.release(first);
+    assert.deepEqual(told, ['started', expected]);
+    assert.equal(presence.hasDroppedWrite, expected !== 'started');
+  });
+}

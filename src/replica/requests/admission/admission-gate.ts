@@ -13,7 +13,7 @@
  * A request is refused once it has waited for `admissionWaitMsMax`, or for as long as its client allows. The criterion is waiting time
  * rather than queue length, since only waiting time indicates overload (CoDel, Nichols and Jacobson 2012). A timer sweeps the queue for
  * such requests. If the timer fires late, this process was stalled and could admit nothing. In that case the sweep ignores
- * `admissionWaitMsMax`. A request whose client has disconnected is dropped when it is dequeued, or by the next sweep.
+ * `admissionWaitMsMax`. A request whose client may have given up is dropped when it is dequeued, or by the next sweep.
  *
  * Invariants: No request starts while the node is at the limit, or after its client's deadline. No request waits while the node is below
  * the limit. At most `admissionQueueMax` requests are queued.
@@ -23,32 +23,13 @@
  * since their latency does not reflect the load.
  */
 
-import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { AdmissionLimit } from '../../../core/latency/admission-limit.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { CancelTimer, Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
-import type { Span } from '../../../ports/tracing.ts';
+import { findDropCause, type WaitingClient } from './departed-clients.ts';
 
-/** A client that is waiting for a reply. Its fields can change, so the gate reads them again at each check. */
-export interface WaitingClient {
-  /** True if the client has closed its connection, and can't get the reply. */
-  readonly isDisconnected: boolean;
-  /**
-   * The client's deadline, in wall-clock milliseconds on the nodes' clocks; undefined if it set none. The client's writes are never given a
-   * timestamp later than this deadline.
-   */
-  readonly clientDeadlineMs?: number | undefined;
-  /**
-   * The number of times that this process is known to have stalled and resumed (stall-detector.ts) before the client sent its request.
-   * Undefined if the frontend does not know.
-   */
-  readonly stallCountAtSend?: number | undefined;
-  /** The trace span of the client's current request, if the request is traced. It is copied into each new request object. */
-  readonly span?: Span | undefined;
-  /** Set if the client has only one request, as over HTTP. */
-  readonly timeline?: RequestTimeline | undefined;
-}
+export type { WaitingClient };
 
 export type Admission =
   | { readonly kind: 'admitted'; readonly waitedMs: number }
@@ -273,11 +254,11 @@ export class AdmissionGate {
   }
 
   /**
-   * Returns true if the client is still connected, its deadline has not passed, and the request arrived after `queuedAfterMs`. Otherwise refuses
+   * Returns true if the client has not given up, its deadline has not passed, and the request arrived after `queuedAfterMs`. Otherwise refuses
    * the request.
    */
   #keepOrRefuse(waiter: QueuedRequest, nowMs: number, queuedAfterMs = Number.NEGATIVE_INFINITY): boolean {
-    if (waiter.client?.isDisconnected === true) {
+    if (findDropCause(waiter.client, 'overload') !== undefined) {
       this.#observer.count('admission.dropped');
       this.#clientTimeoutMs += disconnectWeight * (nowMs - waiter.queuedAtMs - this.#clientTimeoutMs);
       refuse(waiter, 'client-gone', nowMs);

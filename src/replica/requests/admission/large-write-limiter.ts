@@ -11,6 +11,8 @@ import { replicaLimits } from '../../replica-limits.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { RefusalReason } from './admission-gate.ts';
 import type { WriteRequest } from '../api/client-request.ts';
+import { findDropCause, recordDrop, type Delay } from './departed-clients.ts';
+import type { Observer } from '../../../ports/observer.ts';
 
 /** Exactly one callback is called, once: `start` when the write is admitted, otherwise `refuse`. */
 interface AdmissionCallbacks {
@@ -19,18 +21,23 @@ interface AdmissionCallbacks {
 }
 
 interface QueuedWrite extends AdmissionCallbacks {
-  readonly bytes: number;
-  readonly client: WriteRequest['client'];
+  readonly write: WriteRequest;
+  /** Undefined if the write did not have to wait. */
+  readonly delay: Delay | undefined;
   readonly deadlineMs: number;
 }
 
 export class LargeWriteLimiter {
   readonly #clock: Clock;
+  readonly #observer: Observer;
   readonly #queue: QueuedWrite[] = [];
+  /** The sizes are kept here, because a value may have been freed by the time its write is released. */
+  readonly #inFlight = new Map<WriteRequest, number>();
   #bytesInFlight = 0;
 
-  constructor(clock: Clock) {
+  constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Observer }) {
     this.#clock = clock;
+    this.#observer = observer;
   }
 
   static isLarge({ value }: WriteRequest): boolean {
@@ -42,22 +49,16 @@ export class LargeWriteLimiter {
   }
 
   /** Queues a write, which may be admitted before this call returns. After `start` has been called, the caller must call `release` once. */
-  acquire({ value, client, options }: WriteRequest, callbacks: AdmissionCallbacks): void {
-    const waitMsMax = options?.timeoutMs ?? replicaLimits.largeWriteWaitMsMax;
+  acquire(write: WriteRequest, callbacks: AdmissionCallbacks): void {
+    const waitMsMax = write.options?.timeoutMs ?? replicaLimits.largeWriteWaitMsMax;
     const deadlineMs = this.#clock.monotonicNow() + waitMsMax;
-    // A client that closes its connection without waiting for the reply keeps a write that is not delayed.
-    const mustWait = this.#queue.length > 0 || !this.#hasRoomFor(value.length);
-    this.#queue.push({
-      ...callbacks,
-      client: mustWait ? client : undefined,
-      deadlineMs,
-      bytes: value.length,
-    });
+    this.#queue.push({ ...callbacks, write, deadlineMs, delay: this.#findDelay(write) });
     if (this.#queue.length === 1) this.#startNext();
   }
 
-  release(bytes: number): void {
-    this.#bytesInFlight -= bytes;
+  release(write: WriteRequest): void {
+    this.#bytesInFlight -= this.#inFlight.get(write) ?? 0;
+    this.#inFlight.delete(write);
     this.#startNext();
   }
 
@@ -66,18 +67,29 @@ export class LargeWriteLimiter {
     for (const { refuse } of this.#queue.splice(0)) refuse('stopping');
   }
 
+  #findDelay({ value, client }: WriteRequest): Delay | undefined {
+    if (this.#queue.length === 0 && this.#hasRoomFor(value.length)) return undefined;
+    const ahead = [...this.#inFlight.keys(), ...this.#queue.map(({ write }) => write)];
+    return ahead.every((write) => write.client === client) ? 'overload' : 'large-writes';
+  }
+
   #hasRoomFor(bytes: number): boolean {
     return this.#bytesInFlight === 0 || this.#bytesInFlight + bytes <= replicaLimits.largeWriteBytesMax;
   }
 
   #startNext(): void {
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
-      if (!this.#hasRoomFor(next.bytes)) return;
+      const { value, client } = next.write;
+      if (!this.#hasRoomFor(value.length)) return;
       this.#queue.shift();
-      if (next.client?.isDisconnected === true) next.refuse('client-gone');
-      else if (this.#clock.monotonicNow() >= next.deadlineMs) next.refuse('too-late');
+      const dropCause = findDropCause(client, next.delay);
+      if (dropCause !== undefined) {
+        recordDrop(this.#observer, client, dropCause);
+        next.refuse('client-gone');
+      } else if (this.#clock.monotonicNow() >= next.deadlineMs) next.refuse('too-late');
       else {
-        this.#bytesInFlight += next.bytes;
+        this.#inFlight.set(next.write, value.length);
+        this.#bytesInFlight += value.length;
         next.start();
       }
     }

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { StallDetector } from './stall-detector.ts';
+import { silentObserver } from '../../../ports/observer.ts';
+import { ClientPresence, type WaitingClient } from './departed-clients.ts';
 
 interface Harness {
   readonly clock: ManualClock;
@@ -14,7 +16,7 @@ interface Harness {
 
 function createHarness(): Harness {
   const clock = new ManualClock();
-  const stallDetector = new StallDetector({ clock, observer: { count: () => undefined } });
+  const stallDetector = new StallDetector({ clock, observer: silentObserver });
   const outcomes: string[] = [];
   const write = async (name: string, client: { isDisconnected: boolean }): Promise<void> => {
     const endsRead = stallDetector.waitForPendingEofs();
@@ -31,6 +33,10 @@ function createHarness(): Harness {
 }
 
 const patient = { isDisconnected: false };
+
+function leftAfterStalls(stallCountAtSend: number): WaitingClient {
+  return { isDisconnected: true, presence: Object.assign(new ClientPresence(), { stallCountAtSend }) };
+}
 
 test('after a stall a write waits until the EOF of its connection would have been read', async () => {
   const { clock, write, outcomes, pass } = createHarness();
@@ -71,11 +77,11 @@ test('a request that was sent after the last stall runs although its client has 
   clock.stall(300);
   await pass(200);
   assert.deepEqual(told, [0, 1]);
-  assert.equal(stallDetector.isAbandoned({ isDisconnected: true, stallCountAtSend: 0 }), true);
-  assert.equal(stallDetector.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), false);
+  assert.equal(stallDetector.isAbandoned(leftAfterStalls(0)), true);
+  assert.equal(stallDetector.isAbandoned(leftAfterStalls(1)), false);
   clock.stall(300);
   await pass(200);
-  assert.equal(stallDetector.isAbandoned({ isDisconnected: true, stallCountAtSend: 1 }), true);
+  assert.equal(stallDetector.isAbandoned(leftAfterStalls(1)), true);
 });
 
 test('a suspend of the machine is detected by the wall clock', async () => {
@@ -100,4 +106,33 @@ test('a second stall restarts the wait, and no timer runs after a stop', async (
   assert.deepEqual(outcomes, ['impatient is left behind']);
   stallDetector.stop();
   assert.equal(clock.timers, 0);
+});
+
+test('a disk stall and each write that it drops are counted and logged, and the connection loses its later writes too', async () => {
+  const clock = new ManualClock();
+  const events: string[] = [];
+  const stallDetector = new StallDetector({
+    clock,
+    observer: {
+      count: (name) => events.push(name),
+      log: (level, event, _, fields) => events.push(`${level} ${event} ${JSON.stringify(fields)}`),
+    },
+  });
+  const save = Promise.resolve();
+  stallDetector.watchSave(save);
+  clock.advance(300);
+  await save;
+  assert.equal(stallDetector.hasPausedSince(0), false);
+  const client = leftAfterStalls(0);
+  assert.ok(stallDetector.dropIfAbandoned(client));
+  clock.advance(6_000);
+  assert.ok(stallDetector.dropIfAbandoned(client));
+  assert.deepEqual(events, [
+    'disk.stalled',
+    'warn disk.stalled {"tookMs":300}',
+    'writes.dropped.disk',
+    'warn write.dropped {"code":"disk"}',
+    'writes.dropped.earlier-drop',
+    'warn write.dropped {"code":"earlier-drop"}',
+  ]);
 });

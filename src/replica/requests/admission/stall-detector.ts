@@ -6,15 +6,15 @@
  * values.
  *
  * So for some seconds after a stall, each write waits a few event-loop ticks, which is enough to read a pending EOF on its connection. That
- * period lasts seconds because only one new connection is accepted per tick, so old requests may surface well after the stall. If a
- * frontend knows that a request was sent after the stall, the request runs even if its client has disconnected.
+ * period lasts seconds because only one new connection is accepted per tick, so old requests may surface well after the stall.
+ * departed-clients.ts then decides which writes are dropped.
  *
- * A long wait for the disk before writes can get their timestamps counts as a stall too, since it gives their clients the same time to leave.
+ * A long wait for the disk before writes can start counts as a stall too, since it gives their clients the same time to leave.
  */
 
 import { yieldToEventLoop, sleep, type CancelTimer, type Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
-import type { WaitingClient } from './admission-gate.ts';
+import { findDropCause, recordDrop, type Stall, type WaitingClient } from './departed-clients.ts';
 
 /** The interval at which the clock is read to detect stalls while the process is idle. */
 const checkIntervalMs = 100;
@@ -29,7 +29,7 @@ const postStallPeriodMs = 5_000;
 
 export class StallDetector {
   readonly #clock: Clock;
-  readonly #observer: Pick<Observer, 'count'>;
+  readonly #observer: Observer;
   /**
    * When this process was last seen running, by the monotonic and the wall clock. Only the wall clock reveals that the machine was
    * suspended.
@@ -38,11 +38,14 @@ export class StallDetector {
   #lastSeenWallMs: number;
   #stallEndedAtMs = Number.NEGATIVE_INFINITY;
   #stallCount = 0;
+  #latestStall: Stall | undefined;
+  /** The value of `#stallCount` after the latest pause of the process. */
+  #stallCountAtPause = 0;
   readonly #listeners: ((stallCount: number) => void)[] = [];
   #cancelCheck: CancelTimer = () => undefined;
   #isWatchingSave = false;
 
-  constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Pick<Observer, 'count'> }) {
+  constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Observer }) {
     this.#clock = clock;
     this.#observer = observer;
     this.#lastSeenMs = clock.monotonicNow();
@@ -65,11 +68,22 @@ export class StallDetector {
     return this.#hasRecentStall;
   }
 
-  /** True if the client has disconnected, and its request may have been sent before or during a recent stall. */
+  /** See `AdmissionApi.isAbandoned`. */
   isAbandoned(client: WaitingClient | undefined): boolean {
-    return (
-      client?.isDisconnected === true && this.#hasRecentStall && client.stallCountAtSend !== this.#stallCount
-    );
+    return findDropCause(client, this.#recentStall) !== undefined;
+  }
+
+  /** See `AdmissionApi.dropIfAbandoned`. */
+  dropIfAbandoned(client: WaitingClient | undefined): boolean {
+    const cause = findDropCause(client, this.#recentStall);
+    if (cause !== undefined) recordDrop(this.#observer, client, cause);
+    return cause !== undefined;
+  }
+
+  /** See `AdmissionApi.hasPausedSince`. */
+  hasPausedSince(stallCount: number): boolean {
+    this.#checkForStall();
+    return this.#stallCountAtPause > stallCount;
   }
 
   /** Counts a stall if a save of the clock's bound takes long. Call it before awaiting `save`, so that the stall is known by then. */
@@ -80,7 +94,18 @@ export class StallDetector {
     const onEnd = (): void => {
       this.#isWatchingSave = false;
       this.#checkForStall();
-      if (this.#lastSeenMs - sinceMs >= stallMsMin) this.#recordStall();
+      if (this.#lastSeenMs - sinceMs < stallMsMin) return;
+      // A pause of the process during the save is not the disk's fault.
+      const tookMs = Math.round(this.#lastSeenMs - Math.max(sinceMs, this.#stallEndedAtMs));
+      if (tookMs < stallMsMin) return this.#recordStall('pause');
+      this.#observer.count('disk.stalled');
+      this.#observer.log(
+        'warn',
+        'disk.stalled',
+        `writes waited ${tookMs} ms for the disk before they could start`,
+        { tookMs },
+      );
+      this.#recordStall('disk');
     };
     save.then(onEnd, onEnd);
   }
@@ -99,6 +124,10 @@ export class StallDetector {
     return this.#lastSeenMs - this.#stallEndedAtMs < postStallPeriodMs;
   }
 
+  get #recentStall(): Stall | undefined {
+    return this.#hasRecentStall ? this.#latestStall : undefined;
+  }
+
   #scheduleCheck(): void {
     this.#cancelCheck = this.#clock.startTimer(checkIntervalMs, () => {
       this.#checkForStall();
@@ -113,12 +142,13 @@ export class StallDetector {
     this.#lastSeenWallMs = wallMs;
     if (gapMs < stallMsMin) return;
     this.#observer.count('standstills');
-    this.#recordStall();
+    this.#stallCountAtPause = this.#stallCount + 1;
+    this.#recordStall('pause');
   }
 
-  #recordStall(): void {
+  #recordStall(cause: Stall['cause']): void {
     this.#stallEndedAtMs = this.#lastSeenMs;
-    this.#stallCount++;
+    this.#latestStall = { cause, count: ++this.#stallCount };
     for (const listener of this.#listeners) listener(this.#stallCount);
   }
 

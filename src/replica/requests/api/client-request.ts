@@ -10,8 +10,9 @@ import type { RequestTimeline } from '../../../core/latency/request-timeline.ts'
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
 import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { Span } from '../../../ports/tracing.ts';
-import type { WaitingClient } from '../admission/admission-gate.ts';
+import type { WaitingClient } from '../admission/departed-clients.ts';
 import type {
+  DeleteRequest,
   PutRequest,
   ReadMemoryBudget,
   ReadOutcome,
@@ -20,7 +21,7 @@ import type {
 } from './request-outcomes.ts';
 
 export interface ClientRequest<Outcome> extends TokenKey {
-  readonly client?: WaitingClient | undefined;
+  readonly client: WaitingClient | undefined;
   /** The trace span, if the request is traced. */
   readonly span?: Span | undefined;
   /** A frontend may create it on first use, so access it only when the request has to wait. */
@@ -114,7 +115,7 @@ export function createWrite(
 /** Creates a delete request. It writes a tombstone even if this node does not have the key, since another node may have it. */
 export function createDelete(
   partitioner: Partitioner,
-  request: KeyRequest,
+  request: DeleteRequest,
   onOutcome: (outcome: WriteOutcome) => void,
 ): WriteRequest {
   return { ...createWrite(partitioner, { ...request, value: emptyValue }, onOutcome), tombstone: true };

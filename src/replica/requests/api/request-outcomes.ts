@@ -15,7 +15,7 @@ import type { StoredRecord, Version, VersionFingerprint } from '../../../core/re
 import type { PlainWriteTimes } from '../../../core/record/tagged-fields.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { TreePages } from '../../pages/tree-pages.ts';
-import type { WaitingClient } from '../admission/admission-gate.ts';
+import type { WaitingClient } from '../admission/departed-clients.ts';
 
 /** Decides whether a client's read may bring something large into memory. */
 export interface ReadMemoryBudget {
@@ -47,7 +47,7 @@ export interface RequestOptions {
   readonly writeTimes?: PlainWriteTimes | undefined;
   /** Called with the dot of a write before its value is encoded, so the callback may still modify the value. */
   readonly onDotAssigned?: (dot: Dot) => void;
-  /** The client that is waiting for the result. If it disconnects while its request is queued, the request is dropped. */
+  /** The client that is waiting for the result. If it gives up while its request is queued, the request is dropped. */
   readonly client?: WaitingClient | undefined;
   /** Records where the request's time goes. By default the client's timeline. */
   readonly timeline?: RequestTimeline | undefined;
@@ -57,8 +57,16 @@ export interface RequestOptions {
   readonly memory?: ReadMemoryBudget | undefined;
 }
 
-export interface PutRequest extends RequestOptions {
+/** Every write names its client, so that no layer can lose it by omission. It is undefined only for the node's own writes. */
+export interface ClientWrite {
+  readonly client: WaitingClient | undefined;
+}
+
+export interface DeleteRequest extends Omit<RequestOptions, 'client'>, ClientWrite {
   readonly key: Uint8Array;
+}
+
+export interface PutRequest extends DeleteRequest {
   /** The value. Its bytes must not be modified after the request is submitted. */
   readonly value: Uint8Array;
   readonly contentType?: string | undefined;

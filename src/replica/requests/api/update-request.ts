@@ -11,10 +11,11 @@ import type { BTree } from '../../../core/btree/btree.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import type { WriteTimes } from '../../../core/record/history.ts';
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
-import type { RequestOptions, QuorumFailure } from './request-outcomes.ts';
+import type { ClientWrite, RequestOptions, QuorumFailure } from './request-outcomes.ts';
 import { originalWriteTime } from '../../../core/record/imported-dot.ts';
 import type { Takeover } from '../../../core/record/tagged-fields.ts';
 import type { WriteRequest } from './client-request.ts';
+import type { Span } from '../../../ports/tracing.ts';
 
 /** The value of a key that is neither deleted nor expired. */
 export interface CurrentValue {
@@ -147,9 +148,11 @@ export interface Decision<Result> {
   readonly result: Result;
 }
 
-export interface UpdateRequest<Result> extends Pick<RequestOptions, 'timeoutMs' | 'client' | 'timeline'> {
+export interface UpdateRequest<Result> extends ClientWrite, Pick<RequestOptions, 'timeoutMs' | 'timeline'> {
   readonly key: Uint8Array;
   readonly decide: UpdateFunction<CurrentValue | undefined, Decision<Result>>;
+  /** The trace span. By default the client's span. */
+  readonly span?: Span | undefined;
   /** The ids of earlier attempts at the same update. If one of them was applied, this request does nothing. */
   readonly retryOf?: readonly Dot[] | undefined;
   /**
@@ -206,8 +209,9 @@ export interface MultiKeyDecision<Result> {
 /** An atomic update of several keys. */
 export interface MultiKeyUpdateRequest<Result>
   extends
-    Pick<RequestOptions, 'timeoutMs' | 'client' | 'timeline'>,
-    Pick<UpdateRequest<Result>, 'retryOf' | 'graceMs' | 'needsLatestTimestamp' | 'isRewrite'> {
+    ClientWrite,
+    Pick<RequestOptions, 'timeoutMs' | 'timeline'>,
+    Pick<UpdateRequest<Result>, 'span' | 'retryOf' | 'graceMs' | 'needsLatestTimestamp' | 'isRewrite'> {
   /** The first key. Per-key fields of the outcome refer to this key. */
   readonly key: Uint8Array;
   /** The other keys, if they are known in advance. The list may be incomplete. The update is fastest if all keys are in one key group. */

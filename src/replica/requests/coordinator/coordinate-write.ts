@@ -43,6 +43,8 @@ export interface WriteBatch {
   readonly timeoutMs: number;
   /** How long ago the records got their timestamps. */
   readonly timestampAgeMs: number;
+  /** Whether other replicas may already hold the records: they were sent before a placement change, or are imported. */
+  readonly isRestarted: boolean;
   readonly writeOrder: WriteOrder;
   /** Called once for each write. */
   readonly onOutcome: (write: WriteRequest, outcome: WriteOutcome) => void;
@@ -305,7 +307,6 @@ class CoordinatedWrites implements OpenBatch {
       ...this.#batch,
       dot: dotOf(write),
       isTimeout: this.#hasTimedOut,
-      isRestarted: this.#batch.timestampAgeMs !== 0,
       isClockBehind: this.#hints?.isClockBehind === true,
     });
     if (outcome.kind === 'unknown') this.#nodeContext.observer.count('puts.unknown');

@@ -8,9 +8,9 @@ import { limits } from '../../../core/limits.ts';
 import { formatDot } from '../../../core/record/dot.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
-import type { NodeApi } from '../../node-api.ts';
+import type { DirectRequest, NodeApi } from '../../node-api.ts';
 import type { PutRequest, ReadOutcome, WriteOutcome } from '../api/request-outcomes.ts';
-import type { WaitingClient } from '../admission/admission-gate.ts';
+import type { WaitingClient } from '../admission/departed-clients.ts';
 import type { Decision } from '../api/update-request.ts';
 import { createRead, createWrite, type KeyRequest } from '../api/client-request.ts';
 import {
@@ -24,7 +24,7 @@ import {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-function putsOf(count: number, text = 'a'): PutRequest[] {
+function putsOf(count: number, text = 'a'): DirectRequest<PutRequest>[] {
   return Array.from({ length: count }, (_, index) => ({ key: keyOf(index), value: encoder.encode(text) }));
 }
 
@@ -53,10 +53,10 @@ function gathered<Outcome, Asked, Request>(
   });
 }
 
-function put(node: NodeApi, requests: readonly PutRequest[]): Promise<WriteOutcome[]> {
+function put(node: NodeApi, requests: readonly DirectRequest<PutRequest>[]): Promise<WriteOutcome[]> {
   return gathered(
     requests,
-    (...call) => createWrite(murmur3, ...call),
+    (request, onOutcome) => createWrite(murmur3, { client: undefined, ...request }, onOutcome),
     (writes) => node.requests.put(writes),
   );
 }

@@ -15,12 +15,7 @@ import type { MaybePromise } from '../../../core/async/maybe-promise.ts';
 import { limits } from '../../../core/limits.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import { valueByteLength } from '../../../core/record/record-value.ts';
-import {
-  AdmissionGate,
-  notSampled,
-  type RefusalReason,
-  type WaitingClient,
-} from '../admission/admission-gate.ts';
+import { AdmissionGate, notSampled, type RefusalReason } from '../admission/admission-gate.ts';
 import type { ClientRequest, ClientRequests, ReadRequest, WriteRequest } from '../api/client-request.ts';
 import type { LocalResponder } from './coordinate-scan.ts';
 import type { NodeContext } from '../../node-context.ts';
@@ -37,6 +32,7 @@ import {
   validateValue,
   type Refusal,
 } from '../api/write-validation.ts';
+import { recordDrop, type WaitingClient } from '../admission/departed-clients.ts';
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
 const sampledValueBytesMax = limits.sampledReplyBytesMax;
@@ -44,6 +40,8 @@ const { keyBytesMax } = limits;
 
 /** The fraction of its timeout that a request may spend waiting for admission. */
 const admissionWaitFraction = 0.5;
+
+type Access = 'read' | 'write';
 
 interface QueuedRequest<Request> {
   readonly request: Request;
@@ -59,6 +57,11 @@ class RequestQueue<Request extends ClientRequest<never>> {
   waitedMs = 0;
   /** The requests that are still queued, by client, in order of arrival. */
   readonly #byClient = new Map<Request['client'], QueuedRequest<Request>[]>();
+  readonly access: Access;
+
+  constructor(access: Access) {
+    this.access = access;
+  }
 
   add(waiter: QueuedRequest<Request>): void {
     const clientQueue = this.#byClient.get(waiter.request.client);
@@ -108,8 +111,8 @@ export class Coordinator implements ClientRequests {
   readonly #refusals: ReturnType<typeof createAdmissionRefusals>;
   readonly #largeWriteLimiter: LargeWriteLimiter;
   readonly #groupRequests: CoordinatorOptions['groupRequests'];
-  readonly #readQueue = new RequestQueue<ReadRequest>();
-  readonly #writeQueue = new RequestQueue<WriteRequest>();
+  readonly #readQueue = new RequestQueue<ReadRequest>('read');
+  readonly #writeQueue = new RequestQueue<WriteRequest>('write');
   /** The number of scan pages that are being read or are waiting, and the functions that start the waiting ones. */
   #scanCount = 0;
   readonly #waitingScans: (() => void)[] = [];
@@ -122,7 +125,7 @@ export class Coordinator implements ClientRequests {
     this.gate = new AdmissionGate(nodeContext);
     this.stallDetector = new StallDetector(nodeContext);
     this.#timestampQueue = new TimestampQueue(nodeContext, this.stallDetector);
-    this.#largeWriteLimiter = new LargeWriteLimiter(nodeContext.clock);
+    this.#largeWriteLimiter = new LargeWriteLimiter(nodeContext);
     this.#sender = new RequestSender(nodeContext, actor, groupKeys);
     this.#refusals = createAdmissionRefusals(nodeContext.config.id);
   }
@@ -161,27 +164,46 @@ export class Coordinator implements ClientRequests {
    * Waits for the admission of a request other than a simple read or write. Returns the refusal, or undefined if the request was admitted.
    * Returns a promise only if the request has to wait. After admission, `gate.leave` must be called.
    */
-  enter(client: WaitingClient | undefined, waitMsMax: number): MaybePromise<Refusal | undefined> {
+  enter(
+    client: WaitingClient | undefined,
+    access: Access,
+    waitMsMax: number,
+  ): MaybePromise<Refusal | undefined> {
     if (this.#isStopping) return this.#refusals.stopping;
-    return this.gate.tryEnter() ? this.#checkAfterStall(client) : this.#waitToEnter(client, waitMsMax);
+    return this.gate.tryEnter()
+      ? this.#checkAfterStall(client, access)
+      : this.#waitToEnter(client, access, waitMsMax);
   }
 
-  async #waitToEnter(client: WaitingClient | undefined, waitMsMax: number): Promise<Refusal | undefined> {
+  async #waitToEnter(
+    client: WaitingClient | undefined,
+    access: Access,
+    waitMsMax: number,
+  ): Promise<Refusal | undefined> {
     const admission = await this.gate.wait({ client, waitMsMax });
     return admission.kind === 'refused'
-      ? this.#refusalFor(admission.reason)
-      : await this.#checkAfterStall(client);
+      ? this.#onNotAdmitted(client, access, admission.reason)
+      : await this.#checkAfterStall(client, access);
   }
 
-  #checkAfterStall(client: WaitingClient | undefined): MaybePromise<Refusal | undefined> {
+  #onNotAdmitted(client: WaitingClient | undefined, access: Access, reason: RefusalReason): Refusal {
+    if (reason === 'client-gone' && access === 'write')
+      recordDrop(this.#nodeContext.observer, client, 'overload');
+    return this.#refusalFor(reason);
+  }
+
+  #checkAfterStall(client: WaitingClient | undefined, access: Access): MaybePromise<Refusal | undefined> {
     return (
-      this.stallDetector.waitForPendingEofs()?.then(this.#refuseIfAbandoned.bind(this, client)) ??
-      this.#refuseIfAbandoned(client)
+      this.stallDetector.waitForPendingEofs()?.then(this.#refuseIfAbandoned.bind(this, client, access)) ??
+      this.#refuseIfAbandoned(client, access)
     );
   }
 
-  #refuseIfAbandoned(client: WaitingClient | undefined): Refusal | undefined {
-    if (!this.stallDetector.isAbandoned(client)) return undefined;
+  #refuseIfAbandoned(client: WaitingClient | undefined, access: Access): Refusal | undefined {
+    const { stallDetector } = this;
+    const isAbandoned =
+      access === 'write' ? stallDetector.dropIfAbandoned(client) : stallDetector.isAbandoned(client);
+    if (!isAbandoned) return undefined;
     this.gate.leave(notSampled, false);
     return this.#refusals['client-gone'];
   }
@@ -217,7 +239,7 @@ export class Coordinator implements ClientRequests {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
     const deadlineMs = clock.monotonicNow() + timeoutMs;
-    const refusal = await this.enter(client, admissionWaitFraction * timeoutMs);
+    const refusal = await this.enter(client, 'read', admissionWaitFraction * timeoutMs);
     if (refusal !== undefined) return { kind: 'unavailable', answered: 0, required: r, ...refusal };
     request.timeline?.enter('replicas');
     try {
@@ -267,10 +289,9 @@ export class Coordinator implements ClientRequests {
   /** Queues a large write behind earlier large writes. */
   #queueLargeWrite(waiter: QueuedRequest<WriteRequest>): void {
     const { request: write, refuse } = waiter;
-    const { length } = write.value;
     const refuseAndRelease = (reason: Refusal): void => {
       refuse(reason);
-      this.#largeWriteLimiter.release(length);
+      this.#largeWriteLimiter.release(write);
     };
     write.timeline?.enter('overload');
     this.#largeWriteLimiter.acquire(write, {
@@ -331,7 +352,9 @@ export class Coordinator implements ClientRequests {
       .wait({ client: request.client, waitMsMax: admissionWaitFraction * timeoutMs })
       .then((admission) => {
         if (admission.kind === 'refused') {
-          queue.dequeue(waiter, 'last')?.refuse(this.#refusalFor(admission.reason));
+          queue
+            .dequeue(waiter, 'last')
+            ?.refuse(this.#onNotAdmitted(request.client, queue.access, admission.reason));
           return;
         }
         const dequeued = queue.dequeue(waiter, 'first');
@@ -386,9 +409,9 @@ export class Coordinator implements ClientRequests {
     if (writes.length === 0) return;
     const finish = this.#createCompletionCallback(writeReflectsLoad, this.durations.forWrite, waitedMs);
     const onOutcome: OnRequestDone<WriteRequest, WriteOutcome> = (write, outcome) => {
-      const largeBytes = LargeWriteLimiter.isLarge(write) ? write.value.length : 0;
+      const isLarge = LargeWriteLimiter.isLarge(write);
       finish(write, outcome);
-      if (largeBytes > 0) this.#largeWriteLimiter.release(largeBytes);
+      if (isLarge) this.#largeWriteLimiter.release(write);
       if (outcome === undefined) this.#groupRequests().put([write]);
     };
     const reservation = this.#nodeContext.nodeClock.reserve();
@@ -398,11 +421,14 @@ export class Coordinator implements ClientRequests {
     }
     const refuse = (write: WriteRequest, refusal: Refusal): void =>
       onOutcome(write, { kind: 'refused', ...refusal });
+    const sendStamped = this.#sender.stampWrites(writes, onOutcome);
     const send = (released: readonly WriteRequest[], elapsedMs: number): void => {
-      const isAbandoned = ({ client }: WriteRequest): boolean => this.stallDetector.isAbandoned(client);
-      for (const write of released.filter(isAbandoned)) refuse(write, this.#refusals['client-gone']);
-      const connectedWrites = released.filter((write) => !isAbandoned(write));
-      this.#sender.sendWrites(connectedWrites, elapsedMs, onOutcome);
+      const keptWrites: WriteRequest[] = [];
+      for (const write of released) {
+        if (this.stallDetector.dropIfAbandoned(write.client)) refuse(write, clientGoneRefusal);
+        else keptWrites.push(write);
+      }
+      sendStamped(keptWrites, elapsedMs);
     };
     this.#timestampQueue.hold({ writes, waitedMs, send, refuse }, reservation);
   }

@@ -66,7 +66,7 @@ class Harness {
 
   write(): void {
     const key = new TextEncoder().encode('list');
-    const write = createWrite(murmur3, { key, value: key, timeoutMs }, () => undefined);
+    const write = createWrite(murmur3, { key, value: key, timeoutMs, client: undefined }, () => undefined);
     this.#sender.sendWrites([write], 0, (_, outcome) => this.outcomes.push(outcome));
   }
 

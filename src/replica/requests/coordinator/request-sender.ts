@@ -44,6 +44,7 @@ import { withSpan, type NodeContext } from '../../node-context.ts';
 import { RouteBatches, RequestRoutes, type Route } from './request-routes.ts';
 import { createClockAheadRefusal, validateHome, deadlineRefusal } from '../api/write-validation.ts';
 import { WriteOrder } from './write-order.ts';
+import { compareTimes, type HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
 
 type RefusedWrite = WriteOutcome & { readonly kind: 'refused' };
 
@@ -52,6 +53,20 @@ type RefusedWrite = WriteOutcome & { readonly kind: 'refused' };
  * group.
  */
 export type OnRequestDone<Request, Outcome> = (request: Request, outcome: Outcome | undefined) => void;
+
+/** Consecutive timestamps, minted when writes arrived that could not be sent yet. */
+interface ArrivalTimestamps {
+  readonly first: HlcTime;
+  /** In monotonic time. */
+  readonly mintedAtMs: number;
+  usedCount: number;
+}
+
+const heldTooLongRefusal: RefusedWrite = {
+  kind: 'refused',
+  code: 'OVERLOADED',
+  message: 'the write timed out while this node was stalled; nothing was changed',
+};
 
 export class RequestSender {
   #nodeContext: NodeContext;
@@ -157,11 +172,39 @@ export class RequestSender {
     });
   }
 
+  /**
+   * Mints the timestamps of writes that must wait, so that they lose to whatever is written meanwhile. Returns the function that sends
+   * those which remain. Call it exactly once, and pass it no write before the clock's bound is on disk.
+   */
+  stampWrites(
+    writes: readonly WriteRequest[],
+    onDone: OnRequestDone<WriteRequest, WriteOutcome>,
+  ): (remaining: readonly WriteRequest[], waitedMs: number) => void {
+    const { nodeClock, clock, config, replica } = this.#nodeContext;
+    for (const { options } of writes) if (options?.context !== undefined) nodeClock.observe(options.context);
+    const first = nodeClock.mint(writes.length);
+    const mintedAtMs = clock.monotonicNow();
+    // From now on, the round of an earlier write can overtake these timestamps, as it can those of writes in flight.
+    const tokens = writes.map(({ token }) => token).filter((token) => !replica.hasConsensusVersion(token));
+    for (const token of tokens) this.#writeOrder.begin(token);
+    return (remaining, waitedMs) => {
+      // Repair and the tombstone floor rely on a write being sent within its timeout.
+      const ageMs = clock.monotonicNow() - mintedAtMs;
+      const isFresh = ({ options }: WriteRequest): boolean =>
+        ageMs < Math.max(options?.timeoutMs ?? 0, config.timing.requestTimeoutMs);
+      const fresh = remaining.filter(isFresh);
+      for (const write of remaining) if (!isFresh(write)) onDone(write, heldTooLongRefusal);
+      this.sendWrites(fresh, waitedMs, onDone, first && { first, mintedAtMs, usedCount: 0 });
+      for (const token of tokens) this.#writeOrder.end(token);
+    };
+  }
+
   /** Sends writes, like `sendReads`. */
   sendWrites(
     writes: readonly WriteRequest[],
     waitedMs: number,
     onDone: OnRequestDone<WriteRequest, WriteOutcome>,
+    arrival?: ArrivalTimestamps,
   ): void {
     const plainWrites: WriteRequest[] = [];
     const writeOrder = this.#writeOrder;
@@ -176,7 +219,7 @@ export class RequestSender {
       writeOrder.end(write.token);
       onDone(write, outcome);
     };
-    this.#nodeContext.rpc.batch(() => this.#sendPlain(plainWrites, waitedMs, onPlainDone));
+    this.#nodeContext.rpc.batch(() => this.#sendPlain(plainWrites, waitedMs, onPlainDone, arrival));
   }
 
   /**
@@ -208,13 +251,15 @@ export class RequestSender {
     });
   }
 
-  /** Sends plain writes. `originalDot` is the original version id of a restarted write. */
+  /** Sends plain writes. `earlier` has their timestamps from arrival, or is the original version id of a restarted write. */
   #sendPlain(
     writes: readonly WriteRequest[],
     waitedMs: number,
     onDone: OnRequestDone<WriteRequest, WriteOutcome>,
-    originalDot?: Dot,
+    earlier: ArrivalTimestamps | Dot | undefined,
   ): void {
+    const originalDot = earlier && 'actor' in earlier ? earlier : undefined;
+    const arrival = earlier && 'first' in earlier ? earlier : undefined;
     const nodeContext = this.#nodeContext;
     const { nodeClock, config, checksum, clock, siblingKeys, homes } = nodeContext;
     const startedAtMs = clock.monotonicNow() - waitedMs;
@@ -240,9 +285,11 @@ export class RequestSender {
       };
       this.#retryAfterPlacement(nodeContext, write, startedAtMs, retry);
     };
+    const heldMs = arrival === undefined ? 0 : clock.monotonicNow() - arrival.mintedAtMs;
+    const ageMs = originalDot === undefined ? heldMs : waitedMs;
     const startBatch = (replicaSet: ReplicaSet, batch: readonly WriteRequest[]): void => {
       const isImported = batch[0]?.options?.originalVersion !== undefined;
-      const dot = originalDot ?? this.#allocateDot(batch);
+      const dot = originalDot ?? this.#allocateDot(batch, arrival);
       if ('code' in dot) {
         for (const write of batch) onOutcome(write, dot);
         return;
@@ -255,11 +302,8 @@ export class RequestSender {
         writes: batch,
         replicaSet,
         ...this.#resolveSettings(batch[0]?.options, waitedMs),
-        timestampAgeMs: isImported
-          ? Math.max(0, nodeClock.wallNow - dot.wallMs)
-          : originalDot === undefined
-            ? 0
-            : waitedMs,
+        timestampAgeMs: isImported ? Math.max(0, nodeClock.wallNow - dot.wallMs) : ageMs,
+        isRestarted: isImported || originalDot !== undefined,
         writeOrder: this.#writeOrder,
         onOutcome,
         onConsensusOutcome: onDone,
@@ -280,7 +324,7 @@ export class RequestSender {
       }
       const causalContext = write.options?.context;
       const replicaSet = this.#routes.replicaSetOf(write.token);
-      if (causalContext !== undefined && !nodeClock.observe(causalContext)) {
+      if (causalContext !== undefined && !this.#canFollow(causalContext, arrival)) {
         const message = `the causal context's timestamp is more than ${config.timing.clockSkewMsMax} ms ahead of this node's clock`;
         onOutcome(write, { kind: 'refused', code: 'CLOCK_SKEW', message });
       } else if (originalDot === undefined && isPastDeadline(write)) {
@@ -292,6 +336,13 @@ export class RequestSender {
       }
     }
     batches.finish();
+  }
+
+  /** Whether a write's timestamp will be later than its causal context. */
+  #canFollow(causalContext: Dot, arrival: ArrivalTimestamps | undefined): boolean {
+    return arrival === undefined
+      ? this.#nodeContext.nodeClock.observe(causalContext)
+      : compareTimes(arrival.first, causalContext) > 0;
   }
 
   #withWriteTimes(writes: readonly WriteRequest[]): readonly RunVersion[] {
@@ -363,7 +414,7 @@ export class RequestSender {
    * a refusal if the timestamps would be so far ahead that most members would reject them. An imported version (`originalVersion`) gets an id in
    * the past, unless its original time is in the future. A rewrite of the version that was read always follows that version.
    */
-  #allocateDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
+  #allocateDot(writes: readonly WriteRequest[], arrival: ArrivalTimestamps | undefined): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
     const { originalVersion, context: replacedDot } = writes[0]?.options ?? {};
     const nowMs = nodeClock.wallNow;
@@ -374,6 +425,11 @@ export class RequestSender {
     if (originalVersion !== undefined && (isRewrite || originalVersion.wallMs <= nowMs)) {
       const beforeMs = nowMs - inFlightMsMax(config.timing);
       return chooseImportedDot(originalVersion, { stored: replacedDot, beforeMs, actor: this.#actor });
+    }
+    if (arrival !== undefined) {
+      const counter = arrival.first.counter + arrival.usedCount;
+      arrival.usedCount += writes.length;
+      return { wallMs: arrival.first.wallMs, counter, actor: this.#actor };
     }
     const time = nodeClock.mint(writes.length);
     if (time === undefined) return { kind: 'refused', ...createClockAheadRefusal(config.id) };

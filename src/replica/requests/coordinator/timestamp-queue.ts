@@ -1,9 +1,8 @@
 /**
- * Holds admitted writes until they may get their timestamps: until the clock's bound is on disk (peers/clock/node-clock.ts), and, after a
+ * Holds admitted writes until their timestamps may be sent: until the clock's bound is on disk (peers/clock/node-clock.ts), and, after a
  * process stall, until it is known whether their clients are still connected (admission/stall-detector.ts).
  *
- * Writes leave in the order of their arrival. A write whose deadline passes while it waits for the disk is refused. Otherwise a disk that
- * recovers after minutes would give it a current timestamp, and it would replace what its client has since written through another node.
+ * Writes get their timestamps on arrival, and leave in that order. A write whose deadline passes while it waits for the disk is refused.
  */
 
 import { stalledDiskRefusal } from '../../advertised-node/disk-watchdog.ts';
@@ -12,7 +11,7 @@ import type { StallDetector } from '../admission/stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
 import { toRefusal, type Refusal } from '../api/write-validation.ts';
 
-/** Writes that were admitted together. Each is passed to either `send` or `refuse`. */
+/** Writes that were admitted together. Each is passed to either `send`, which is called exactly once, or `refuse`. */
 interface HeldWrites {
   readonly writes: readonly WriteRequest[];
   /** How much of their timeouts the writes have used. */

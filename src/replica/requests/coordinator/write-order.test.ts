@@ -57,8 +57,8 @@ test('a later write wins although the replicas refuse it before they refuse the 
       const other = { key: keyOn(harness, 'other', 'n2,n3,n4'), value: bytes('other') };
       const earlier = new Promise<WriteOutcome>((resolve) =>
         requests.put([
-          createWrite(partitioner, other, () => undefined),
-          createWrite(partitioner, { key, value: bytes('earlier') }, resolve),
+          createWrite(partitioner, { ...other, client: undefined }, () => undefined),
+          createWrite(partitioner, { key, value: bytes('earlier'), client: undefined }, resolve),
         ]),
       );
       await assertLaterWriteWins(harness, key, earlier, 50);

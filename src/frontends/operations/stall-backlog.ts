@@ -9,9 +9,9 @@
  */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { yieldToEventLoop } from '../../../ports/clock.ts';
-import type { EventLoop } from '../../operations/event-loop.ts';
-import type { AdmissionApi } from '../../../replica/node-api.ts';
+import { yieldToEventLoop } from '../../ports/clock.ts';
+import type { EventLoop } from './event-loop.ts';
+import type { AdmissionApi } from '../../replica/node-api.ts';
 
 /** The diagnostics channel on which Node.js publishes every accepted connection, whatever its protocol. */
 const acceptChannel = 'net.server.socket';
@@ -23,20 +23,34 @@ const idleTicksMin = 4;
 export class StallBacklog {
   /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
   drainedStallCount = 0;
+  readonly #node: Pick<AdmissionApi, 'hasPausedSince'>;
 
-  constructor(node: Pick<AdmissionApi, 'watchStalls'>, eventLoop: EventLoop) {
+  constructor(node: Pick<AdmissionApi, 'watchStalls' | 'hasPausedSince'>, eventLoop: EventLoop) {
+    this.#node = node;
     node.watchStalls((stallCount) => {
       if (stallCount > this.drainedStallCount)
         eventLoop.after(packetDelayMs, () => void this.#drain(stallCount, eventLoop));
     });
   }
 
+  /** Whether a pause of the process may have delayed input that was read at this `drainedStallCount`. */
+  hasPausedSince(stallCount: number): boolean {
+    return this.#node.hasPausedSince(stallCount);
+  }
+
   async #drain(stallCount: number, eventLoop: EventLoop): Promise<void> {
-    let idleTicks = 0;
-    const onAccept = (): void => void (idleTicks = 0);
-    subscribe(acceptChannel, onAccept);
-    while (idleTicks++ < idleTicksMin) await yieldToEventLoop(eventLoop);
-    unsubscribe(acceptChannel, onAccept);
+    await readPendingInput(eventLoop, Infinity);
     this.drainedStallCount = Math.max(this.drainedStallCount, stallCount);
   }
+}
+
+/** Resolves once the listen backlog is empty and all connections have been read, or after about `waitMsMax`. */
+export async function readPendingInput(eventLoop: EventLoop, waitMsMax: number): Promise<void> {
+  const deadlineMs = eventLoop.monotonicNow() + waitMsMax;
+  let idleTicks = 0;
+  const onAccept = (): void => void (idleTicks = 0);
+  subscribe(acceptChannel, onAccept);
+  while (idleTicks++ < idleTicksMin && eventLoop.monotonicNow() < deadlineMs)
+    await yieldToEventLoop(eventLoop);
+  unsubscribe(acceptChannel, onAccept);
 }

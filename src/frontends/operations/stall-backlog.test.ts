@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { waitTimeoutMs } from '../../../../test/e2e/wait-timeout.ts';
-import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { waitTimeoutMs } from '../../../test/e2e/wait-timeout.ts';
+import { call, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 
 test(
   'requests count as sent after a stall once its backlog is read, and not before',

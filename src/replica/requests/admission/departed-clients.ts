@@ -1,0 +1,97 @@
+/**
+ * Decides whether a request still runs after its client has closed the connection.
+ *
+ * A client that has given up may have written again through another node, and its old write must not replace the new one. But a client
+ * that closes right after sending, such as `nc` or a proxy that half-closes, has not given up. The first matching row applies:
+ *
+ *   the client                    the request                                          outcome
+ *   is connected                                                                       runs
+ *   has left                      is a large write, queued behind other clients' ones  dropped: large-writes
+ *   has left at once                                                                   runs
+ *   has left                      is queued for admission, or behind its large writes  dropped: overload
+ *   has left                      may have been sent before a recent stall ended       dropped: pause or disk
+ *   has left, and lost a write                                                         dropped: earlier-drop
+ *   has left                                                                           runs
+ *
+ * The frontends measure whether a client has left at once (frontends/operations/departure-timer.ts). They start no further command of a
+ * connection that has lost a write (earlier-drop), or that has been reset (reset).
+ */
+
+import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
+import type { Observer } from '../../../ports/observer.ts';
+import type { Span } from '../../../ports/tracing.ts';
+
+/** A client that is waiting for a reply. Its fields change while the request waits, so pass this object on, and never a copy. */
+export interface WaitingClient {
+  /** True if the client has closed its side of the connection. */
+  readonly isDisconnected: boolean;
+  /** Without it, a client that has disconnected may always have given up. */
+  readonly presence?: ClientPresence | undefined;
+  readonly stallCountAtSend?: number;
+  /**
+   * The client's deadline, in wall-clock milliseconds on the nodes' clocks; undefined if it set none. The client's writes are never given a
+   * timestamp later than this deadline.
+   */
+  readonly clientDeadlineMs?: number | undefined;
+  /** The trace span of the client's current request, if the request is traced. It is copied into each new request object. */
+  readonly span?: Span | undefined;
+  /** Set if the client has only one request, as over HTTP. */
+  readonly timeline?: RequestTimeline | undefined;
+}
+
+/** When a client has sent its requests, and how it has left. All requests of a connection share one. */
+export class ClientPresence {
+  /** The number of stalls (stall-detector.ts) that are known to have ended before the client sent its latest request. */
+  stallCountAtSend = 0;
+  /** Whether the client is known to have closed the connection right after sending, without waiting for a reply. */
+  hasLeftAtOnce = false;
+  hasDroppedWrite = false;
+
+  onDrop(): void {
+    this.hasDroppedWrite = true;
+  }
+}
+
+export interface Stall {
+  readonly cause: 'pause' | 'disk';
+  /** The number of stalls so far, including this one. */
+  readonly count: number;
+}
+
+/** The queue in which a request has waited, or a recent stall that may have delayed it. */
+export type Delay = 'overload' | 'large-writes' | Stall;
+
+export type DropCause = keyof typeof dropReasons;
+
+/** Returns why a request must be dropped, or undefined if it runs. */
+export function findDropCause(
+  client: WaitingClient | undefined,
+  delay: Delay | undefined,
+): DropCause | undefined {
+  if (client?.isDisconnected !== true) return undefined;
+  // This wait may last many seconds, and the write gets its timestamp only afterwards.
+  if (delay === 'large-writes') return delay;
+  const { presence } = client;
+  if (presence?.hasLeftAtOnce === true) return undefined;
+  if (delay === 'overload') return delay;
+  if (delay !== undefined && delay.count !== (presence ?? client).stallCountAtSend) return delay.cause;
+  return presence?.hasDroppedWrite === true ? 'earlier-drop' : undefined;
+}
+
+/** Counts and logs a dropped write, and stops the later commands of its connection. */
+export function recordDrop(observer: Observer, client: WaitingClient | undefined, cause: DropCause): void {
+  client?.presence?.onDrop();
+  observer.count(`writes.dropped.${cause}`);
+  const message = `dropped a write whose client had disconnected, because ${dropReasons[cause]}`;
+  // The log is rate-limited by event and code, so one cause does not hide another.
+  observer.log('warn', 'write.dropped', message, { code: cause });
+}
+
+const dropReasons = {
+  overload: 'it was queued while this node was overloaded or starting',
+  'large-writes': "it was queued behind other clients' large writes",
+  pause: 'this process had paused',
+  disk: 'the disk had stalled',
+  'earlier-drop': 'an earlier write of the connection was dropped',
+  reset: 'the connection was reset before the write could start',
+} as const;

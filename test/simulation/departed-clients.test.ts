@@ -1,0 +1,307 @@
+/** What becomes of a write whose client closes its connection: each entry point and kind of write, under each delay, for each client. */
+
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { limits } from '../../src/core/limits.ts';
+import {
+  openPorts,
+  useClockOf,
+  valueBytesMax,
+  type Protocol,
+  type RawConnection,
+} from '../support/frontends/simulated-ports.ts';
+import { multibulk } from '../support/redis/test-harness.ts';
+import {
+  bytes,
+  keyOf,
+  readText,
+  second,
+  withSimCluster,
+  type SimHarness,
+} from '../support/replica/sim-harness.ts';
+
+/**
+ * All clients but the first then write a new value through another node. `ran`: the old value is stored in the end. `superseded`: the write
+ * was not dropped, and the new value is stored.
+ */
+const clients = [
+  { name: 'at once', leavesAtMs: 0 },
+  { name: 'at once, and writes again', leavesAtMs: 0 },
+  { name: 'after 100 ms', leavesAtMs: 100 },
+  { name: 'after a second', leavesAtMs: 1_000 },
+  { name: 'throttled', leavesAtMs: 300 },
+  // Only Redis clients are disconnected by a step-down.
+  { name: 'step-down', leavesAtMs: 0 },
+] as const;
+
+type Delay = 'none' | 'disk' | 'overload' | 'pause';
+type Outcomes = Readonly<Record<Delay, string>>;
+
+/**
+ * One column for each client. The overload is over before a second has passed, and before the node reads the throttled client's write. A
+ * paused node steps down only afterwards, and then still answers.
+ */
+const plain: Outcomes = {
+  none: '    ran      superseded  superseded  superseded  superseded  superseded',
+  disk: '    ran      superseded  dropped     dropped     dropped     dropped',
+  overload: 'ran      ran         dropped     superseded  ran         dropped',
+  pause: '   dropped  dropped     dropped     dropped     dropped     superseded',
+};
+/** These get their timestamps only when they run. */
+const atomic: Outcomes = {
+  ...plain,
+  disk: '    ran      ran         dropped     dropped     dropped     dropped',
+};
+/** The throttled client's write runs on its own worker, whose disk has not stalled. */
+const viaWorker: Outcomes = {
+  ...plain,
+  disk: '    ran      ran         dropped     dropped     ran         dropped',
+};
+
+type Commands = readonly (readonly string[])[];
+
+const large = 'old'.padEnd(limits.batchBytesMax + 1);
+const commandsByKind = {
+  plain: (key) => [['SET', key, 'old']],
+  large: (key) => [['SET', key, large]],
+  pipeline: (key) => [
+    ['SET', `${key}-before`, 'old'],
+    ['SET', key, 'old'],
+    ['PUBLISH', 'news', key],
+  ],
+  atomic: (key) => [['GETSET', key, 'old']],
+  script: (key) => [['EVAL', "return redis.call('SET', KEYS[1], 'old')", '1', key]],
+} satisfies Record<string, (key: string) => Commands>;
+
+const toResp = (commands: Commands): string => commands.map((args) => multibulk(...args).toString()).join('');
+const toHttp = (line: string, body: string, headers = ''): string =>
+  `${line} HTTP/1.1\r\nHost: node\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`;
+const toCommandsPost = (commands: Commands, headers = ''): string =>
+  toHttp('POST /commands', JSON.stringify({ commands }), headers);
+
+interface Row {
+  readonly name: string;
+  readonly protocol: Protocol;
+  readonly encode: (key: string) => string;
+  readonly outcomes: Outcomes;
+  /** The keys are in key groups, and the client is connected to the worker that is not their replica. */
+  readonly isForwarded?: true;
+}
+
+function rowsOf(kind: keyof typeof commandsByKind, outcomes: Outcomes): readonly Row[] {
+  const commands = commandsByKind[kind];
+  return [
+    { name: `Redis, ${kind}`, protocol: 'redis', encode: (key) => toResp(commands(key)), outcomes },
+    httpRow(`POST /commands, ${kind}`, outcomes, (key) => toCommandsPost(commands(key))),
+  ];
+}
+
+function httpRow(name: string, outcomes: Outcomes, encode: Row['encode']): Row {
+  return { name, protocol: 'http', encode, outcomes };
+}
+
+function forwarded(row: Row): Row {
+  return { ...row, name: `${row.name}, forwarded`, outcomes: viaWorker, isForwarded: true };
+}
+
+const put =
+  (value: string, headers = '') =>
+  (key: string): string =>
+    toHttp(`PUT /kv/${encodeURIComponent(key)}`, value, headers);
+const transaction = httpRow('POST /keys, atomic', atomic, (key) =>
+  toHttp('POST /keys', JSON.stringify({ changes: [{ key, value: 'old' }] })),
+);
+
+const rows: readonly Row[] = [
+  ...rowsOf('plain', plain),
+  ...rowsOf('large', plain),
+  ...rowsOf('pipeline', plain),
+  ...rowsOf('atomic', atomic),
+  ...rowsOf('script', atomic),
+  httpRow('POST /redis/pipeline', plain, (key) =>
+    toHttp('POST /redis/pipeline', JSON.stringify(commandsByKind.pipeline(key))),
+  ),
+  httpRow('PUT /kv, plain', plain, put('old')),
+  httpRow('PUT /kv, large', plain, put(large)),
+  httpRow('PUT /kv, atomic', atomic, put('old', 'If-Match: *\r\n')),
+  transaction,
+  ...[...rowsOf('pipeline', atomic), httpRow('PUT /kv', atomic, put('old')), transaction].map(forwarded),
+];
+
+interface Stage extends SimHarness {
+  readonly connect: (protocol: Protocol) => RawConnection;
+  /** Keys of which n1 is a replica. Each has the value `first`. */
+  readonly keys: readonly string[];
+  /** The messages that a subscriber has received, as RESP. */
+  readonly published: () => string;
+  readonly read: (key: string) => Promise<string | undefined>;
+  readonly count: (name: string) => number;
+}
+
+function withStage(
+  context: TestContext,
+  isForwarded: boolean,
+  story: (stage: Stage) => Promise<void>,
+): Promise<void> {
+  const workers = isForwarded ? 2 : 1;
+  return withSimCluster({ nodes: 3 * workers, workers, groups: ['{}'], valueBytesMax }, async (harness) => {
+    const { world, machine, node, nodes } = harness;
+    useClockOf(machine(workers));
+    if (isForwarded) openPorts(context, world, machine(1));
+    const connect = openPorts(context, world, machine(workers));
+    const keys = Array.from({ length: 40 }, (_, index) => (isForwarded ? `{${index}}k` : `${index}k`))
+      .filter((key) => node(1).placementOf(bytes(key)).owners.includes(node(1).id))
+      .slice(0, clients.length);
+    for (const key of keys) await node(3).put({ key: bytes(key), value: bytes('first') });
+    const subscriber = connect('redis');
+    subscriber.socket.sendFromClient('SUBSCRIBE news\r\n');
+    // After this idle time, a write must wait until the bound of the clock has been saved again.
+    await world.sleep(4 * second);
+    await story({
+      ...{ ...harness, connect, keys, published: subscriber.received },
+      read: async (key) => readText(await node(3).get({ key: bytes(key) }))?.trimEnd(),
+      count: (name) => nodes.reduce((sum, { api }) => sum + (api?.counters()[name] ?? 0), 0),
+    });
+  });
+}
+
+/** Delays the requests that n1 gets from now on, and resolves when that is over. */
+const delays: Readonly<Record<Delay, (stage: Stage) => Promise<unknown>>> = {
+  none: () => Promise.resolve(),
+  disk: async ({ machine, world }) => {
+    machine(1).diskHang.begin('fsyncs');
+    await world.sleep(1.3 * second);
+    machine(1).diskHang.end();
+  },
+  overload: async (stage) => {
+    const node = stage.node(1);
+    stage.slowDown(1, 1_200);
+    const reads = Array.from({ length: node.admission().limit }, () => node.get({ key: keyOf(0), r: 3 }));
+    await stage.world.sleep(1_000);
+    stage.slowDown(1, 0);
+    await Promise.all(reads);
+  },
+  pause: async ({ nodes, world }) => {
+    const workers = nodes.slice(0, nodes.length / 3);
+    for (const { scope } of workers) scope?.pause();
+    await world.sleep(1.3 * second);
+    for (const { scope } of workers) scope?.resume();
+  },
+};
+
+/** Requests that make the node stop reading while they wait, so that it reads the write behind them together with the EOF. */
+function encodeBacklog(protocol: Protocol, key: string): string {
+  return protocol === 'http'
+    ? put('')(`${key}-backlog`)
+    : toResp(Array.from({ length: 200 }, () => ['SET', `${key}-backlog`, 'x'.repeat(400)]));
+}
+
+async function play(
+  stage: Stage,
+  { protocol, encode }: Row,
+  { name, leavesAtMs }: (typeof clients)[number],
+  key: string,
+): Promise<string> {
+  const { world } = stage;
+  const { socket, session, received } = stage.connect(protocol);
+  if (name === 'throttled') socket.sendFromClient(encodeBacklog(protocol, key));
+  socket.sendFromClient(encode(key));
+  await world.sleep((1 + leavesAtMs) * 1_000);
+  if (name === 'step-down') {
+    session?.server.after(1, () => session.drain('unhealthy'));
+    while (!socket.writableEnded) await world.sleep(10_000);
+  } else socket.closeFromClient();
+  await world.sleep(second / 10);
+  if (name !== 'at once')
+    assert.equal((await stage.node(3).put({ key: bytes(key), value: bytes('new') })).kind, 'stored');
+  await world.sleep(1.5 * second);
+  const value = await stage.read(key);
+  const isDropped = session?.presence.hasDroppedWrite === true || received().includes('client disconnected');
+  if (encode(key).includes('PUBLISH'))
+    assert.equal(stage.published().includes(`\n${key}\r`), !isDropped, `${name}: PUBLISH`);
+  if (value === 'old') return 'ran';
+  if (isDropped) return 'dropped';
+  return value === 'new' ? 'superseded' : `lost: ${received()}`;
+}
+
+for (const row of rows.filter(({ outcomes }) => outcomes === plain)) {
+  for (const delay of ['none', 'disk', 'overload', 'pause'] as const) {
+    const isSample = row === rows[0] && delay === 'disk';
+    test(`${row.name}; delay: ${delay}${isSample ? '' : ' [slow]'}`, (context) =>
+      withStage(context, row.isForwarded === true, async (stage) => {
+        const players = row.protocol === 'redis' ? clients : clients.slice(0, -1);
+        void delays[delay](stage);
+        await stage.world.sleep(2_000);
+        const outcomes = await Promise.all(
+          players.map((client, index) => play(stage, row, client, stage.keys[index] ?? assert.fail())),
+        );
+        assert.deepEqual(outcomes, row.outcomes[delay].trim().split(/ +/).slice(0, players.length));
+        assert.equal(stage.count(`writes.dropped.${delay}`) > 0, delay !== 'none');
+        assert.equal(stage.count('disk.stalled'), delay === 'disk' ? 1 : 0);
+      }));
+  }
+}
+
+test('the time that an HTTP client spends on its upload is no wait [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const { socket } = stage.connect('http');
+    const request = put('old')('k');
+    socket.sendFromClient(request.slice(0, -1));
+    await stage.world.sleep(second / 5);
+    socket.sendFromClient(request.slice(-1));
+    socket.closeFromClient();
+    await delays.disk(stage);
+    await stage.world.sleep(second);
+    assert.equal(await stage.read('k'), 'old');
+  }));
+
+test('a reset drops and counts the commands that have not started, even if the client has left at once [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const { socket } = stage.connect('redis');
+    void delays.disk(stage);
+    socket.sendFromClient('SET k old\r\nAPPEND k er\r\n');
+    await stage.world.sleep(1_000);
+    socket.destroy(new Error('ECONNRESET'));
+    await stage.world.sleep(2 * second);
+    assert.deepEqual([await stage.read('k'), stage.count('writes.dropped.reset')], ['old', 1]);
+  }));
+
+test('a step-down drops the write of a client that has left at once, since it may read the error and resend [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const { socket, session, received } = stage.connect('redis');
+    void delays.disk(stage);
+    socket.sendFromClient('SET 0k old\r\n');
+    socket.closeFromClient();
+    await stage.world.sleep(1_000);
+    session?.drain('unhealthy');
+    await stage.world.sleep(2 * second);
+    assert.match(received(), /^-UNKNOWN/);
+    assert.equal(await stage.read('0k'), 'first');
+  }));
+
+test('writes that wait for the disk follow their causal contexts, and keep their order [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const [node, key] = [stage.node(1), bytes('k')];
+    void delays.disk(stage);
+    const seen = { wallMs: node.wallNow() + 200, counter: 7, actor: 'n2' };
+    const [earlier] = await Promise.all([
+      node.put({ key, value: bytes('old'), context: seen }),
+      node.put({ key, value: bytes('new') }),
+    ]);
+    assert.deepEqual(earlier.kind === 'stored' && [earlier.dot.wallMs, earlier.dot.counter], [
+      seen.wallMs,
+      8,
+    ]);
+    assert.equal(await stage.read('k'), 'new');
+  }));
+
+test('a timestamp from arrival is not sent after a pause that outlasts the timeout [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    await delays.pause(stage);
+    await stage.node(1).put({ key: bytes('k'), value: bytes('first') });
+    const write = stage.node(1).put({ key: bytes('k'), value: bytes('old') });
+    stage.machine(1).scope?.pause();
+    await stage.world.sleep(3 * second);
+    stage.machine(1).scope?.resume();
+    assert.deepEqual([(await write).kind, await stage.read('k')], ['refused', 'first']);
+  }));
