@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { limits } from '../../src/core/limits.ts';
+import { operationClock } from '../../src/frontends/redis/engine/time-sliced-operation.ts';
 import {
   openPorts,
   useClockOf,
@@ -224,7 +225,7 @@ async function play(
   return value === 'new' ? 'superseded' : `lost: ${received()}`;
 }
 
-for (const row of rows.filter(({ outcomes }) => outcomes === plain)) {
+for (const row of rows) {
   for (const delay of ['none', 'disk', 'overload', 'pause'] as const) {
     const isSample = row === rows[0] && delay === 'disk';
     test(`${row.name}; delay: ${delay}${isSample ? '' : ' [slow]'}`, (context) =>
@@ -305,3 +306,58 @@ test('a timestamp from arrival is not sent after a pause that outlasts the timeo
     stage.machine(1).scope?.resume();
     assert.deepEqual([(await write).kind, await stage.read('k')], ['refused', 'first']);
   }));
+
+for (const [leavesAtMs, expected] of [
+  [0, 'old'],
+  [100, 'first'],
+] as const) {
+  test(`a pause during a long script whose client left after ${leavesAtMs} ms leaves the value "${expected}" [slow]`, (context) =>
+    withStage(context, false, async (stage) => {
+      const { socket } = stage.connect('redis');
+      // Each reading of this clock ends a time slice. The process pauses after the first few slices.
+      let readingCount = 0;
+      operationClock.monotonicMs = () => {
+        if (++readingCount === 6) void delays.pause(stage);
+        return 20 * readingCount;
+      };
+      const script = "for i = 1, 1e6 do end return redis.call('SET', KEYS[1], 'old')";
+      // The script starts after the client has left. This wait is too short to be a stall.
+      stage.machine(1).diskHang.begin('fsyncs');
+      socket.sendFromClient(toResp([['EVAL', script, '1', '0k']]));
+      await stage.world.sleep(leavesAtMs * 1_000);
+      socket.closeFromClient();
+      await stage.world.sleep(10_000);
+      stage.machine(1).diskHang.end();
+      await stage.world.sleep(3 * second);
+      assert.deepEqual([await stage.read('0k'), stage.count('standstills')], [expected, 1]);
+    }));
+}
+
+for (const [delay, isForwarded] of [
+  ['disk', false],
+  ['overload', false],
+  ['disk', true],
+] as const) {
+  test(`X-Counts-Until holds for commands that wait${isForwarded ? ' on another worker' : ''}: ${delay} [slow]`, (context) =>
+    withStage(context, isForwarded, async (stage) => {
+      void delays[delay](stage);
+      const [single = '', shared = ''] = stage.keys;
+      const deadline = `X-Counts-Until: ${stage.node(1).wallNow() + 200}\r\n`;
+      const connections: RawConnection[] = [];
+      for (const request of [
+        toCommandsPost(commandsByKind.pipeline(single), deadline),
+        toCommandsPost(commandsByKind.script(single), deadline),
+        // The late update shares a batch with one that has no deadline.
+        ...['', deadline, ''].map((header) => toCommandsPost([['APPEND', shared, '+']], header)),
+      ]) {
+        const connection = stage.connect('http');
+        connections.push(connection);
+        await stage.world.sleep(2_000);
+        connection.socket.sendFromClient(request);
+      }
+      await stage.world.sleep(2 * second);
+      assert.equal(connections.map(({ received }) => received().split(' ')[1]).join(), '408,408,200,408,200');
+      assert.deepEqual([await stage.read(single), await stage.read(shared)], ['first', 'first++']);
+      assert.ok(!stage.published().includes(single));
+    }));
+}

@@ -11,7 +11,7 @@ test(
     const change = node.changeRecords.bind(node);
     let stallCountAtSend: number | undefined;
     node.changeRecords = (request) => {
-      stallCountAtSend = request.client?.stallCountAtSend;
+      stallCountAtSend = request.client?.presence?.stallCountAtSend;
       return change(request);
     };
     const client = await connect();

@@ -246,10 +246,6 @@ export class Session implements WaitingClient {
     this.lastCommandAtMs = this.connectedAtMs;
   }
 
-  get stallCountAtSend(): number {
-    return this.presence.stallCountAtSend;
-  }
-
   /** The address of the client without its port. */
   get host(): string {
     return this.address.replace(/:\d+$/, '');

@@ -29,8 +29,6 @@ import type { CancelTimer, Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import { findDropCause, type WaitingClient } from './departed-clients.ts';
 
-export type { WaitingClient };
-
 export type Admission =
   | { readonly kind: 'admitted'; readonly waitedMs: number }
   /**

@@ -27,7 +27,6 @@ export interface WaitingClient {
   readonly isDisconnected: boolean;
   /** Without it, a client that has disconnected may always have given up. */
   readonly presence?: ClientPresence | undefined;
-  readonly stallCountAtSend?: number;
   /**
    * The client's deadline, in wall-clock milliseconds on the nodes' clocks; undefined if it set none. The client's writes are never given a
    * timestamp later than this deadline.
@@ -74,7 +73,7 @@ export function findDropCause(
   const { presence } = client;
   if (presence?.hasLeftAtOnce === true) return undefined;
   if (delay === 'overload') return delay;
-  if (delay !== undefined && delay.count !== (presence ?? client).stallCountAtSend) return delay.cause;
+  if (delay !== undefined && delay.count !== presence?.stallCountAtSend) return delay.cause;
   return presence?.hasDroppedWrite === true ? 'earlier-drop' : undefined;
 }
 
