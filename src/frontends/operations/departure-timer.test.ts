@@ -29,7 +29,7 @@ for (const [name, expected, ...steps] of cases) {
   test(`a client that ${name} ${expected ? 'has left at once' : 'may have given up'}`, () => {
     let nowMs = 0;
     const stalls = { drainedStallCount: 0, hasPausedSince: () => false };
-    const timer = new DepartureTimer(new ClientPresence(), stalls, () => nowMs);
+    const timer = new DepartureTimer(new ClientPresence(), stalls, () => nowMs, 0);
     for (const step of steps) {
       if (typeof step === 'number') nowMs += step;
       else if (step === 'input') timer.onIdleInput(nowMs);

@@ -3,7 +3,7 @@
  * has not given up, so its writes are not dropped (replica/requests/admission/departed-clients.ts).
  *
  * A request and its EOF also arrive together if both have waited in a socket buffer. So input does not restart the timer after a pause in
- * reading, and after a pause of the process the wait is unknown.
+ * reading, and after a pause of the process the wait is unknown. The wait in the listen backlog counts too.
  */
 
 import type { ClientPresence } from '../../replica/requests/admission/departed-clients.ts';
@@ -20,6 +20,9 @@ export class DepartureTimer {
   readonly presence: ClientPresence;
   readonly #stalls: StallHistory;
   readonly #now: () => number;
+  /** The wait in the listen backlog, and until when input may date from it. */
+  readonly #acceptWaitMs: number;
+  readonly #earlyInputUntilMs: number;
   /** When the client may have begun to wait, and the number of stalls before that. */
   #sinceMs = Number.NEGATIVE_INFINITY;
   #stallCountBefore = 0;
@@ -27,11 +30,13 @@ export class DepartureTimer {
   #backlogUntilMs: number | undefined;
   #hasEnded = false;
 
-  /** `now` is read only when reading resumes, and when the client leaves. */
-  constructor(presence: ClientPresence, stalls: StallHistory, now: () => number) {
+  /** `now` is not read for each request. `acceptWaitMs` comes from listen-backlog.ts. */
+  constructor(presence: ClientPresence, stalls: StallHistory, now: () => number, acceptWaitMs: number) {
     this.presence = presence;
     this.#stalls = stalls;
     this.#now = now;
+    this.#acceptWaitMs = acceptWaitMs;
+    this.#earlyInputUntilMs = now() + backlogMsMax;
   }
 
   /** Called for input that arrives while the connection has no unanswered request. */
@@ -60,8 +65,9 @@ export class DepartureTimer {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     const elapsedMs = this.#now() - this.#sinceMs;
+    const unreadMs = this.#sinceMs < this.#earlyInputUntilMs ? this.#acceptWaitMs : 0;
     // The time is negative if a wall clock has been set back.
-    const isQuick = elapsedMs >= 0 && elapsedMs - uploadMs <= atOnceMsMax;
+    const isQuick = elapsedMs >= 0 && unreadMs + elapsedMs - uploadMs <= atOnceMsMax;
     this.presence.hasLeftAtOnce = isQuick && !this.#stalls.hasPausedSince(this.#stallCountBefore);
   }
 

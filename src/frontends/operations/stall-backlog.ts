@@ -12,9 +12,8 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { yieldToEventLoop } from '../../ports/clock.ts';
 import type { EventLoop } from './event-loop.ts';
 import type { AdmissionApi } from '../../replica/node-api.ts';
+import { acceptChannel } from './listen-backlog.ts';
 
-/** The diagnostics channel on which Node.js publishes every accepted connection, whatever its protocol. */
-const acceptChannel = 'net.server.socket';
 /** How long to wait before draining the backlog. If the whole machine was paused, the kernel must first deliver delayed packets. */
 const packetDelayMs = 50;
 /** The number of event-loop ticks between accepting a connection and reading its first request, plus one as a margin. */

@@ -16,6 +16,7 @@ import { createServer } from './node-http.ts';
 import { FastPathConnection, type FastPathOptions } from './fast-path.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
 import { DepartureTimer } from '../../operations/departure-timer.ts';
+import { acceptWaitMsOf } from '../../operations/listen-backlog.ts';
 import { ClientPresence } from '../../../replica/requests/admission/departed-clients.ts';
 import { processEventLoop } from '../../operations/event-loop.ts';
 
@@ -179,7 +180,7 @@ const departureTimers = new WeakMap<Socket, DepartureTimer>();
 function departureTimerOf(socket: Socket, { stalls }: ConnectionContext): DepartureTimer {
   const timer =
     departureTimers.get(socket) ??
-    new DepartureTimer(new ClientPresence(), stalls, processEventLoop.monotonicNow);
+    new DepartureTimer(new ClientPresence(), stalls, processEventLoop.monotonicNow, acceptWaitMsOf(socket));
   departureTimers.set(socket, timer);
   return timer;
 }
