@@ -361,3 +361,25 @@ for (const [delay, isForwarded] of [
       assert.ok(!stage.published().includes(single));
     }));
 }
+
+for (const companion of ['left at once', 'is connected']) {
+  test(`an overload drops the update of a client that gave up, in a batch with one that ${companion} [slow]`, (context) =>
+    withStage(context, false, async (stage) => {
+      void delays.overload(stage);
+      const send = async (command: string): Promise<RawConnection['socket']> => {
+        const { socket } = stage.connect('redis');
+        socket.sendFromClient(`MULTI\r\nINCR {g}count\r\n${command}\r\nEXEC\r\n`);
+        await stage.world.sleep(2_000);
+        return socket;
+      };
+      // The first update is a batch of its own, and the other two share the next one.
+      const impatient = [await send('GETSET {g}k old'), await send('GETSET {g}k old')];
+      const other = await send('APPEND {g}k +');
+      if (companion === 'left at once') other.closeFromClient();
+      await stage.world.sleep(second / 10);
+      for (const socket of impatient) socket.closeFromClient();
+      await stage.node(3).put({ key: bytes('{g}k'), value: bytes('new') });
+      await stage.world.sleep(2 * second);
+      assert.deepEqual([await stage.read('{g}k'), stage.count('writes.dropped.overload')], ['new+', 2]);
+    }));
+}

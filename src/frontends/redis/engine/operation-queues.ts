@@ -27,6 +27,7 @@ import {
   type OperationRequest,
 } from './operation.ts';
 import { deadlineReply, droppedReply, errorToReply, isRefusal, toRefusalReply } from './store-replies.ts';
+import { findDropCause } from '../../../replica/requests/admission/departed-clients.ts';
 
 /** One client's request in a batch. */
 interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeline'> {
@@ -40,6 +41,8 @@ interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeli
 }
 
 const noKeys: readonly Buffer[] = [];
+/** A shorter wait for admission may be just the wait for pending EOFs after a stall. */
+const overloadMsMin = 50;
 
 const queueTimeoutReply = errorReply(
   `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on the same keys, and timed out; nothing was changed`,
@@ -234,8 +237,18 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     const { node } = this.#server;
     const { clientDeadlineMs } = request.session;
     if (clientDeadlineMs !== undefined && node.timestampNow() > clientDeadlineMs) return deadlineReply;
-    request.isDropped ||= node.dropIfAbandoned(request.session);
+    request.isDropped ||= node.dropIfAbandoned(request.session) || this.#dropAfterOverload(request.session);
     return request.isDropped ? droppedReply : undefined;
+  }
+
+  /** Drops the request of a client that has given up, if the batch has stayed in the admission queue for the sake of its other clients. */
+  #dropAfterOverload(session: Session): boolean {
+    const cause = findDropCause(session, 'overload');
+    if (cause === undefined || (this.timeline?.explain().phasesMs.overload ?? 0) < overloadMsMin)
+      return false;
+    session.presence.onDrop();
+    session.node.recordDrop(cause);
+    return true;
   }
 
   /** Runs a request from a failed batch on its own, since another request may have caused the failure. */
