@@ -383,3 +383,19 @@ for (const companion of ['left at once', 'is connected']) {
       assert.deepEqual([await stage.read('{g}k'), stage.count('writes.dropped.overload')], ['new+', 2]);
     }));
 }
+
+test('a FUNCTION FLUSH whose client gave up during a pause spares a newer library [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const elsewhere = openPorts(context, stage.world, stage.machine(3))('redis');
+    const { socket } = stage.connect('redis');
+    void delays.pause(stage);
+    socket.sendFromClient('FUNCTION FLUSH\r\n');
+    await stage.world.sleep(second / 10);
+    socket.closeFromClient();
+    const code = "#!lua name=newer\nredis.register_function('f', function() return 7 end)";
+    elsewhere.socket.sendFromClient(toResp([['FUNCTION', 'LOAD', code]]));
+    await stage.world.sleep(4 * second);
+    elsewhere.socket.sendFromClient('FCALL f 0\r\n');
+    await stage.world.sleep(second);
+    assert.equal(elsewhere.received(), '$5\r\nnewer\r\n:7\r\n');
+  }));

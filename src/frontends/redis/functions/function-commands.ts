@@ -104,6 +104,7 @@ export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceCla
           runner.warmUp();
           return functionSubcommands(
             {
+              session,
               server: session.server,
               libraryStore: getLibraryStore(session),
               runner,
@@ -118,6 +119,7 @@ export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceCla
 }
 
 interface FunctionContext {
+  readonly session: Session;
   readonly server: DatabaseContext;
   readonly libraryStore: LibraryStore;
   readonly runner: ScriptRunner;
@@ -129,16 +131,16 @@ const functionSubcommands = createDispatcher<FunctionContext, Reply | Promise<Re
   `function ${functionSyntax}`,
   {
     load,
-    delete: ({ server, libraryStore, isRepeated }, args) =>
-      libraryStore.update(server, (current) => {
+    delete: ({ session, libraryStore, isRepeated }, args) =>
+      libraryStore.update(session, (current) => {
         const remaining = new Map(current);
         if (!remaining.delete(argToText(args[2])) && !isRepeated) throw scriptError('Library not found');
         return remaining;
       }),
-    flush: ({ server, libraryStore }, args) => {
+    flush: ({ session, libraryStore }, args) => {
       if (!/^(?:sync|async|)$/.test(toKeyword(args[2])))
         throw scriptError('FUNCTION FLUSH only supports SYNC|ASYNC option');
-      return libraryStore.update(server, () => new Map());
+      return libraryStore.update(session, () => new Map());
     },
     list: async ({ server, libraryStore }, args) =>
       list(await libraryStore.getCurrent(server), args.slice(2)),
@@ -170,7 +172,7 @@ async function stats({ server, libraryStore, runner }: FunctionContext): Promise
 }
 
 async function load(
-  { server, libraryStore, runner, isRepeated }: FunctionContext,
+  { session, server, libraryStore, runner, isRepeated }: FunctionContext,
   [, , ...rest]: Args,
 ): Promise<Reply> {
   const options = rest.slice(0, -1);
@@ -187,12 +189,12 @@ async function load(
   if (!policy.allowsReplace && !isRepeated && (await libraryStore.getCurrent(server)).has(name))
     throw scriptError(policy.conflictMessage(name));
   const library = loadLibrary(code, runner);
-  const reply = await libraryStore.update(server, (current) => mergeLibraries(current, [library], policy));
+  const reply = await libraryStore.update(session, (current) => mergeLibraries(current, [library], policy));
   return reply.kind === 'error' ? reply : textReply(name);
 }
 
 async function restore(
-  { server, libraryStore, runner, isRepeated }: FunctionContext,
+  { session, server, libraryStore, runner, isRepeated }: FunctionContext,
   [, , dump, arg]: Args,
 ): Promise<Reply> {
   const policy = arg === undefined ? 'append' : toKeyword(arg);
@@ -201,7 +203,7 @@ async function restore(
   }
   const sources = parseLibraryDump(dump ?? Buffer.alloc(0), server.valueBytesMax);
   const newLibraries = sources.map((code) => loadLibrary(code, runner));
-  return await libraryStore.update(server, (current) =>
+  return await libraryStore.update(session, (current) =>
     mergeLibraries(policy === 'flush' ? new Map() : current, newLibraries, {
       allowsReplace: policy === 'replace',
       allowsIdentical: isRepeated,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { withSimCluster, second, type SimHarness } from '../../../../test/support/replica/sim-harness.ts';
-import type { DatabaseContext } from '../session.ts';
+import type { DatabaseContext, Session } from '../session.ts';
 import { LibraryStore } from './library-store.ts';
 
 const nodes = [1, 2, 3] as const;
@@ -21,29 +21,30 @@ class LibrariesOfNodes {
   }
 
   async load(node: number, text: string): Promise<void> {
-    const [server, stored] = this.#of(node);
+    const [session, stored] = this.#of(node);
     const [name = '', code] = [text.split(' ')[0], Buffer.from(text)];
     const reply = await stored.update(
-      server,
+      session,
       (held) => new Map([...held, [name, { name, code, functions: [] }]]),
     );
     assert.equal(reply.kind, 'simple', `${text} at node ${node}`);
   }
 
   async codes(node: number): Promise<readonly string[]> {
-    const [server, stored] = this.#of(node);
+    const [{ server }, stored] = this.#of(node);
     return [...(await stored.getCurrent(server)).values()].map(({ code }) => String(code)).toSorted();
   }
 
-  /** The server view and the libraries of the node's current incarnation. */
-  #of(node: number): readonly [DatabaseContext, LibraryStore] {
-    const server = this.#redis.connect(this.#harness.machine(node))?.session.server;
-    assert.ok(server !== undefined);
+  /** A session and the libraries of the node's current incarnation. */
+  #of(node: number): readonly [Session, LibraryStore] {
+    const session = this.#redis.connect(this.#harness.machine(node))?.session;
+    assert.ok(session !== undefined);
+    const { server } = session;
     const stored =
       this.#byServer.get(server) ??
       new LibraryStore((code) => ({ name: String(code).split(' ')[0] ?? '', code, functions: [] }));
     this.#byServer.set(server, stored);
-    return [server, stored];
+    return [session, stored];
   }
 }
 

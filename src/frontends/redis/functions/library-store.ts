@@ -12,8 +12,9 @@ import type { Collection } from '../../values/collection-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import type { KeyHandle } from '../engine/key-handle.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../protocol/reply.ts';
-import type { DatabaseContext } from '../session.ts';
+import type { DatabaseContext, Session } from '../session.ts';
 import { runOperation } from '../engine/operation.ts';
+import { droppedReply } from '../engine/store-replies.ts';
 import type { Libraries, Library } from './library.ts';
 import { getDefaultContext } from '../databases/database-contexts.ts';
 
@@ -73,13 +74,17 @@ export class LibraryStore {
   }
 
   /** Updates the libraries by compare-and-set. `edit` may run several times, and may throw `CommandError` to abort the update. */
-  async update(server: DatabaseContext, edit: (existing: Libraries) => Libraries): Promise<Reply> {
+  async update(session: Session, edit: (existing: Libraries) => Libraries): Promise<Reply> {
+    const { server, node } = session;
     for (;;) {
       const { version, libraries } = await this.#refresh(server);
       const updated = edit(libraries);
       checkSize(updated);
-      const work = (handle: KeyHandle): Reply =>
-        readVersion(handle) === version ? writeLibraries(handle, updated) : nullReply;
+      const work = (handle: KeyHandle): Reply => {
+        // The operation does not run as the client, whose user may have no access to the internal key.
+        if (node.dropIfAbandoned(session)) return droppedReply;
+        return readVersion(handle) === version ? writeLibraries(handle, updated) : nullReply;
+      };
       const reply = await runOperation(getDefaultContext(server), [], {
         mode: 'update',
         keys: [storedLibrariesKey],
