@@ -4,6 +4,9 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { limits } from '../../src/core/limits.ts';
 import { operationClock } from '../../src/frontends/redis/engine/time-sliced-operation.ts';
+import { GroupWrites } from '../../src/replica/groups/group-writes.ts';
+import type { WaitingClient } from '../../src/replica/requests/admission/departed-clients.ts';
+import { createWrite } from '../../src/replica/requests/api/client-request.ts';
 import {
   openPorts,
   useClockOf,
@@ -398,4 +401,32 @@ test('a FUNCTION FLUSH whose client gave up during a pause spares a newer librar
     elsewhere.socket.sendFromClient('FCALL f 0\r\n');
     await stage.world.sleep(second);
     assert.equal(elsewhere.received(), '$5\r\nnewer\r\n:7\r\n');
+  }));
+
+test('a batch for a migrating key group drops only the writes of clients that gave up [slow]', (context) =>
+  withStage(context, true, async (stage) => {
+    const node = stage.node(1);
+    const groupWrites = new GroupWrites({
+      valueBytesMax: () => valueBytesMax,
+      isMigrated: () => false,
+      clock: { nowMs: () => 0, onTimeout: () => assert.fail() },
+      update: (request) => node.updateKeys(request),
+    });
+    const write = (key: string, client: WaitingClient): Promise<string> =>
+      new Promise((resolve) => {
+        const request = { key: bytes(key), value: bytes('old'), client };
+        groupWrites.add(bytes('{g}'), [createWrite(node.partitioner, request, ({ kind }) => resolve(kind))]);
+      });
+    void delays.disk(stage);
+    const impatient = { isDisconnected: false };
+    const outcomes = Promise.all([write('{g}a', impatient), write('{g}b', { isDisconnected: false })]);
+    await stage.world.sleep(second / 10);
+    impatient.isDisconnected = true;
+    await stage.node(3).put({ key: bytes('{g}a'), value: bytes('new') });
+    assert.deepEqual([...(await outcomes), await stage.read('{g}a')], ['refused', 'stored', 'new']);
+    const late = write('{g}a', { isDisconnected: false, clientDeadlineMs: 1 });
+    assert.deepEqual(await Promise.all([late, write('{g}b', { isDisconnected: false })]), [
+      'refused',
+      'stored',
+    ]);
   }));

@@ -24,7 +24,13 @@ import {
   type KeyMutation,
 } from '../requests/api/update-request.ts';
 import { withWriteCallback, type WriteRequest } from '../requests/api/client-request.ts';
-import { validateValue, toRefusal } from '../requests/api/write-validation.ts';
+import { findDropCause, type WaitingClient } from '../requests/admission/departed-clients.ts';
+import {
+  clientGoneRefusal,
+  deadlineRefusal,
+  validateValue,
+  toRefusal,
+} from '../requests/api/write-validation.ts';
 
 /** Measures how long writes are queued, and counts the writes that time out in the queue. */
 export interface QueueClock {
@@ -104,7 +110,8 @@ export class GroupWrites {
   async #write(writes: readonly WriteRequest[]): Promise<void> {
     const [first] = writes;
     if (first === undefined) return;
-    const client = writes.every((write) => write.client === first.client) ? first.client : undefined;
+    const isMixed = writes.some((write) => write.client !== first.client);
+    const client = isMixed ? combineClients(writes) : first.client;
     const timeline = new RequestTimeline(this.#options.clock.nowMs, 'replicas');
     const outcome = await this.#options
       .update({
@@ -116,11 +123,41 @@ export class GroupWrites {
       })
       .catch((error: unknown) => ({ kind: 'refused', ...toRefusal(error) }) as const);
     timeline.update();
+    if (isMixed && isRefusedForClient(outcome)) {
+      for (const write of writes) await this.#write([write]);
+      return;
+    }
     for (const [index, write] of writes.entries()) {
       write.timeline?.include(timeline);
       write.onOutcome(toWriteOutcome(outcome, index));
     }
   }
+}
+
+/** The clients of a batch as one client, which has given up as soon as any of them has. Their writes then run one by one. */
+function combineClients(writes: readonly WriteRequest[]): WaitingClient {
+  const clients = writes.map(({ client }) => client);
+  const findDeparted = (): WaitingClient | undefined =>
+    clients.find((client) => findDropCause(client, 'overload') !== undefined);
+  return {
+    get isDisconnected() {
+      return findDeparted() !== undefined;
+    },
+    get presence() {
+      return findDeparted()?.presence;
+    },
+    clientDeadlineMs: clients.reduce(
+      (minMs, client) => Math.min(minMs, client?.clientDeadlineMs ?? Infinity),
+      Infinity,
+    ),
+  };
+}
+
+function isRefusedForClient(outcome: UpdateOutcome<Dots>): boolean {
+  return (
+    outcome.kind === 'refused' &&
+    [clientGoneRefusal, deadlineRefusal].some(({ message }) => message === outcome.message)
+  );
 }
 
 /**
