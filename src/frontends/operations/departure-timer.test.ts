@@ -39,3 +39,14 @@ for (const [name, expected, ...steps] of cases) {
     assert.equal(timer.presence.hasLeftAtOnce, expected);
   });
 }
+
+test('the wait in the listen backlog counts only if the client could have timed out', () => {
+  const verdicts = [69, 70].map((acceptWaitMs) => {
+    const stalls = { drainedStallCount: 0, hasPausedSince: () => false };
+    const timer = new DepartureTimer(new ClientPresence(), stalls, () => 30, acceptWaitMs);
+    timer.onIdleInput(0);
+    timer.onClientLeft();
+    return timer.presence.hasLeftAtOnce;
+  });
+  assert.deepEqual(verdicts, [true, false]);
+});

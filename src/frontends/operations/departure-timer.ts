@@ -3,14 +3,16 @@
  * has not given up, so its writes are not dropped (replica/requests/admission/departed-clients.ts).
  *
  * A request and its EOF also arrive together if both have waited in a socket buffer. So input does not restart the timer after a pause in
- * reading, and after a pause of the process the wait is unknown. The wait in the listen backlog counts too.
+ * reading, and after a pause of the process the wait is unknown. The wait in the listen backlog is overestimated, so it counts only if
+ * the client could have timed out.
  */
 
 import type { ClientPresence } from '../../replica/requests/admission/departed-clients.ts';
 import type { StallBacklog } from './stall-backlog.ts';
 
-/** Half of 100 ms, the shortest timeout that clients commonly use. */
-const atOnceMsMax = 50;
+/** The shortest timeout that clients commonly use. */
+const clientTimeoutMsMin = 100;
+const atOnceMsMax = clientTimeoutMsMin / 2;
 /** After reading has resumed, the socket buffers at both ends may deliver old input for this long. */
 const backlogMsMax = 250;
 
@@ -65,9 +67,10 @@ export class DepartureTimer {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     const elapsedMs = this.#now() - this.#sinceMs;
+    const waitMs = elapsedMs - uploadMs;
     const unreadMs = this.#sinceMs < this.#earlyInputUntilMs ? this.#acceptWaitMs : 0;
     // The time is negative if a wall clock has been set back.
-    const isQuick = elapsedMs >= 0 && unreadMs + elapsedMs - uploadMs <= atOnceMsMax;
+    const isQuick = elapsedMs >= 0 && waitMs <= atOnceMsMax && unreadMs + waitMs < clientTimeoutMsMin;
     this.presence.hasLeftAtOnce = isQuick && !this.#stalls.hasPausedSince(this.#stallCountBefore);
   }
 
