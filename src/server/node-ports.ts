@@ -45,6 +45,7 @@ import { ClientTls } from '../platform/tls/client-tls.ts';
 import { TlsCredentials, type TlsCredentialsOptions } from '../platform/tls/tls-credentials.ts';
 import type { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
 import { PeerTls } from '../platform/tls/peer-tls.ts';
+import { processEventLoop } from '../frontends/operations/event-loop.ts';
 import { ProcessMeter } from '../platform/process-meter.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
@@ -225,6 +226,8 @@ export class NodeNetwork {
     const history = createRequestHistory(node);
     const meter = new ProcessMeter({ clock, directory: dataDirectory, lostTime: history.traffic.lostTime });
     closers.add(() => Promise.resolve(meter.stop()));
+    processEventLoop.shortPauses.watch();
+    closers.add(() => Promise.resolve(processEventLoop.shortPauses.stop()));
     this.#watchUsers(closers);
     await startCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, closers);
     const leftovers = await this.#findRedisLeftovers(node, closers);

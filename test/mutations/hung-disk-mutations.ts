@@ -110,6 +110,14 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests: ['src/frontends/operations/listen-backlog.test.ts'],
   },
   {
+    name: 'departed-short-pause',
+    guarantee: 'a client that gave up during a short pause has not left at once',
+    file: 'src/frontends/operations/departure-timer.ts',
+    find: 'this.#stalls.shortPauses.measureUnreadMs(elapsedMs)',
+    replace: '0',
+    tests: ['src/frontends/operations/departure-timer.test.ts'],
+  },
+  {
     name: 'departed-overloaded-batch',
     guarantee: 'a batch does not carry the update of a client that gave up through an overload',
     file: 'src/frontends/redis/engine/operation-queues.ts',

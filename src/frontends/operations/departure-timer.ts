@@ -3,8 +3,8 @@
  * has not given up, so its writes are not dropped (replica/requests/admission/departed-clients.ts).
  *
  * A request and its EOF also arrive together if both have waited in a socket buffer. So input does not restart the timer after a pause in
- * reading, and after a pause of the process the wait is unknown. The wait in the listen backlog is overestimated, so it counts only if
- * the client could have timed out.
+ * reading, and after a pause of the process the wait is unknown. The wait in the listen backlog or during a short pause is overestimated,
+ * so it counts only if the client could have timed out.
  */
 
 import type { ClientPresence } from '../../replica/requests/admission/departed-clients.ts';
@@ -16,7 +16,7 @@ const atOnceMsMax = clientTimeoutMsMin / 2;
 /** After reading has resumed, the socket buffers at both ends may deliver old input for this long. */
 const backlogMsMax = 250;
 
-export type StallHistory = Pick<StallBacklog, 'drainedStallCount' | 'hasPausedSince'>;
+export type StallHistory = Pick<StallBacklog, 'drainedStallCount' | 'hasPausedSince' | 'shortPauses'>;
 
 export class DepartureTimer {
   readonly presence: ClientPresence;
@@ -68,7 +68,8 @@ export class DepartureTimer {
     this.#hasEnded = true;
     const elapsedMs = this.#now() - this.#sinceMs;
     const waitMs = elapsedMs - uploadMs;
-    const unreadMs = this.#sinceMs < this.#earlyInputUntilMs ? this.#acceptWaitMs : 0;
+    const acceptWaitMs = this.#sinceMs < this.#earlyInputUntilMs ? this.#acceptWaitMs : 0;
+    const unreadMs = Math.max(acceptWaitMs, this.#stalls.shortPauses.measureUnreadMs(elapsedMs));
     // The time is negative if a wall clock has been set back.
     const isQuick = elapsedMs >= 0 && waitMs <= atOnceMsMax && unreadMs + waitMs < clientTimeoutMsMin;
     this.presence.hasLeftAtOnce = isQuick && !this.#stalls.hasPausedSince(this.#stallCountBefore);

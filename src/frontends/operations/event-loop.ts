@@ -2,6 +2,7 @@
 
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { clientLimits } from '../client-limits.ts';
+import { ShortPauses } from './short-pauses.ts';
 
 export interface EventLoop {
   /** Monotonic time in fractional milliseconds. */
@@ -17,6 +18,8 @@ export interface EventLoop {
   readonly nextSlice: () => Promise<void>;
   /** Whether this tick has run for two time slices since the first call in it. If so, work that may be slow should wait for `nextSlice`. */
   readonly isTickOverBudget: () => boolean;
+  /** Reports nothing until the process's owner calls `watch`. */
+  readonly shortPauses: ShortPauses;
 }
 
 /** Creates the event loop of the process that has this clock. All frontends of a process must share it. */
@@ -35,6 +38,7 @@ export function createEventLoop(clock: Omit<Clock, 'wallNow'>): EventLoop {
     monotonicNow: () => clock.monotonicNow(),
     after: (delayMs, callback) => clock.startTimer(delayMs, callback),
     setImmediate: (callback) => clock.setImmediate(callback),
+    shortPauses: new ShortPauses(clock),
     nextSlice: () =>
       new Promise((resolve) => {
         if (pausedTasks.push(resolve) === 1) clock.setImmediate(resumeOne);

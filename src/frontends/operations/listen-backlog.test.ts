@@ -10,7 +10,11 @@ import { acceptWaitMsOf } from './listen-backlog.ts';
 test('a client that has waited in the listen backlog may have given up, although its EOF follows its request', async (context) => {
   let nowMs = 0;
   context.mock.method(performance, 'now', () => nowMs);
-  const stalls = { drainedStallCount: 0, hasPausedSince: () => false };
+  const stalls = {
+    drainedStallCount: 0,
+    hasPausedSince: () => false,
+    shortPauses: { measureUnreadMs: () => 0 },
+  };
   const verdicts: boolean[] = [];
   const server = createServer((socket) => {
     // The node is so busy that each tick takes 20 ms.

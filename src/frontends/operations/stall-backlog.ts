@@ -22,10 +22,12 @@ const idleTicksMin = 4;
 export class StallBacklog {
   /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
   drainedStallCount = 0;
+  readonly shortPauses: Pick<EventLoop['shortPauses'], 'measureUnreadMs'>;
   readonly #node: Pick<AdmissionApi, 'hasPausedSince'>;
 
   constructor(node: Pick<AdmissionApi, 'watchStalls' | 'hasPausedSince'>, eventLoop: EventLoop) {
     this.#node = node;
+    this.shortPauses = eventLoop.shortPauses;
     node.watchStalls((stallCount) => {
       if (stallCount > this.drainedStallCount)
         eventLoop.after(packetDelayMs, () => void this.#drain(stallCount, eventLoop));

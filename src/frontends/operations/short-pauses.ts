@@ -1,0 +1,55 @@
+/**
+ * Notices pauses of the process that are too short to count as a stall (replica/requests/admission/stall-detector.ts). A client with a short
+ * timeout can still send a request, give up and close during one, and the node then reads the request together with the EOF.
+ */
+
+import type { CancelTimer, Clock } from '../../ports/clock.ts';
+
+/** A pause is overestimated by at most this. */
+const checkIntervalMs = 20;
+/** A shorter gap between two checks cannot hide a client's timeout. */
+const pauseMsMin = 50;
+/** Input that is read this long after a pause has arrived after it. A new connection takes a few ticks until it is read. */
+const catchUpMs = 50;
+
+export class ShortPauses {
+  readonly #clock: Pick<Clock, 'monotonicNow' | 'startTimer'>;
+  /** Undefined while not watching. */
+  #checkedAtMs: number | undefined;
+  #latest = { startMs: Number.NEGATIVE_INFINITY, endMs: Number.NEGATIVE_INFINITY };
+  #cancelCheck: CancelTimer = () => undefined;
+
+  constructor(clock: Pick<Clock, 'monotonicNow' | 'startTimer'>) {
+    this.#clock = clock;
+  }
+
+  /** Watches until `stop`. */
+  watch(): void {
+    this.#checkedAtMs = this.#check();
+    this.#cancelCheck = this.#clock.startTimer(checkIntervalMs, () => this.watch());
+  }
+
+  stop(): void {
+    this.#cancelCheck();
+    this.#checkedAtMs = undefined;
+  }
+
+  /** How long a pause may have kept input unread, if that input was read `agoMs` ago. */
+  measureUnreadMs(agoMs: number): number {
+    if (this.#checkedAtMs === undefined) return 0;
+    const readAtMs = this.#check() - agoMs;
+    const { startMs, endMs } = this.#latest;
+    return readAtMs < endMs + catchUpMs ? Math.max(0, readAtMs - startMs) : 0;
+  }
+
+  /** Returns the time. Only the timer ends a pause, since the sockets may not have been polled before it fires. */
+  #check(): number {
+    const nowMs = this.#clock.monotonicNow();
+    const startMs = this.#checkedAtMs ?? nowMs;
+    if (nowMs - startMs < pauseMsMin) return nowMs;
+    // Input may stay unread through pauses that follow each other closely.
+    const isContinued = startMs < this.#latest.endMs + catchUpMs;
+    this.#latest = { startMs: isContinued ? this.#latest.startMs : startMs, endMs: nowMs };
+    return nowMs;
+  }
+}
