@@ -20,6 +20,14 @@ export const operatorMutations: readonly Mutation[] = [
     tests: ['src/tools/redis-migration/plain-commands.test.ts'],
   },
   {
+    name: 'import-stops-after-refused-select',
+    guarantee: 'the commands after a SELECT in a transaction never change the previous database',
+    file: 'src/tools/redis-migration/plain-commands.ts',
+    find: 'parseDatabase(select.args) !== database',
+    replace: 'false',
+    tests: ['src/tools/redis-migration/plain-commands.test.ts'],
+  },
+  {
     name: 'restore-selects-within-groups',
     guarantee: 'a merge of selected keys leaves the other keys of their key group alone',
     file: 'src/tools/backup/merge-backup.ts',

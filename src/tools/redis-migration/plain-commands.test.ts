@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import fc from 'fast-check';
 
 import { createAccess } from '../../../test/support/access/known-users.ts';
@@ -102,15 +103,60 @@ test('a random file has the same result as typing it into one connection [slow]'
   const property = fc.asyncProperty(files, fc.boolean(), async (file, isResp) => {
     const lines = [...split('SELECT 1; DEL a b c; SELECT 0; DEL a b c'), ...file];
     const client = await typed.connect();
-    for (const line of lines) {
+    for (const [index, line] of lines.entries()) {
       client.send(multibulk(...line.split(' ')));
-      await client.reply();
+      // A node differs from Redis once it has refused a `SELECT`. The next test covers what follows.
+      if (/ERR .*SELECT/.test(inspect(await client.reply()))) lines.length = index;
     }
     client.close();
     await importLines(imported, lines, { isResp });
     assert.deepEqual(await readState(imported), await readState(typed));
   });
   await fc.assert(property, { seed: 1, numRuns: 100 });
+});
+
+/** The stored keys that Redis would write, for a file that changes no watched key. */
+function predictKeys(lines: readonly string[]): readonly string[] {
+  const keys: string[] = [];
+  let prefix = '';
+  let queue: string[] | undefined;
+  const run = (line: string): void => {
+    const [name, arg] = line.split(' ');
+    if (name === 'SELECT') prefix = arg === '0' ? '' : `@db${arg}/`;
+    if (name === 'SET') keys.push(`${prefix}${arg}`);
+  };
+  for (const line of lines) {
+    if (line === 'EXEC' && queue?.includes('STE') === false) queue.forEach(run);
+    if (line === 'MULTI') queue = [];
+    else if (line === 'EXEC' || line === 'DISCARD') queue = undefined;
+    else if (queue === undefined) run(line);
+    else queue.push(line);
+  }
+  return keys;
+}
+
+test('in a random file with SELECT in transactions, a key goes where Redis would put it, or nowhere [slow]', async (t) => {
+  const harness = await startRedisHarness(t);
+  const commands = fc.array(
+    fc.constantFrom(...split('SET; SET; SELECT 0; SELECT 1; WATCH w; UNWATCH; STE')),
+    { maxLength: 3 },
+  );
+  const block = fc
+    .tuple(commands, commands, fc.constantFrom('EXEC', 'DISCARD'))
+    .map(([before, queued, end]) => [...before, 'MULTI', ...queued, end, 'SET']);
+  const expected = new Set<string>();
+  let keyCount = 0;
+  for (const blocks of fc.sample(fc.array(block, { minLength: 1, maxLength: 4 }), { seed: 1, numRuns: 60 })) {
+    const lines = blocks.flat().map((line) => (line === 'SET' ? `SET k${keyCount++} 1` : line));
+    for (const name of predictKeys(lines)) expected.add(name);
+    await importLines(harness, lines);
+    assert.deepEqual(
+      [...harness.node.records.keys()].filter((name) => !expected.has(name)),
+      [],
+      lines.join('; '),
+    );
+  }
+  assert.ok(harness.node.records.size > expected.size / 2);
 });
 
 test('conditions and past expiries apply at once, and a transaction never blocks', async (t) => {
@@ -138,7 +184,11 @@ test('a command that changes the connection is honoured, or refused by its line'
       /^Line 3: MULTI: .*watched key/,
     ],
     ['MULTI; SET a 1; STE b 1; EXEC; SET c 1', ['c'], /^Line 1: MULTI: nothing was written: Line 3: STE/],
-    ['MULTI; SET a 1; SELECT 1; EXEC; SET c 1', ['c'], /nothing was written: Line 3: SELECT/],
+    ['MULTI; SET a 1; SELECT 1; EXEC; SET c 1', [], /nothing was written: Line 3: SELECT/],
+    ['MULTI; SELECT 1; EXEC; SET a 1; SELECT 1; SET b 1', ['@db1/b'], /Line 4: .*database is unknown/],
+    ['MULTI; SELECT 1; SELECT 0; EXEC; SET a 1', ['a'], /nothing was written: Line 2: SELECT/],
+    ['MULTI; SELECT 1; DISCARD; SET a 1', ['a'], /^$/],
+    ['WATCH a; SELECT 1; SET a 1', [], /Line 3: SET "a": its database is unknown/],
     ['MULTI; SET a x; INCR a; SET b 1; EXEC', ['a', 'b'], /others took effect: Line 3: INCR "a": ERR/],
     ['SET a 1; MULTI; SET b 1', ['a'], /^Line 2: MULTI: .*no EXEC/],
   ] as const) {

@@ -59,7 +59,8 @@ export async function* readPlainCommands(
     }
     if (args.length === 0) continue;
     const place = line === undefined ? `Command ${++commandCount}` : `Line ${line}`;
-    const { database } = connection;
+    // An unknown database is not named in messages.
+    const database = connection.database || 0;
     const command = { args, name: () => `${place}: ${nameCommand({ database, args })}` };
     if (connection.hasQuit) {
       const reason = 'it follows QUIT, so neither it nor the rest of the input was sent';
@@ -78,7 +79,7 @@ export async function* readPlainCommands(
 
 /** The state of the connection into which the file would be typed. */
 class FileConnection {
-  /** NaN or out of range after an invalid `SELECT`. Commands are then refused, instead of changing the previous database. */
+  /** NaN or out of range after an invalid or refused `SELECT`. Commands are then refused, instead of changing the previous database. */
   database = 0;
   transaction: OpenTransaction | undefined;
   hasQuit = false;
@@ -136,10 +137,16 @@ class FileConnection {
         [this.database, this.#sender] = [0, this.#initialSender];
         [this.transaction, this.#watch] = [undefined, undefined];
         return [];
-      default:
+      default: {
         if (transaction === undefined) return [];
         [this.transaction, this.#watch] = [undefined, undefined];
-        return name === 'exec' ? await this.#execute(transaction, watch) : [];
+        if (name !== 'exec') return [];
+        const entries = await this.#execute(transaction, watch);
+        // The node refuses such a transaction. Redis would have switched databases, unless it had aborted the transaction too.
+        const select = transaction.commands.findLast(({ args }) => toKeyword(args[0]) === 'select');
+        if (select !== undefined && parseDatabase(select.args) !== database) this.database = NaN;
+        return entries;
+      }
     }
   }
 
@@ -148,9 +155,11 @@ class FileConnection {
     const [sender, database] = [this.#sender, this.database];
     switch (name) {
       case 'select': {
-        const index = Number(tryParseInt64(args[1]));
-        if (this.#watch !== undefined && index !== database)
+        const index = parseDatabase(args);
+        if (this.#watch !== undefined && index !== database) {
+          this.database = NaN;
           throw new CommandError('ERR SELECT between WATCH and EXEC is not supported');
+        }
         this.database = index;
         return [];
       }
@@ -197,6 +206,8 @@ class FileConnection {
     { runsAlone = false } = {},
   ): UnnumberedEntry {
     const { database } = this;
+    if (Number.isNaN(database))
+      return refusedEntry(name, 'its database is unknown, because the last SELECT was refused');
     if (!(database in databases))
       return refusedEntry(name, `only databases 0 to ${databases.length - 1} are supported`);
     const parse = (): ExecutableEntry => {
@@ -208,6 +219,11 @@ class FileConnection {
     const bytes = commands.flatMap(({ args }) => args).reduce((sum, arg) => sum + arg.length, 0);
     return { name, bytes, parse, numberCount: commands.length };
   }
+}
+
+/** The database that a `SELECT` names; NaN if that is not an integer. */
+function parseDatabase(args: Args): number {
+  return Number(tryParseInt64(args[1]));
 }
 
 function refusedEntry(name: () => string, reason: string): UnnumberedEntry {
