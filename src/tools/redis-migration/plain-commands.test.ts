@@ -19,7 +19,7 @@ import { CommandSender, readRespCommands } from './command-sender.ts';
 import { parseCommandText } from './command-text.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { readPlainCommands } from './plain-commands.ts';
-import { RedisClient } from './redis-client.ts';
+import { ConnectionLostError, RedisClient } from './redis-client.ts';
 import { RedisError, type Arg } from './resp.ts';
 
 /** Imports the lines, and returns the errors. */
@@ -249,4 +249,24 @@ test('a transaction is repeated if the node is too busy to queue a command [slow
   }, 2);
   assert.deepEqual(await importLines(harness, split('MULTI; INCR a; INCR b; EXEC')), []);
   assert.deepEqual(await call(await harness.connect(), 'MGET a b'), ['1', '1']);
+});
+
+test('after a lost connection, a transaction is repeated only if that is harmless [slow]', async (t) => {
+  const { mock } = t.mock.method(RedisClient.prototype, 'call');
+  for (const [commands, error] of [
+    ['HSET a f 1; HSET a g 1; EXPIRE a 100; DEL b; SADD b x', /^$/],
+    ['HSET a f 1; INCR b', /may or may not/],
+    ['EXPIRE a 100; HSET a f 1', /may or may not/],
+  ] as const) {
+    const harness = await startRedisHarness(t);
+    let execCount = 0;
+    mock.mockImplementation(async function (this: RedisClient, ...args: readonly Arg[]) {
+      const reply = await this.callWith(args);
+      if (args[0] === 'EXEC' && ++execCount === 1) throw new ConnectionLostError('the reply was lost');
+      return reply;
+    });
+    const errors = await importLines(harness, split(`MULTI; ${commands}; EXEC`));
+    assert.match(errors.join(), error, commands);
+    assert.equal(execCount, errors.length === 0 ? 2 : 1);
+  }
 });

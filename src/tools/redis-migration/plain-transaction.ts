@@ -4,9 +4,10 @@
  */
 
 import type { Args } from '../../frontends/redis/command/command-args.ts';
+import { lookupCommand } from '../../frontends/redis/command/command-table.ts';
 import { argumentOverheadBytes } from '../../frontends/redis/redis-limits.ts';
 import { KeyRefusedError } from '../retrying-client.ts';
-import { transientErrorPattern, type CommandSender } from './command-sender.ts';
+import { findKeys, transientErrorPattern, type CommandSender } from './command-sender.ts';
 import type { RedisClient } from './redis-client.ts';
 import { RedisError, type RedisReply } from './resp.ts';
 
@@ -111,7 +112,8 @@ async function commit(
     const [, reply] = await Promise.all([unwatched, send(client, commands, 'EXEC')]);
     return reply instanceof RedisError && limitErrorPattern.test(reply.message) ? exceedsLimits : reply;
   };
-  const reply = await sender.callWithRetries(call, { database, isIdempotent: false });
+  const isIdempotent = watch === undefined && isSafeToRepeat(commands);
+  const reply = await sender.callWithRetries(call, { database, isIdempotent });
   if (reply === exceedsLimits) return await commitInHalves(commands, target);
   if (!Array.isArray(reply))
     throw new KeyRefusedError('nothing was written, because a watched key has changed');
@@ -119,6 +121,25 @@ async function commit(
     const result: unknown = reply[index];
     return result instanceof RedisError ? `${name()}: ${result.message}` : [];
   });
+}
+
+/**
+ * Idempotent commands may not be idempotent together: an `EXPIRE` before the `HSET` that creates its key takes effect only in a second run.
+ * So each key must be deleted first, or be changed by one kind of command, which only expiries may follow.
+ */
+function isSafeToRepeat(commands: readonly NamedCommand[]): boolean {
+  const commandByKey = new Map<string, string>();
+  for (const { args } of commands) {
+    const { name, isIdempotent } = lookupCommand(args);
+    if (isIdempotent?.(args) !== true) return false;
+    for (const key of findKeys(args).map((bytes) => bytes.toString('latin1'))) {
+      const previous = commandByKey.get(key);
+      if (previous === 'del' || previous === 'unlink') continue;
+      if (previous !== undefined && previous !== name && !/^p?expire(?:at)?$/.test(name)) return false;
+      commandByKey.set(key, name);
+    }
+  }
+  return true;
 }
 
 async function commitInHalves(
