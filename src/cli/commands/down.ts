@@ -58,7 +58,7 @@ export const killCommand = withExamples(
 );
 
 async function down(ids: readonly string[], options: DownOptions, command: Command): Promise<void> {
-  const cluster = await chooseCluster(command);
+  const cluster = await chooseCluster(command, { endsDev: ids.length === 0 });
   if (cluster.dev !== undefined && ids.length === 0) return await stopDev(cluster, cluster.dev, options.wait);
   const seconds = Math.round(options.wait / 1000);
   await stopAll(cluster, selectNodes(cluster, ids), {

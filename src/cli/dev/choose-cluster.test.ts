@@ -19,7 +19,7 @@ interface Fixture {
   /** Registers this process as a `dev`. */
   readonly register: (fields?: Partial<DevCluster>) => Promise<() => Promise<void>>;
   /** Returns which cluster a command with these options chooses, followed by what it says. */
-  readonly choose: (words?: readonly string[], options?: { followsNodesFile: boolean }) => Promise<string>;
+  readonly choose: (words?: readonly string[], options?: Parameters<typeof chooseDev>[1]) => Promise<string>;
 }
 
 /** Moves this process into an empty project, with its own temporary folder. */
@@ -76,6 +76,21 @@ for (const [folder, fileName] of [
     assert.match(await choose(), /^dev/);
     await writePidFile(folder, address, fileName);
     assert.match(await choose(), /^file: .*because a node of \.\/data is running/);
+  });
+}
+
+for (const path of ['data/n1/log', 'data/n1/node.log', 'data/standalone/n1/log']) {
+  test(`a stopped node with ${path} keeps down from deleting the data of dev`, async (t) => {
+    const { register, choose } = await setUp(t);
+    const unregister = await register();
+    await mkdir('data/uploads', { recursive: true });
+    assert.match(await choose([], { endsDev: true }), /^dev/);
+    await mkdir(path, { recursive: true });
+    assert.match(await choose([], { endsDev: true }), /^file: .*holds a node\.\n.*Ctrl\+C.* kill \d+\n$/);
+    assert.match(await choose(), /^dev/);
+    await unregister();
+    await register({ keepsData: true });
+    assert.match(await choose([], { endsDev: true }), /^dev/);
   });
 }
 

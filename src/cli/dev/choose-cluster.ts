@@ -36,9 +36,16 @@ export interface ChosenCluster extends LocalCluster {
   readonly dev: RunningDev | undefined;
 }
 
+interface ChoiceOptions {
+  /** Whether a `nodes.json` whose nodes are elsewhere takes precedence over `dev`. */
+  readonly followsNodesFile?: boolean;
+  /** Whether the command would end `dev`. If that deletes its data, a stopped node of `./data` takes precedence too. */
+  readonly endsDev?: boolean;
+}
+
 /** Chooses the cluster that `command` acts on, and opens it. Throws `CONFIG_INVALID`. */
-export async function chooseCluster(command: Command): Promise<ChosenCluster> {
-  return await openCluster(await chooseDev(command), command.opts<ClusterLocation>());
+export async function chooseCluster(command: Command, options: ChoiceOptions = {}): Promise<ChosenCluster> {
+  return await openCluster(await chooseDev(command, options), command.opts<ClusterLocation>());
 }
 
 /** Reads the current members of the cluster of `dev`, or else of that at `location`. Throws `CONFIG_INVALID`. */
@@ -49,13 +56,10 @@ export async function openCluster(
   return dev === undefined ? { ...(await openLocalCluster(location)), dev } : await openDevNode(dev);
 }
 
-/**
- * Returns the `dev` that `command` acts on, or undefined if it acts on the cluster of its options. With `followsNodesFile`, a `nodes.json`
- * whose nodes are elsewhere takes precedence too.
- */
+/** Returns the `dev` that `command` acts on, or undefined if it acts on the cluster of its options. */
 export async function chooseDev(
   command: Command,
-  { followsNodesFile = false } = {},
+  { followsNodesFile = false, endsDev = false }: ChoiceOptions = {},
 ): Promise<RunningDev | undefined> {
   if (['config', 'dataDir', 'addr'].some((name) => command.getOptionValueSource(name) === 'cli'))
     return undefined;
@@ -65,13 +69,15 @@ export async function chooseDev(
   let objection: string | undefined;
   if (devs.length > 1) objection = `${devs.length} dev clusters run in this folder`;
   else if (await hasOtherLocalNode(dev)) objection = `a node of ./${defaultDataRoot} is running`;
+  else if (endsDev && !dev.keepsData && (await listOtherFolders(dev)).some(isNodeFolder))
+    objection = `./${defaultDataRoot} holds a node`;
   else if (followsNodesFile && (await hasNodesElsewhere(dev))) objection = 'its nodes are elsewhere';
   if (objection === undefined) {
     printDiagnostic(`Using the dev cluster (pid ${dev.process.pid}).`);
     return dev;
   }
   printDiagnostic(`Using the cluster of ${defaultConfigPath}, not a dev cluster, because ${objection}.`);
-  devs.map(formatDevOptions).forEach(printDiagnostic);
+  devs.map(endsDev ? formatHowToEnd : formatDevOptions).forEach(printDiagnostic);
   return undefined;
 }
 
@@ -106,18 +112,34 @@ function formatDevOptions(dev: RunningDev): string {
   return `  For n1 of the dev cluster with pid ${dev.process.pid}, add: --config ${shellQuote(config)} --data-dir ${shellQuote(dataDir)}`;
 }
 
-/** Whether a node of `up` or `serve` runs in `./data`. After `dev --keep .`, the nodes there are `dev`'s own. */
+function formatHowToEnd({ process: { pid }, keepsData }: RunningDev): string {
+  return `  To end the dev cluster${keepsData ? '' : ' and delete its data'}, press Ctrl+C in its terminal, or run: kill ${pid}`;
+}
+
+/** Whether a node of `up` or `serve` runs in `./data`. */
 async function hasOtherLocalNode(dev: RunningDev): Promise<boolean> {
-  const roots = [resolve(defaultDataRoot), resolve(defaultDataRoot, 'standalone')];
-  // `./data` may be missing, or belong to the user's application. What cannot be read there is no node.
-  for (const root of roots.filter((candidate) => candidate !== locateDevNode(dev).dataDir)) {
-    for (const name of await readdir(root).catch(() => [])) {
-      for (const fileName of [pidFileName, workersPidFileName]) {
-        if (await findRunningProcess(join(root, name), fileName).catch(() => undefined)) return true;
-      }
+  for (const folder of await listOtherFolders(dev)) {
+    for (const fileName of [pidFileName, workersPidFileName]) {
+      if (await findRunningProcess(folder, fileName).catch(() => undefined)) return true;
     }
   }
   return false;
+}
+
+/** The paths in `./data` that may hold a node of `up` or `serve`. After `dev --keep .`, the nodes there are `dev`'s own. */
+async function listOtherFolders(dev: RunningDev): Promise<readonly string[]> {
+  const roots = [resolve(defaultDataRoot), resolve(defaultDataRoot, 'standalone')];
+  const folders: string[] = [];
+  // `./data` may be missing, or belong to the user's application. What cannot be read there is no node.
+  for (const root of roots.filter((candidate) => candidate !== locateDevNode(dev).dataDir)) {
+    for (const name of await readdir(root).catch(() => [])) folders.push(join(root, name));
+  }
+  return folders;
+}
+
+/** A node has a write-ahead log. One that `up` could not start has only its log file. */
+function isNodeFolder(folder: string): boolean {
+  return ['log', 'node.log'].some((name) => existsSync(join(folder, name)));
 }
 
 /** Whether `./nodes.json` lists a node on another machine, or one that runs on this machine without `dev`, as in a container. */
