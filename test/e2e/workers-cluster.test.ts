@@ -73,6 +73,21 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
       );
     }
 
+    const config = ['--config', cluster.local.configPath];
+    const backUp = (name: string): string[] => ['backup', join(cluster.local.dataRoot, name), '--node'];
+    for (const [words, ids] of [
+      [['scrub', 'n2', ...config], 'n2 n2-2'],
+      [['scrub', 'n2-2', ...config], 'n2-2'],
+      [[...backUp('by-file'), 'n2', ...config], 'n2 n2-2'],
+      [[...backUp('by-address'), 'n2', '--addr', `127.0.0.1:${addr2}`], 'n2 n2-2'],
+      [[...backUp('one-worker'), 'n2-2', ...config], 'n2-2'],
+    ] as const) {
+      const { code, stdout, stderr } = await runCommand([...words, '--json']);
+      assert.equal(code, 0, stderr);
+      const report = JSON.parse(stdout) as { readonly nodes: readonly { readonly id: string }[] };
+      assert.deepEqual(report.nodes.map(({ id }) => id).toSorted(), ids.split(' '), words.join(' '));
+    }
+
     // One worker dies and is restarted. Then its whole machine dies, and the other machine serves its keys.
     assert.match(await onCluster('kill', 'n1-2'), /n1-2 killed/);
     assert.match(await onCluster('start', 'n1'), /already running/);

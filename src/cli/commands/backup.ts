@@ -123,7 +123,7 @@ async function backUpWithRetries(folder: string, options: BackupOptions): Promis
       }
       if (plan !== undefined && !plan.isSingleNode && options.addr !== undefined) {
         // Suggest a single-node backup, since the other nodes may be unreachable from here, for example inside containers.
-        error.message += `\nTo back up only the node at ${formatAddress(options.addr)}, add --node ${plan.cluster.id}.`;
+        error.message += `\nTo back up only the node at ${formatAddress(options.addr)}, add --node ${plan.nodeId}.`;
         error.message +=
           '\nIf the nodes have other addresses from here, as containers do, omit --addr and use a nodes file.';
       }
@@ -140,6 +140,8 @@ async function backUpWithRetries(folder: string, options: BackupOptions): Promis
 /** The nodes of one attempt. */
 interface BackupPlan {
   readonly cluster: RouteReply<'GET /debug/cluster'>;
+  /** The node that was contacted, whichever of its workers replied. */
+  readonly nodeId: string;
   readonly isSingleNode: boolean;
   readonly nodes: readonly InspectedNode[];
   /** Whether the backup can do without these members, in addition to those that are down. */
@@ -158,9 +160,24 @@ async function planBackup(
   const seed = { name: options.node ?? formatAddress(address), address };
   const cluster = await callRoute(seed, 'GET /debug/cluster');
   const isSingleNode = options.node !== undefined && options.all !== true;
-  if (isSingleNode || cluster.members.length === 1)
-    return { cluster, isSingleNode, nodes: [seed], canSpare: () => false };
+  const seedOnly = { cluster, nodeId: cluster.id, isSingleNode, nodes: [seed], canSpare: () => false };
+  if (cluster.members.length === 1) return seedOnly;
   const record = await fetchRecord(seed);
+  const nodeId = record.members.find(({ id }) => id === cluster.id)?.node ?? cluster.id;
+  if (isSingleNode) {
+    const workers = cluster.members.filter(({ id }) =>
+      record.members.some((member) => member.id === id && member.node === nodeId),
+    );
+    // The first worker has the node's id. The id of any other worker means that worker alone.
+    const namesOneWorker = options.node !== nodeId && workers.some(({ id }) => id === options.node);
+    if (workers.length <= 1 || namesOneWorker) return seedOnly;
+    const located = await locateMembers(
+      seed,
+      { ...cluster, members: workers },
+      { ...options, record, resolver },
+    );
+    return { ...seedOnly, nodeId, nodes: located.map(requireAddress) };
+  }
   const members = await locateMembers(seed, cluster, { ...options, record, resolver });
   const downIds = members.filter(({ isDown }) => isDown).map(({ id }) => id);
   const canSpare = (ids: readonly string[]): boolean =>
@@ -177,15 +194,21 @@ async function planBackup(
     );
   }
   if (downIds.length > 0) printDiagnostic(`Skipping nodes that are down: ${downIds.join(', ')}.`);
-  const nodes = members
-    .filter(({ id, isDown }) => !isDown && !skippedIds.includes(id))
-    .map(({ id, address: memberAddress }) => {
-      if (memberAddress !== undefined) return { name: id, address: memberAddress };
-      throw new PermanentFailure(
-        `The address of ${id} is unknown. Use --config to specify a nodes file that lists it.`,
-      );
-    });
-  return { cluster, isSingleNode, nodes, canSpare };
+  const nodes = members.filter(({ id, isDown }) => !isDown && !skippedIds.includes(id)).map(requireAddress);
+  return { cluster, nodeId, isSingleNode, nodes, canSpare };
+}
+
+interface LocatedMember {
+  readonly id: string;
+  readonly address: Address | undefined;
+  readonly isDown: boolean;
+}
+
+function requireAddress({ id, address }: LocatedMember): InspectedNode {
+  if (address !== undefined) return { name: id, address };
+  throw new PermanentFailure(
+    `The address of ${id} is unknown. Use --config to specify a nodes file that lists it.`,
+  );
 }
 
 interface BackupReport {
@@ -254,9 +277,7 @@ async function locateMembers(
   seed: InspectedNode,
   { id: seedId, members }: RouteReply<'GET /debug/cluster'>,
   options: BackupOptions & { readonly record: ClusterRecord; readonly resolver: HostResolver },
-): Promise<
-  readonly { readonly id: string; readonly address: Address | undefined; readonly isDown: boolean }[]
-> {
+): Promise<readonly LocatedMember[]> {
   const addresses = new Map<string, Address>();
   if (options.addr === undefined) {
     // Resolve addresses through the nodes file, so that they use its TLS certificates. The certificates also apply to members that joined

@@ -5,7 +5,7 @@ import { Command } from 'commander';
 import { addUserOption } from '../../program/api-client/credentials.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
-import { findNode, type ClusterSettings } from '../../config/cluster-settings.ts';
+import { findNode, listWorkers, type ClusterSettings } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { parseNodeAddress } from './command-options.ts';
@@ -58,7 +58,8 @@ async function createClientFromFile(settings: ClusterSettings): Promise<ClusterA
 }
 
 /**
- * Returns the nodes listed in `ids`, or all nodes if `ids` is empty. Throws `CONFIG_INVALID` for an unknown id or an invalid nodes file.
+ * Returns the nodes listed in `ids`, each with all its workers, or all nodes if `ids` is empty.
+ * Throws `CONFIG_INVALID` for an unknown id or an invalid nodes file.
  */
 export async function chooseNodes(
   ids: readonly string[],
@@ -67,7 +68,10 @@ export async function chooseNodes(
   if (options.addr !== undefined) return [{ name: formatAddress(options.addr), address: options.addr }];
   const settings = await readNodesFileOrDefault(options.config, options.dataDir);
   const current = { ...settings, nodes: await fetchCurrentMembers(settings) };
-  const nodes = ids.length === 0 ? current.nodes : ids.map((id) => findNode(current, id));
+  const named = ids
+    .map((id) => findNode(current, id))
+    .flatMap((node) => (node.worker?.number === 1 ? listWorkers(current, node) : [node]));
+  const nodes = ids.length === 0 ? current.nodes : [...new Set(named)];
   return nodes.map(({ id, address, worker }) => ({ name: id, address, node: worker?.node }));
 }
 
