@@ -15,7 +15,7 @@ import { verifyFiles, type BackupManifest } from './backup-manifest.ts';
 import { openBackup, readCollectionParts } from './backup-folders.ts';
 import { KeySelection } from './key-selection.ts';
 import { MergeReport } from './merge-report.ts';
-import { predictOutcome, readStateBeforeWrite, readStoredState } from './stored-state.ts';
+import { predictOutcome, readStoredState, ReportReader } from './stored-state.ts';
 import type { LongTask } from '../long-task.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
@@ -67,6 +67,7 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
   const { partitionCount } = records;
   const counts: Record<ImportOutcome, number> = { ...zeroCounts };
   const report = new MergeReport({ overwrite });
+  const reportReader = new ReportReader(client);
   const refused = new RefusedKeys();
   const { groups = [], wholeGroups: migratedGroups = [], siblings = [] } = manifest.record.settings ?? {};
   const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
@@ -84,7 +85,7 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
       // When a key migrates into a key group, its former record becomes a tombstone. Restoring that tombstone
       // would delete the migrated key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
-      const stored = await (isDryRun ? readStoredState : readStateBeforeWrite)(client, content);
+      const stored = await (isDryRun ? readStoredState(client, content) : reportReader.read(content));
       const outcome = isDryRun
         ? predictOutcome(stored, { overwrite, isDelete: tombstone })
         : await writeContent(client, content, { overwrite, isDelete });

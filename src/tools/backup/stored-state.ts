@@ -19,6 +19,9 @@ import type { ImportOutcome } from '../version-writer.ts';
 
 /** How long a read that only serves the report is retried. It outlasts a busy node, and costs little if many keys are unreadable. */
 const reportRetryTimeoutMs = 1_000;
+/** How long such reads are skipped once the node is not ready for them. Their retries then take at most a tenth of the time. */
+const reportPauseMs = 10_000;
+const unknownState: StoredState = { exists: true, age: 'unknown', hasBackupExpired: false };
 
 export interface StoredState {
   /** Whether the key has a value in the cluster. */
@@ -53,16 +56,26 @@ export async function readStoredState(
   };
 }
 
-/** The state of a key that is about to be written. An unreadable key may still be writable, and is assumed to have a value. */
-export async function readStateBeforeWrite(
-  client: RetryingClient,
-  content: KeyContent,
-): Promise<StoredState> {
-  try {
-    return await readStoredState(client, content, { retryTimeoutMs: reportRetryTimeoutMs });
-  } catch (error) {
-    if (!(error instanceof CommandFailure)) throw error;
-    return { exists: true, age: 'unknown', hasBackupExpired: false };
+/** Reads the states of keys that are about to be written. An unreadable key may still be writable, and is assumed to have a value. */
+export class ReportReader {
+  readonly #client: RetryingClient;
+  readonly #nowMs: () => number;
+  #pausedUntilMs = -Infinity;
+
+  constructor(client: RetryingClient, nowMs = (): number => performance.now()) {
+    this.#client = client;
+    this.#nowMs = nowMs;
+  }
+
+  async read(content: KeyContent): Promise<StoredState> {
+    if (this.#nowMs() < this.#pausedUntilMs) return unknownState;
+    try {
+      return await readStoredState(this.#client, content, { retryTimeoutMs: reportRetryTimeoutMs });
+    } catch (error) {
+      if (!(error instanceof CommandFailure)) throw error;
+      if (!(error instanceof KeyRefusedError)) this.#pausedUntilMs = this.#nowMs() + reportPauseMs;
+      return unknownState;
+    }
   }
 }
 
