@@ -26,6 +26,7 @@ import { parseHeaderText, parseInteger, withExamples } from '../options/command-
 import { describeCause } from '../../program/system-error.ts';
 import { jsonOption, type JsonOptions } from '../options/json-option.ts';
 import { isStdoutOpen, printDiagnostic, printLine, writeBytes } from '../../program/terminal.ts';
+import { formatListedKey } from '../../tools/listed-key.ts';
 
 interface PutOptions extends ClientOptions {
   readonly file?: string;
@@ -216,10 +217,8 @@ async function listKeys(prefix: string, options: ClientOptions & JsonOptions): P
   }
 }
 
-/** A key that is not printable text becomes `base64:…`, so that each line is one key and no key can control the terminal. */
 function formatKey(fields: { readonly key: string } | { readonly key_base64: string }): string {
-  if (!('key' in fields)) return `base64:${fields.key_base64}`;
-  return /^base64:|\p{Cc}/u.test(fields.key)
-    ? `base64:${Buffer.from(fields.key).toString('base64')}`
-    : fields.key;
+  return formatListedKey(
+    'key' in fields ? Buffer.from(fields.key) : Buffer.from(fields.key_base64, 'base64'),
+  );
 }

@@ -1,6 +1,7 @@
 /** The keys of a backup that a merge is limited to. It remembers which of its keys and prefixes the backup has. */
 
 import { keyBytes, startsWith } from '../../core/record/key-bytes.ts';
+import { parseListedKey } from '../listed-key.ts';
 
 interface Selector {
   readonly text: string;
@@ -21,7 +22,7 @@ export class KeySelection {
     readonly prefixes?: readonly string[] | undefined;
   } = {}) {
     this.#selectors = [
-      ...keys.map((text) => ({ text, bytes: Buffer.from(text), kind: 'key' }) as const),
+      ...keys.map((text) => ({ text, bytes: parseListedKey(text), kind: 'key' }) as const),
       ...prefixes.map((text) => ({ text, bytes: Buffer.from(text), kind: 'prefix' }) as const),
     ];
   }
