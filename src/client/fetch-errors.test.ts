@@ -69,7 +69,7 @@ test('a call fails after two rounds in which it trusts no node', async () => {
   const { db, hosts } = connectTo(() => {
     throw untrusted();
   });
-  await assert.rejects(db.get('k'), { code: 'UNREACHABLE', message: /NODE_EXTRA_CA_CERTS/ });
+  await assert.rejects(db.get('k'), { code: 'UNREACHABLE', message: /NODE_EXTRA_CA_CERTS.*DENO_CERT/ });
   assert.deepEqual(hosts.toSorted(), ['a', 'a', 'b', 'b']);
 });
 

@@ -46,7 +46,7 @@ export function isUntrustedIssuer(error: unknown): boolean {
 /** Joins the messages of an error and its causes, since `fetch failed` alone is not informative. */
 export function formatError(error: unknown): string {
   const advice = isUntrustedIssuer(error)
-    ? ". To trust the cluster's CA, start the program with NODE_EXTRA_CA_CERTS set to the path of its ca.crt"
+    ? ". To trust the cluster's CA, start the program with NODE_EXTRA_CA_CERTS (in Deno, DENO_CERT) set to the path of its ca.crt"
     : '';
   return joinMessages(error) + advice;
 }
