@@ -57,3 +57,13 @@ test('without the protobuf exporter, a node names the package and sends JSON', a
     /^json\nwarn traces.protocol .*Cannot find package.*npm install @opentelemetry\/exporter-trace-otlp-proto$/,
   );
 });
+
+test('an unknown protocol for traces gives way to the general one, with a warning', async () => {
+  assert.match(
+    await chooseFormat({
+      OTEL_EXPORTER_OTLP_PROTOCOL: 'http/protobuf',
+      OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: 'proto',
+    }),
+    /^protobuf\nwarn traces.protocol ignoring OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=proto,.*$/,
+  );
+});

@@ -19,6 +19,8 @@ const packages = [
 ];
 /** The variables that choose the protocol; the first takes precedence. */
 const protocolVariables = ['OTEL_EXPORTER_OTLP_TRACES_PROTOCOL', 'OTEL_EXPORTER_OTLP_PROTOCOL'];
+/** The specification says to ignore any other value, after a warning. */
+const knownProtocols = new Set(['grpc', 'http/protobuf', 'http/json']);
 /** Maximum wait for an unresponsive collector when the process exits. */
 const flushTimeoutMs = 2_000;
 const traceparentPattern = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:$|-)/;
@@ -88,7 +90,15 @@ export async function createExporter(
     import('@opentelemetry/exporter-trace-otlp-proto'),
 ): Promise<SpanExporter> {
   const read = (name: string): string => environment[name]?.trim().toLowerCase() ?? '';
-  const variable = protocolVariables.find((name) => read(name) !== '');
+  const variables = protocolVariables.filter((name) => read(name) !== '');
+  const variable = variables.find((name) => knownProtocols.has(read(name))) ?? variables[0];
+  const [first] = variables;
+  if (first !== undefined && first !== variable)
+    observer.log(
+      'warn',
+      'traces.protocol',
+      `ignoring ${first}=${read(first)}, which is not an OTLP protocol`,
+    );
   const protocol = variable === undefined ? 'http/json' : read(variable);
   const warn = (reason: string): void =>
     observer.log(
