@@ -18,7 +18,8 @@ COPY package.json LICENSE nodes.json nodes.docker.json ./
 COPY bin bin
 # A named volume takes over the owner of the folder it is mounted on.
 RUN mkdir /data && chown node:node /data
-USER node
+# The user `node`, by number, because Kubernetes cannot check `runAsNonRoot` against a name.
+USER 1000
 VOLUME /data
 EXPOSE 9001
 HEALTHCHECK --interval=10s --timeout=10s --start-period=30s --retries=3 \

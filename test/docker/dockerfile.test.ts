@@ -26,7 +26,7 @@ test('the image runs the node as an unprivileged user, and has a health check', 
   const users = dockerfile.getInstructions().filter((instruction) => instruction.getKeyword() === 'USER');
   assert.deepEqual(
     users.map((user) => user.getArgumentsContent()),
-    ['node'],
+    ['1000'],
   );
   assert.equal(dockerfile.getHEALTHCHECKs().length, 1);
   assert.equal(parseHealthCheck(text)[0], 'node');
