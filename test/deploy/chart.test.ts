@@ -180,6 +180,12 @@ test('values that are misspelt, or would lose founders, are refused', { skip }, 
   assert.throws(() => render(['--set', 'tls.secretname=certificates']), /secretname/);
 });
 
+test('an unquoted n in the settings is refused with the advice to quote it', { skip }, async (t) => {
+  const file = path.join(await temporaryFolder(t), 'values.yaml');
+  writeFileSync(file, 'settings:\n  n: 2\n');
+  assert.throws(() => render(['--values', file]), /unquoted n in settings .* quote it/);
+});
+
 test(
   'the first rollout already has the right image, since a later change would wait for a lone node',
   { skip: withoutPosix },

@@ -34,6 +34,9 @@ The selector of a StatefulSet can never change, so pods that are named after the
 
 {{/* nodes.json. It lists the founders only, so that it stays the same when pods are added. */}}
 {{- define "mini-dynamo.nodesFile" -}}
+{{- if hasKey (default dict .Values.settings) "false" }}
+{{- fail "YAML reads an unquoted n in settings as false: quote it, as in 'n': 3" }}
+{{- end }}
 {{- if lt (int .Values.replicas) (int .Values.founders) }}
 {{- fail "replicas must not be less than founders" }}
 {{- end }}
