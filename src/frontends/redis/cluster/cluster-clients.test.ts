@@ -395,3 +395,25 @@ test('the subscriber counts of all nodes add up for each cluster-mode client, an
     await host.sleep(1);
     assert.deepEqual(await countAt([await host.connect(2), await host.connect(1, 'cluster-mode')]), [2, 1]);
   }));
+
+test('the first INFO reports a cluster only in database 0, to what may be redis-py up to 5.0.7', () =>
+  withHost({}, async (host) => {
+    for (const [library, version, database, enabled] of [
+      ['', '', 0, 1],
+      ['', '', 3, 0],
+      ['redis-py', '5.0.7', 0, 1],
+      ['redis-py', '5.0.7', 3, 0],
+      ['redis-py', '5.0.8', 0, 0],
+      ['redis-py', '7.4.1', 0, 0],
+      ['ioredis', '5.0.1', 0, 0],
+    ] as const) {
+      const client = await host.connect(1, '', library);
+      client.session.libraryVersion = version;
+      await client.call(`SELECT ${database}`);
+      assert.match(
+        String(await client.call('INFO')),
+        new RegExp(`cluster_enabled:${enabled}`),
+        `${library} ${version} ${database}`,
+      );
+    }
+  }));

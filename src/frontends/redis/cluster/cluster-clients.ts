@@ -33,6 +33,7 @@ export interface Connection {
   readonly connectedAtMs: number;
   readonly applicationId: string;
   readonly libraryName: string;
+  readonly libraryVersion: string;
   readonly name: string;
   readonly declaredMode: DeclaredMode | undefined;
   readonly isForwarded: boolean;
@@ -114,6 +115,8 @@ const connectionsPerNode: Readonly<Record<string, number>> = { Lettuce: 2 };
 const fanOutWindowMs = 50;
 /** Whether the client is listing or counting keys, and whether it has a working connection. */
 const questions = { listing: 'listing', working: 'working' } as const;
+/** The versions of redis-py up to 5.0.7, or none. Before 5.0, it reports no library at all. */
+const probingVersionPattern = /^(?:$|5\.0\.[0-7](?!\d))/;
 const channel = new InternalChannel<ClientMessage>('cluster-clients');
 
 export class ClusterClients {
@@ -169,9 +172,16 @@ export class ClusterClients {
    * and continues only if `INFO` reports a cluster. As in Redis, a single node is not a cluster.
    */
   isProbingWithInfo(session: Connection): boolean {
-    const { libraryName, name, declaredMode } = session;
+    const { libraryName, libraryVersion, name, declaredMode, server } = session;
     if (this.#server.members.length === 1 || declaredMode !== undefined) return false;
-    return /^(?:redis-py)?$/.test(libraryName) && name === '' && this.#getSignals(session).slots.size === 0;
+    const mayBeOldRedisPy =
+      libraryName === '' || (libraryName === 'redis-py' && probingVersionPattern.test(libraryVersion));
+    return (
+      mayBeOldRedisPy &&
+      server.database.index === 0 &&
+      name === '' &&
+      this.#getSignals(session).slots.size === 0
+    );
   }
 
   /** The mode that `INFO` and `HELLO` report. Doubt does not affect it, since some clients refuse a node that reports no cluster. */
