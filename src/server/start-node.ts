@@ -21,6 +21,7 @@ import { join as joinPath, resolve } from 'node:path';
 import { connect, type Client, type ConnectOptions, type TextKeysOptions } from '../client/client.ts';
 import type { ReturnedKey } from '../client/options.ts';
 import { isBun, isDeno } from '../client/runtime.ts';
+import { warnOnce } from '../client/warnings.ts';
 import { StoreError } from '../core/errors.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { SystemClock } from '../platform/system-clock.ts';
@@ -83,10 +84,10 @@ const stopTimeoutMs = 17_000;
 
 /**
  * Starts this instance's node, and resolves once it accepts requests. The node becomes ready as soon as enough other nodes are up. If it
- * fails to start, rejects with a `StoreError` that gives the reason. Under Bun and Deno, rejects with `NOT_SUPPORTED`.
+ * fails to start, rejects with a `StoreError` that gives the reason. Under Deno, rejects with `NOT_SUPPORTED`. Under Bun, warns.
  */
 export async function startNode(options: NodeOptions): Promise<ApplicationNode> {
-  requireNodeRuntime();
+  checkRuntime();
   const { log } = options;
   const initialMembers = options.join.map((text, index) =>
     requireAddress(`join[${index}]`, text, parseAddress(text)),
@@ -154,14 +155,11 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
   };
 }
 
-/** The node would run in the application's runtime, and its durability is tested only in Node. */
-function requireNodeRuntime(): void {
-  if (!isBun && !isDeno) return;
-  throw new StoreError(
-    'NOT_SUPPORTED',
-    `startNode needs Node.js, but this is ${isBun ? 'Bun' : 'Deno'}. Run the application with Node.js, or run "mini-dynamo serve" ` +
-      'beside it and use connect()',
-  );
+/** The node runs in the application's runtime. It crashes in Deno, and its durability is tested only in Node. */
+function checkRuntime(): void {
+  const advice = 'Run the application with Node.js, or run "mini-dynamo serve" beside it and use connect()';
+  if (isDeno) throw new StoreError('NOT_SUPPORTED', `startNode needs Node.js, but this is Deno. ${advice}`);
+  if (isBun) warnOnce('startNode under Bun is not tested for real data', advice);
 }
 
 /** The `serve` options that identify this node, either as an initial member or as a new member that joins the cluster. */

@@ -31,7 +31,7 @@ export interface ApplicationReport {
   readonly cases: readonly { readonly outcome: string; readonly failovers: number }[];
   /** Only under Bun and Deno. */
   readonly testCluster?: unknown;
-  readonly startNodeError?: string;
+  readonly ownNode?: string;
 }
 
 const writes = {
@@ -70,10 +70,24 @@ const report: ApplicationReport = {
   cases: await writeThroughFaults(),
   ...(('Bun' in globalThis || 'Deno' in globalThis) && {
     testCluster: await useTestCluster(),
-    startNodeError: await startNode({ join: ['127.0.0.1:9003'], data: 'data' }).then(() => '', describe),
+    ownNode: await useOwnNode().catch(describe),
   }),
 };
 process.stdout.write(JSON.stringify(report));
+
+/** Returns a value that it has stored in a node of its own, followed by the warnings. */
+async function useOwnNode(): Promise<string> {
+  const warnings: string[] = [];
+  console.warn = (warning: string) => void warnings.push(warning);
+  const node = await startNode({ join: ['127.0.0.1:9003'], data: 'data', log: () => undefined });
+  try {
+    const db = node.client(options);
+    await db.put('k', 'stored');
+    return [String((await db.get('k'))?.value), ...warnings].join(' ');
+  } finally {
+    await node.stop();
+  }
+}
 
 async function makeCalls(db: Client): Promise<readonly unknown[]> {
   const [text, counter, bytes] = [`${prefix}/text`, `${prefix}/counter`, `${prefix}/bytes`];

@@ -72,9 +72,12 @@ test('the client library in each runtime', { skip }, async (t) => {
         },
       );
       if (isNode) return;
-      await runtime.test('startCluster works, and startNode says that it needs Node', () => {
+      await runtime.test('startCluster works, and startNode warns in Bun and is refused in Deno', () => {
         assert.equal(report.testCluster, 'survives');
-        assert.match(report.startNodeError ?? '', /^NOT_SUPPORTED - startNode needs Node/);
+        assert.match(
+          report.ownNode ?? '',
+          name === 'Bun' ? /^stored .*not tested for real data/ : /^NOT_SUPPORTED - startNode needs Node/,
+        );
       });
     });
   }
