@@ -112,6 +112,7 @@ export type {
   OnceOptions,
   ReadOptions,
   RequestOptions,
+  ReturnedKey,
   TextKeysOptions,
   TransactOptions,
   UpdateOptions,
@@ -133,7 +134,8 @@ export type {
   ValuesOrNone,
 } from './transaction.ts';
 export type { DisposableSubscription, Message, SubscribeOptions, Subscription } from './subscription.ts';
-export type { Storable } from './value-encoding.ts';
+export type { KeyOutcome } from './bulk.ts';
+export type { Decoding, IsUnserializable, Storable, Unserializable } from './value-encoding.ts';
 
 /** The outcome for one key of `putMany`: either `result`, as `put` returns it, or `error`. */
 export type WriteOutcome<K extends Key = Key> = KeyOutcome<K, Written>;

@@ -36,15 +36,15 @@ export interface Subscription {
   readonly ended: Promise<StoreError | undefined>;
 }
 
-/** The type of a well-known symbol; `never` if the application's TypeScript libraries do not declare it. */
-type WellKnownSymbol<Name extends string> = SymbolConstructor[Name & keyof SymbolConstructor] & symbol;
-
-/** A subscription that `using` ends when its block is left. `await using` also waits for `ended`. */
+/**
+ * A subscription that `using` ends when its block is left. `await using` also waits for `ended`. The type has these methods only if the
+ * application's TypeScript libraries declare their symbols.
+ */
 export interface DisposableSubscription
   extends
     Subscription,
-    Record<WellKnownSymbol<'dispose'>, () => void>,
-    Record<WellKnownSymbol<'asyncDispose'>, () => Promise<void>> {}
+    Record<SymbolConstructor['dispose' & keyof SymbolConstructor], () => void>,
+    Record<SymbolConstructor['asyncDispose' & keyof SymbolConstructor], () => Promise<void>> {}
 
 /** The fields of an event. Channels and messages that are not UTF-8 are in base64. */
 interface EventFields {

@@ -11,7 +11,7 @@ export interface EncodedValue {
 }
 
 /** Types that `JSON.stringify` drops, rejects or turns into `{}`. */
-type Unserializable =
+export type Unserializable =
   | undefined
   | void
   | bigint
@@ -21,7 +21,7 @@ type Unserializable =
   | ReadonlySet<unknown>
   | PromiseLike<unknown>;
 // Only `any` passes the first check. The usual check, `0 extends 1 & Value`, would reject a type parameter that extends `object`.
-type IsUnserializable<Value> = [Value] extends [{ readonly isAny: never }]
+export type IsUnserializable<Value> = [Value] extends [{ readonly isAny: never }]
   ? false
   : Value extends { toJSON(): unknown }
     ? false

@@ -27,7 +27,13 @@ import { SimulatedCluster } from './api/simulated-cluster.ts';
 import { runWorld, type World } from './kernel/simulation.ts';
 import { TraceLog } from './kernel/trace-log.ts';
 
-export type { SimulatedClient, SimulatedRead, SimulatedWrite } from './api/simulated-client.ts';
+export type { Timing } from '../core/config.ts';
+export type {
+  SimulatedClient,
+  SimulatedRead,
+  SimulatedRequest,
+  SimulatedWrite,
+} from './api/simulated-client.ts';
 export type { SimulatedCluster } from './api/simulated-cluster.ts';
 
 /** The configuration of the simulated cluster. Omitted settings have the same defaults as in `nodes.json`. */

@@ -8,8 +8,10 @@ import path from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 
+import manifest from '../../package.json' with { type: 'json' };
 import { startClientHarness } from '../support/frontends/client-harness.ts';
 import { withoutRelease } from '../support/releases/previous-release.ts';
+import { listHiddenTypes } from './hidden-types.ts';
 import { run } from './previous-programs/3243355c.ts';
 
 const root = path.join(import.meta.dirname, '../..');
@@ -33,9 +35,12 @@ function createFolder(t: TestContext): string {
   return folder;
 }
 
-function compile(folder: string, file: string, options: object): void {
+function compile(folder: string, files: string | readonly string[], options: object): void {
   const compilerOptions = { strict: true, target: 'es2022', module: 'nodenext', ...options };
-  writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: [file] }));
+  writeFileSync(
+    path.join(folder, 'tsconfig.json'),
+    JSON.stringify({ compilerOptions, files: [files].flat() }),
+  );
   const compiler = path.join(root, 'node_modules/typescript/bin/tsc');
   const { stdout, status } = spawnSync(process.execPath, [compiler], { cwd: folder, encoding: 'utf8' });
   assert.deepEqual([stdout, status], ['', 0]);
@@ -91,4 +96,23 @@ test('the declarations compile with and without esnext.disposable, and give stri
   compile(folder, 'plain.ts', { ...options, lib: ['es2022', 'dom'] });
   writeFileSync(path.join(folder, 'disposing.ts'), application + disposing);
   compile(folder, 'disposing.ts', { ...options, lib: ['es2022', 'dom', 'esnext.disposable'] });
+});
+
+test('every type in a public signature is exported, so that an application can emit declarations [slow]', (t) => {
+  const folder = createFolder(t);
+  const rootDir = path.join(root, 'src');
+  const entries =
+    JSON.stringify(manifest.exports).match(/(?<=dist\/types\/)[\w/-]+/g) ??
+    assert.fail('no entry point has types');
+  const emit = {
+    noEmit: false,
+    noCheck: true,
+    declaration: true,
+    emitDeclarationOnly: true,
+    removeComments: true,
+    stripInternal: true,
+  };
+  const sources = entries.map((entry) => path.join(rootDir, `${entry}.ts`));
+  compile(folder, sources, { ...sourceOptions, ...emit, rootDir: root, outDir: '.' });
+  assert.deepEqual(listHiddenTypes(entries.map((entry) => path.join(folder, 'src', `${entry}.d.ts`))), []);
 });
