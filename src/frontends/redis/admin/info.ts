@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import os from 'node:os';
 import { listSessions } from '../connection/client-commands.ts';
 import { Waiter } from '../blocking/blocked-clients.ts';
+import type { KeyCounts } from '../keys/key-counts.ts';
 import { countKeysByDatabase } from '../keys/scan-commands.ts';
 import type { Session } from '../session.ts';
 import { getMemoryStatus, type MemoryStatus } from './memory-settings.ts';
@@ -51,35 +52,32 @@ export function isInClusterMode(session: Session): boolean {
 }
 
 /**
- * The key counts of each database. An exact count requires a scan of all keys, so it is attempted only for an explicit `INFO keyspace`.
- * Even then, the counts are estimated if there are too many keys or there is no quorum.
+ * The key counts of each database. Only an explicit `INFO keyspace` asks the cluster. Otherwise, or without a quorum, the counts come from
+ * a small local sample, which may miss a database.
  */
 async function buildKeyspaceSection(session: Session, method: 'count' | 'estimate'): Promise<Section> {
-  const exactCounts =
+  const clusterCounts =
     method === 'count' ? await countKeysByDatabase(session).catch(() => undefined) : undefined;
   // Count only the keys that the user may read.
   const isVisible = (storedKey: Uint8Array): boolean =>
     session.isPermitted((user) => user.mayRead(storedKey));
-  const counts =
-    exactCounts ??
-    // `INFO` must reply even if the store can't be read.
-    (await session.server.keySampler
-      .estimate(session.server.clusterClients.mergesReplies(session) ? 'share' : 'cluster', isVisible)
-      .catch(() => []));
+  // `INFO` must reply even if the store can't be read.
+  const sample = await session.server.keySampler
+    .estimate(session.server.clusterClients.mergesReplies(session) ? 'share' : 'cluster', isVisible)
+    .catch(() => undefined);
   return [
-    ...[...counts]
+    ...[...(clusterCounts ?? sample ?? [])]
       .filter(([, { keys }]) => keys >= 0.5)
       .toSorted(([left], [right]) => left - right)
-      .map(
-        ([index, { keys, expires, averageTtlMs }]) =>
-          [
-            `db${index}`,
-            `keys=${Math.round(keys)},expires=${Math.round(expires)},avg_ttl=${averageTtlMs}`,
-          ] as const,
-      ),
+      .map(([index, counts]) => [`db${index}`, formatKeyCounts(counts, sample?.get(index))] as const),
     // The number of keys stored on this node, including deleted keys whose tombstones still exist.
     ...(session.mayReadAll ? [['keys_on_this_node', session.node.storage().keys] as const] : []),
   ];
+}
+
+function formatKeyCounts(counts: KeyCounts, sample: KeyCounts = counts): string {
+  const { keys, expires, averageTtlMs } = counts.lacksExpiries && sample.keys > 0 ? sample : counts;
+  return `keys=${Math.round(counts.keys)},expires=${Math.round((counts.keys * expires) / keys)},avg_ttl=${averageTtlMs}`;
 }
 
 function buildSections(session: Session): Readonly<Record<string, Section>> {

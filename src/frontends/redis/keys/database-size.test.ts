@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
+import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { second, withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
+import { estimateDatabaseSizes } from './database-size.ts';
 
 const names = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, index) => `${prefix}${index}`);
@@ -35,3 +38,46 @@ test('DBSIZE estimates a large database from a sample, and counts a small one be
   await call(client, 'SELECT 1');
   assert.equal(await call(client, 'DBSIZE'), 5_000, 'expired keys do not make a database large');
 });
+
+test('INFO keyspace lists every readable database of a large store', async (context) => {
+  const { access } = createAccess({
+    default: { isAdmin: true, read: [''], write: [''] },
+    alice: { read: ['@db2/a:mine'] },
+  });
+  const harness = await startRedisHarness(context, { access, groups: ['{}'] });
+  const { node } = harness;
+  const client = await harness.connect();
+  const storage = { ...node.storage(), keys: 1_000_000 };
+  context.mock.method(node, 'storage', () => storage);
+  for (const name of names('@db1/a:', 900))
+    await node.put({ key: Buffer.from(name), value: new Uint8Array(1), expiresAtMs: node.wallMs + 1_000 });
+  for (const request of ['SET plain x', 'SELECT 2', 'MSET a:mine x a:other x', 'SELECT 3', 'SET b x'])
+    await call(client, request);
+  const list = async (): Promise<string> =>
+    String(await call(client, 'INFO keyspace'))
+      .match(/^db\d+:keys=\d+,expires=\d+/gm)
+      ?.join(' ') ?? '';
+  const all = /^db0:keys=1,\S+ db1:keys=900,expires=900 db2:keys=2,\S+ db3:keys=1,\S+$/;
+  assert.match(await list(), all);
+  const branches = context.mock.method(node, 'branches', () =>
+    Promise.resolve({ branches: [], isComplete: false }),
+  );
+  assert.match(await list(), all);
+  branches.mock.restore();
+  await call(client, 'AUTH alice alice-token');
+  assert.equal(await list(), 'db2:keys=1,expires=0');
+});
+
+test('the estimates of the databases include the keys in key groups', () =>
+  withSimCluster({ groups: ['{}'] }, async (harness) => {
+    await harness.world.sleep(5 * second);
+    const client =
+      new SimulatedRedis(harness.world).connect(harness.machine(1)) ?? assert.fail('the node serves');
+    for (const request of ['SET plain x', mset(names('{g}', 20)), 'SELECT 3', mset(names('{g}', 30))])
+      await client.call(request);
+    const sizes = [...(await estimateDatabaseSizes(client.session))];
+    assert.deepEqual(
+      sizes.flatMap(([index, { keys }]) => (keys > 0 ? `db${index}=${keys}` : [])),
+      ['db0=21', 'db3=30'],
+    );
+  }));

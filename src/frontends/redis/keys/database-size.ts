@@ -9,7 +9,13 @@ import { allTokens, compareTokens, type Token } from '../../../core/ring/token.t
 import type { ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { SlotShare } from '../cluster/slot-map.ts';
-import { databases, defaultDatabase, internalPrefix, toKeyName } from '../databases/database.ts';
+import {
+  databases,
+  defaultDatabase,
+  internalPrefix,
+  toKeyName,
+  type Database,
+} from '../databases/database.ts';
 import { distinct } from '../engine/key-batches.ts';
 import type { Session } from '../session.ts';
 import { KeyCounts } from './key-counts.ts';
@@ -22,6 +28,11 @@ const sampleRecords = 2_000;
 const predictedRecordsMax = 1.25 * redisKeysCountedMax;
 /** The maximum number of prefixes in an index filter. */
 const filterPrefixesMax = 255;
+
+interface Scope extends Pick<ScanRequest, 'timeline'> {
+  readonly database: Database;
+  readonly slots?: SlotShare | undefined;
+}
 
 interface Sample {
   /** The keys that the client may read; for a cluster-mode client, only those in this node's hash slots. */
@@ -39,11 +50,35 @@ export async function countLiveKeys(
   timeline?: ScanRequest['timeline'],
 ): Promise<KeyCounts> {
   const slots = await session.server.clusterClients.chooseShare(session, 'count');
-  const recordPrefixes = await chooseRecordPrefixes(session);
-  const sample = await takeSample(session, { recordPrefixes, timeline }, slots);
+  return await countDatabase(session, { database: session.server.database, timeline, slots });
+}
+
+/**
+ * Estimates the keys that the client may read in each database, and omits no database that has one. A database is scanned only if its
+ * branches do not tell. Throws `CommandError`.
+ */
+export async function estimateDatabaseSizes(session: Session): Promise<ReadonlyMap<number, KeyCounts>> {
+  const { branches, isComplete } = await session.node.branches();
+  const sizes = new Map<number, KeyCounts>();
+  for (const database of databases) {
+    const own = branches.filter(({ name }) => toKeyName(database, name) !== undefined);
+    const isReadable = own.every(({ name }) => session.isPermitted((user) => user.mayRead(name)));
+    // Database 0 also has the keys that are in no branch.
+    const counts =
+      database.index !== 0 && isComplete && isReadable
+        ? new KeyCounts(own.reduce((sum, { keys }) => sum + keys, 0))
+        : await countDatabase(session, { database });
+    sizes.set(database.index, counts);
+  }
+  return sizes;
+}
+
+async function countDatabase(session: Session, { database, timeline, slots }: Scope): Promise<KeyCounts> {
+  const recordPrefixes = await chooseRecordPrefixes(session, database);
+  const sample = await takeSample(session, { database, slots, recordPrefixes, timeline });
   if (sample.share === 1) return sample.counts;
   // A few groups may hold most of the keys, so groups are sampled apart from the other records.
-  const groups = await takeSample(session, { recordPrefixes: [], timeline });
+  const groups = await takeSample(session, { database, recordPrefixes: [], timeline });
   const total = sample.ungrouped / sample.share + groups.grouped / groups.share;
   // A cluster-mode client adds up the counts of all nodes.
   return new KeyCounts(Math.round((total * (slots?.size ?? slotCount)) / slotCount));
@@ -51,11 +86,9 @@ export async function countLiveKeys(
 
 async function takeSample(
   session: Session,
-  { recordPrefixes, timeline }: Pick<ScanRequest, 'recordPrefixes' | 'timeline'>,
-  slots?: SlotShare,
+  { database, slots, recordPrefixes, timeline }: Scope & Pick<ScanRequest, 'recordPrefixes'>,
 ): Promise<Sample> {
   const { node, server, mayReadAll } = session;
-  const { database } = server;
   const request = {
     limit: keysPageMax,
     prefix: database.prefix,
@@ -83,7 +116,7 @@ async function takeSample(
       if (groupToken === undefined || lastGroup === undefined || compareTokens(groupToken, lastGroup) !== 0)
         recordCount++;
       lastGroup = groupToken;
-      if (!mayReadAll && !session.mayRead(name)) continue;
+      if (!mayReadAll && !session.isPermitted((user) => user.mayRead(key))) continue;
       sample[isGrouped ? 'grouped' : 'ungrouped'] += groupKeyCount ?? 1;
       if (slots?.has(slotOf(name)) !== false) sample.counts.add(entry, nowMs);
     }
@@ -104,8 +137,11 @@ function isSmallStore({ node }: Session): boolean {
  * Database 0 has no prefix by which replicas could skip the other databases. This returns the first bytes of its branches instead
  * (core/keys/key-branch.ts). An index selects the keys without a known branch for any prefix that has no separator.
  */
-async function chooseRecordPrefixes(session: Session): Promise<ScanRequest['recordPrefixes']> {
-  if (session.server.database.index !== 0 || isSmallStore(session)) return undefined;
+async function chooseRecordPrefixes(
+  session: Session,
+  { index }: Database,
+): Promise<ScanRequest['recordPrefixes']> {
+  if (index !== 0 || isSmallStore(session)) return undefined;
   const { branches } = await session.node.branches();
   const own = branches.filter(({ name }) => toKeyName(defaultDatabase, name) !== undefined);
   if (own.length === branches.length) return undefined;

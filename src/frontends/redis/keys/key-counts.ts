@@ -9,9 +9,12 @@ export class KeyCounts {
   keys: number;
   expires = 0;
   #ttlSumMs = 0;
+  /** Whether this is an estimate of the keys alone, without their expiries. */
+  readonly lacksExpiries: boolean;
 
-  constructor(keys = 0) {
-    this.keys = keys;
+  constructor(estimatedKeys = 0) {
+    this.keys = estimatedKeys;
+    this.lacksExpiries = estimatedKeys > 0;
   }
 
   get averageTtlMs(): number {

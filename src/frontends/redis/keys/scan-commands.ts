@@ -43,7 +43,7 @@ import {
 } from './key-pages.ts';
 import { OperationMeter, type MeteredRequest } from '../memory/operation-meter.ts';
 import { ReplyBuilder } from '../memory/reply-builder.ts';
-import { countLiveKeys } from './database-size.ts';
+import { countLiveKeys, estimateDatabaseSizes } from './database-size.ts';
 import { getDatabaseCounts, type KeyCounts } from './key-counts.ts';
 import { encodeCursor, isCursorAfter, decodeCursor, resumeScan, tagCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
@@ -308,15 +308,13 @@ async function randomKey(session: Session, _args: Args, request?: MeteredRequest
   return nullReply;
 }
 
-/** Counts the live keys of each non-empty database, keyed by database index. Returns undefined if there are too many keys to count. */
-export async function countKeysByDatabase(
-  session: Session,
-): Promise<ReadonlyMap<number, KeyCounts> | undefined> {
+/** Counts the live keys of each database, keyed by database index. If there are too many keys to count, estimates them. */
+export async function countKeysByDatabase(session: Session): Promise<ReadonlyMap<number, KeyCounts>> {
   const { node, server, mayReadAll } = session;
-  if (node.storage().keys > clientLimits.redisKeysCountedMax) return undefined;
   // A cluster-mode client uses only one database.
   if ((await server.clusterClients.chooseShare(session, 'count')) !== undefined)
     return new Map([[server.database.index, await countLiveKeys(session)]]);
+  if (node.storage().keys > clientLimits.redisKeysCountedMax) return await estimateDatabaseSizes(session);
   const counts = new Map<number, KeyCounts>();
   const summarizesGroupsAbove = mayReadAll ? clientLimits.keysPageMax : Infinity;
   for await (const entries of scanKeyPages(session, { scope: 'all', summarizesGroupsAbove })) {
