@@ -173,6 +173,7 @@ export class EpochState {
       remoteReplicas:
         regions &&
         ((partition) => regions.regionsIfAllActive?.map(({ replicasOf }) => replicasOf(partition))),
+      liveRemoteNodes: () => regions?.status().flatMap(({ up }) => up) ?? [],
       fetchForeignPartitions: (member) => this.#fetchForeignPartitions(member),
     }));
     const isAuthoritative = (partition: number): boolean => authority.isAuthoritative(partition);
@@ -228,6 +229,7 @@ export class EpochState {
     this.floor = new FloorAdvancer({
       ...services,
       nodeContext,
+      authority,
       removed,
       merkle,
       silentMs: (peer) => health.silentMs(peer, clock.monotonicNow()),

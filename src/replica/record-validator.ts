@@ -4,12 +4,13 @@ import type { Checksum } from '../core/bytes/crc32.ts';
 import { isMember, type NodeConfig, type NodeId } from '../core/config.ts';
 import { canVote } from '../core/consensus/acceptor.ts';
 import { StoreError } from '../core/errors.ts';
+import { noFloorMs } from '../core/floor/tombstone-floor.ts';
 import type { GroupKeys } from '../core/groups/group-keys.ts';
 import { verifyRecord, type StoredRecord } from '../core/record/record.ts';
 import { currentReplicas, type PlacementTable } from '../core/ring/placement.ts';
 import { partitionOf, type Token } from '../core/ring/token.ts';
 import type { Observer } from '../ports/observer.ts';
-import { countsTowardQuorum, type MergePath } from '../storage/store.ts';
+import { countsTowardQuorum, type MergePath, type Store } from '../storage/store.ts';
 import type { ArrivalOrigin } from './arrival-log.ts';
 import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
 import type { NodeClock } from './peers/clock/node-clock.ts';
@@ -42,6 +43,7 @@ export function isQuorumVote({ path = 'handoff', hintFor }: Arrival): boolean {
 export class RecordValidator {
   readonly #config: NodeConfig;
   readonly #replica: LocalReplica;
+  readonly #store: Pick<Store, 'fetchedFloor'>;
   readonly #placement: PlacementTable;
   readonly #nodeClock: NodeClock;
   readonly #checksum: Checksum;
@@ -53,6 +55,7 @@ export class RecordValidator {
   constructor(options: {
     readonly config: NodeConfig;
     readonly replica: LocalReplica;
+    readonly store: Pick<Store, 'fetchedFloor'>;
     readonly placement: PlacementTable;
     readonly clock: NodeClock;
     readonly checksum: Checksum;
@@ -63,6 +66,7 @@ export class RecordValidator {
   }) {
     this.#config = options.config;
     this.#replica = options.replica;
+    this.#store = options.store;
     this.#placement = options.placement;
     this.#nodeClock = options.clock;
     this.#checksum = options.checksum;
@@ -82,6 +86,17 @@ export class RecordValidator {
     if (hintFor === undefined && !record.isConsensus) this.#checkPreservesGroup(record);
     if (record.isConsensus && isQuorumVote(arrival)) this.checkCanVote(record, arrival.waitedMs);
     if (arrival.path === 'replay') this.checkCanVote(record);
+    if (arrival.path === 'handoff') this.#checkNotStray(record);
+  }
+
+  /** An old disk may hold hints for keys that were deleted since. The store cannot tell their handoff from anti-entropy. */
+  #checkNotStray({ token, wallMs }: StoredRecord): void {
+    const floorMs = this.#store.fetchedFloor(partitionOf(token, this.#placement.partitions));
+    if (floorMs === noFloorMs || wallMs > floorMs) return;
+    throw new StoreError(
+      'STALE_VERSION',
+      `this replica already has every version up to the floor ${floorMs}`,
+    );
   }
 
   /** The checks that apply however a record has arrived. `hintFor` is set if it is to be stored as a hint. */

@@ -1,4 +1,4 @@
-/** A replica enforces its node's closed timestamp, and refuses nothing else. */
+/** A replica enforces its node's closed timestamp and its floors, and refuses nothing else. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -79,4 +79,16 @@ test('a record from another replica is accepted whatever its timestamp, unless i
   assert.equal(await refusalOf(replica, recordAt(closedMs - 7), { origin: 0 }), 'STALE_VERSION');
   assert.equal(counters.read('floor.strays-refused'), 1);
   assert.equal(counters.read('floor.late-writes-refused'), 0);
+});
+
+test('up to its fetched floor, a replica that is being rebuilt takes versions only from anti-entropy', async () => {
+  const { replica, store } = await start();
+  const record = recordAt(closedMs);
+  const partition = partitionOf(record.token, pairConfig.partitions);
+  store.setAuthoritative(partition, false);
+  await store.raiseFloors([{ partition, floorMs: closedMs }]);
+  await store.setFetchedFloor(partition, closedMs);
+  for (const path of ['read', 'handoff'] as const)
+    assert.equal(await refusalOf(replica, record, { origin: 0, path }), 'STALE_VERSION', path);
+  assert.equal(await refusalOf(replica, record, { origin: 0 }), undefined);
 });

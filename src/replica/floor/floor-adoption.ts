@@ -10,6 +10,7 @@
 
 import { compareTimes } from '../../core/clock/hybrid-logical-clock.ts';
 import { errorMessageOf } from '../../core/errors.ts';
+import { noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PartitionFloor } from '../../protocol/anti-entropy-messages.ts';
 import type { PurgeResult, Store } from '../../storage/store.ts';
@@ -17,7 +18,22 @@ import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { limits } from '../../core/limits.ts';
 import { compareTokens, formatToken, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { equalHashes, type HashedVersion } from '../../core/merkle/range-hash.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
 import type { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
+
+/** The floors that a peer may adopt from this node. A replica in doubt shares none, since the peer may be rolled back too without knowing it. */
+export function listFloorsToShare(
+  {
+    store,
+    authority,
+  }: { readonly store: Store; readonly authority: Pick<PartitionAuthority, 'isAuthoritative'> },
+  partitions: readonly number[],
+): readonly PartitionFloor[] {
+  return partitions.map((partition) => ({
+    partition,
+    floorMs: authority.isAuthoritative(partition) ? store.partitionFloor(partition) : noFloorMs,
+  }));
+}
 
 /** Raises the local floors to `floors`. If they can't be saved, the error is logged, and the next anti-entropy comparison tries again. */
 export async function adoptFloors(

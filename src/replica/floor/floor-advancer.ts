@@ -38,7 +38,8 @@ import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { Counters } from '../operator/counters.ts';
-import { adoptFloors } from './floor-adoption.ts';
+import type { PartitionAuthority } from '../partition-authority.ts';
+import { adoptFloors, listFloorsToShare } from './floor-adoption.ts';
 import type { FloorStatus } from '../node-api.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { DroppedNodeGuard } from '../peers/identity/dropped-node-guard.ts';
@@ -52,6 +53,7 @@ export interface FloorAdvancerOptions {
   /** Removed members that may come back with older versions. They block the floor just as current members do. */
   readonly removed: readonly NodeId[];
   readonly store: Store;
+  readonly authority: Pick<PartitionAuthority, 'isAuthoritative'>;
   readonly merkle: Pick<MerkleResponder, 'handle'>;
   readonly closedTimestamp: ClosedTimestamp;
   /** Returns the milliseconds since this node last heard from a peer; undefined if it never has. */
@@ -278,7 +280,7 @@ export class FloorAdvancer {
     upToMs: number,
     signal: AbortSignal,
   ): Promise<ReadonlyMap<NodeId, PartitionStates>> {
-    const { nodeContext, store, merkle } = this.#options;
+    const { nodeContext, merkle } = this.#options;
     const { config } = nodeContext;
     const timeoutMs = config.timing.requestTimeoutMs;
     const replicasByPartition = new Map(
@@ -290,10 +292,7 @@ export class FloorAdvancer {
       const sharedPartitions = partitions.filter((partition) =>
         replicasByPartition.get(partition)?.includes(replicaId),
       );
-      const floors = sharedPartitions.map((partition) => ({
-        partition,
-        floorMs: store.partitionFloor(partition),
-      }));
+      const floors = listFloorsToShare(this.#options, sharedPartitions);
       const request = { kind: 'partition-sums', timeoutMs, upToMs, partitions: floors } as const;
       const reply: CallResult | AntiEntropyReply =
         replicaId === config.id ? await merkle.handle(request) : await this.#call(replicaId, request, signal);

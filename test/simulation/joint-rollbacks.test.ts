@@ -1,0 +1,112 @@
+/**
+ * Several replicas return together on disks that are older than the tombstone floor, while clients read. No deleted key returns, and no later
+ * key is lost. `SEEDS=50` runs more seeds.
+ */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import type { World } from '../../src/sim/kernel/simulation.ts';
+import type { SimCluster } from '../../src/sim/sim-cluster.ts';
+import type { SimNode } from '../../src/sim/sim-node.ts';
+import { SimulatedRedis } from '../support/redis/simulated-redis.ts';
+import { apiOf, areInSync, bytes, kill, second, withSimCluster } from '../support/replica/sim-harness.ts';
+import { first, withTwoRegions } from '../support/sim/two-regions.ts';
+import { seedSweep } from '../support/sweeps.ts';
+
+const timing = { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 3_000 };
+const siblings = [{ prefix: 'siblings:', redis: 'newest' }] as const;
+const largeHash = Array.from({ length: 150 }, (_, index) => `field${index} ${'v'.repeat(100)}`).join(' ');
+
+/** The commands that create keys of each kind. */
+function createKeys(name: string): readonly string[] {
+  const small = Array.from({ length: 8 }, (_, index) => [
+    `SET plain:${name}${index} value`,
+    `SET siblings:${name}${index} value`,
+    `RPUSH list:${name}${index} value`,
+  ]);
+  return [...small.flat(), `HSET hash:${name} ${largeHash}`];
+}
+
+const [deletedKeys = [], laterKeys = []] = ['deleted', 'later'].map((name) =>
+  createKeys(name).map((command) => command.split(' ')[1] ?? ''),
+);
+
+interface Rollback {
+  readonly world: World;
+  /** The cluster that takes the writes, through its first node. */
+  readonly home: SimCluster;
+  readonly cluster: SimCluster;
+  readonly nodes: readonly SimNode[];
+  /** Whether the last node is down during the first writes, so that the other disks hold hints for it. */
+  readonly hasHints?: boolean;
+  readonly wipesLast?: boolean;
+  readonly staggerMicros?: number;
+}
+
+async function runAll({ world, home }: Rollback, commands: readonly string[]): Promise<void> {
+  const client = new SimulatedRedis(world).connect(home.nodes[0] ?? assert.fail());
+  for (const command of commands) assert.match(String(await client?.call(command)), /^(\+?OK|\d+)$/);
+}
+
+async function floorPasses({ home }: Rollback): Promise<void> {
+  const nowMs = first(home).wallNow();
+  const hasPassed = (): boolean => home.nodes.every(({ store }) => (store?.status().floorMinMs ?? 0) > nowMs);
+  assert.ok(await home.waitUntil(hasPassed, 90 * second, second), 'the floor advances');
+}
+
+async function playRollback(rollback: Rollback): Promise<void> {
+  const { world, cluster, nodes, hasHints = false, wipesLast = false, staggerMicros = 0 } = rollback;
+  const random = world.random.fork('reads');
+  if (hasHints) kill(nodes.at(-1));
+  await runAll(rollback, createKeys('deleted'));
+  await world.sleep(2 * second);
+  const copies = nodes.map((node) => ({ node, disk: node.snapshotDisk() }));
+  assert.ok(await cluster.startAll(10 * second));
+  await runAll(rollback, [...createKeys('later'), ...deletedKeys.map((key) => `DEL ${key}`)]);
+  await floorPasses(rollback);
+
+  for (const { node, disk } of copies) node.rollBackDisk(disk);
+  if (wipesLast) nodes.at(-1)?.replaceDisk();
+  const readFor = async (micros: number): Promise<void> => {
+    for (let elapsed = 0; elapsed < micros; elapsed += 10_000) {
+      void random.pick(cluster.nodes).api?.get({ key: bytes(random.pick(deletedKeys)) });
+      await world.sleep(10_000);
+    }
+  };
+  for (const node of nodes.toReversed()) {
+    cluster.start(node);
+    await readFor(staggerMicros);
+  }
+  await readFor(6 * second);
+  await floorPasses(rollback);
+
+  assert.ok(areInSync({ cluster }));
+  for (const node of cluster.nodes) {
+    for (const key of [...deletedKeys, ...laterKeys]) {
+      const { kind } = await apiOf(node).get({ key: bytes(key) });
+      assert.equal(kind, deletedKeys.includes(key) ? 'missing' : 'found', `${key} through ${node.id}`);
+    }
+  }
+}
+
+for (const seed of seedSweep(Number(process.env['SEEDS'] ?? 2))) {
+  for (const [title, nodeCount, variant] of [
+    ['two of three nodes return on old disks', 3, {}],
+    ['one node returns on an old disk, and one on an empty disk', 3, { wipesLast: true }],
+    ['two of five nodes return on old disks with hints', 5, { hasHints: true, staggerMicros: second / 2 }],
+  ] as const) {
+    test(`deleted keys stay deleted when ${title}, seed ${seed} [slow]`, () =>
+      withSimCluster({ seed, nodes: nodeCount, partitions: 8, timing, siblings }, ({ world, cluster }) =>
+        playRollback({ world, home: cluster, cluster, nodes: cluster.nodes.slice(-2), ...variant }),
+      ));
+  }
+
+  test(`a follower whose nodes return on old disks one by one ends with the keys of its home, seed ${seed} [slow]`, () =>
+    withTwoRegions({ seed, timing, partitions: 16 }, async (regions) => {
+      const { world, eu, us } = regions;
+      await regions.join();
+      const staggerMicros = world.random.below(4 * second);
+      await playRollback({ world, home: eu, cluster: us, nodes: us.nodes, staggerMicros });
+    }));
+}
