@@ -369,4 +369,12 @@ export const regionMutations: readonly Mutation[] = [
     replace: 'false',
     tests: ['src/replica/regions/failover-rebuilds.test.ts'],
   },
+  {
+    name: 'removal-needs-accept-loss',
+    guarantee: 'removing a region drops active-active writes only with --accept-loss',
+    file: 'src/replica/regions/regions-service.ts',
+    find: 'unreplicatedKeys !== undefined && !acceptLoss',
+    replace: 'false',
+    tests: ['src/replica/regions/removed-region.test.ts'],
+  },
 ];

@@ -42,7 +42,7 @@ export const regionsCommand = withExamples(
         .argument('<name>', 'the region')
         .option(
           '--accept-loss',
-          'remove the region even if it is a home region (forced failover). Its unreplicated writes may be lost',
+          'remove the region even if it is a home region, or keys are active-active or moving. Its unreplicated writes may be lost',
         )
         .action(remove),
     ),

@@ -249,6 +249,14 @@ export function isHomeOfAnyKey({ home, homes = [] }: Regions, region: string): b
   return (defaultEntry === undefined && home === region) || homes.some((entry) => entry.home === region);
 }
 
+/** Names keys whose latest writes may be only in the other region, although it is not their home; undefined if there are none. */
+export function describeUnreplicatedKeys({ homes = [] }: Regions): string | undefined {
+  const entry = homes.find(({ home, state }) => home === anyRegion || state === 'filling');
+  if (entry === undefined) return undefined;
+  const state = entry.home === anyRegion ? 'active-active' : `still moving to ${entry.home}`;
+  return `${describePrefix(entry.prefix)} are ${state}`;
+}
+
 /**
  * Whether a key group overlaps `prefix`. It does if any of its keys, or the key of its record, may
  * start with `prefix`.

@@ -18,6 +18,7 @@ import {
 } from '../../core/ring/cluster-record.ts';
 import {
   anyRegion,
+  describeUnreplicatedKeys,
   startTransfers,
   finishReconciliation,
   isHomeOfAnyKey,
@@ -248,7 +249,14 @@ export class RegionsService implements RegionsApi {
       if (isHomeOfAnyKey(regions, name) && !acceptLoss) {
         throw badRequest(
           `${name} is the home region of some keys, and ${regions.here} may lack the latest writes to them. To fail over to this region, ` +
-            `permanently stop the nodes of ${name}, and accept the loss of those writes`,
+            `permanently stop the nodes of ${name}, and accept the loss of those writes with --accept-loss`,
+        );
+      }
+      const unreplicatedKeys = describeUnreplicatedKeys(regions);
+      if (unreplicatedKeys !== undefined && !acceptLoss) {
+        throw badRequest(
+          `${unreplicatedKeys}, so ${regions.here} may lack writes that ${name} has acknowledged. To keep them, stop the clients of ` +
+            `${name}, and wait until they are replicated. Then repeat the command with --accept-loss`,
         );
       }
       const endMs = computeTimestampBound(Math.max(lastTimestampMs(), peers.wallNow), peers);

@@ -129,3 +129,20 @@ test('regions reconnect after all nodes of one were replaced while they were apa
     for (let looks = 0; looks < 20 && (await read()) !== 'later'; looks++) await regions.world.sleep(second);
     assert.equal(await read(), 'later');
   }));
+
+for (const [home, state, survivor, removed, message] of [
+  ['any', 'open', 'eu', 'us', /are active-active, .* --accept-loss$/],
+  ['us', 'filling', 'us', 'eu', /are still moving to us, .* --accept-loss$/],
+] as const) {
+  test(`removing a region needs --accept-loss while keys are ${state} with the home "${home}" [slow]`, () =>
+    withTwoRegions({ nodes: 1, quorum: { n: 1, r: 1, w: 1 }, partitions: 4 }, async (regions) => {
+      await regions.join();
+      await regions.world.sleep(3 * second);
+      await first(regions.eu).members.regions.moveKeys(new Map([['', home]]));
+      const api = first(regions[survivor]).members.regions;
+      await regions.until(() => api.regions?.homes?.[0]?.state === state);
+      regions.partition();
+      await assert.rejects(api.remove({ name: removed, acceptLoss: false }), message);
+      assert.equal((await api.remove({ name: removed, acceptLoss: true })).regions, undefined);
+    }));
+}
