@@ -186,6 +186,11 @@ export function addMembers(record: ClusterRecord, joiningMembers: readonly Clust
       ? record
       : withMembers(record, members);
   }
+  for (const { id } of newMembers) {
+    const region = record.regions?.others.find(({ nodes }) => nodes.some((node) => node.id === id));
+    if (region !== undefined)
+      throw new StoreError('ID_IN_USE', `${id} is a node of the region ${region.name}: choose another id`);
+  }
   throwIfRebalancing(record);
   if (record.members.length + newMembers.length > limits.membersMax) {
     throw new StoreError('LIMIT_EXCEEDED', `a cluster can have at most ${limits.membersMax} members`);

@@ -76,3 +76,13 @@ describe('a region that follows, while things change', () => {
       assert.equal(write.kind === 'refused' && write.code, 'HOME_AWAY');
     }));
 });
+
+test('a node cannot join with an id of the other region', () =>
+  withTwoRegions({ nodes: 1, quorum: { n: 1, r: 1, w: 1 }, partitions: 4 }, async (regions) => {
+    await regions.join();
+    const joining = { id: 'e1' as NodeId, weight: 1, zone: '', address: '', clients: '', disk: '' };
+    await assert.rejects(first(regions.us).members.join([joining]), {
+      code: 'ID_IN_USE',
+      message: 'e1 is a node of the region eu: choose another id',
+    });
+  }));
