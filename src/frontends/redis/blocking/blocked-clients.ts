@@ -23,6 +23,7 @@ import { formatDot } from '../../../core/record/dot.ts';
 import type { VersionFingerprint } from '../../../core/record/record.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import { clientLimits } from '../../client-limits.ts';
+import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
 import { toStoredKey } from '../databases/database.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
 import type { KeyHandle, OperationBody } from '../engine/key-handle.ts';
@@ -399,7 +400,7 @@ class WaiterQueue {
     if (waiter === undefined || batch.length > 1) {
       const half = Math.ceil(batch.length / 2);
       for (const part of [batch.slice(0, half), batch.slice(half)]) await this.#serveAvailable(part);
-    } else if (isTemporary(failure)) {
+    } else if (isTemporary(failure) && !this.#hasMovedAway(waiter)) {
       // The client goes to the back of the queue, since a batch may not reach the clients behind it.
       if (this.#waiters.delete(waiter)) this.#waiters.add(waiter);
       this.#retryOrFail(failure, true);
@@ -407,6 +408,13 @@ class WaiterQueue {
       waiter.unblock(failure);
       void this.recheckAll();
     }
+  }
+
+  /** Whether a key of the pop now has its home in another region. No retry here can succeed, but the client's next request is forwarded. */
+  #hasMovedAway({ session, request: { destination = this.key } }: Waiter): boolean {
+    return [this.key, destination].some(
+      (key) => findRemoteHome(session.node, [session.toStoredKey(key)]) !== undefined,
+    );
   }
 
   /**

@@ -33,7 +33,10 @@ export async function takeOrBlock(
       : timeoutReply;
   if (reply !== timeoutReply) return reply;
   meter.isReadOnly = false;
-  return await meter.run(() => session.server.blockedClients.take(session, withMetering(request, meter)));
+  const destination = keys[request.keys.length];
+  return await meter.run(() =>
+    session.server.blockedClients.take(session, { ...withMetering(request, meter), destination }),
+  );
 }
 
 /**

@@ -24,6 +24,8 @@ export interface TakeOutput {
 export interface TakeRequest {
   /** The keys to try, in order. Only the first key with data is used, unless `merge` is set. */
   readonly keys: readonly Buffer[];
+  /** The key to which a blocked client moves its element, as with `BLMOVE`. */
+  readonly destination?: Buffer | undefined;
   /**
    * Takes data from `keys[keyIndex]`; returns undefined if the key has no data. `attempt` is `first` for the initial attempt, and `retry` once the
    * client is blocked. Throws `CommandError` if the key has the wrong type, and `UnblockingError` if there will never be data.

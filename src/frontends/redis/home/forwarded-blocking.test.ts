@@ -130,3 +130,32 @@ test('once a write is acknowledged, every node of the local region returns it [s
     // Three round trips per iteration, and no client waited for the one-second timeout.
     assert.ok(world.scheduler.nowMicros - beganMicros < 20 * second);
   }));
+
+test('a client that is blocked while its keys move to another home gets an error, and its element when it asks again [slow]', () =>
+  withTwoRegions({ nodes: 1, quorum: { n: 1, r: 1, w: 1 }, partitions: 4 }, async (regions) => {
+    const { eu, us, world, until } = regions;
+    await regions.join();
+    const redis = new SimulatedRedis(world);
+    const call = ({ nodes: [node] }: typeof eu, request: string): Promise<unknown> =>
+      (node && redis.connect(node)?.call(request)) ?? assert.fail();
+    await call(eu, 'XGROUP CREATE jobs:stream workers $ MKSTREAM');
+    const blocked = [
+      call(eu, 'BLPOP jobs:eu 0'),
+      call(us, 'BLPOP jobs:us 0'),
+      call(eu, 'BLMOVE staying jobs:done LEFT LEFT 0'),
+      call(eu, 'XREADGROUP GROUP workers one BLOCK 0 STREAMS jobs:stream >'),
+    ];
+    const replies: unknown[] = [];
+    for (const reply of blocked) void reply.then((value) => replies.push(value));
+    await world.sleep(3 * second);
+    const api = eu.nodes[0]?.api?.members.regions;
+    await api?.moveKeys(new Map([['jobs:', 'us']]));
+    await until(() => api?.regions?.homes?.[0]?.state === 'open');
+    await world.sleep(second);
+    const lists = ['jobs:eu', 'jobs:us', 'staying'];
+    for (const key of lists) assert.equal(await call(us, `RPUSH ${key} job`), 1);
+    await call(us, 'XADD jobs:stream * job 1');
+    await until(() => replies.length === blocked.length, 10);
+    for (const reply of replies) assert.match(String(reply), /^-TRYAGAIN /);
+    for (const key of lists) assert.deepEqual(await call(eu, `BLPOP ${key} 0`), [key, 'job']);
+  }));
