@@ -377,4 +377,20 @@ export const regionMutations: readonly Mutation[] = [
     replace: 'false',
     tests: ['src/replica/regions/removed-region.test.ts'],
   },
+  {
+    name: 'both-replaced-refused',
+    guarantee: 'two restored regions are not reconnected',
+    file: 'src/core/ring/region-link.ts',
+    find: 'isReplaced(local, remote) && isReplaced(remote, local)',
+    replace: 'false',
+    tests: ['src/core/ring/region-link.test.ts'],
+  },
+  {
+    name: 'written-home-refused',
+    guarantee: 'a restored or re-created home overwrites its follower only with --accept-loss',
+    file: 'src/core/ring/region-link.ts',
+    find: 'isReplacedHome && !acceptLoss &&',
+    replace: 'false &&',
+    tests: ['src/core/ring/region-link.test.ts'],
+  },
 ];

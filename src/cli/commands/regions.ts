@@ -1,13 +1,16 @@
 /** `mini-dynamo regions`: shows, adds and removes regions. */
 
 import { featureLevels } from '../../core/ring/cluster-level.ts';
+import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import { planLink, type LinkSide } from '../../core/ring/region-link.ts';
 import type { Address } from '../../program/address.ts';
 import { formatAddress } from '../../program/address.ts';
 import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
+import { formatLinkRefusal } from '../output/link-refusal-text.ts';
 import { formatRegionsTable } from '../output/regions-text.ts';
 import type { ClusterAdminClient } from '../options/cluster-admin-client.ts';
 import { waitUntil } from '../../program/wait-until.ts';
-import { UsageFailure } from '../../program/command-failure.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
 import { parseNodeAddress, withExamples } from '../options/command-options.ts';
 import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
@@ -30,15 +33,19 @@ export const regionsCommand = withExamples(
     .action(show)
     .addCommand(
       inspectCommand('add')
-        .description('add an empty cluster as a region that replicates this cluster')
+        .description('add an empty cluster as a region that replicates this cluster, or reconnect a region')
         .argument('<name>', 'the name for the new region')
         .argument('<host:port>', 'the address of any node in the new region', parseNodeAddress)
         .option('--here <name>', 'the name of this region, if it has none yet')
+        .option(
+          '--accept-loss',
+          "reconnect a restored or re-created home region even if its new writes overwrite the other region's values",
+        )
         .action(add),
     )
     .addCommand(
       inspectCommand('remove')
-        .description('remove another region: its nodes exit, and this region accepts all writes')
+        .description('remove another region, so that this region accepts all writes')
         .argument('<name>', 'the region')
         .option(
           '--accept-loss',
@@ -71,9 +78,14 @@ async function show(options: InspectOptions & JsonOptions): Promise<void> {
 
 interface AddOptions extends InspectOptions {
   readonly here?: string;
+  readonly acceptLoss?: boolean;
 }
 
-async function add(name: string, address: Address, { here, ...options }: AddOptions): Promise<void> {
+async function add(
+  name: string,
+  address: Address,
+  { here, acceptLoss = false, ...options }: AddOptions,
+): Promise<void> {
   const admin = await createAdminClient(options);
   const remoteAdmin = admin.forOtherCluster(address);
   await waitUntil(async () => (await isStable(admin)) && (await isStable(remoteAdmin)), {
@@ -85,27 +97,58 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
     await admin.request('GET /cluster/regions'),
     await remoteAdmin.request('GET /cluster/regions'),
   ];
-  const homeName = here ?? localRegions.here;
-  if (homeName === null)
+  const localName = here ?? localRegions.here;
+  if (localName === null)
     throw new UsageFailure('The local region has no name yet: set one with --here <name>.');
-  const homeRegion = { name: homeName, ...localRegions.offer };
-  // Configure the new, empty region first. It then stops accepting writes, and waits for the local region.
-  await remoteAdmin.request('POST /cluster/regions', {
-    here: name,
-    home: homeName,
-    is_empty: true,
-    other: homeRegion,
-  });
-  const follower = { name, ...remoteRegions.offer };
-  await admin.request('POST /cluster/regions', {
-    here: homeName,
-    home: homeName,
-    is_empty: false,
-    other: follower,
-  });
+  const local = {
+    ...(await inspectRegion(admin)),
+    name: localName,
+    admin,
+    offer: localRegions.offer,
+    formatCommand: (...args: readonly string[]) => formatClusterCommand(options, ...args),
+  };
+  const remote = {
+    ...(await inspectRegion(remoteAdmin)),
+    name,
+    admin: remoteAdmin,
+    offer: remoteRegions.offer,
+    formatCommand: (...args: readonly string[]) =>
+      formatClusterCommand({ config: options.config, addr: remoteAdmin.address ?? address }, ...args),
+  };
+  const plan = planLink({ local, remote, acceptLoss });
+  if (plan.kind !== 'steps') throw new CommandFailure(formatLinkRefusal(plan, { local, remote }));
+  for (const step of plan.steps) {
+    await step.side.admin.request('POST /cluster/regions', {
+      here: step.side.name,
+      home: step.home,
+      is_empty: step.isEmpty,
+      // compat(0.7.0): that release rejects the field.
+      ...(step.acceptLoss && { accept_loss: true }),
+      other: { name: step.other.name, ...step.other.offer },
+    });
+  }
+  const role = plan.defaultHome === name ? 'is the home region of' : 'follows';
+  const sync =
+    plan.source === local
+      ? 'the initial sync has started'
+      : `${localName} is being rebuilt with the writes and deletes of ${name}`;
   printLine(
-    `${name} (${formatAddress(address)}) follows ${homeName}, and the initial sync has started. To monitor it: ${formatClusterCommand(options, 'regions')}`,
+    `${name} (${formatAddress(address)}) ${role} ${localName}, and ${sync}. To monitor it: ${local.formatCommand('regions')}`,
   );
+}
+
+async function inspectRegion(
+  admin: ClusterAdminClient,
+): Promise<Omit<LinkSide, 'name'> & { readonly address: string }> {
+  const { page, nodes } = await admin.fetchCluster();
+  const pages = await Promise.all(
+    nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster/regions')),
+  );
+  return {
+    address: admin.address === undefined ? '<host:port>' : formatAddress(admin.address),
+    record: parseClusterRecord(JSON.stringify(page.record)),
+    data: pages.map((report) => report && { hasKeys: report.has_keys, hasNewWrites: report.has_new_writes }),
+  };
 }
 
 /**
@@ -125,8 +168,11 @@ interface RemoveOptions extends InspectOptions {
 
 async function remove(name: string, { acceptLoss, ...options }: RemoveOptions): Promise<void> {
   const admin = await createAdminClient(options);
+  const { others } = await admin.request('GET /cluster/regions');
   await admin.request('POST /cluster/regions/remove', { name, accept_loss: acceptLoss === true });
-  printLine(
-    `This cluster continues without ${name}, and accepts all writes. The nodes of ${name} exit when they learn of the removal.`,
-  );
+  // A region ignores a cluster whose id it does not know, such as a restored one.
+  const fate = others.some(({ up }) => up.length > 0)
+    ? 'exit when they learn of the removal'
+    : 'are not connected, and may keep running until you stop them';
+  printLine(`This cluster continues without ${name}, and accepts all writes. The nodes of ${name} ${fate}.`);
 }

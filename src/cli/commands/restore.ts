@@ -8,6 +8,7 @@ import { resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 
 import { createInitialRecord } from '../../core/ring/cluster-record.ts';
+import type { Regions } from '../../core/ring/regions.ts';
 import { createNodeConfig, type ClusterSettings } from '../../config/cluster-settings.ts';
 import { dataDirectoryOf, openLocalCluster } from '../../server/local-cluster/local-cluster.ts';
 import { workerDirectory } from '../../server/worker-folders.ts';
@@ -186,6 +187,9 @@ async function restoreOffline(
   const targets = await resolveTargets(manifest, options.ids, options.options);
   const replaceExisting = options.options.replace === true;
   const { wholeCluster: isWholeCluster = false, to } = options.options;
+  const { regions, members } = manifest.record;
+  if (regions !== undefined && (isWholeCluster || targets.length === members.length))
+    printDiagnostic(describeReconnection(regions));
   const movedFolders = await restoreFolders({
     folder,
     manifest,
@@ -216,6 +220,16 @@ async function restoreOffline(
       'This node will fetch the membership from the other nodes. If you are restoring all nodes, rerun this command with --whole-cluster.',
     );
   }
+}
+
+function describeReconnection({ here, others }: Regions): string {
+  const other = others[0]?.name ?? '';
+  return [
+    `This is a backup of the region ${here}. Reconnecting it with "regions add" undoes the restore: the later writes and deletes of ${other} return.`,
+    `To go back to the time of the backup instead, stop the nodes of ${other}, and start them on empty disks. Then run in ${here}:`,
+    `  mini-dynamo regions remove ${other} --accept-loss`,
+    `  mini-dynamo regions add ${other} <host:port> --here ${here}`,
+  ].join('\n');
 }
 
 async function resolveTargets(

@@ -25,6 +25,11 @@ export class ClusterAdminClient {
     this.#nodesFile = file;
   }
 
+  /** The address of the member that replied most recently. */
+  get address(): Address | undefined {
+    return this.#addresses[0];
+  }
+
   /**
    * Returns a client for the cluster at `address`. It first tries this client's TLS settings, because regions usually share a CA, and then
    * the address as given.

@@ -243,6 +243,11 @@ function describePrefix(prefix: string): string {
   return prefix === '' ? 'keys outside the configured prefixes' : `keys under ${JSON.stringify(prefix)}`;
 }
 
+/** The region that is, or is becoming, the home of keys outside the configured prefixes. If they are active-active, only internal keys use it. */
+export function defaultHomeOf({ home, homes = [] }: Regions): string {
+  return homes.find((entry) => entry.prefix === '' && entry.home !== anyRegion)?.home ?? home;
+}
+
 /** Whether a region is, or is becoming, the home region of some keys. */
 export function isHomeOfAnyKey({ home, homes = [] }: Regions, region: string): boolean {
   const defaultEntry = homes.find(({ prefix }) => prefix === '');

@@ -72,7 +72,7 @@ export interface PrefixHome {
 export interface Regions {
   /** The name of this region. */
   readonly here: string;
-  /** The default home region. */
+  /** The default home region when the regions were linked. An entry for the empty prefix overrides it (`defaultHomeOf`). */
   readonly home: string;
   /** Prefixes with their own home region, sorted by prefix. */
   readonly homes?: readonly PrefixHome[];

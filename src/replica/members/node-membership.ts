@@ -1,6 +1,7 @@
 /** Wires up a node's part in changing the cluster record: its Paxos instance, and the operators' requests that propose changes. */
 
-import type { NodeConfig } from '../../core/config.ts';
+import type { NodeConfig, NodeId } from '../../core/config.ts';
+import type { StoredData } from '../../core/ring/region-link.ts';
 import type { KeyValueApi } from '../node-api.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { PeerLiveness } from '../peers/peer-liveness.ts';
@@ -49,6 +50,12 @@ export function createMembership(
     findRegionEdit: (record) => homeMoves.findAutoEdit(record),
     resetFloors: () => store.resetFloors(),
   });
+  const actorOf = (id: NodeId): string =>
+    id === config.id ? identity.actor : `${id}.${options.members.diskIdOf(id)}`;
+  const storedData = (): StoredData => ({
+    hasKeys: store.status().keys > 0,
+    hasNewWrites: membership.record.members.some(({ id }) => store.knowsActor(actorOf(id))),
+  });
   const service = new MembersService({
     ...peerQueries,
     config,
@@ -58,7 +65,7 @@ export function createMembership(
     lastTimestampMs: () => nodeClock.last.wallMs,
     createHintGuard: () =>
       createHintGuard({ nodeContext: epochState().nodeContext, store, regions }, membership.record),
-    regions: { peers: regions, scan: (from) => scan({ from, limit: 1 }) },
+    regions: { peers: regions, scan: (from) => scan({ from, limit: 1 }), storedData },
   });
   return { membership, service };
 }

@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
+import type { StoredData } from '../../core/ring/region-link.ts';
 import type { RemoteRegion, RegionOffer, Regions } from '../../core/ring/regions.ts';
 import type { RegionLag } from '../../protocol/messages.ts';
 import type { HomeApi } from './home-forwarder.ts';
@@ -36,6 +37,8 @@ export interface ConnectRegionRequest {
   readonly other: { readonly name: string } & RegionOffer;
   /** Whether this cluster is the new region. If so, it must be empty, and it copies the other cluster's data. */
   readonly isEmpty: boolean;
+  /** Allows the new region to have keys. They are merged with those of the other cluster, and the last write wins. */
+  readonly acceptLoss?: boolean;
 }
 
 export interface RegionsApi {
@@ -44,6 +47,8 @@ export interface RegionsApi {
   readonly home: HomeApi;
   /** Returns the description of this cluster that another cluster needs in order to connect to it as a region. */
   offer(): RegionOffer;
+  /** Describes this node's store. */
+  storedData(): StoredData;
   status(): readonly RegionReport[];
   /** Adds another region to the cluster record. Repeating the call is safe. */
   connect(request: ConnectRegionRequest): Promise<ClusterRecord>;

@@ -34,6 +34,7 @@ import {
   type Regions,
   type PrefixHome,
 } from '../../core/ring/regions.ts';
+import type { StoredData } from '../../core/ring/region-link.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
@@ -53,6 +54,7 @@ export interface RegionsServiceOptions {
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
+  readonly storedData: () => StoredData;
   readonly lastTimestampMs: () => number;
   readonly createHintGuard: () => Promise<HintGuard>;
 }
@@ -88,6 +90,10 @@ export class RegionsService implements RegionsApi {
     };
   }
 
+  storedData(): StoredData {
+    return this.#options.storedData();
+  }
+
   status(): readonly RegionReport[] {
     const { peers, membership, isUp, statusOf } = this.#options;
     const liveMembers = membership.record.members.map(({ id }) => id).filter(isUp);
@@ -100,6 +106,7 @@ export class RegionsService implements RegionsApi {
     home,
     other: remoteRegion,
     isEmpty,
+    acceptLoss = false,
   }: ConnectRegionRequest): Promise<ClusterRecord> {
     const { membership } = this.#options;
     const { name, founding: foundingId, nodes, version: linkedInVersion } = remoteRegion;
@@ -120,7 +127,7 @@ export class RegionsService implements RegionsApi {
     if (problem !== undefined)
       throw badRequest(`${localName} and ${name} can't be connected as regions: ${problem}`);
     this.#assertMembersInSync();
-    if (isEmpty) await this.#assertEmpty(localName);
+    if (isEmpty && !acceptLoss) await this.#assertEmpty(localName);
     const {
       siblings,
       groups,

@@ -17,7 +17,14 @@ test('regions are added and removed over HTTP, and an invalid name is refused wi
     number,
     { readonly offer: { readonly version: number } },
   ];
-  assert.deepEqual(alone, { here: null, home: null, others: [], offer: alone.offer });
+  assert.deepEqual(alone, {
+    here: null,
+    home: null,
+    others: [],
+    offer: alone.offer,
+    has_keys: false,
+    has_new_writes: false,
+  });
   const nodes = [{ id: 'u1', address: '127.0.0.1:9011' }];
   const other = { name: 'us', ...alone.offer, founding: 7, nodes };
   const meeting = { here: 'eu', home: 'eu', is_empty: false, other };

@@ -5,6 +5,7 @@ import { isNodeId, type NodeId } from '../../../core/config.ts';
 import { badRequest } from '../../../core/errors.ts';
 import { limits } from '../../../core/limits.ts';
 import { isClusterId } from '../../../core/ring/cluster-id.ts';
+import { defaultHomeOf } from '../../../core/ring/home-transfer.ts';
 import type { RegionOffer } from '../../../core/ring/regions.ts';
 import { partitionerNames } from '../../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -55,6 +56,7 @@ const addRegionSchema = z.strictObject({
   here: name,
   home: name,
   is_empty: z.boolean(),
+  accept_loss: z.boolean().exactOptional(),
   other: z.strictObject({ name, ...offerFields }),
 });
 const removeRegionSchema = z.strictObject({ name, accept_loss: z.boolean().exactOptional() });
@@ -63,19 +65,28 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
   const { regions } = node.members;
   return [
     route('GET /cluster/regions', 'monitor', () => {
-      const { here = null, home = null } = regions.regions ?? {};
+      const here = regions.regions?.here ?? null;
+      const home = regions.regions === undefined ? null : defaultHomeOf(regions.regions);
+      const { hasKeys, hasNewWrites } = regions.storedData();
       const offer: RegionOffer = regions.offer();
-      return json({ here, home, others: regions.status().map(remoteRegionJson), offer });
+      return json({
+        here,
+        home,
+        others: regions.status().map(remoteRegionJson),
+        offer,
+        has_keys: hasKeys,
+        has_new_writes: hasNewWrites,
+      });
     }),
     routeWithBody('POST /cluster/regions', 'admin', addRegionSchema, ({ body, exchange }) =>
       replyToChange(exchange, async () => {
-        const { is_empty: isEmpty, ...link } = body;
+        const { is_empty: isEmpty, accept_loss: acceptLoss = false, ...link } = body;
         if ((node.caches?.settings.caches.length ?? 0) > 0) {
           throw badRequest(
             `${link.here} has cache limits, and evictions are not replicated between regions: remove the cache limits first`,
           );
         }
-        const { version } = await regions.connect({ ...link, isEmpty });
+        const { version } = await regions.connect({ ...link, isEmpty, acceptLoss });
         return { version };
       }),
     ),

@@ -61,6 +61,9 @@ const regionsSchema = z.object({
     }),
   ),
   offer: z.object(offerFields),
+  /** Releases before 0.8.0 omit these fields. */
+  has_keys: z.boolean().optional(),
+  has_new_writes: z.boolean().optional(),
 });
 
 const jobProgressSchema = z.looseObject(jobSchema.shape);

@@ -1,0 +1,153 @@
+/** The remedies of docs/operations/regions.md for lost and restored regions, on real nodes. Each test starts and ends with linked regions. */
+
+import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { after, before, test } from 'node:test';
+
+import { formatAddress } from '../../src/program/address.ts';
+import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { runCommand } from './run-command.ts';
+import { linkRegions, runCli, startRegion } from './small-region.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
+
+let eu: TemporaryCluster;
+let us: TemporaryCluster;
+before(async () => {
+  eu = await startRegion('e1');
+  us = await startRegion('u1');
+  await Promise.all([eu.start(), us.start()]);
+  await linkRegions(eu, us);
+});
+after(() => Promise.all([eu.remove(), us.remove()]));
+
+const idOf = (region: TemporaryCluster): string => (region === eu ? 'e1' : 'u1');
+const addressOf = (region: TemporaryCluster): string => formatAddress(region.node(idOf(region)).address);
+const addUs = (...flags: readonly string[]): Promise<string> =>
+  runCli(eu, 'regions', 'add', 'us', addressOf(us), '--here', 'eu', ...flags);
+
+async function until(condition: () => Promise<boolean>): Promise<void> {
+  assert.ok(
+    await waitUntil(() => condition().catch(() => false), { timeoutMs: waitTimeoutMs }),
+    String(condition),
+  );
+}
+
+function put(region: TemporaryCluster, body: string): Promise<void> {
+  return until(
+    async () => (await fetch(`http://${addressOf(region)}/kv/balance`, { method: 'PUT', body })).ok,
+  );
+}
+
+/** Waits until both regions are in sync, and return the value. */
+async function untilBothHave(value: string): Promise<void> {
+  for (const region of [eu, us]) {
+    await until(async () => {
+      const page = await callRouteOrUndefined(region.node(idOf(region)).address, 'GET /cluster/regions');
+      return (
+        page?.others.some(
+          (other) =>
+            other.up.length > 0 && other.problem === '' && other.has_all && (other.lag_ms ?? -1) >= 0,
+        ) === true
+      );
+    });
+    await until(async () => (await (await fetch(`http://${addressOf(region)}/kv/balance`)).text()) === value);
+  }
+}
+
+async function wipe(region: TemporaryCluster): Promise<void> {
+  await region.kill(idOf(region));
+  await rm(region.dataDirectory(idOf(region)), { recursive: true });
+  await region.start();
+}
+
+/** Restores a region, and resolves to the command's diagnostics. */
+async function restore(region: TemporaryCluster): Promise<string> {
+  await region.kill(idOf(region));
+  const target = [
+    '--config',
+    region.local.configPath,
+    '--data-dir',
+    dirname(region.dataDirectory(idOf(region))),
+  ];
+  const { code, stderr } = await runCommand([
+    'restore',
+    join(region.folder, 'backup'),
+    '--replace',
+    ...target,
+  ]);
+  assert.equal(code, 0, stderr);
+  await region.start();
+  return stderr;
+}
+
+/** Runs the first two commands of a refusal as printed, and resolves to their output. */
+async function followAdvice(refusal: string): Promise<string> {
+  let output = '';
+  for (const [, words = ''] of [...refusal.matchAll(/^ +.*? (regions .*)$/gm)].slice(0, 2)) {
+    const { code, stdout, stderr } = await runCommand(words.split(' '));
+    assert.equal(code, 0, stderr);
+    output += stdout;
+  }
+  return output;
+}
+
+test('a restored home is rebuilt from its follower, as restore has warned', async () => {
+  await put(eu, 'backed up');
+  await untilBothHave('backed up');
+  for (const region of [eu, us])
+    assert.match(await runCli(region, 'backup', join(region.folder, 'backup')), /is a backup/);
+  await put(eu, 'later');
+  await untilBothHave('later');
+  assert.match(await restore(eu), /undoes the restore[^]*regions remove us[^]*--here eu/);
+  assert.match(await addUs(), /eu is being rebuilt with the writes and deletes of us/);
+  await untilBothHave('later');
+});
+
+test('a restored home that was written to overwrites its follower only with --accept-loss', async () => {
+  await restore(eu);
+  await put(eu, 'new');
+  assert.match(await addUs(), /^exit code 1: .*eu has been written to/);
+  assert.match(await addUs('--accept-loss'), /follows eu/);
+  await untilBothHave('new');
+});
+
+test('two restored regions are refused, and the advice takes both back in time', async () => {
+  for (const region of [eu, us]) await restore(region);
+  const refusal = await addUs('--accept-loss');
+  assert.match(refusal, /^exit code 1: .*Both eu and us were restored.*\nTo keep the data of eu/);
+  await wipe(us);
+  assert.match(await followAdvice(refusal), /may keep running/);
+  await untilBothHave('backed up');
+});
+
+test('a home on empty disks is filled from its follower', async () => {
+  await wipe(eu);
+  assert.match(await addUs(), /follows eu/);
+  await untilBothHave('backed up');
+});
+
+test('a home on empty disks that was written to is refused, and the advice fails over', async () => {
+  await wipe(eu);
+  await put(eu, 'new');
+  const refusal = await addUs();
+  assert.match(refusal, /^exit code 1: .*region failover.*\nTo keep the data of us/);
+  await wipe(eu);
+  assert.match(await followAdvice(refusal), /follows us/);
+  await untilBothHave('backed up');
+});
+
+test('after all keys have moved, the new home is reported, and the lost follower can be added again', async () => {
+  await until(async () => !(await runCli(us, 'settings', '--home', '=eu')).startsWith('exit code'));
+  await until(
+    async () =>
+      (await callRouteOrUndefined(eu.node('e1').address, 'GET /cluster'))?.homes[0]?.is_open === true,
+  );
+  await put(eu, 'moved');
+  assert.match(await runCli(eu, 'regions'), /^eu +this region, accepts the writes$/m);
+  await wipe(us);
+  assert.match(await addUs(), /follows eu/);
+  await untilBothHave('moved');
+});
