@@ -46,6 +46,9 @@ jobs:
       - name: 500 seeds of the random operator
         if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
         run: SEEDS=500 MINI_DYNAMO_TESTS=all npx node --test src/replica/peers/identity/random-operator.test.ts
+      - name: 300 seeds of the random operator of two regions
+        if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
+        run: SEEDS=300 MINI_DYNAMO_TESTS=all npx node --test src/replica/regions/random-operator.test.ts
 
   deployment:
     runs-on: ubuntu-24.04

@@ -167,7 +167,8 @@ export class SimConnection {
       const isMember = endpoint.isMember(from.endpoint.id);
       const { region, since: recordVersion } = isMember ? {} : endpoint.classifyNonMember(from.endpoint);
       if (!isMember && region === undefined) {
-        if (recordVersion !== undefined)
+        // As over TCP, a node ignores a refusal from a cluster whose id it does not expect.
+        if (recordVersion !== undefined && from.endpoint.isSameCluster(endpoint))
           scheduler.after(delay, () => from.endpoint.onUnknownToPeer(endpoint.id, recordVersion));
         return this.#failHandshake();
       }
