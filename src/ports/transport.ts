@@ -157,6 +157,8 @@ export interface Transport {
    */
   flushAfter(work: () => void): void;
   isConnected(peer: NodeId): boolean;
+  /** The nodes that keep dialling this node, although its cluster record does not list them. */
+  listUnknownNodes?(): readonly NodeId[];
   /**
    * The highest compatibility level (`core/ring/cluster-level.ts`) that both this node and a peer support; undefined without a connection.
    */

@@ -123,8 +123,17 @@ test('two restored regions are refused, and the advice takes both back in time',
   await untilBothHave('backed up');
 });
 
-test('a home on empty disks is filled from its follower', async () => {
+test('a home on empty disks shows in the status of both regions, and is filled from its follower', async () => {
   await wipe(eu);
+  for (const [region, line] of [
+    [us, /region eu: .* down or cut off/],
+    [eu, /unknown nodes keep connecting \(u1\)/],
+  ] as const) {
+    await until(async () => {
+      const { stdout, stderr } = await runCommand(['status', '--config', region.local.configPath]);
+      return line.test(stdout + stderr);
+    });
+  }
   assert.match(await addUs(), /follows eu/);
   await untilBothHave('backed up');
 });

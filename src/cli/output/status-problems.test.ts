@@ -111,3 +111,14 @@ test('a missing quorum is a consequence of a dead node, and otherwise the cause'
   assert.deepEqual(listProblems([unready, dead], [], 0).consequences, ['n1: not ready (no quorum)']);
   assert.deepEqual(listProblems([unready], [], 0).causes, ['n1: not ready (no quorum)']);
 });
+
+test('a problem with the other region is a cause, and names the members unless all have it', () => {
+  const causesOf = (...problems: readonly string[]): readonly string[] => {
+    const members = problems.map((problem, index) =>
+      member(`n${index + 1}`, { regions: { others: [{ name: 'us', problem }] } }),
+    );
+    return listProblems(members, [], 0).causes;
+  };
+  assert.deepEqual(causesOf('down', 'down'), ['region us: down']);
+  assert.deepEqual(causesOf('', 'down'), ['region us: down (as seen by n2)']);
+});

@@ -25,6 +25,9 @@ export interface MemberReport extends MemberState {
   readonly health: ProbeResult;
   readonly readiness: ProbeResult;
   readonly storage?: object | undefined;
+  readonly regions?:
+    | (NonNullable<MemberState['regions']> & { readonly unknown_nodes?: readonly string[] | undefined })
+    | undefined;
   readonly load?: LoadPage | undefined;
   readonly requests?: RequestsPage | undefined;
 }
@@ -76,7 +79,8 @@ export function listProblems(
   ];
   const isCauseKnown =
     findings.length > 0 || members.some(({ state }) => state === 'slow' || state === 'silent');
-  const warnings = mergeAlike(members, ({ id, peers, requests }) => [
+  const warnings = mergeAlike(members, ({ id, peers, requests, regions }) => [
+    ...describeUnknownNodes(id, regions?.unknown_nodes),
     ...certificateWarnings(id, peers, nowMs),
     ...requestWarnings(id, requests, { isCauseKnown }),
   ]);
@@ -148,9 +152,23 @@ function describeAwaited(members: readonly MemberReport[]): readonly string[] {
   ];
 }
 
+/** A problem that only some members have is reported with their ids. */
 function listRegionProblems(members: readonly MemberReport[]): ReadonlyMap<string, string> {
-  const regions = members.flatMap((member) => member.regions?.others ?? []);
-  return new Map(regions.filter(({ problem }) => problem !== '').map(({ name, problem }) => [name, problem]));
+  const reports = members.flatMap(({ id, regions }) =>
+    (regions?.others ?? []).map((region) => ({ ...region, id })),
+  );
+  const problems = reports.filter(({ problem }) => problem !== '');
+  const scope =
+    problems.length < reports.length ? ` (as seen by ${problems.map(({ id }) => id).join(', ')})` : '';
+  return new Map(problems.map(({ name, problem }) => [name, problem + scope]));
+}
+
+function describeUnknownNodes(id: string, unknownIds: readonly string[] = []): readonly string[] {
+  if (unknownIds.length === 0) return [];
+  return [
+    `${id}: unknown nodes keep connecting (${unknownIds.toSorted().join(', ')}). If they are the other region, and this one was ` +
+      're-created, keep clients away and see docs/operations/regions.md#reconnecting-a-region. Otherwise stop them',
+  ];
 }
 
 function describeReadiness({ id, readiness }: MemberReport): readonly string[] {

@@ -31,6 +31,7 @@ import type {
 } from '../../ports/transport.ts';
 import { IncarnationCheck } from '../../replica/peers/identity/incarnation-check.ts';
 import { DialResults } from './dial-results.ts';
+import { UnknownDiallers } from './unknown-diallers.ts';
 import { LogThrottle } from './log-throttle.ts';
 import {
   levelForProtocol,
@@ -118,6 +119,7 @@ export class TcpTransport implements Transport {
   readonly #handshakes = new Set<SocketHandshake>();
   #cancelProbeTimer: CancelTimer = () => undefined;
   readonly #dialResults = new DialResults();
+  readonly #unknownDiallers = new UnknownDiallers();
   readonly #logThrottle = new LogThrottle();
   #connectionsToFlush: PeerConnection[] = [];
   /** True while `flushAfter` is running. `send` then need not schedule a flush. */
@@ -263,6 +265,12 @@ export class TcpTransport implements Transport {
   #openChannel(peer: PeerAddress): PeerChannel {
     const { tls, lookup } = this.#options;
     return tls === undefined ? dialPlaintext(peer, lookup) : tls.dial(peer, lookup);
+  }
+
+  listUnknownNodes(): readonly NodeId[] {
+    return this.#unknownDiallers
+      .list(this.#options.clock.monotonicNow())
+      .filter((id) => !this.#peers.has(id));
   }
 
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean {
@@ -454,6 +462,8 @@ export class TcpTransport implements Transport {
           return undefined;
         }
         this.#options.observer.count('peers.refused');
+        if (result.refusal.code === 'UNKNOWN_NODE' && result.peer !== undefined && dialledId === undefined)
+          this.#unknownDiallers.record(result.peer.id, this.#options.clock.monotonicNow());
         if (result.refusal.code === 'NO_CLUSTER_ID' && result.peer !== undefined)
           this.#probeForClusterId(result.peer.id);
         if (result.refusal.code === 'VERSION_UNSUPPORTED' && dialledId !== undefined)

@@ -226,6 +226,10 @@ export class RegionPeers {
     return this.#regionByNode.get(peer)?.activeRegion;
   }
 
+  listUnknownNodes(): readonly NodeId[] {
+    return this.#options.transport.listUnknownNodes?.() ?? [];
+  }
+
   status(): readonly RegionStatus[] {
     return this.#regionStates.map((regionState) => {
       const ids = regionState.region.nodes.map(({ id }) => id);

@@ -49,6 +49,8 @@ export interface RegionsApi {
   offer(): RegionOffer;
   /** Describes this node's store. */
   storedData(): StoredData;
+  /** See `Transport.listUnknownNodes`. */
+  listUnknownNodes(): readonly NodeId[];
   status(): readonly RegionReport[];
   /** Adds another region to the cluster record. Repeating the call is safe. */
   connect(request: ConnectRegionRequest): Promise<ClusterRecord>;

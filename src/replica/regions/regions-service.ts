@@ -50,7 +50,7 @@ export interface RegionsServiceOptions {
   readonly config: NodeConfig;
   readonly membership: Membership;
   readonly members: Pick<MembersApi, 'settings'>;
-  readonly peers: Pick<RegionPeers, 'status' | 'forwarder' | 'wallNow' | 'clockAheadMs'>;
+  readonly peers: Pick<RegionPeers, 'status' | 'forwarder' | 'wallNow' | 'clockAheadMs' | 'listUnknownNodes'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
@@ -92,6 +92,10 @@ export class RegionsService implements RegionsApi {
 
   storedData(): StoredData {
     return this.#options.storedData();
+  }
+
+  listUnknownNodes(): readonly NodeId[] {
+    return this.#options.peers.listUnknownNodes();
   }
 
   status(): readonly RegionReport[] {

@@ -60,6 +60,7 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
         nodes: listRegionNodes(record),
         settings: { siblings: [], groups: [], wholeGroups: [], ...record.settings },
       }),
+      listUnknownNodes: () => [],
       storedData: () => ({ hasKeys: false, hasNewWrites: false }),
       status: () =>
         (record.regions?.others ?? []).map((region) => ({

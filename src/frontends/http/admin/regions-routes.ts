@@ -76,6 +76,7 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
         offer,
         has_keys: hasKeys,
         has_new_writes: hasNewWrites,
+        unknown_nodes: regions.listUnknownNodes(),
       });
     }),
     routeWithBody('POST /cluster/regions', 'admin', addRegionSchema, ({ body, exchange }) =>
@@ -106,7 +107,7 @@ function remoteRegionJson(region: RegionReport): object {
     nodes: remoteNodes.map(({ id }) => id),
     up,
     silent_ms: silentMs === undefined ? null : Math.round(silentMs),
-    problem,
+    problem: up.length === 0 ? 'none of its nodes can be reached, so it is down or cut off' : problem,
     has_all: isAuthoritative,
     behind_ms: lagJson(localLag?.ms),
     behind_partitions: localLag?.partitions ?? null,

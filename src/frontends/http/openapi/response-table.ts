@@ -64,6 +64,7 @@ const regionsSchema = z.object({
   /** Releases before 0.8.0 omit these fields. */
   has_keys: z.boolean().optional(),
   has_new_writes: z.boolean().optional(),
+  unknown_nodes: z.array(z.string()).optional(),
 });
 
 const jobProgressSchema = z.looseObject(jobSchema.shape);
