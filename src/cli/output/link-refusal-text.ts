@@ -36,10 +36,13 @@ export function formatLinkRefusal(
     }
     case 'both-replaced':
     case 'removed':
+    case 'not-empty':
     case 'only-data': {
       const cause = {
         'both-replaced': `Both ${local.name} and ${remote.name} were restored or re-created, so neither can be rebuilt from the other.`,
         removed: 'One of the regions has removed the other, or its backup is from an earlier link.',
+        'not-empty':
+          'A new region must be empty, but this one has keys, or tombstones that are not purged yet.',
         'only-data': `Only ${refusal.candidates[0]?.name} has keys, so it cannot be filled from the other region.`,
       }[refusal.kind];
       return [`${cause} Nothing was changed.`, ...refusal.candidates.map(formatKeeping)].join('\n');

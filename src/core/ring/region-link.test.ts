@@ -43,6 +43,12 @@ const homes = [{ prefix: '', home: 'us', from: 'eu', state: 'open', sinceMs: 1, 
 
 for (const [title, one, other, expected] of [
   ['a restored follower is rebuilt', eu, region('us', 'restored', [written]), 'us copies eu'],
+  [
+    'a re-created follower with keys is refused',
+    eu,
+    region('us', 're-created', [written]),
+    'not-empty: keep eu',
+  ],
   ['a restored home is rebuilt', region('eu', 'restored', [unchanged]), us, 'eu copies us'],
   [
     'an empty home is filled from a restored follower',

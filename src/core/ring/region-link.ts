@@ -39,7 +39,10 @@ export type LinkRefusal<Side> =
   /** `side` is linked to a third cluster, or under other names. */
   | { readonly kind: 'linked-otherwise'; readonly side: Side }
   /** The regions' data cannot be reconciled, so the operator must keep one of `candidates`, and empty the other region. */
-  | { readonly kind: 'both-replaced' | 'removed' | 'only-data'; readonly candidates: readonly Side[] }
+  | {
+      readonly kind: 'both-replaced' | 'removed' | 'only-data' | 'not-empty';
+      readonly candidates: readonly Side[];
+    }
   /** Writes to the replaced home region would overwrite the survivor's values, or a node that may have such writes did not answer. */
   | { readonly kind: 'written' | 'unanswered'; readonly replaced: Side; readonly survivor: Side };
 
@@ -81,6 +84,8 @@ export function planLink<Side extends LinkSide>(options: {
     return { kind: 'only-data', candidates };
   if (isReplacedHome && !acceptLoss && (isWritten || target.data.includes(undefined)))
     return { kind: isWritten ? 'written' : 'unanswered', replaced: target, survivor: source };
+  // The target's own check lists only live keys, but its tombstones would delete keys of the source.
+  if (isWritten && isUnlinked && !mergesWrites) return { kind: 'not-empty', candidates: [source] };
 
   // The target comes first. If it is new, it then stops serving, and waits for the source's data.
   const steps = [

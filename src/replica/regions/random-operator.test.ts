@@ -234,12 +234,7 @@ class Operator {
       side,
       request: { ...step, here: side.name, other: { name: other.name, ...other.api.offer() } },
     }));
-    try {
-      for (const { side, request } of requests) await side.api.connect(request);
-    } catch (error) {
-      assert.match(String(error), /a new region must be empty/);
-      return await this.#keepOnly(source);
-    }
+    for (const { side, request } of requests) await side.api.connect(request);
     await this.#awaitMerge({ source, target, acceptLoss });
   }
 
