@@ -41,6 +41,8 @@ interface Rollback {
   /** Whether the last node is down during the first writes, so that the other disks hold hints for it. */
   readonly hasHints?: boolean;
   readonly wipesLast?: boolean;
+  /** Whether the node that starts last cannot reach the intact node for a while, and so keeps its strays. */
+  readonly isCutOff?: boolean;
   readonly staggerMicros?: number;
 }
 
@@ -74,11 +76,14 @@ async function playRollback(rollback: Rollback): Promise<void> {
       await world.sleep(10_000);
     }
   };
+  if (rollback.isCutOff === true)
+    cluster.network.partition([first(cluster).id], [nodes[0]?.id ?? assert.fail()]);
   for (const node of nodes.toReversed()) {
     cluster.start(node);
     await readFor(staggerMicros);
   }
   await readFor(6 * second);
+  if (rollback.isCutOff === true) cluster.network.heal();
   await floorPasses(rollback);
 
   assert.ok(areInSync({ cluster }));
@@ -92,6 +97,11 @@ async function playRollback(rollback: Rollback): Promise<void> {
 
 for (const seed of seedSweep(Number(process.env['SEEDS'] ?? 2))) {
   for (const [title, nodeCount, variant] of [
+    [
+      'a replica that has dropped its strays meets one that has not',
+      3,
+      { isCutOff: true, staggerMicros: 3 * second },
+    ],
     ['two of three nodes return on old disks', 3, {}],
     ['one node returns on an old disk, and one on an empty disk', 3, { wipesLast: true }],
     ['two of five nodes return on old disks with hints', 5, { hasHints: true, staggerMicros: second / 2 }],
