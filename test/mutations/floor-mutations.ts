@@ -118,6 +118,14 @@ export const floorMutations: readonly Mutation[] = [
     tests: ['src/replica/replica-promise.test.ts'],
   },
   {
+    name: 'rebuild-passes-distrusted-replicas',
+    guarantee: 'a node with the highest floor finishes its rebuild',
+    file: 'src/replica/regions/region-anti-entropy.ts',
+    find: '? authority.lacksComparison(partition, replicaId)',
+    replace: '? authority.needsComparison(partition, replicaId)',
+    tests: ['test/simulation/joint-rollbacks.test.ts'],
+  },
+  {
     name: 'rebuild-awaits-other-region',
     guarantee: 'a node on an old disk does not rely on local disks that may be just as old',
     file: 'src/replica/partition-authority.ts',

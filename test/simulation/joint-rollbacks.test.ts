@@ -120,3 +120,26 @@ for (const seed of seedSweep(Number(process.env['SEEDS'] ?? 2))) {
       await playRollback({ world, home: eu, cluster: us, nodes: us.nodes, staggerMicros });
     }));
 }
+
+test('a node with a higher floor than all other replicas finishes its rebuild [slow]', () =>
+  withTwoRegions({ timing, partitions: 8 }, async (regions) => {
+    const { world, eu } = regions;
+    await regions.join();
+    const rollback = { world, home: eu, cluster: eu, nodes: eu.nodes };
+    await runAll(rollback, createKeys('later'));
+    await floorPasses(rollback);
+    // The node raises a floor, and crashes before any other node has heard of it.
+    const node = eu.nodes[0] ?? assert.fail();
+    const store = node.store ?? assert.fail();
+    const otherIds = [...eu.nodes.slice(1), ...regions.us.nodes].map(({ id }) => id);
+    eu.network.partition([node.id], otherIds);
+    await world.sleep(2 * second);
+    await store.raiseFloors([{ partition: 0, floorMs: first(eu).wallNow() - timing.floorLagMs }]);
+    await store.recordLoss('damaged');
+    kill(node);
+    eu.network.heal();
+    assert.ok(await eu.startAll(10 * second));
+    await regions.until(() => node.store?.status().lossReason === false);
+    await floorPasses(rollback);
+    assert.ok(areInSync({ cluster: eu }));
+  }));

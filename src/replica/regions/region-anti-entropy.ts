@@ -192,9 +192,12 @@ export class RegionAntiEntropy {
         ...eligibleReplicas.filter((replicaId) => !isAuthoritative(replicaId)),
       ];
       const rank = rankedReplicas.indexOf(config.id);
-      const isNextInRank =
-        !isAuthoritative(config.id) &&
-        rankedReplicas.slice(0, rank).every((replicaId) => !authority.needsComparison(partition, replicaId));
+      // An authoritative replica that is distrusted for its low floor stays so until this node is rebuilt.
+      const isAwaited = (replicaId: NodeId): boolean =>
+        isAuthoritative(replicaId)
+          ? authority.lacksComparison(partition, replicaId)
+          : authority.needsComparison(partition, replicaId);
+      const isNextInRank = !isAuthoritative(config.id) && !rankedReplicas.slice(0, rank).some(isAwaited);
       return rank === 0 || (rank > 0 && isNextInRank);
     };
     return new Set(this.#ownedPartitions.filter(isAssigned));
