@@ -7,9 +7,9 @@ import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { runCommand } from './run-command.ts';
 
-export async function startRegion(id: string): Promise<TemporaryCluster> {
+export async function startRegion(id: string, extraSettings: object = {}): Promise<TemporaryCluster> {
   const [port] = await findFreePorts(1);
-  const settings = { nodes: [{ id, addr: `127.0.0.1:${port}` }], n: 1, r: 1, w: 1 };
+  const settings = { nodes: [{ id, addr: `127.0.0.1:${port}` }], n: 1, r: 1, w: 1, ...extraSettings };
   return TemporaryCluster.create({ nodes: 1, settings });
 }
 

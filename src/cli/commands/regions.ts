@@ -64,8 +64,12 @@ export const regionsCommand = withExamples(
 async function show(options: InspectOptions & JsonOptions): Promise<void> {
   const admin = await createAdminClient(options);
   const { nodes } = await admin.fetchCluster();
+  // Without a nodes file, only the address that has replied carries the TLS settings.
+  const tls = admin.address?.tls;
   const pages = await Promise.all(
-    nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster/regions')),
+    nodes.map(({ address }) =>
+      callRouteOrUndefined({ ...(tls && { tls }), ...address }, 'GET /cluster/regions'),
+    ),
   );
   const reports = pages.filter((page) => page !== undefined);
   printText(options, formatRegionsTable(reports));
@@ -107,13 +111,18 @@ async function add(
     offer: localRegions.offer,
     formatCommand: (...args: readonly string[]) => formatClusterCommand(options, ...args),
   };
+  const addr = remoteAdmin.address ?? address;
+  // `--addr` cannot name a private CA or a client certificate.
+  const needsNodesFile = (addr.tls?.ca ?? addr.tls?.clientCertificate) !== undefined;
+  const remoteOptions = needsNodesFile
+    ? { config: `<nodes file of ${name}>` }
+    : { config: options.config, addr };
   const remote = {
     ...(await inspectRegion(remoteAdmin)),
     name,
     admin: remoteAdmin,
     offer: remoteRegions.offer,
-    formatCommand: (...args: readonly string[]) =>
-      formatClusterCommand({ config: options.config, addr: remoteAdmin.address ?? address }, ...args),
+    formatCommand: (...args: readonly string[]) => formatClusterCommand(remoteOptions, ...args),
   };
   const plan = planLink({ local, remote, acceptLoss });
   if (plan.kind !== 'steps') throw new CommandFailure(formatLinkRefusal(plan, { local, remote }));
@@ -141,8 +150,12 @@ async function inspectRegion(
   admin: ClusterAdminClient,
 ): Promise<Omit<LinkSide, 'name'> & { readonly address: string }> {
   const { page, nodes } = await admin.fetchCluster();
+  // Without a nodes file, only the address that has replied carries the TLS settings.
+  const tls = admin.address?.tls;
   const pages = await Promise.all(
-    nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster/regions')),
+    nodes.map(({ address }) =>
+      callRouteOrUndefined({ ...(tls && { tls }), ...address }, 'GET /cluster/regions'),
+    ),
   );
   return {
     address: admin.address === undefined ? '<host:port>' : formatAddress(admin.address),

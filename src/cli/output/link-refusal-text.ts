@@ -50,7 +50,8 @@ export function formatLinkRefusal(
     case 'unanswered':
       return (
         `${refusal.replaced.name} was restored or re-created, and some of its nodes do not answer. They may have new writes, which would ` +
-        `overwrite the values in ${refusal.survivor.name}. Start those nodes, or repeat the command with --accept-loss.`
+        `overwrite the values in ${refusal.survivor.name}. Start those nodes, and run the command on a machine that reaches them all, ` +
+        'or repeat it with --accept-loss.'
       );
     case 'written':
       return [
