@@ -84,12 +84,12 @@ async function measure(application: Application): Promise<void> {
   const expected = await runScenario({ command, server: 'redis', ...options });
   if (!expected.isComplete) throw new Error(`${name} fails on Redis:\n${formatOutcome(expected)}`);
 
-  /** Resolves to the duration, or to undefined if the results differ. */
-  const compare = async (server: Run['server'], overrides?: Partial<Run>): Promise<number | undefined> => {
+  /** Resolves to undefined if the results differ. */
+  const compare = async (server: Run['server'], overrides?: Partial<Run>): Promise<Outcome | undefined> => {
     const outcome = await runScenario({ command, server, ...options, ...overrides });
     const isSame = outcome.isComplete && isDeepStrictEqual(outcome.results, expected.results);
     if (!isSame) console.error(`${name}, ${overrides?.program ?? server}:\n${formatOutcome(outcome)}`);
-    if (isSame) return outcome.durationMs;
+    if (isSame) return outcome;
     console.error(`${name}, redis:\n${formatOutcome(expected)}`);
     process.exitCode = 1;
     return undefined;
@@ -97,13 +97,14 @@ async function measure(application: Application): Promise<void> {
   const baselineMs =
     values.baseline === undefined
       ? undefined
-      : await compare('cluster', { program: resolve(values.baseline, programPath), groups: [] });
-  const compareLayouts = async (server: Run['server'], overrides?: Partial<Run>): Promise<Times> => {
-    const spreadMs = await compare(server, overrides);
-    return [
-      spreadMs,
-      application.hasWorkers ? await compare(server, { ...overrides, usesSentinel: true }) : spreadMs,
-    ];
+      : (await compare('cluster', { program: resolve(values.baseline, programPath), groups: [] }))
+          ?.durationMs;
+  /** The run on the Sentinel master starts with any key group that the other run has added. */
+  const compareLayouts = async (server: Run['server'], groups = options.groups): Promise<Times> => {
+    const spread = await compare(server, { groups });
+    const overrides = { groups: [...groups, ...(spread?.addedGroups ?? [])], usesSentinel: true };
+    const sentinel = application.hasWorkers ? await compare('cluster', overrides) : spread;
+    return [spread?.durationMs, sentinel?.durationMs];
   };
   const formatTimes = ([timeMs, sentinelMs]: Times): readonly string[] => [
     formatRatio(timeMs, 1_000, ' s'),
@@ -114,10 +115,12 @@ async function measure(application: Application): Promise<void> {
       : [formatRatio(baselineMs, 1_000, ' s'), formatRatio(baselineMs, timeMs)]),
   ];
   const times = await compareLayouts('cluster');
-  const killVerdict = values.kill ? formatVerdict(await compare('node killed', { repetitions: 0 })) : '–';
+  const killVerdict = values.kill
+    ? formatVerdict((await compare('node killed', { repetitions: 0 }))?.durationMs)
+    : '–';
   printRow([`${name} ${version}`, scenario, formatVerdict(...times), killVerdict, ...formatTimes(times)]);
   if (!application.takesAdvice || !values.advice) return;
-  const advisedTimes = await compareLayouts('advised', { groups: [] });
+  const advisedTimes = await compareLayouts('advised', []);
   printRow([
     '',
     'the same, with the key group that `status` proposes',

@@ -56,10 +56,14 @@ export interface Outcome {
   readonly durationMs: number;
   /** The end of the scenario's other output. */
   readonly log: string;
+  /** The key groups that `status` has proposed. */
+  readonly addedGroups: readonly string[];
 }
 
 interface Server {
   readonly ports: readonly number[];
+  /** Filled by `followAdvice`. */
+  readonly addedGroups?: readonly string[];
   followAdvice?(): Promise<void>;
   injectFault?(): Promise<void>;
 }
@@ -113,11 +117,13 @@ async function startServer(run: Run): Promise<Server> {
       typeof (await callRouteOrUndefined(address, 'GET /cluster'))?.cluster_id === 'string';
     assert.ok(await waitUntil(hasId, { timeoutMs: waitTimeoutMs }));
   }
+  const addedGroups: string[] = [];
   const ports = cluster.nodes.slice(0, server === 'node killed' ? 2 : 3).map(({ address }) => address.port);
   return {
     ports: run.usesSentinel === true ? [await findMasterPort(cluster)] : ports,
     ...(server === 'advised' && {
-      followAdvice: () => followAdvice(run, cluster),
+      addedGroups,
+      followAdvice: async () => void addedGroups.push(...(await followAdvice(run, cluster))),
     }),
     ...(server === 'node killed' && { injectFault: () => cluster.kill('n3') }),
   };
@@ -133,11 +139,11 @@ async function findMasterPort({ nodes }: TemporaryCluster): Promise<number> {
   }
 }
 
-/** Pastes the command that `status` prints into a shell, and waits until the existing keys are in their group. */
+/** Pastes the command that `status` prints into a shell, and waits until the existing keys are in their group. Returns the new groups. */
 async function followAdvice(
   { program = mainPath, hasLongTimeouts, isVerbose }: Run,
   cluster: TemporaryCluster,
-): Promise<void> {
+): Promise<readonly string[]> {
   const startMs = performance.now();
   const timeoutMs = hasLongTimeouts === true ? waitTimeoutMs : adviceTimeoutMs;
   const run = promisify(execFile);
@@ -167,6 +173,8 @@ async function followAdvice(
   const isMigrated = async (): Promise<boolean> =>
     (await callRouteOrUndefined(address, 'GET /cluster'))?.groups_taking_in.length === 0;
   assert.ok(await waitUntil(isMigrated, { timeoutMs: waitTimeoutMs, intervalMs: 1_000 }));
+  const groups = /--groups '([^']*)'/.exec(command)?.[1] ?? assert.fail(command);
+  return groups.split(',').filter((group) => !defaultSettings.groups.includes(group));
 }
 
 async function warmUp(run: Run, server: Server): Promise<void> {
@@ -233,6 +241,7 @@ async function observe(run: Run, server: Server, whileWarmingUp: () => Promise<v
     isComplete: child.exitCode === 0,
     durationMs: (timesMs.at(-1) ?? 0) - (timesMs[0] ?? 0),
     log,
+    addedGroups: server.addedGroups ?? [],
   };
 }
 
