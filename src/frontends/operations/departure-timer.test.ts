@@ -66,6 +66,7 @@ const pauseCases: readonly (readonly [string, boolean, ...(number | 'tick' | 'in
   ['a tick after such a pause', false, 100, 'tick', 5, 'input'],
   ['after two pauses of 60 ms in a row', false, 60, 'tick', 60, 'tick', 'input'],
   ['after a pause that is shorter than any timeout', true, 70, 'tick', 'input'],
+  ['between pauses of a busy node', true, 60, 'tick', 20, 'tick', 60, 'tick', 20, 'tick', 20, 'input'],
   ['long after a pause', true, 200, 'tick', 30, 'tick', 30, 'tick', 'input'],
   ['before 45 ms of work', true, 19, 'input', 45],
 ];

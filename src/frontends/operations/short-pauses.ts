@@ -16,6 +16,8 @@ export class ShortPauses {
   readonly #clock: Pick<Clock, 'monotonicNow' | 'startTimer'>;
   /** Undefined while not watching. */
   #checkedAtMs: number | undefined;
+  /** The gap between the last two checks by the timer, if it was a pause. Input may stay unread through two pauses in a row. */
+  #precedingPauseMs = 0;
   #latest = { startMs: Number.NEGATIVE_INFINITY, endMs: Number.NEGATIVE_INFINITY };
   #cancelCheck: CancelTimer = () => undefined;
 
@@ -25,7 +27,10 @@ export class ShortPauses {
 
   /** Watches until `stop`. */
   watch(): void {
-    this.#checkedAtMs = this.#check();
+    const nowMs = this.#check();
+    const gapMs = nowMs - (this.#checkedAtMs ?? nowMs);
+    this.#precedingPauseMs = gapMs < pauseMsMin ? 0 : gapMs;
+    this.#checkedAtMs = nowMs;
     this.#cancelCheck = this.#clock.startTimer(checkIntervalMs, () => this.watch());
   }
 
@@ -39,17 +44,15 @@ export class ShortPauses {
     if (this.#checkedAtMs === undefined) return 0;
     const readAtMs = this.#check() - agoMs;
     const { startMs, endMs } = this.#latest;
-    return readAtMs < endMs + catchUpMs ? Math.max(0, readAtMs - startMs) : 0;
+    return readAtMs < endMs + catchUpMs ? Math.max(0, Math.min(readAtMs, endMs) - startMs) : 0;
   }
 
   /** Returns the time. Only the timer ends a pause, since the sockets may not have been polled before it fires. */
   #check(): number {
     const nowMs = this.#clock.monotonicNow();
     const startMs = this.#checkedAtMs ?? nowMs;
-    if (nowMs - startMs < pauseMsMin) return nowMs;
-    // Input may stay unread through pauses that follow each other closely.
-    const isContinued = startMs < this.#latest.endMs + catchUpMs;
-    this.#latest = { startMs: isContinued ? this.#latest.startMs : startMs, endMs: nowMs };
+    if (nowMs - startMs >= pauseMsMin)
+      this.#latest = { startMs: startMs - this.#precedingPauseMs, endMs: nowMs };
     return nowMs;
   }
 }
