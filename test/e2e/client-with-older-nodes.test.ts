@@ -15,10 +15,13 @@ import { Program } from './failover/client-port-clients.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 const valueBytesMax = 1024 * 1024;
+/** The releases before 0.7.0, which lack `most` in `add` and `ttlMs` in `tx.add`. */
+const commitsWithoutOptions = new Set(['4a021705', 'c19ced35', '3243355c']);
 
 for (const release of supportedReleases) {
+  const hasOptions = !commitsWithoutOptions.has(release.commit);
   test(
-    `conditional writes apply once, and later options are refused, on ${release.commit}`,
+    `conditional writes apply once, and the options of counters ${hasOptions ? 'work' : 'are refused'}, on ${release.commit}`,
     { skip: withoutRelease(release) },
     async (t) => {
       const { main, folder } = await extractPreviousProgram(release);
@@ -41,6 +44,11 @@ for (const release of supportedReleases) {
       await assertAppliedOnce(await startRedirector(t, `http://${addr}`, 301));
       await assertSizeLimit(addr, valueBytesMax);
       const db = connect(`http://${addr}`, { timeoutMs: waitTimeoutMs });
+      if (hasOptions) {
+        await db.transact([], (tx) => tx.add('counter', 1, { ttlMs: 600_000 }));
+        assert.equal((await db.add('counter', 1, { most: 5 })).value, 2);
+        return;
+      }
       const refused = { code: 'NOT_SUPPORTED', outcome: 'not-applied', message: /upgrade all nodes/ };
       await assert.rejects(db.add('counter', 1, { most: 5 }), refused);
       await assert.rejects(
