@@ -12,12 +12,17 @@ JOBS_RUN = 200
 WORKER_PORTS = sys.argv[3:]
 
 
+class Worker(SimpleWorker):
+    def unsubscribe(self) -> None:
+        """Leaves this to the end of the process. RQ's own method may wait a minute for its pub/sub thread, on any server."""
+
+
 def connect(port: str) -> Redis:
     return Redis(host="127.0.0.1", port=int(port), socket_timeout=int(sys.argv[2]))
 
 
 def work(port: str) -> None:
-    worker = SimpleWorker(["reports"], connection=connect(port))
+    worker = Worker(["reports"], connection=connect(port))
     worker.work(burst=True, max_jobs=JOBS_RUN // len(WORKER_PORTS), logging_level="CRITICAL")
 
 
