@@ -63,11 +63,12 @@ if (selectedStages.some((stage) => stage.startsWith('test:'))) {
   process.env['NODE_OPTIONS'] = await bundleCli();
 }
 const logFolder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-events-'));
+const portClaimsFolder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-ports-'));
 const runningStages = new Set(selectedStages);
 const progress = setInterval(printProgress, progressIntervalMs);
 const ownResults = await Promise.all(selectedStages.map(run));
 clearInterval(progress);
-rmSync(logFolder, { recursive: true });
+for (const folder of [logFolder, portClaimsFolder]) rmSync(folder, { recursive: true });
 
 /** @type {StageResult[]} */
 const results =
@@ -90,6 +91,7 @@ async function run(stage) {
     env: {
       ...process.env,
       MINI_DYNAMO_EVENTS: logFileOf(stage),
+      MINI_DYNAMO_PORT_CLAIMS: portClaimsFolder,
       ...(process.stdout.isTTY && { FORCE_COLOR: '1' }),
     },
   });

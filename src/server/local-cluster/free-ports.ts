@@ -3,9 +3,14 @@
  *
  * Random ports are chosen below the ephemeral range that operating systems use for outgoing connections (32768 and up on Linux). So no
  * outgoing connection can take a node's port while the node is down.
+ *
+ * Another process could still choose the same port before the node binds it, or while the node is down. Processes that name one folder in
+ * `MINI_DYNAMO_PORT_CLAIMS`, as those of a test run do, never get the same random port.
  */
 
 import { randomInt } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 
 import { tryBind } from '../bind-check.ts';
 
@@ -18,7 +23,7 @@ export async function findFreePorts(count: number): Promise<readonly number[]> {
   const ports = new Set<number>();
   for (let attempt = 0; attempt < attemptsMax && ports.size < count; attempt++) {
     const port = randomInt(portMin, portMax);
-    if (!ports.has(port) && (await canBind(port))) ports.add(port);
+    if (!ports.has(port) && (await claimRange(port, 1))) ports.add(port);
   }
   if (ports.size < count) throw new Error(`found only ${ports.size} of ${count} free ports`);
   return [...ports];
@@ -50,11 +55,27 @@ export async function findFreePortsFrom(min: number, count: number): Promise<rea
 export async function findFreePortRange(count: number): Promise<number | undefined> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const first = randomInt(portMin, portMax - count);
-    const ports = Array.from({ length: count }, (_, index) => first + index);
-    const areFree = await Promise.all(ports.map(canBind));
-    if (!areFree.includes(false)) return first;
+    if (await claimRange(first, count)) return first;
   }
   return undefined;
+}
+
+/** Whether these ports are unclaimed and free. The claim comes first, because even a trial bind could disturb the port's owner. */
+async function claimRange(first: number, count: number): Promise<boolean> {
+  for (let port = first; port < first + count; port++) {
+    if (!(await claim(port)) || !(await canBind(port))) return false;
+  }
+  return true;
+}
+
+/** False if the port was claimed before. A process that cannot write to the folder, such as one of another user, goes without a claim. */
+async function claim(port: number): Promise<boolean> {
+  const folder = process.env['MINI_DYNAMO_PORT_CLAIMS'];
+  if (folder === undefined) return true;
+  return await writeFile(join(folder, String(port)), '', { flag: 'wx' }).then(
+    () => true,
+    ({ code }: NodeJS.ErrnoException) => code !== 'EEXIST',
+  );
 }
 
 async function canBind(port: number): Promise<boolean> {
