@@ -91,6 +91,7 @@ jobs:
         arguments:
           - ''
           - --nodes 5 frozen limping-cpu thin-link one-way-deaf slow-links saturated-master
+          - --tls
           - --workers 2 frozen limping-cpu thin-link saturated-master
           - --regions frozen limping-cpu thin-link
           # Release 0.6.0 neither votes against a limping master nor steps down, so these leave out the sicknesses that need that.

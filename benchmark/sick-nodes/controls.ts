@@ -51,7 +51,7 @@ async function delayAllLinks(cluster: SickCluster, healed: AbortSignal): Promise
   const attach = (chooseBridge: (id: string) => string): Promise<string> =>
     shell(cluster.allIds.map((id) => `ip link set ${id} master ${chooseBridge(id)}`).join('\n'));
   await attach((id) => `slow-${id}`);
-  const redis = new RedisConnections(5_000);
+  const redis = new RedisConnections(5_000, cluster.access);
   const roundTripsMs: number[] = [];
   while (!healed.aborted) {
     for (const id of cluster.allIds) {
@@ -71,7 +71,7 @@ async function delayAllLinks(cluster: SickCluster, healed: AbortSignal): Promise
 async function saturateMaster(cluster: SickCluster, healed: AbortSignal): Promise<string> {
   const pids = cluster.listProcesses(sickId);
   const [startedMs, busyBeforeMs] = [performance.now(), measureBusyMs(pids)];
-  const redis = new RedisConnections(10_000);
+  const redis = new RedisConnections(10_000, cluster.access);
   let completed = 0;
   const callers = Array.from({ length: scriptConnections }, async (_, index) => {
     while (!healed.aborted) {

@@ -153,7 +153,13 @@ export class Load {
   async #startMessages(): Promise<void> {
     for (const id of [sickId, ...healthyPairs[0]]) {
       const { host, port } = this.#cluster.addressOf(id);
-      const subscriber = new Redis({ host, port, retryStrategy: () => 200, maxRetriesPerRequest: null });
+      const subscriber = new Redis({
+        host,
+        port,
+        ...this.#cluster.access,
+        retryStrategy: () => 200,
+        maxRetriesPerRequest: null,
+      });
       subscriber.on('error', () => undefined);
       subscriber.on('message', (_, message) => this.#deliveries.get(`${message} at ${id}`)?.());
       await subscriber.subscribe('news');
@@ -176,7 +182,9 @@ export class Load {
   }
 
   async #startClient(): Promise<void> {
-    const client = connect(this.#cluster.ids.map((id) => formatUrl(this.#cluster.addressOf(id))));
+    const { username: user, password = '' } = this.#cluster.access;
+    const urls = this.#cluster.ids.map((id) => formatUrl(this.#cluster.addressOf(id)));
+    const client = connect(urls, user === undefined ? {} : { user, password });
     const additions = this.#createTally('client add', async () => [
       (await this.#readNumbers(listKeys('client-counter'))).reduce((sum, value) => sum + value),
     ]);
@@ -211,7 +219,7 @@ export class Load {
 
   /** Opens another connection whenever all are busy, so that a slow request delays no other. */
   #connect(id: string): Call {
-    const connections = new RedisConnections(requestTimeoutMs);
+    const connections = new RedisConnections(requestTimeoutMs, this.#cluster.access);
     return async (...words) => {
       const reply = await connections.send(this.#cluster.addressOf(id), [words]);
       if (typeof reply === 'object' && reply !== null && 'error' in reply)
@@ -220,12 +228,14 @@ export class Load {
     };
   }
 
-  /** The settings are those of docs/operations/client-failover.md, without TLS and users. */
+  /** The settings are those of docs/operations/client-failover.md. */
   async #connectThroughSentinel(onResend?: () => void): Promise<Call> {
-    const { ids, network } = this.#cluster;
+    const { ids, network, access } = this.#cluster;
     const redis = new Redis({
       name: masterName,
       sentinels: ids.map((id) => ({ host: network.hostOf(id), port: sentinelPort })),
+      ...access,
+      ...(access.tls && { sentinelTLS: access.tls, enableTLSForSentinelMode: true }),
       connectTimeout: 1_000,
       sentinelCommandTimeout: 1_000,
       socketTimeout: 3_000,

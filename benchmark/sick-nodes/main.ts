@@ -7,6 +7,7 @@
  *   --nodes 5              three by default
  *   --workers 2            the worker processes of each node
  *   --regions              adds a follower region of three nodes, with a read and a write through it
+ *   --tls                  the cluster that `init` writes, with TLS and users. Not with --regions or --starts
  *   --last-release n2      these nodes, separated by commas, run the last release. n1 is the sick node
  *   --starts 10            instead of the matrix, times the contended scripts on this many new, healthy clusters (start-trial.ts)
  *   --out FOLDER           keeps each trial's logs, samples and result, and the table
@@ -43,6 +44,7 @@ const { values, positionals } = parseArgs({
     nodes: { type: 'string', default: '3' },
     workers: { type: 'string', default: '1' },
     regions: { type: 'boolean', default: false },
+    tls: { type: 'boolean', default: false },
     'last-release': { type: 'string' },
     starts: { type: 'string' },
     out: { type: 'string' },
@@ -53,6 +55,8 @@ const workers = parseCount('workers', 1);
 const all = [...sicknesses, ...controls];
 const chosen = all.filter(({ name }) => new RegExp(positionals.join('|')).test(name));
 if (chosen.length === 0) giveUp(`the pattern matches none of ${all.map(({ name }) => name).join(', ')}`);
+if (values.tls && (values.regions || values.starts !== undefined))
+  giveUp('--tls goes with neither --regions nor --starts');
 const problem = checkNamespaceSupport();
 if (problem !== undefined) giveUp(problem);
 
@@ -113,8 +117,17 @@ async function runTrial<Result>(program: string, name: string): Promise<Result |
     rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
     mkdirSync(folder, { recursive: true });
   }
-  const hasRegions = values.regions;
-  const plan: ClusterPlan = { nodes, workers, hasRegions, earlier, dataFolder, logFolder, diskLibrary };
+  const { regions: hasRegions, tls: hasTls } = values;
+  const plan: ClusterPlan = {
+    nodes,
+    workers,
+    hasRegions,
+    hasTls,
+    earlier,
+    dataFolder,
+    logFolder,
+    diskLibrary,
+  };
   const code = await runInNetworkNamespace([join(import.meta.dirname, program), name, JSON.stringify(plan)]);
   if (code !== 0) return undefined;
   return JSON.parse(readFileSync(join(logFolder, 'result.json'), 'utf8')) as Result;

@@ -7,22 +7,24 @@
  *   u1…u3    the follower region, if there is one
  */
 
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, cpSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { setDefaultCACertificates } from 'node:tls';
 import { promisify } from 'node:util';
 
 import defaults from '../../nodes.json' with { type: 'json' };
 import { formatAddress, type Address } from '../../src/program/address.ts';
+import { credentialsVariable } from '../../src/program/api-client/credentials.ts';
 import { checkHealth, checkReadiness } from '../../src/program/api-client/health-check.ts';
 import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { openLocalCluster } from '../../src/server/local-cluster/local-cluster.ts';
 import { waitForReadiness } from '../../src/testing/cluster-readiness.ts';
 import { FaultNetwork } from '../../test/e2e/faults/fault-network.ts';
-import { RedisConnections } from '../../test/e2e/faults/redis-connections.ts';
+import { RedisConnections, type RedisAccess } from '../../test/e2e/faults/redis-connections.ts';
 import { mainPath, runCommand, startCommand } from '../../test/e2e/run-command.ts';
 import type { StatusRun } from './status-verdict.ts';
 
@@ -41,6 +43,8 @@ export interface ClusterPlan {
   readonly nodes: number;
   readonly workers: number;
   readonly hasRegions: boolean;
+  /** Whether the cluster has the settings, certificates and users that `init` writes. */
+  readonly hasTls: boolean;
   /** The nodes that run an earlier release, and the entry point of that release. */
   readonly earlier: { readonly ids: readonly string[]; readonly main: string } | undefined;
   readonly dataFolder: string;
@@ -65,9 +69,12 @@ export class SickCluster {
   readonly flagFolder: string;
   /** The nodes that exited by themselves, each with its exit code. */
   readonly exits: string[] = [];
+  readonly access: RedisAccess;
   readonly #plan: ClusterPlan;
   readonly #processes = new Map<string, ChildProcess>();
-  readonly #sentinel = new RedisConnections(2_000);
+  readonly #sentinel: RedisConnections;
+  /** The administrator's `name:password`, if the cluster has users. */
+  #admin: string | undefined;
 
   constructor(plan: ClusterPlan) {
     this.#plan = plan;
@@ -77,6 +84,9 @@ export class SickCluster {
     this.network = new FaultNetwork(this.allIds);
     this.flagFolder = this.folderOf('flags');
     for (const name of ['flags', ...this.allIds]) mkdirSync(this.folderOf(name), { recursive: true });
+    this.access = plan.hasTls ? this.#initialize() : {};
+    const [username, password] = this.#admin?.split(':') ?? [];
+    this.#sentinel = new RedisConnections(2_000, { ...this.access, username, password });
   }
 
   /** The folder that holds a node's data directory. */
@@ -85,7 +95,7 @@ export class SickCluster {
   }
 
   addressOf(id: string): Address {
-    return { host: this.network.hostOf(id), port };
+    return { host: this.network.hostOf(id), port, ...(this.#plan.hasTls && { tls: {} }) };
   }
 
   /** Starts all nodes, links the regions, and makes the sick node the master. */
@@ -174,9 +184,25 @@ export class SickCluster {
   async runStatus(): Promise<StatusRun> {
     const startedMs = performance.now();
     const words = ['status', '--json', '--config', this.#configOf(sickId)];
+    if (this.#admin !== undefined) words.push('--user', this.#admin);
     const { code, stdout } = await startCommand(words, { boundMs: statusMsMax }).result;
     const report = code === 0 ? (JSON.parse(stdout) as StatusRun['report']) : undefined;
     return { durationMs: Math.round(performance.now() - startedMs), report };
+  }
+
+  /** Runs `init`, and makes this process trust the cluster's CA and log in as its administrator. Returns the application's login. */
+  #initialize(): RedisAccess {
+    const { dataFolder } = this.#plan;
+    const folder = this.folderOf('init');
+    const machines = this.ids.map((id) => `${id}=${this.network.hostOf(id)}`);
+    execFileSync(process.execPath, [mainPath, 'init', folder, ...machines]);
+    // All nodes share one nodes file, which names their certificates by relative paths.
+    for (const id of this.ids) cpSync(join(folder, id), dataFolder, { recursive: true });
+    const read = (name: string): string => readFileSync(join(folder, name), 'utf8').trim();
+    setDefaultCACertificates([read('ca.crt')]);
+    this.#admin = read('admin.env').replace(`${credentialsVariable}=`, '');
+    process.env[credentialsVariable] = this.#admin;
+    return { tls: {}, username: 'app', password: read('app.token') };
   }
 
   #askSentinel(subcommand: string): Promise<unknown> {
@@ -189,14 +215,17 @@ export class SickCluster {
   }
 
   async #startRegion(ids: readonly string[]): Promise<void> {
-    const { workers, dataFolder } = this.#plan;
+    const { workers, hasTls, dataFolder } = this.#plan;
+    const nodesFile = hasTls
+      ? (JSON.parse(readFileSync(join(dataFolder, 'nodes.json'), 'utf8')) as object)
+      : defaults;
     const entries = ids.map((id) => ({
       id,
       addr: formatAddress(this.addressOf(id)),
       ...(workers > 1 && { workers, peerAddr: `${this.network.hostOf(id)}:${peerPort}` }),
     }));
     const config = this.#configOf(ids[0] ?? sickId);
-    writeFileSync(config, JSON.stringify({ ...defaults, nodes: entries }));
+    writeFileSync(config, JSON.stringify({ ...nodesFile, nodes: entries }));
     for (const id of ids) this.start(id);
     const { settings } = await openLocalCluster({ config, dataDir: dataFolder });
     for (const { id, address } of settings.nodes)

@@ -2,17 +2,22 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { Redis } from 'ioredis';
+import { Redis, type RedisOptions } from 'ioredis';
 
 import { formatAddress, type Address } from '../../../src/program/address.ts';
 import { errorMessageOf } from '../../../src/core/errors.ts';
 
+/** How a client logs in; empty for a cluster without TLS and users. */
+export type RedisAccess = Pick<RedisOptions, 'tls' | 'username' | 'password'>;
+
 export class RedisConnections {
   readonly #timeoutMs: number;
+  readonly #access: RedisAccess;
   /** Idle connections, by address. */
   readonly #idle = new Map<string, Redis[]>();
 
-  constructor(timeoutMs: number) {
+  constructor(timeoutMs: number, access: RedisAccess = {}) {
+    this.#access = access;
     this.#timeoutMs = timeoutMs;
   }
 
@@ -59,6 +64,7 @@ export class RedisConnections {
     const redis = new Redis({
       host,
       port,
+      ...this.#access,
       lazyConnect: true,
       retryStrategy: () => null,
       enableOfflineQueue: false,
