@@ -68,16 +68,17 @@ test('INFO keyspace lists every readable database of a large store', async (cont
   assert.equal(await list(), 'db2:keys=1,expires=0');
 });
 
-test('the estimates of the databases include the keys in key groups', () =>
+test('the estimates of the databases include the keys in key groups, and a lone empty key', () =>
   withSimCluster({ groups: ['{}'] }, async (harness) => {
     await harness.world.sleep(5 * second);
     const client =
       new SimulatedRedis(harness.world).connect(harness.machine(1)) ?? assert.fail('the node serves');
     for (const request of ['SET plain x', mset(names('{g}', 20)), 'SELECT 3', mset(names('{g}', 30))])
       await client.call(request);
+    for (const request of ['SELECT 4', 'SET "" x']) await client.call(request);
     const sizes = [...(await estimateDatabaseSizes(client.session))];
     assert.deepEqual(
       sizes.flatMap(([index, { keys }]) => (keys > 0 ? `db${index}=${keys}` : [])),
-      ['db0=21', 'db3=30'],
+      ['db0=21', 'db3=30', 'db4=1'],
     );
   }));

@@ -63,14 +63,21 @@ export async function estimateDatabaseSizes(session: Session): Promise<ReadonlyM
   for (const database of databases) {
     const own = branches.filter(({ name }) => toKeyName(database, name) !== undefined);
     const isReadable = own.every(({ name }) => session.isPermitted((user) => user.mayRead(name)));
-    // Database 0 also has the keys that are in no branch.
+    // Database 0 also has the keys that are in no branch. In another database, only the empty key is in none.
     const counts =
-      database.index !== 0 && isComplete && isReadable
+      database.index !== 0 &&
+      isComplete &&
+      isReadable &&
+      (own.length > 0 || (await lacksEmptyKey(session, database)))
         ? new KeyCounts(own.reduce((sum, { keys }) => sum + keys, 0))
         : await countDatabase(session, { database });
     sizes.set(database.index, counts);
   }
   return sizes;
+}
+
+async function lacksEmptyKey({ node }: Session, { prefix }: Database): Promise<boolean> {
+  return (await node.get({ key: prefix })).kind === 'missing';
 }
 
 async function countDatabase(session: Session, { database, timeline, slots }: Scope): Promise<KeyCounts> {
