@@ -210,6 +210,27 @@ test(
   },
 );
 
+test('every command that does not create the empty key replies as in Redis', { skip }, async (context) => {
+  const send = await startBoth(context);
+  const laterTimes: Vocabulary = [
+    [/^(?!x).*milliseconds$/, '4102444800000'],
+    [/^(?!x).*seconds$/, '4102444800'],
+  ];
+  const options = {
+    random: createSeededRandom(seed),
+    vocabulary: [...laterTimes, ...vocabulary],
+    keyFor: () => '',
+  };
+  for (const command of commands.filter(({ onKey, keys, since }) => onKey && keys && isKnown(since))) {
+    const call = randomCall(command, options).filter((word) => isKnown(optionsSince[word]));
+    const [ours = [], theirs = []] = await send([call, ['del', '']]);
+    // On a missing key, Redis checks the arguments of only some commands.
+    if (comparable(ours[0]) === '-ERR' && !String(ours[0]).includes('missing key')) continue;
+    if (theirs[1] === 1) assert.match(String(ours[0]), /^-ERR missing key/, call.join(' '));
+    else assert.deepEqual(comparable(ours), comparable(theirs), call.join(' '));
+  }
+});
+
 /** `DEBUG` is left out, since Redis refuses it by default. */
 function hasSubcommands({ name, syntax, arity }: Command): boolean {
   return name === 'command' || (name !== 'debug' && arity === -2 && /^[A-Z]/.test(syntax));

@@ -215,7 +215,8 @@ describe('three nodes, asked by Redis clients', () => {
     await redis.set(longest, 'x');
     assert.ok(hasStatus(await http.get(longest), 200));
     await assert.rejects(redis.set(`${longest}k`, 'x'), /KEY_TOO_LARGE/);
-    await assert.rejects(redis.get(''), /ERR missing key/);
+    assert.equal(await redis.get(''), null);
+    await assert.rejects(redis.set('', 'x'), /ERR missing key/);
 
     // What was put with a type and a time to live keeps the type when only its expiry changes.
     const url = `http://${host}:${portOf('n2')}/kv/both%2Ftyped`;

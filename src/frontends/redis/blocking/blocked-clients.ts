@@ -25,6 +25,7 @@ import type { Span } from '../../../ports/tracing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { findRemoteHome } from '../../forwarding/forwarded-message.ts';
 import { toStoredKey } from '../databases/database.ts';
+import { replaceEmptyKey } from '../engine/empty-key.ts';
 import { mapInBatches } from '../engine/key-batches.ts';
 import type { KeyHandle, OperationBody } from '../engine/key-handle.ts';
 import { batchCpuMsMax } from '../redis-limits.ts';
@@ -247,7 +248,7 @@ class WaiterQueue {
     this.#firstCheckWaiters.clear();
     if (this.#waiters.size === 0) return;
     this.#unwatch ??= server.node.watch(
-      toStoredKey(server.database, this.key),
+      replaceEmptyKey(toStoredKey(server.database, this.key)),
       newestVersion,
       () => void this.check(),
     );

@@ -14,6 +14,7 @@ import { InternalChannel } from '../../../replica/pubsub/internal-channel.ts';
 import type { Users } from '../../access/users.ts';
 import { nextFieldExpiryMs } from '../../values/field-expiry.ts';
 import { databases, toKeyName } from '../databases/database.ts';
+import { replaceEmptyKey } from '../engine/empty-key.ts';
 import type { ExpiryTracker } from '../pubsub/expiry-tracker.ts';
 import { KeyDeadlines } from '../pubsub/key-deadlines.ts';
 import {
@@ -212,7 +213,7 @@ export class ClientTracking implements KeyChangeListener {
 
   /** Schedules invalidations for the key's expiry and, if it is a hash, for the first field expiry after `readAtMs`. */
   async #scheduleExpiry(key: Uint8Array, readAtMs: number): Promise<void> {
-    const read = await this.#server.node.get({ key });
+    const read = await this.#server.node.get({ key: replaceEmptyKey(key) });
     // The key may have expired since the client read it.
     const version =
       read.kind === 'found' ? read.version : read.kind === 'missing' ? read.fingerprint : undefined;
