@@ -36,6 +36,12 @@ export class KeyUnavailableError extends KeyRefusedError {}
 
 export type HttpReply = Extract<NodeReply, { readonly kind: 'answered' }>;
 
+export interface RetryOptions {
+  readonly retryTimeoutMs?: number;
+  /** Set if the node was just found not to be ready. A failed request then throws `CommandFailure` at once. */
+  readonly failsFast?: boolean;
+}
+
 export class RetryingClient implements Disposable {
   readonly #address: Address;
   readonly #retryTimeoutMs: number;
@@ -53,7 +59,7 @@ export class RetryingClient implements Disposable {
    */
   async send(
     request: Omit<NodeRequest, 'timeoutMs' | 'agent'>,
-    { retryTimeoutMs = this.#retryTimeoutMs }: { readonly retryTimeoutMs?: number } = {},
+    { retryTimeoutMs = this.#retryTimeoutMs, failsFast = false }: RetryOptions = {},
   ): Promise<HttpReply> {
     const deadlineMs = performance.now() + retryTimeoutMs;
     for (let backoffMs = backoffMsMin; ; backoffMs = Math.min(2 * backoffMs, backoffMsMax)) {
@@ -68,6 +74,7 @@ export class RetryingClient implements Disposable {
         return reply;
       if (reply.kind === 'unreachable' && reply.isUntrusted === true)
         throw new CommandFailure(`${formatAddress(this.#address)}: ${reply.message}`);
+      if (failsFast) throw new CommandFailure(this.#describeFailure(reply));
       if (performance.now() + backoffMs > deadlineMs) {
         const isKeySpecific = reply.kind === 'answered' && (await this.#isReady());
         throw new (isKeySpecific ? KeyUnavailableError : CommandFailure)(this.#describeFailure(reply));

@@ -14,13 +14,18 @@ import { formatErrorReply } from '../../program/api-client/reply-fields.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { KeyContent } from '../../replica/groups/group-contents.ts';
 import { acceptHeader, currentTimeMs } from '../export-keys.ts';
-import { KeyRefusedError, type HttpReply, type RetryingClient } from '../retrying-client.ts';
+import {
+  KeyRefusedError,
+  type HttpReply,
+  type RetryingClient,
+  type RetryOptions,
+} from '../retrying-client.ts';
 import type { ImportOutcome } from '../version-writer.ts';
 
 /** How long a read that only serves the report is retried. It outlasts a busy node, and costs little if many keys are unreadable. */
 const reportRetryTimeoutMs = 1_000;
-/** How long such reads are skipped once the node is not ready for them. Their retries then take at most a tenth of the time. */
-const reportPauseMs = 10_000;
+/** How long such reads are not retried once the node is not ready for them. Their retries then take at most a tenth of the time. */
+const retryPauseMs = 10_000;
 const unknownState: StoredState = { exists: true, age: 'unknown', hasBackupExpired: false };
 
 export interface StoredState {
@@ -36,7 +41,7 @@ export interface StoredState {
 export async function readStoredState(
   client: RetryingClient,
   content: KeyContent,
-  options: { readonly retryTimeoutMs?: number } = {},
+  options: RetryOptions = {},
 ): Promise<StoredState> {
   const { contentType, expiresAtMs } = content.version;
   // With a range, the node reports the original version, and does not load a large collection in full.
@@ -68,12 +73,16 @@ export class ReportReader {
   }
 
   async read(content: KeyContent): Promise<StoredState> {
-    if (this.#nowMs() < this.#pausedUntilMs) return unknownState;
+    const failsFast = this.#nowMs() < this.#pausedUntilMs;
     try {
-      return await readStoredState(this.#client, content, { retryTimeoutMs: reportRetryTimeoutMs });
+      return await readStoredState(this.#client, content, {
+        retryTimeoutMs: reportRetryTimeoutMs,
+        failsFast,
+      });
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
-      if (!(error instanceof KeyRefusedError)) this.#pausedUntilMs = this.#nowMs() + reportPauseMs;
+      if (!failsFast && !(error instanceof KeyRefusedError))
+        this.#pausedUntilMs = this.#nowMs() + retryPauseMs;
       return unknownState;
     }
   }
