@@ -1,11 +1,12 @@
 /** Nodes with workers in a cluster: the commands treat a node's workers as one, and copies go to different machines. */
 
 import assert from 'node:assert/strict';
-import { chown, mkdir, stat, writeFile } from 'node:fs/promises';
+import { chown, mkdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { snapshotsFolder } from '../../src/platform/disk/backup-snapshots.ts';
 import { callRoute } from '../../src/program/api-client/typed-request.ts';
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts';
@@ -81,12 +82,29 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
       [[...backUp('by-file'), 'n2', ...config], 'n2 n2-2'],
       [[...backUp('by-address'), 'n2', '--addr', `127.0.0.1:${addr2}`], 'n2 n2-2'],
       [[...backUp('one-worker'), 'n2-2', ...config], 'n2-2'],
+      [[...backUp('shared-port'), 'n2-2', '--addr', `127.0.0.1:${addr2}`], 'n2-2'],
+      [[...backUp('other-port'), 'n2-2', '--addr', `127.0.0.1:${peer2}`], 'n2-2'],
     ] as const) {
       const { code, stdout, stderr } = await runCommand([...words, '--json']);
       assert.equal(code, 0, stderr);
       const report = JSON.parse(stdout) as { readonly nodes: readonly { readonly id: string }[] };
       assert.deepEqual(report.nodes.map(({ id }) => id).toSorted(), ids.split(' '), words.join(' '));
     }
+
+    // A file in place of its snapshot folder makes the copy of one worker fail.
+    const obstacle = join(cluster.local.dataRoot, 'n1', 'worker-2', snapshotsFolder);
+    await writeFile(obstacle, '');
+    const failed = await runCommand([
+      ...backUp('failed'),
+      'n1',
+      '--addr',
+      `127.0.0.1:${addr1}`,
+      '--retries',
+      '0',
+    ]);
+    assert.equal(failed.code, 1);
+    assert.match(failed.stderr, /its own address: n1 at \S+ n1-2 at .*\nIf the workers .* use a nodes file/);
+    await rm(obstacle);
 
     // One worker dies and is restarted. Then its whole machine dies, and the other machine serves its keys.
     assert.match(await onCluster('kill', 'n1-2'), /n1-2 killed/);

@@ -121,12 +121,8 @@ async function backUpWithRetries(folder: string, options: BackupOptions): Promis
         printDiagnostic(`${error.message}\nStarting again without ${addedIds.join(' and ')}.`);
         continue;
       }
-      if (plan !== undefined && !plan.isSingleNode && options.addr !== undefined) {
-        // Suggest a single-node backup, since the other nodes may be unreachable from here, for example inside containers.
-        error.message += `\nTo back up only the node at ${formatAddress(options.addr)}, add --node ${plan.nodeId}.`;
-        error.message +=
-          '\nIf the nodes have other addresses from here, as containers do, omit --addr and use a nodes file.';
-      }
+      if (plan !== undefined && options.addr !== undefined)
+        error.message += adviseOnAddresses(plan, options.addr);
       if (retry === options.retries) throw error;
       const backoffMs = Math.min(backoffMsMin * 2 ** retry++, backoffMsMax);
       printDiagnostic(
@@ -135,6 +131,16 @@ async function backUpWithRetries(folder: string, options: BackupOptions): Promis
       await sleep(backoffMs);
     }
   }
+}
+
+/** The lines to add to a failure. The addresses that the node at `--addr` reports may be unreachable from here, as in containers. */
+function adviseOnAddresses({ isSingleNode, nodeId, nodes }: BackupPlan, contacted: Address): string {
+  const remedy = 'have other addresses from here, as containers do, omit --addr and use a nodes file.';
+  if (!isSingleNode)
+    return `\nTo back up only the node at ${formatAddress(contacted)}, add --node ${nodeId}.\nIf the nodes ${remedy}`;
+  if (nodes.every(({ address }) => address === contacted)) return '';
+  const workers = nodes.map(({ name, address }) => `${name} at ${formatAddress(address)}`).join(', ');
+  return `\nEach worker is copied from its own address: ${workers}. If these ports are closed, run the backup on the machine of ${nodeId}.\nIf the workers ${remedy}`;
 }
 
 /** The nodes of one attempt. */
@@ -163,17 +169,20 @@ async function planBackup(
   const seedOnly = { cluster, nodeId: cluster.id, isSingleNode, nodes: [seed], canSpare: () => false };
   if (cluster.members.length === 1) return seedOnly;
   const record = await fetchRecord(seed);
-  const nodeId = record.members.find(({ id }) => id === cluster.id)?.node ?? cluster.id;
+  const seedMember = record.members.find(({ id }) => id === cluster.id);
+  const nodeId = seedMember?.node ?? cluster.id;
   if (isSingleNode) {
     const workers = cluster.members.filter(({ id }) =>
       record.members.some((member) => member.id === id && member.node === nodeId),
     );
     // The first worker has the node's id. The id of any other worker means that worker alone.
-    const namesOneWorker = options.node !== nodeId && workers.some(({ id }) => id === options.node);
-    if (workers.length <= 1 || namesOneWorker) return seedOnly;
+    const namedWorker = workers.find(({ id }) => id === options.node && id !== nodeId);
+    // On the port that the workers share, the next connection may reach another worker.
+    const isSharedPort = seedMember?.clients.endsWith(`:${address.port}`) === true;
+    if (workers.length <= 1 || (namedWorker?.id === cluster.id && !isSharedPort)) return seedOnly;
     const located = await locateMembers(
       seed,
-      { ...cluster, members: workers },
+      { ...cluster, members: namedWorker === undefined ? workers : [namedWorker] },
       { ...options, record, resolver },
     );
     return { ...seedOnly, nodeId, nodes: located.map(requireAddress) };
