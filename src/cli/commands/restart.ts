@@ -7,6 +7,7 @@ import type { Command } from 'commander';
 
 import { waitUntilReady } from '../../server/local-cluster/bring-up.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
+import { listWorkers } from '../../config/cluster-settings.ts';
 import { stopNode } from '../../server/local-cluster/stop-process.ts';
 import {
   selectNodes,
@@ -100,7 +101,7 @@ class RollingRestart {
         await stop(this.#cluster, node);
         await start(this.#cluster, [node], this.#timeoutMs);
         remaining.shift();
-        await waitUntilReady([node], this.#timeoutMs);
+        await waitUntilReady(listWorkers(this.#cluster.settings, node), this.#timeoutMs);
         this.#currentNode = undefined;
       }
     } catch (error) {
