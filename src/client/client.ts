@@ -143,9 +143,9 @@ export type WriteOutcome<K extends Key = Key> = KeyOutcome<K, Written>;
 /** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
 
-// compat(0.6.0): a test double that returns a plain `Client` must still be assignable to `typeof connect`. TypeScript erases the type
-// parameters of overloads when it compares them, so the first overload is generic. It infers a double's parameters only if all overloads
-// have the same type parameters, so the second is generic too. `ReturnType` and `Parameters` see the last overload.
+// compat(0.6.0): a mock that returns a plain `Client` must be assignable to `typeof connect`. The first overload is generic, because
+// TypeScript ignores type parameters when it compares overloads. The second has the same type parameter, or else a mock such as
+// `(nodes, options) => …` would need type annotations. `ReturnType` and `Parameters` see the last overload.
 /* oxlint-disable typescript/no-unnecessary-type-parameters -- see above */
 /** Creates a client that returns every key as a string. A key that is not UTF-8 is the error `KEY_NOT_TEXT`. */
 export function connect<Form extends string = string>(

@@ -128,6 +128,29 @@ export function replaceSubscribe(db: Client): void {
   db.subscribe = () => Promise.resolve(idleSubscription);
 }
 
+/** TypeScript can call a union of overloaded generic methods only if they share an overload, so the union needs this annotation. */
+export function openEither(either: ApplicationNode | TestCluster): Client {
+  const store: { client(): Client } = either;
+  return store.client();
+}
+
+/** A shared overload would break these doubles: it would have too few parameters for one method, or too many for the other. */
+export function wrapClients(
+  node: ApplicationNode,
+  cluster: TestCluster,
+): [Pick<ApplicationNode, 'client'>[], Pick<TestCluster, 'client'>[]] {
+  return [
+    [
+      { client: (...args) => node.client(...args) },
+      { client: (options: ConnectOptions) => node.client(options) },
+    ],
+    [
+      { client: (...args) => cluster.client(...args) },
+      { client: (id: string, options: ConnectOptions) => cluster.client(id, options) },
+    ],
+  ];
+}
+
 /** Options of type `any` must not narrow the type of the keys. */
 export async function countBinaryKeys(
   cluster: TestCluster,
