@@ -119,6 +119,14 @@ export const applications: readonly Application[] = [
     isProxied: true,
   },
   {
+    name: 'Valkey GLIDE via HAProxy',
+    language: 'node',
+    files: ['glide.mjs', 'glide-client.mjs'],
+    packages: ['@valkey/valkey-glide'],
+    subscribes: true,
+    isProxied: true,
+  },
+  {
     name: 'Celery via HAProxy',
     language: 'python',
     files: ['celery_proxied.py'],
