@@ -42,7 +42,7 @@ test('helm lint finds nothing, with the defaults and with every optional part', 
 test('kubernetes.yaml is the rendered chart', { skip }, () => {
   // Versions of Helm differ in empty lines.
   const linesOf = (yaml: string): readonly string[] => yaml.split('\n').filter((line) => line.trim() !== '');
-  assert.deepEqual(linesOf(plain), linesOf(render()), 'CONTRIBUTING.md has the command that renders it');
+  assert.deepEqual(linesOf(plain), linesOf(render()), 'test/README.md has the command that renders it');
 });
 
 test('a pod has a temporary folder, in which a piped import is spooled', () => {

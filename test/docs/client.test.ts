@@ -1,4 +1,4 @@
-/** The examples of the client library's guides run as they stand there, each behind the first statements of client-library.md. */
+/** The examples of the client library's pages run as they stand there, each behind the first statements of client-library.md. */
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,8 +11,8 @@ import { startHarness } from '../support/frontends/test-harness.ts';
 import { startRedisHarness } from '../support/redis/test-harness.ts';
 
 const root = path.join(import.meta.dirname, '../..');
-const pages = ['client-library', 'data-modelling']
-  .map((name) => readFileSync(path.join(root, `docs/guides/${name}.md`), 'utf8'))
+const pages = ['guides/client-library', 'reference/client-api', 'guides/data-modelling']
+  .map((name) => readFileSync(path.join(root, `docs/${name}.md`), 'utf8'))
   .join('');
 const examples = Array.from(pages.matchAll(/```ts\n([\s\S]*?)```/g), ([, code = '']) => code);
 const library = pathToFileURL(path.join(root, 'src/client/client.ts')).href;

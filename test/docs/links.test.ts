@@ -9,7 +9,9 @@ import path from 'node:path';
 import { test } from 'node:test';
 
 const repository = path.join(import.meta.dirname, '../..');
-const pages = globSync(['*.md', 'tooling/*.md', 'docs/**/*.md'], { cwd: repository });
+const pages = globSync(['*.md', '{test,tooling}/*.md', 'benchmark/*/*.md', 'docs/**/*.md'], {
+  cwd: repository,
+});
 
 /** The anchors that GitHub gives to the headings of a page. */
 function anchorsOf(text: string): Set<string> {

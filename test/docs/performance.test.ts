@@ -16,7 +16,7 @@ import { summaryMarkdown } from '../../benchmark/suite/summary.ts';
 const page = new URL('../../docs/reference/performance.md', import.meta.url);
 const readme = new URL('../../README.md', import.meta.url);
 const goingLive = new URL('../../docs/operations/production.md', import.meta.url);
-const redisGuide = new URL('../../docs/guides/redis-clients.md', import.meta.url);
+const highAvailability = new URL('../../docs/operations/high-availability.md', import.meta.url);
 const folder = new URL('../../benchmark/report/', import.meta.url);
 const report = new URL('index.html', folder);
 const tables = /(<!-- summary: .* -->\n\n)([^]*?)(\n<!-- end of summary -->)/;
@@ -40,13 +40,13 @@ test('docs/reference/performance.md has the figures of the results file', () => 
   assert.equal(tables.exec(text)?.[2], expected, 'node test/docs/performance.test.ts --update writes them');
 });
 
-test('docs/guides/redis-clients.md has the figures of collections as they were measured', () => {
-  const text = readFileSync(redisGuide, 'utf8');
+test('docs/reference/performance.md has the figures of collections as they were measured', () => {
+  const text = readFileSync(page, 'utf8');
   const measured: unknown = JSON.parse(readFileSync(new URL('collections.json', folder), 'utf8'));
   const expected = collectionsMarkdown(collectionResultsSchema.parse(measured));
   if (isUpdate)
     writeFileSync(
-      redisGuide,
+      page,
       text.replace(collectionsTable, () => expected),
     );
   else assert.equal(collectionsTable.exec(text)?.[0], expected);
@@ -63,6 +63,19 @@ test('the README has the newest figures', () => {
   if (isUpdate) writeFileSync(readme, expected);
   else assert.equal(text, expected);
   assert.match(text, figures);
+});
+
+test("the README's failover table is the manual's, and shows no lost write", () => {
+  const table = /^\| server \| killed .*\n(?:\|.*\n)+/m;
+  const [expected = ''] = table.exec(readFileSync(highAvailability, 'utf8')) ?? [];
+  assert.match(expected, /^\| mini-dynamo[^|]*(?:\| 0 lost[^|]*){3}\|$/m);
+  const text = readFileSync(readme, 'utf8');
+  if (isUpdate)
+    writeFileSync(
+      readme,
+      text.replace(table, () => expected),
+    );
+  else assert.equal(table.exec(text)?.[0], expected);
 });
 
 test('docs/operations/production.md states the throughput of one core', () => {

@@ -27,9 +27,8 @@ test('docs/reference/redis-commands.md lists every command of the command table'
   assert.equal(table.exec(page)?.[2], expected);
 });
 
-test('the pages about Redis state the actual limits', () => {
-  const guide = readFileSync(new URL('../../docs/guides/redis-clients.md', import.meta.url), 'utf8');
-  const text = `${guide}${page}`.replaceAll(/\s+/g, ' ');
+test('the Redis reference states the actual limits', () => {
+  const text = page.replaceAll(/\s+/g, ' ');
   const grouped = (value: number): string => value.toLocaleString('en-US');
   for (const limit of [
     `inline commands | up to ${clientLimits.redisLineBytesMax / 1024} KiB`,

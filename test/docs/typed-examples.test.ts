@@ -13,6 +13,7 @@ const pages = [
   'docs/guides/client-library.md',
   'docs/guides/concurrent-updates.md',
   'docs/guides/data-modelling.md',
+  'docs/reference/client-api.md',
 ];
 /** Examples that go on from the first ones of their page. */
 const beginning =

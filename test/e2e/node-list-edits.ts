@@ -38,8 +38,8 @@ export async function request(
 
 /** Runs the manual's commands that keep the data of n1, and import the keys of n2 and n3. */
 export async function keepN1(cluster: TemporaryCluster): Promise<void> {
-  const manual = await readFile(join(repositoryRoot, 'docs/operations/membership.md'), 'utf8');
-  const [, section = ''] = /^### Keeping one side$(.*?)^#/ms.exec(manual) ?? [];
+  const manual = await readFile(join(repositoryRoot, 'docs/operations/diverged-nodes.md'), 'utf8');
+  const [, section = ''] = /\n## Keeping one side\n(.*?)(?:\n#|$)/s.exec(manual) ?? [];
   const [port] = await findFreePorts(1);
   const script = Array.from(section.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block)
     .join('')

@@ -31,7 +31,7 @@ const repository = path.join(import.meta.dirname, '../..');
 /** The first program of the README. */
 const [, example = ''] =
   /```ts\n(.*?)```/s.exec(readFileSync(path.join(repository, 'README.md'), 'utf8')) ?? [];
-/** As the README says for a Node that runs no TypeScript. */
+/** As the tutorial says for a Node that runs no TypeScript. */
 const withoutTypes = example.replace('<{ apples: number }>', '');
 
 /** The second brings TypeScript 5, which still has the module resolution `node10`. */

@@ -143,7 +143,7 @@ function divergenceAdvice(members: readonly MemberState[]): string | undefined {
   if (sides.older.size > 0) {
     return (
       `${list(sides.newer)} founded a new cluster on empty disks, without the older data on ${list(sides.older)}. A merge would lose writes, ` +
-      'so the two sides stay apart and keep their data. Choose one: docs/operations/membership.md#new-nodes-started-first'
+      'so the two sides stay apart and keep their data. Choose one: docs/operations/diverged-nodes.md#new-nodes-started-first'
     );
   }
   if (sides.shrunk.size === 0) return undefined;
@@ -152,7 +152,7 @@ function divergenceAdvice(members: readonly MemberState[]): string | undefined {
   const spread = carriers.size === 0 ? '' : `, and data from that side is on ${list(carriers)}`;
   return (
     `${list(sides.shrunk)} ran with a nodes file ${edit}${spread}. A merge could lose writes, so the two sides stay apart and ` +
-    'keep their data. Start all members. If this persists, choose one side: docs/operations/membership.md#when-dropped-nodes-return'
+    'keep their data. Start all members. If this persists, choose one side: docs/operations/diverged-nodes.md#when-dropped-nodes-return'
   );
 }
 
@@ -160,7 +160,7 @@ function clusterIdAdvice(members: readonly MemberState[]): string | undefined {
   if (new Set(members.flatMap(({ ring }) => ring?.cluster_id ?? [])).size < 2) return undefined;
   return (
     'Nodes with different cluster ids never merge. Check their addresses and data directories. If those are right, empty nodes have ' +
-    'founded a cluster of their own, so choose one side: docs/operations/membership.md#keeping-one-side'
+    'founded a cluster of their own, so choose one side: docs/operations/diverged-nodes.md#keeping-one-side'
   );
 }
 

@@ -70,7 +70,7 @@ interface PassedCheck {
   readonly updated: string | undefined;
 }
 
-const runbook = 'docs/operations/membership.md#when-dropped-nodes-return';
+const runbook = 'docs/operations/diverged-nodes.md#when-dropped-nodes-return';
 /** Members that refuse each other repeat their handshake within this time, even if only a probe gets through. */
 const introductionAgeMsMax = 7_000;
 

@@ -53,7 +53,7 @@ export type Divergence = 'older' | 'newer' | 'shrunk';
 /** A member's report, with a lineage even if its disk has none. */
 type PeerReport = LineageReport & { readonly lineage: Lineage };
 
-const runbook = 'docs/operations/membership.md#new-nodes-started-first';
+const runbook = 'docs/operations/diverged-nodes.md#new-nodes-started-first';
 const promisesPerPage = 1_000;
 
 export class LineageGuard implements LineageAdmission {
