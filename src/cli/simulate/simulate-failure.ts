@@ -8,6 +8,7 @@ import { Narrator } from '../../sim/narrator.ts';
 import { runSeed } from '../../sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
+import { formatGuarantee } from './guarantee-names.ts';
 import type { SeedReport } from './seed-runner.ts';
 
 /** Number of lines to print from the end of the event log, where the violation occurs. */
@@ -26,7 +27,8 @@ export async function describeFailure(parameters: {
   const key = options.key ?? violations.find((violation) => violation.key !== undefined)?.key;
   const source = options.scenario === undefined ? '' : ` under ${options.scenario}`;
   const keySuffix = first?.key === undefined ? '' : ` for ${first.key}`;
-  const lines = [`\n✘ seed ${seed}${source} breaks ${first?.guarantee}${keySuffix}: ${first?.message}`];
+  const guarantee = formatGuarantee(first?.guarantee ?? '');
+  const lines = [`\n✘ seed ${seed}${source} breaks ${guarantee}${keySuffix}: ${first?.message}`];
   if (violations.length > 1) lines.push(`  and ${violations.length - 1} more`);
   // Don't rerun a seed that timed out, because it would hang this thread too.
   if (failure.isTimedOut !== true) {

@@ -5,6 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { shrinkPlan } from '../../sim/plans/shrink-plan.ts';
 import { seedMax } from '../../sim/kernel/sim-random.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
+import { formatGuarantee } from './guarantee-names.ts';
 import { formatScenario, type Scenario } from './scenario-file.ts';
 import { SeedRunner, type SeedReport } from './seed-runner.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -31,7 +32,7 @@ export async function shrinkFailure(options: {
   const guarantee = failure.violations[0]?.guarantee ?? '';
   const deadlineMs = performance.now() + shrinkMsMax;
   printDiagnostic(
-    `\nLooking for a smaller scenario that breaks ${guarantee}, for ${shrinkMsMax / 1000} s at most:`,
+    `\nLooking for a smaller scenario that breaks ${formatGuarantee(guarantee)}, for ${shrinkMsMax / 1000} s at most:`,
   );
   const runners = Array.from({ length: options.jobs }, () => new SeedRunner({ seedTimeoutMs }));
   const shrunk = await shrinkPlan({
