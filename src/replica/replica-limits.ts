@@ -142,7 +142,10 @@ export const replicaLimits = {
   leaseReuseMs: 20,
   /** A lease on a key expires after this time unless it is extended. A consensus round takes less time, even on a busy machine. */
   keyLeaseMsMax: 250,
-  /** For how many lease terms a slow transaction keeps its node's queues locked. Together they are half of the default request timeout. */
+  /**
+   * A slow transaction may block this node's other updates of its keys for this multiple of `keyLeaseMsMax`. That is about one second,
+   * which leaves those updates half of the default request timeout.
+   */
   lockedLeaseTermsMax: 4,
   /**
    * The timeout for a node that has already been silent for longer than the normal timeout. A healthy but idle node replies within this

@@ -1,6 +1,6 @@
 /**
- * Every command that asks a node, on the oldest Node that the package names: what that Node lacks shows as a `TypeError` or
- * worse. The node here refuses every request, so the commands end soon.
+ * Runs every command that contacts a node on the oldest supported Node version. A command that uses a newer API or syntax throws a built-in
+ * error there, such as a `TypeError`. The stub server refuses every request, so the commands exit quickly.
  */
 
 import assert from 'node:assert/strict';
@@ -21,7 +21,7 @@ import { downloadNode } from '../support/releases/node-versions.ts';
 
 const program = path.join(import.meta.dirname, '../../src/cli/commands/program.ts');
 
-/** Runs in the old Node. The last line of its output has the commands that ran, and the errors of the language. */
+/** Runs in the old Node. The last line of its output has the commands that ran, and the built-in errors that they threw. */
 const runAll = `
 import { createProgram } from './program.mjs';
 const address = process.argv[2];

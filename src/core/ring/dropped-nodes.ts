@@ -23,7 +23,10 @@ export interface DroppedNode {
   readonly status: 'dropped' | 'undone' | 'back';
   /** The incarnation in which it came back; 0 until then. */
   readonly backAs: number;
-  /** True if it was one of at least W dropped nodes, or a member has lost its disk. It may then have the only copies of earlier writes. */
+  /**
+   * Whether it may hold the sole copy of an earlier write, because it was one of at least W dropped nodes, or a member has lost its disk.
+   * The field's name is stored in `cluster.json`, and sent in the handshake.
+   */
   readonly hasOnlyCopies: boolean;
   /** When it was dropped, in wall-clock ms. */
   readonly droppedAtMs: number;

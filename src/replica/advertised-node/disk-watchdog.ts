@@ -3,6 +3,7 @@
  *
  * A coordinator can do without its own log, since other replicas make the quorum. But it cannot timestamp a write without saving the bound
  * of its clock (peers/clock/node-clock.ts). So the watchdog follows the saves of the node state, and probes the disk with such a save.
+ * `SlowDiskDetector` watches the writes to the log, and also reports `DISK_SLOW`.
  *
  * - Time is counted in heartbeats during which no disk operation has ended, so a paused or busy process does not blame its disk.
  * - A disk is `hung` only if enough peers have just proved that theirs work. If all disks stall together, every node keeps its clients.

@@ -3,15 +3,14 @@
  *
  * Stopping is safe if clients would not be affected, which requires all of the following:
  * - Every other member is up, can reach the rest, and can write to its disk without delay. It is also authoritative for all its partitions.
- * Connectivity is checked because restarted members may have connected to this node, but not yet to
- *   each other.
+ *   Connectivity is checked because restarted members may have connected to this node, but not yet to each other.
  * - Both quorums can still be met for every partition.
  * - No node has a hint older than the longest time that a write can be in flight. Hints count towards W, so a hint may be the only copy of
  *   a write. Newer hints are ignored, so that a steady write load cannot keep the check from passing.
  *
  * A node that has stepped down as limping may be stopped, since a restart may be the remedy, and no other node may. Its round trips say
- * nothing about its peers, so it judges them by their heartbeats. Hints do not hold it up: those for it and those on it stay on disk, and
- * get through no better while it limps.
+ * nothing about its peers, so it judges them by their heartbeats. It does not wait for hints to be delivered: hints survive a restart on
+ * disk, and their delivery to or from this node stays slow for as long as it limps.
  *
  * Two nodes that check at the same time may both pass, so restart nodes one at a time.
  *

@@ -21,7 +21,10 @@ const pauseMicrosMax = 300_000;
 const routingPollMicros = 500_000;
 /** Long enough for a recovered node to disconnect its clients several times. */
 const afterHangMicros = 1_500_000;
-/** An atomic update gets half a timeout more to learn its outcome, and may first wait that long for another client's update of its key. */
+/**
+ * The longest wait for a reply, in request timeouts. An atomic update can take 1.5 timeouts, including the time to learn its outcome. It may
+ * be queued behind another client's update of its key, which can take as long.
+ */
 const replyTimeoutsMax = 3;
 
 export const hungDisks: Scenario = {

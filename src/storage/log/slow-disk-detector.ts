@@ -1,7 +1,8 @@
 /**
  * Detects a slow disk, for example one that is failing or is under heavy load from other processes.
  *
- * A disk counts as slow after several recent slow writes in a row, or as soon as a single write stalls.
+ * A disk counts as slow after several recent slow writes in a row, or as soon as a single write stalls. This detector sees only
+ * writes to the log. `DiskWatchdog` watches the saves of the node's state, and also reports `DISK_SLOW`.
  *
  * A write also takes long if the process is paused or busy, and sees its end late. Such a write is not held against the disk.
  */

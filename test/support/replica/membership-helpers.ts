@@ -29,7 +29,10 @@ export async function join(harness: SimHarness, number: number, through = 1): Pr
 }
 
 export async function until(harness: SimHarness, condition: () => boolean, seconds = 60): Promise<void> {
-  assert.ok(await harness.cluster.waitUntil(condition, seconds * second), 'it comes to pass');
+  assert.ok(
+    await harness.cluster.waitUntil(condition, seconds * second),
+    `timed out after ${seconds} s waiting for ${String(condition)}`,
+  );
 }
 
 /** Applies the pending membership plan, and waits until partition ownership has changed. */

@@ -64,7 +64,10 @@ export function withTwoRegions(
     const ids = both.map((cluster) => cluster.nodes.map(({ id }) => id));
     const [euIds = [], usIds = []] = ids;
     const until = async (condition: () => boolean, seconds = 60): Promise<void> => {
-      assert.ok(await eu.waitUntil(condition, seconds * second), `it comes to pass: ${String(condition)}`);
+      assert.ok(
+        await eu.waitUntil(condition, seconds * second),
+        `timed out after ${seconds} s waiting for ${String(condition)}`,
+      );
     };
     const waitForInitialSync = async (follower: SimCluster): Promise<void> => {
       // Wait until each of the follower's nodes has learned that its peers are empty too.

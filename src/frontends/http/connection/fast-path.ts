@@ -49,7 +49,6 @@ export class FastPathConnection {
   readonly #options: FastPathOptions;
   readonly #reader = new FastPathRequestReader();
   #exchange: FastPathExchange | undefined;
-  /** When the current request began, on the monotonic clock. */
   /** Whether a packet has arrived that needs `node:http`. The connection is handed over once the current reply is flushed. */
   #needsHandOver = false;
   /** Whether a reply has been written but not flushed yet. */

@@ -31,7 +31,7 @@ type Rankings = NodeTraffic['keys'];
 const listedKeysMax = 10;
 const culpritsPerKindMax = 3;
 
-/** What makes a finding, within one minute. docs/operations/troubleshooting.md lists these. */
+/** The thresholds for a finding, within one minute. */
 const thresholds = {
   /** Optimistic updates conflict now and then, so the conflicts must also be a share of the key's requests. */
   conflicts: 20,

@@ -26,7 +26,7 @@ export interface MemberTraffic {
 type Members = readonly MemberTraffic[];
 type Symptom = (view: PeerView) => boolean;
 
-/** What makes a finding. docs/operations/troubleshooting.md lists these. */
+/** The thresholds for a finding. */
 const thresholds = {
   /** An operator may well restart a node twice in a row. */
   exitsPerMinute: 3,

@@ -243,7 +243,7 @@ export class DroppedNodeGuard {
       this.#entries.map((entry): DroppedNode => {
         if (entry.status !== 'dropped' || (entry.id !== peerId && entry.id !== config.id)) return entry;
         const backAs = entry.id === peerId ? (knownPeers.get(peerId)?.incarnation ?? 0) : ownIncarnation();
-        // Its disk has passed the check, so the nodes that got data from it have no only copies either.
+        // Its disk has passed the check. So neither it nor a node that got data from it holds the sole copy of an earlier write.
         return { ...entry, status: 'back', backAs, hasOnlyCopies: false, atDrop: undefined };
       }),
     );
