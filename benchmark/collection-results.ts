@@ -1,4 +1,4 @@
-/** The schema of the results file of collections.ts, and the table in docs/reference/performance.md that is generated from it. */
+/** The schema of the results file of collections.ts, and the table in benchmark/README.md that is generated from it. */
 
 import * as z from 'zod';
 

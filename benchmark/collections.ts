@@ -8,7 +8,7 @@
  *   node benchmark/collections.ts [--entries 1000000] [--short 100] [--rounds 5] [--seconds 2] [--connections 50]
  *     [--json benchmark/report/collections.json]
  *
- * The JSON file is the source of the table in docs/reference/performance.md. To regenerate the table, run
+ * The JSON file is the source of the table in benchmark/README.md. To regenerate the table, run
  * `node test/docs/performance.test.ts --update`.
  */
 

@@ -9,7 +9,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 
 const repository = path.join(import.meta.dirname, '../..');
-const pages = globSync(['*.md', '{test,tooling}/*.md', 'benchmark/*/*.md', 'docs/**/*.md'], {
+const pages = globSync(['*.md', '{test,tooling}/*.md', 'benchmark/**/*.md', 'docs/**/*.md'], {
   cwd: repository,
 });
 

@@ -17,10 +17,11 @@ const page = new URL('../../docs/reference/performance.md', import.meta.url);
 const readme = new URL('../../README.md', import.meta.url);
 const goingLive = new URL('../../docs/operations/production.md', import.meta.url);
 const highAvailability = new URL('../../docs/operations/high-availability.md', import.meta.url);
+const benchmarks = new URL('../../benchmark/README.md', import.meta.url);
 const folder = new URL('../../benchmark/report/', import.meta.url);
 const report = new URL('index.html', folder);
 const tables = /(<!-- summary: .* -->\n\n)([^]*?)(\n<!-- end of summary -->)/;
-const collectionsTable = /\| command \| per second, [^]*?\n(?=\n)/;
+const collectionsTable = /\| command \| per second, .*\n(?:\|.*\n)+/;
 const reportBytesMax = 1024 * 1024;
 
 const results = readResults(fileURLToPath(new URL('results.json', folder)));
@@ -40,13 +41,13 @@ test('docs/reference/performance.md has the figures of the results file', () => 
   assert.equal(tables.exec(text)?.[2], expected, 'node test/docs/performance.test.ts --update writes them');
 });
 
-test('docs/reference/performance.md has the figures of collections as they were measured', () => {
-  const text = readFileSync(page, 'utf8');
+test('benchmark/README.md has the figures of collections as they were measured', () => {
+  const text = readFileSync(benchmarks, 'utf8');
   const measured: unknown = JSON.parse(readFileSync(new URL('collections.json', folder), 'utf8'));
   const expected = collectionsMarkdown(collectionResultsSchema.parse(measured));
   if (isUpdate)
     writeFileSync(
-      page,
+      benchmarks,
       text.replace(collectionsTable, () => expected),
     );
   else assert.equal(collectionsTable.exec(text)?.[0], expected);
