@@ -65,6 +65,7 @@ const pauseCases: readonly (readonly [string, boolean, ...(number | 'tick' | 'in
   ['right after a pause of 100 ms', false, 100, 'input'],
   ['a tick after such a pause', false, 100, 'tick', 5, 'input'],
   ['after two pauses of 60 ms in a row', false, 60, 'tick', 60, 'tick', 'input'],
+  ['soon after a pause, and before 45 ms of work', false, 200, 'tick', 20, 'tick', 10, 'input', 45],
   ['after a pause that is shorter than any timeout', true, 70, 'tick', 'input'],
   ['between pauses of a busy node', true, 60, 'tick', 20, 'tick', 60, 'tick', 20, 'tick', 20, 'input'],
   ['long after a pause', true, 200, 'tick', 30, 'tick', 30, 'tick', 'input'],

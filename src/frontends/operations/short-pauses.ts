@@ -19,6 +19,8 @@ export class ShortPauses {
   /** The gap between the last two checks by the timer, if it was a pause. Input may stay unread through two pauses in a row. */
   #precedingPauseMs = 0;
   #latest = { startMs: Number.NEGATIVE_INFINITY, endMs: Number.NEGATIVE_INFINITY };
+  /** The pause before the latest one. It is kept because the work on a request can itself count as a new pause. */
+  #previous = this.#latest;
   #cancelCheck: CancelTimer = () => undefined;
 
   constructor(clock: Pick<Clock, 'monotonicNow' | 'startTimer'>) {
@@ -43,16 +45,17 @@ export class ShortPauses {
   measureUnreadMs(agoMs: number): number {
     if (this.#checkedAtMs === undefined) return 0;
     const readAtMs = this.#check() - agoMs;
-    const { startMs, endMs } = this.#latest;
-    return readAtMs < endMs + catchUpMs ? Math.max(0, Math.min(readAtMs, endMs) - startMs) : 0;
+    const recent = [this.#previous, this.#latest].filter(({ endMs }) => readAtMs < endMs + catchUpMs);
+    return Math.max(0, ...recent.map(({ startMs, endMs }) => Math.min(readAtMs, endMs) - startMs));
   }
 
   /** Returns the time. Only the timer ends a pause, since the sockets may not have been polled before it fires. */
   #check(): number {
     const nowMs = this.#clock.monotonicNow();
     const startMs = this.#checkedAtMs ?? nowMs;
-    if (nowMs - startMs >= pauseMsMin)
-      this.#latest = { startMs: startMs - this.#precedingPauseMs, endMs: nowMs };
+    if (nowMs - startMs < pauseMsMin) return nowMs;
+    if (this.#latest.endMs <= startMs) this.#previous = this.#latest;
+    this.#latest = { startMs: startMs - this.#precedingPauseMs, endMs: nowMs };
     return nowMs;
   }
 }
