@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { limits } from '../../src/core/limits.ts';
 import { operationClock } from '../../src/frontends/redis/engine/time-sliced-operation.ts';
+import { ScriptRunner } from '../../src/frontends/redis/scripts/script-runner.ts';
 import { GroupWrites } from '../../src/replica/groups/group-writes.ts';
 import type { WaitingClient } from '../../src/replica/requests/admission/departed-clients.ts';
 import { createWrite } from '../../src/replica/requests/api/client-request.ts';
@@ -429,4 +430,16 @@ test('a batch for a migrating key group drops only the writes of clients that ga
       'refused',
       'stored',
     ]);
+  }));
+
+test('a FUNCTION LOAD whose client closes at once runs, although starting Lua pauses the node [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    context.mock.method(ScriptRunner.prototype, 'warmUp', () => void delays.pause(stage), { times: 1 });
+    const { socket, received } = stage.connect('redis');
+    const code = "#!lua name=slow\nredis.register_function('f', function() return 7 end)";
+    socket.sendFromClient(toResp([['FUNCTION', 'LOAD', code]]));
+    await stage.world.sleep(1);
+    socket.closeFromClient();
+    await stage.world.sleep(4 * second);
+    assert.deepEqual([received(), stage.count('standstills')], ['$4\r\nslow\r\n', 1]);
   }));

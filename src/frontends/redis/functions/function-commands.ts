@@ -2,6 +2,7 @@
 
 import { assert } from '../../../core/errors.ts';
 import { matchesGlob } from '../../../core/keys/glob.ts';
+import { yieldToEventLoop } from '../../../ports/clock.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import { tryParseInt64 } from '../../values/int64.ts';
 import { argToText } from '../collections/elements.ts';
@@ -40,6 +41,9 @@ import { createDispatcher } from '../command/subcommands.ts';
 const functionSyntax =
   'LOAD [REPLACE] function-code | DELETE library-name | FLUSH [ASYNC | SYNC] | LIST [LIBRARYNAME pattern] [WITHCODE] | STATS | ' +
   'KILL | DUMP | RESTORE serialized-value [FLUSH | APPEND | REPLACE]';
+
+/** The time that a client on a busy machine needs between sending a command and closing its connection. */
+const eofWaitMs = 10;
 
 export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceClassifier): readonly Command[] {
   /** The library cache of each node. One process may host several nodes, as in a simulation. */
@@ -99,10 +103,11 @@ export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceCla
       'Manages the function libraries for FCALL, on all nodes.',
       {
         checkSubcommand: functionSubcommands.check,
-        changesClusterState: (args) => /^(?:load|delete|flush|restore)$/.test(toKeyword(args[1])),
-        run: (session, args) => {
+        changesClusterState: isWrite,
+        run: async (session, args) => {
+          if (isWrite(args)) await waitForEof(session);
           runner.warmUp();
-          return functionSubcommands(
+          return await functionSubcommands(
             {
               session,
               server: session.server,
@@ -116,6 +121,19 @@ export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceCla
       },
     ),
   ];
+}
+
+function isWrite(args: Args): boolean {
+  return /^(?:load|delete|flush|restore)$/.test(toKeyword(args[1]));
+}
+
+/**
+ * Lets the node read the EOF of a client that closes at once. Starting Lua or loading a library can pause the process, and a client whose
+ * EOF is read only after a pause seems to have given up, so its write would be dropped.
+ */
+async function waitForEof({ server }: Session): Promise<void> {
+  await new Promise<void>((resolve) => server.after(eofWaitMs, resolve));
+  await yieldToEventLoop(server);
 }
 
 interface FunctionContext {
