@@ -45,6 +45,7 @@ test('the empty key of database 0 is missing, and a request that would create it
       assert.match(String(replies[1]), refusal);
       assert.deepEqual(replies.toSpliced(1, 1), [null, null, 2]);
       assert.equal(await client.call('DBSIZE'), 2);
+      assert.equal(await client.call(`EVAL "redis.call('GET', '') return #redis.call('KEYS', '*')" 0`), 2);
     }
   }));
 
