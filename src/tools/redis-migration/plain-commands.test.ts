@@ -189,6 +189,8 @@ test('a command that changes the connection is honoured, or refused by its line'
     ['MULTI; SELECT 1; SELECT 0; EXEC; SET a 1', ['a'], /nothing was written: Line 2: SELECT/],
     ['MULTI; SELECT 1; DISCARD; SET a 1', ['a'], /^$/],
     ['WATCH a; SELECT 1; SET a 1', [], /Line 3: SET "a": its database is unknown/],
+    ['WATCH a; SELECT 1; SET b 1; SELECT 0; MULTI; SET a 1; EXEC; SET c 1', ['a', 'c'], /^Line 2: SELECT/],
+    ['WATCH a; SELECT 1; WATCH b; SELECT 0; MULTI; SET a 1; EXEC', [], /Line 5: MULTI/],
     ['MULTI; SET a x; INCR a; SET b 1; EXEC', ['a', 'b'], /others took effect: Line 3: INCR "a": ERR/],
     ['SET a 1; MULTI; SET b 1', ['a'], /^Line 2: MULTI: .*no EXEC/],
   ] as const) {

@@ -86,6 +86,8 @@ class FileConnection {
   readonly #initialSender: CommandSender;
   #sender: CommandSender;
   #watch: Watch | undefined;
+  /** The database in which `#watch` began. The file may return to it after a refused `SELECT`. */
+  #watchedDatabase = 0;
 
   constructor(sender: CommandSender) {
     this.#initialSender = sender;
@@ -126,6 +128,9 @@ class FileConnection {
       case 'watch': {
         if (transaction !== undefined)
           return [refusedEntry(command.name, 'ERR WATCH inside MULTI is not allowed')];
+        if (watch === undefined) this.#watchedDatabase = database;
+        // This `WATCH` is refused, so its transaction must not run without it.
+        else if (database !== this.#watchedDatabase) this.#watchedDatabase = NaN;
         const current = (this.#watch ??= new Watch());
         const options = { sender, database, isFirst: watch === undefined };
         return [this.#toEntry(command.name, [command], () => current.add(command.args, options))];
@@ -156,7 +161,7 @@ class FileConnection {
     switch (name) {
       case 'select': {
         const index = parseDatabase(args);
-        if (this.#watch !== undefined && index !== database) {
+        if (this.#watch !== undefined && index !== this.#watchedDatabase) {
           this.database = NaN;
           throw new CommandError('ERR SELECT between WATCH and EXEC is not supported');
         }
