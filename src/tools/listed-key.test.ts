@@ -21,3 +21,12 @@ test('text that no listing would print is the key itself', () => {
   for (const text of ['base64:', 'base64:logo.png', 'base64:YQ=='])
     assert.equal(parseListedKey(text).toString(), text);
 });
+
+test('a key whose name looks like a listed form is selected by that name too', () => {
+  for (const key of [Buffer.from('base64:logo'), Buffer.from('logo', 'base64')]) {
+    const selection = new KeySelection({ keys: ['base64:logo'] });
+    assert.ok(selection.has(key));
+    selection.markFound(key);
+    assert.deepEqual(selection.listUnmatched(), []);
+  }
+});

@@ -5,7 +5,8 @@ import { parseListedKey } from '../listed-key.ts';
 
 interface Selector {
   readonly text: string;
-  readonly bytes: Buffer;
+  /** What the text can mean: `base64:logo` is both the name of one key and the listed form of another. */
+  readonly meanings: readonly Buffer[];
   readonly kind: 'key' | 'prefix';
 }
 
@@ -22,8 +23,10 @@ export class KeySelection {
     readonly prefixes?: readonly string[] | undefined;
   } = {}) {
     this.#selectors = [
-      ...keys.map((text) => ({ text, bytes: parseListedKey(text), kind: 'key' }) as const),
-      ...prefixes.map((text) => ({ text, bytes: Buffer.from(text), kind: 'prefix' }) as const),
+      ...keys.map(
+        (text) => ({ text, meanings: [Buffer.from(text), parseListedKey(text)], kind: 'key' }) as const,
+      ),
+      ...prefixes.map((text) => ({ text, meanings: [Buffer.from(text)], kind: 'prefix' }) as const),
     ];
   }
 
@@ -44,8 +47,8 @@ export class KeySelection {
   }
 
   #match(key: Uint8Array): readonly Selector[] {
-    return this.#selectors.filter(({ kind, bytes }) =>
-      kind === 'key' ? bytes.equals(key) : startsWith(keyBytes(key), bytes),
+    return this.#selectors.filter(({ kind, meanings }) =>
+      meanings.some((bytes) => (kind === 'key' ? bytes.equals(key) : startsWith(keyBytes(key), bytes))),
     );
   }
 }
