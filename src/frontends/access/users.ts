@@ -38,7 +38,7 @@ export class User {
   readonly token: string | undefined;
   /** The user's entry without its secrets. */
   readonly rights: UserEntry;
-  readonly #readPrefixes: readonly Uint8Array[];
+  readonly readPrefixes: readonly Uint8Array[];
   readonly #writePrefixes: readonly Uint8Array[];
   readonly #channelPrefixes: readonly Uint8Array[];
 
@@ -51,7 +51,7 @@ export class User {
     this.password = password;
     this.token = token;
     this.#writePrefixes = (isAdmin ? [''] : write).map(encode);
-    this.#readPrefixes = [...this.#writePrefixes, ...read.map(encode)];
+    this.readPrefixes = [...this.#writePrefixes, ...read.map(encode)];
     this.#channelPrefixes = (isAdmin ? [''] : channels).map(encode);
     this.mayFlush = isAdmin || (mayFlush && this.mayWriteAll);
     const hasSecret = password !== undefined || token !== undefined;
@@ -69,7 +69,7 @@ export class User {
   }
 
   mayRead(key: Uint8Array): boolean {
-    return hasAnyPrefix(key, this.#readPrefixes);
+    return hasAnyPrefix(key, this.readPrefixes);
   }
 
   mayWrite(key: Uint8Array): boolean {
@@ -87,7 +87,7 @@ export class User {
   }
 
   get mayReadAll(): boolean {
-    return this.#readPrefixes.some(({ length }) => length === 0);
+    return this.readPrefixes.some(({ length }) => length === 0);
   }
 
   get mayWriteAll(): boolean {

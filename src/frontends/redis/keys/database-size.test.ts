@@ -68,6 +68,18 @@ test('INFO keyspace lists every readable database of a large store', async (cont
   assert.equal(await list(), 'db2:keys=1,expires=0');
 });
 
+test('INFO keyspace lists a large database of which the user may read only one key [slow]', async (context) => {
+  const { access } = createAccess({ default: { read: ['a:mine', 'a:min'] } });
+  const harness = await startRedisHarness(context, { access });
+  const { node } = harness;
+  const storage = { ...node.storage(), keys: 1_000_000 };
+  context.mock.method(node, 'storage', () => storage);
+  for (const name of [...names('a:', 30_000), 'a:mine', '@db1/b'])
+    await node.put({ key: Buffer.from(name), value: new Uint8Array(1) });
+  const info = String(await call(await harness.connect(), 'INFO keyspace'));
+  assert.deepEqual(info.match(/^db\d+:keys=\d+/gm), ['db0:keys=1']);
+});
+
 test('the estimates of the databases include the keys in key groups, and a lone empty key', () =>
   withSimCluster({ groups: ['{}'] }, async (harness) => {
     await harness.world.sleep(5 * second);

@@ -6,6 +6,7 @@
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 import { allTokens, compareTokens, type Token } from '../../../core/ring/token.ts';
+import { keyBytes, startsWith } from '../../../core/record/key-bytes.ts';
 import type { ScanPosition, ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { SlotShare } from '../cluster/slot-map.ts';
@@ -31,6 +32,8 @@ const filterPrefixesMax = 255;
 
 interface Scope extends Pick<ScanRequest, 'timeline'> {
   readonly database: Database;
+  /** Limits the count to the stored keys with this prefix. The default is the database's prefix. */
+  readonly prefix?: Uint8Array | undefined;
   readonly slots?: SlotShare | undefined;
 }
 
@@ -70,22 +73,46 @@ export async function estimateDatabaseSizes(session: Session): Promise<ReadonlyM
       isReadable &&
       (own.length > 0 || (await lacksEmptyKey(session, database)))
         ? new KeyCounts(own.reduce((sum, { keys }) => sum + keys, 0))
-        : await countDatabase(session, { database });
+        : await countReadableKeys(session, database);
     sizes.set(database.index, counts);
   }
   return sizes;
+}
+
+/** A sample of a large database can miss all of a restricted user's keys, so each of the user's prefixes is then counted on its own. */
+async function countReadableKeys(session: Session, database: Database): Promise<KeyCounts> {
+  if (session.isPermitted((user) => user.mayRead(database.prefix)))
+    return await countDatabase(session, { database });
+  const { users } = session.server.access;
+  const prefixes = distinct(
+    ((users && session.resolveUser(users))?.readPrefixes ?? [])
+      .filter((prefix) => toKeyName(database, prefix) !== undefined)
+      .map((prefix) => Buffer.from(prefix)),
+  );
+  if (prefixes.length === 0) return new KeyCounts();
+  const counts = await countDatabase(session, { database });
+  if (counts.keys > 0) return counts;
+  let total = 0;
+  for (const prefix of prefixes) {
+    const isNested = prefixes.some((other) => other !== prefix && startsWith(keyBytes(prefix), other));
+    if (!isNested) total += (await countDatabase(session, { database, prefix })).keys;
+  }
+  return new KeyCounts(total);
 }
 
 async function lacksEmptyKey({ node }: Session, { prefix }: Database): Promise<boolean> {
   return (await node.get({ key: prefix })).kind === 'missing';
 }
 
-async function countDatabase(session: Session, { database, timeline, slots }: Scope): Promise<KeyCounts> {
-  const recordPrefixes = await chooseRecordPrefixes(session, database);
-  const sample = await takeSample(session, { database, slots, recordPrefixes, timeline });
+async function countDatabase(
+  session: Session,
+  { database, prefix, timeline, slots }: Scope,
+): Promise<KeyCounts> {
+  const recordPrefixes = prefix === undefined ? await chooseRecordPrefixes(session, database) : undefined;
+  const sample = await takeSample(session, { database, prefix, slots, recordPrefixes, timeline });
   if (sample.share === 1) return sample.counts;
   // A few groups may hold most of the keys, so groups are sampled apart from the other records.
-  const groups = await takeSample(session, { database, recordPrefixes: [], timeline });
+  const groups = await takeSample(session, { database, prefix, recordPrefixes: [], timeline });
   const total = sample.ungrouped / sample.share + groups.grouped / groups.share;
   // A cluster-mode client adds up the counts of all nodes.
   return new KeyCounts(Math.round((total * (slots?.size ?? slotCount)) / slotCount));
@@ -93,12 +120,18 @@ async function countDatabase(session: Session, { database, timeline, slots }: Sc
 
 async function takeSample(
   session: Session,
-  { database, slots, recordPrefixes, timeline }: Scope & Pick<ScanRequest, 'recordPrefixes'>,
+  {
+    database,
+    prefix = database.prefix,
+    slots,
+    recordPrefixes,
+    timeline,
+  }: Scope & Pick<ScanRequest, 'recordPrefixes'>,
 ): Promise<Sample> {
   const { node, server, mayReadAll } = session;
   const request = {
     limit: keysPageMax,
-    prefix: database.prefix,
+    prefix,
     recordPrefixes,
     timeline,
     splitsGroups: true,
@@ -120,6 +153,7 @@ async function takeSample(
       const isGrouped = (groupToken ?? groupKeyCount) !== undefined;
       // A filter may select more than it was asked for.
       if (!isGrouped && recordPrefixes?.length === 0) continue;
+      if (groupKeyCount === undefined && !startsWith(keyBytes(key), prefix)) continue;
       if (groupToken === undefined || lastGroup === undefined || compareTokens(groupToken, lastGroup) !== 0)
         recordCount++;
       lastGroup = groupToken;
