@@ -73,8 +73,16 @@ export const limpingMutations: readonly Mutation[] = [
     name: 'limping-ignores-old-reports',
     guarantee: 'peers do not believe the last report of a limping node',
     file: 'src/replica/advertised-node/master-tracker.ts',
-    find: 'node === limpWatchdog.namedNode ? liveViews.get(id) : undefined',
+    find: 'isStale ? liveViews.get(id) : undefined',
     replace: 'undefined',
+    tests,
+  },
+  {
+    name: 'limping-deaf-without-majority',
+    guarantee: 'a node that answers no heartbeat loses its clients even if too few peers can vote',
+    file: 'src/replica/advertised-node/master-tracker.ts',
+    find: ' || limpWatchdog.unresponsivePeers.includes(id)',
+    replace: '',
     tests,
   },
   {

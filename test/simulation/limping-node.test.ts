@@ -82,6 +82,30 @@ function delayLinks({ cluster }: SimHarness, links: readonly Link[], delayMs: nu
   for (const [from, to] of links) cluster.network.setLink(from.id, to.id, { ...healthyLink, ...delay });
 }
 
+/** Unlike a partition, this never times the connection out. */
+const losesEveryFrame = { ...healthyLink, lossPerMillion: 1_000_000 };
+
+test('a master that hears no peer loses its roles, although one peer has lost its connection too early to vote', () =>
+  withMasterN1({}, async ({ cluster: { network }, node, nodes, world }) => {
+    network.setLink('n3', 'n1', losesEveryFrame);
+    network.block('n2', 'n1');
+    network.reset('n2', 'n1');
+    await world.sleep(4 * second);
+    assert.deepEqual(node(2).master.laggingPeers, []);
+    assert.deepEqual(node(3).master.laggingPeers, ['n1']);
+    assert.ok(node(3).master.isWithdrawn('n1'));
+    assert.deepEqual(listMasters(nodes.slice(1)), ['n2']);
+  }));
+
+test('a master that hears all peers but one keeps its role', () =>
+  withMasterN1({}, async (harness) => {
+    harness.cluster.network.setLink('n3', 'n1', losesEveryFrame);
+    await harness.world.sleep(8 * second);
+    assert.deepEqual(listMasters(harness.nodes), ['n1']);
+    assert.deepEqual(harness.node(2).master.healthyNodes, ['n1', 'n2', 'n3']);
+    assert.equal(countStepDowns(harness), 0);
+  }));
+
 test('a master whose link fills up steps down at its first lost heartbeat, although earlier ones are still answered', async () => {
   for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {
     await withMasterN1({}, async (harness) => {

@@ -49,6 +49,7 @@ export class LimpWatchdog {
   #deadPeers: readonly NodeId[] = [];
   #namedNode: NodeId | undefined;
   #reason: string | undefined;
+  #unresponsivePeers: readonly NodeId[] = [];
   #spellMs = spellMs.min;
   #spellStartMs = -Infinity;
   #returnedAtMs = -Infinity;
@@ -66,6 +67,14 @@ export class LimpWatchdog {
   /** The node that a majority names, if the others can spare it. It gets no clients, whatever it has last reported of itself. */
   get namedNode(): NodeId | undefined {
     return this.#namedNode;
+  }
+
+  /**
+   * The peers that this member votes against, and whose heartbeats time out. Their own requests may keep them up, but their reports are
+   * stale, so this member sends them no clients. It cannot wait for a majority, because a voter whose connection broke early casts no vote.
+   */
+  get unresponsivePeers(): readonly NodeId[] {
+    return this.#unresponsivePeers;
   }
 
   /** Why this member has stepped down; undefined if it has not. */
@@ -112,6 +121,9 @@ export class LimpWatchdog {
     const liveMembers = members.filter(({ isUp }) => isUp);
     const named = countVotes(members);
     this.#namedNode = named !== undefined && canSpare(named, liveMembers, isQuorum) ? named : undefined;
+    this.#unresponsivePeers = peers.flatMap(({ id, node, isTimingOut }) =>
+      isTimingOut && node === laggingNode && canSpare(node, liveMembers, isQuorum) ? [id] : [],
+    );
     const isInTouch = (peer: MemberLag): boolean =>
       (!peer.isTimingOut || peer.wasBusy) && peer.report?.laggingNode !== self.node;
     const isOutOfTouch = !isBusy && !isQuorum(liveMembers.filter(isInTouch));

@@ -389,7 +389,8 @@ export class MasterTracker implements MasterApi {
     if (this.#canGossip) this.#judgeLimping(nowMs);
     // The latest report of a limping node may be from before its sickness.
     for (const { id, node = id } of members) {
-      const view = node === limpWatchdog.namedNode ? liveViews.get(id) : undefined;
+      const isStale = node === limpWatchdog.namedNode || limpWatchdog.unresponsivePeers.includes(id);
+      const view = isStale ? liveViews.get(id) : undefined;
       if (view !== undefined) liveViews.set(id, { ...view, isEligible: false, seesMaster: false });
     }
     return liveViews;
