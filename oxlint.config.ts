@@ -14,8 +14,8 @@ import { defineConfig, type OxlintOverride } from 'oxlint';
 const layers = [
   'client',
   'core',
-  'protocol',
   'ports',
+  'protocol',
   'storage',
   'replica',
   'frontends',

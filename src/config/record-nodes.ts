@@ -9,7 +9,7 @@ import { createInitialRecord, type ClusterMember, type ClusterRecord } from '../
 import type { SharedSettings } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
-import { describeSiblings } from '../platform/network/siblings-setting.ts';
+import { describeSiblings } from '../protocol/handshake/siblings-setting.ts';
 import { formatAddress, parseAddress, type Address } from '../program/address.ts';
 import { clientAddressOf, withClientTls, type ClusterSettings } from './cluster-settings.ts';
 import type { ClusterNode } from './cluster-node.ts';

@@ -10,7 +10,7 @@ import { dirname, join, resolve } from 'node:path';
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { initialVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { Access } from '../frontends/access/access.ts';
 import { Users } from '../frontends/access/users.ts';
 import { statsSchema, type PeerHttpClient } from '../frontends/http/monitoring/cluster-routes.ts';
@@ -38,7 +38,7 @@ import {
 } from '../platform/network/shared-port.ts';
 import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
-import { describeSiblings } from '../platform/network/siblings-setting.ts';
+import { toHandshakeSettings } from '../protocol/handshake/handshake-policy.ts';
 import { parsePeerAddress } from '../platform/network/peer-channel.ts';
 import { TcpTransport } from '../platform/network/tcp-transport.ts';
 import { ClientTls } from '../platform/tls/client-tls.ts';
@@ -183,13 +183,9 @@ export class NodeNetwork {
     const transport = new TcpTransport({
       self,
       admission,
-      clusterName: config.clusterName,
+      ...toHandshakeSettings(config, record),
       peers: peers.map(parsePeerAddress),
       record,
-      epoch: initialVersion,
-      fingerprint: record.founding,
-      siblings: describeSiblings(config.siblings),
-      partitioner: config.partitioner,
       ...(this.#peerTls === undefined ? {} : { tls: this.#peerTls }),
       lookup: resolver.lookup,
       frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,

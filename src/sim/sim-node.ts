@@ -13,6 +13,7 @@ import { errorMessageOf, StoreError } from '../core/errors.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { Observer } from '../ports/observer.ts';
+import { toHandshakeSettings } from '../protocol/handshake/handshake-policy.ts';
 import type { CacheTrimmer } from '../replica/caches/cache-trimmer.ts';
 import type { NodeApi } from '../replica/node-api.ts';
 import type { NodeEnvironment, NodeProcess } from '../replica/node-process.ts';
@@ -312,7 +313,8 @@ export class SimNode {
           self,
           scope,
           admission,
-          peers: peers.map(({ id }) => id),
+          settings: toHandshakeSettings(config, record),
+          peers,
           record,
           maxLevel,
         }),

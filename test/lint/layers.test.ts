@@ -18,8 +18,8 @@ const repository = path.join(import.meta.dirname, '../..');
 /** Bottom first; the same list as in docs/internals/architecture.md. */
 const layers = [
   'core',
-  'protocol',
   'ports',
+  'protocol',
   'storage',
   'replica',
   'frontends',

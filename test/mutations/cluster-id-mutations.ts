@@ -9,7 +9,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-before-lives',
     guarantee: 'a node of another cluster is refused before its incarnation is judged or remembered',
-    file: 'src/platform/network/handshake-rules.ts',
+    file: 'src/protocol/handshake/handshake-rules.ts',
     find: 'checkClusterId(hello, context) ?? checkNode(hello, context)',
     replace: 'checkNode(hello, context) ?? checkClusterId(hello, context)',
     tests: handshakes,
@@ -17,8 +17,8 @@ export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-of-refusals',
     guarantee: 'a refusal from another cluster stops no node',
-    file: 'src/platform/network/tcp-transport.ts',
-    find: 'if (!isExpectedCluster(offer?.clusterId, { localId: this.#admission.cluster?.id, region })) return;',
+    file: 'src/protocol/handshake/handshake-policy.ts',
+    find: 'if (!isExpectedCluster(offer?.clusterId, { localId: admission.cluster?.id, region })) return;',
     replace: '',
     tests: handshakes,
   },
@@ -41,7 +41,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-empty-disk-doubts',
     guarantee: 'a node with an empty disk carries no data of a foreign node without an id into its cluster',
-    file: 'src/platform/network/dial-results.ts',
+    file: 'src/protocol/handshake/dial-results.ts',
     find: "return result !== 'without-id' && [...this.#results.values()].includes('with-id');",
     replace: 'return false;',
     tests: handshakes,

@@ -65,7 +65,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   {
     name: 'tls-channel-judged-first',
     guarantee: "both sides check the peer's certificate before a connection opens",
-    file: 'src/platform/network/handshake-rules.ts',
+    file: 'src/protocol/handshake/handshake-rules.ts',
     find: 'if (channelRefusal !== undefined) return channelRefusal;',
     replace: '',
     tests: [hostile],

@@ -235,10 +235,10 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-lets-new-nodes-in',
     guarantee: 'regions reconnect after all nodes of one were replaced',
-    file: 'src/platform/network/handshake-rules.ts',
+    file: 'src/protocol/handshake/handshake-rules.ts',
     find: 'if (!isMember && unknownPeer?.region === undefined) {',
     replace: 'if (!isMember) {',
-    tests: ['src/platform/network/handshake.test.ts'],
+    tests: ['src/protocol/handshake/handshake.test.ts'],
   },
   {
     name: 'region-keeps-free-keys',

@@ -115,10 +115,10 @@ export const siblingMutations: readonly Mutation[] = [
   {
     name: 'settings-are-learnt-by-late-nodes',
     guarantee: 'a node that was down while a shared setting changed is let in, and learns it',
-    file: 'src/platform/network/handshake-rules.ts',
+    file: 'src/protocol/handshake/handshake-rules.ts',
     find: ' && !isClusterWide',
     replace: '',
-    tests: ['src/platform/network/handshake.test.ts'],
+    tests: ['src/protocol/handshake/handshake.test.ts'],
   },
   {
     name: 'settings-change-between-tenures',

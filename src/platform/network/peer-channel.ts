@@ -7,7 +7,7 @@ import { connect, type LookupFunction, type Socket } from 'node:net';
 import type { NodeId } from '../../core/config.ts';
 import type { PeerEndpoint } from '../../ports/transport.ts';
 import { networkLimits } from '../network-limits.ts';
-import type { HandshakeRefusal } from './handshake-codec.ts';
+import type { HandshakeRefusal } from '../../protocol/handshake/handshake-codec.ts';
 
 export interface PeerAddress {
   readonly id: NodeId;

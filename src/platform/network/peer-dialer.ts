@@ -10,7 +10,7 @@ import { networkLimits } from '../network-limits.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Random } from '../../ports/random.ts';
 import { SocketHandshake, type HandshakeResult } from './socket-handshake.ts';
-import type { HandshakeContext } from './handshake-rules.ts';
+import type { HandshakeContext } from '../../protocol/handshake/handshake-rules.ts';
 import type { PeerChannel } from './peer-channel.ts';
 import type { PeerConnection } from './peer-connection.ts';
 

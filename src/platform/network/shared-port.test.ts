@@ -8,7 +8,7 @@ import { until } from '../../../test/support/frontends/test-harness.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { unsupported } from '../../../test/support/skips.ts';
 import { StoreError } from '../../core/errors.ts';
-import { encodePreface } from './handshake-codec.ts';
+import { encodePreface } from '../../protocol/handshake/handshake-codec.ts';
 import {
   canReusePort,
   dropProtocol,

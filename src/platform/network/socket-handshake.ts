@@ -7,8 +7,8 @@
 
 import type { Socket } from 'node:net';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
-import { Handshake, type HandshakeOutcome } from './handshake.ts';
-import type { HandshakeContext } from './handshake-rules.ts';
+import { Handshake, type HandshakeOutcome } from '../../protocol/handshake/handshake.ts';
+import type { HandshakeContext } from '../../protocol/handshake/handshake-rules.ts';
 import type { PeerChannel } from './peer-channel.ts';
 import { describeSocketError } from './socket-error.ts';
 

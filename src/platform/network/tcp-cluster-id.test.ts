@@ -9,7 +9,7 @@ import { RecordingHandler } from '../../../test/support/ports/transport-contract
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import type { TransportConfig } from '../../ports/transport.ts';
 import { ClusterIdentity } from '../../replica/peers/identity/cluster-identity.ts';
-import { protocolRangeAt } from './handshake-codec.ts';
+import { protocolRangeAt } from '../../protocol/handshake/handshake-codec.ts';
 
 const [n1, n2] = [nodeId('n1'), nodeId('n2')];
 const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];

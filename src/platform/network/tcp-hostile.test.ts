@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { networkLimits } from '../network-limits.ts';
-import { encodePreface, encodeWelcome } from './handshake-codec.ts';
+import { encodePreface, encodeWelcome } from '../../protocol/handshake/handshake-codec.ts';
 import {
   createHello,
   encodeGreeting,

@@ -5,7 +5,11 @@ import { test } from 'node:test';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
 import { refusingPort } from '../../../test/support/platform/refusing-port.ts';
 import type { PeerEndpoint } from '../../ports/transport.ts';
-import { encodePreface, encodeWelcome, supportedProtocols } from './handshake-codec.ts';
+import {
+  encodePreface,
+  encodeWelcome,
+  supportedProtocols,
+} from '../../protocol/handshake/handshake-codec.ts';
 import {
   createHello,
   encodeGreeting,

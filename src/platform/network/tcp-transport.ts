@@ -11,17 +11,12 @@ import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import { networkLimits } from '../network-limits.ts';
 import { isSameIncarnation, type IncarnationId } from '../../core/ring/incarnation.ts';
-import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
-import { knownRegions } from '../../core/ring/cluster-record.ts';
-import { classifyUnknownPeer } from '../../core/ring/regions.ts';
-import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { LogLevel, Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import type {
   PeerAdmission,
-  ClusterOffer,
   PeerInfo,
   PeerIdentity,
   PeerEndpoint,
@@ -30,18 +25,17 @@ import type {
   TransportHandler,
 } from '../../ports/transport.ts';
 import { IncarnationCheck } from '../../replica/peers/identity/incarnation-check.ts';
-import { DialResults } from './dial-results.ts';
 import { UnknownDiallers } from './unknown-diallers.ts';
 import { LogThrottle } from './log-throttle.ts';
 import {
   levelForProtocol,
   prefaceFirstByte,
   protocolRangeAt,
-  type Hello,
   type HandshakeRefusal,
   type ProtocolRange,
-} from './handshake-codec.ts';
-import { shouldDial, type HandshakeContext } from './handshake-rules.ts';
+} from '../../protocol/handshake/handshake-codec.ts';
+import { HandshakePolicy, type HandshakeSettings } from '../../protocol/handshake/handshake-policy.ts';
+import { shouldDial, type HandshakeContext } from '../../protocol/handshake/handshake-rules.ts';
 import { SocketHandshake, type HandshakeResult } from './socket-handshake.ts';
 import {
   acceptPlaintext,
@@ -53,26 +47,13 @@ import {
 import { PeerConnection } from './peer-connection.ts';
 import { PeerDialer } from './peer-dialer.ts';
 import type { PeerTls } from '../tls/peer-tls.ts';
-import { clusterWideSiblings } from './siblings-setting.ts';
 import { tlsFirstByte } from '../tls/tls-acceptor.ts';
 import type { PortProtocol } from './shared-port.ts';
 
-export interface TcpTransportOptions {
+export interface TcpTransportOptions extends HandshakeSettings {
   readonly self: PeerInfo;
   /** Decides which incarnations of peers may connect. The default remembers only the incarnations seen since this transport started. */
   readonly admission?: PeerAdmission;
-  readonly clusterName: string;
-  /**
-   * The epoch and fingerprint of the cluster's initial placement table, as unsigned 32-bit integers. They must be the same on all nodes.
-   */
-  readonly epoch: number;
-  readonly fingerprint: number;
-  /**
-   * The key prefixes that keep concurrent versions as siblings (see `siblings-setting.ts`); none by default. Must be the same on all nodes.
-   */
-  readonly siblings?: string;
-  /** `murmur3` by default. Must be the same on all nodes. */
-  readonly partitioner?: PartitionerName | undefined;
   /** Returns the protocol versions that this node supports at a given cluster compatibility level; `protocolRangeAt` by default. */
   readonly protocolRange?: (level: number) => ProtocolRange;
   /** The other nodes. `record` is the cluster record that lists them. */
@@ -107,7 +88,7 @@ export interface TcpTransportOptions {
 
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
-  readonly #baseHello: Hello;
+  readonly #policy: HandshakePolicy;
   /** The other nodes, by id. */
   #peers: ReadonlyMap<NodeId, PeerAddress>;
   #clusterRecord: TransportConfig;
@@ -118,7 +99,6 @@ export class TcpTransport implements Transport {
   /** Handshakes in progress, oldest first, except those run by `#dialers`. */
   readonly #handshakes = new Set<SocketHandshake>();
   #cancelProbeTimer: CancelTimer = () => undefined;
-  readonly #dialResults = new DialResults();
   readonly #unknownDiallers = new UnknownDiallers();
   readonly #logThrottle = new LogThrottle();
   #connectionsToFlush: PeerConnection[] = [];
@@ -129,17 +109,22 @@ export class TcpTransport implements Transport {
   #stopPromise: Promise<void> | undefined;
 
   constructor(options: TcpTransportOptions) {
-    const { self, clusterName, epoch, fingerprint, siblings = '', partitioner = 'murmur3', peers } = options;
+    const { self, peers } = options;
     this.#options = options;
     this.#admission = options.admission ?? new IncarnationCheck();
-    this.#baseHello = {
-      ...self,
-      clusterName,
-      epoch,
-      fingerprint,
-      siblings,
-      ...(partitioner === 'murmur3' ? {} : { partitioner }),
-    };
+    this.#policy = new HandshakePolicy({
+      self,
+      settings: options,
+      admission: this.#admission,
+      protocolRange: () => this.#protocolRange,
+      record: () => this.#clusterRecord,
+      findPeer: (id) => this.#peers.get(id),
+      isAlive: (id, incarnation) => this.#isAlive(id, incarnation),
+      disconnectAll: (reason) => {
+        for (const id of this.#connections.keys()) this.disconnect(id, reason);
+      },
+      onRefusedAsUnknown: (peer, recordVersion) => this.#handler?.onRefusedAsUnknown(peer, recordVersion),
+    });
     this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
     this.#clusterRecord = options.record;
   }
@@ -173,7 +158,7 @@ export class TcpTransport implements Transport {
     const { cluster } = this.#admission;
     if (cluster !== undefined && cluster.id === undefined) {
       for (const { id } of this.#peers.values())
-        if (this.#probeForClusterId(id)) this.#dialResults.markPending(id);
+        if (this.#probeForClusterId(id)) this.#policy.onFirstProbe(id);
     }
     this.#scheduleProbes();
     return Promise.resolve();
@@ -238,8 +223,8 @@ export class TcpTransport implements Transport {
 
   #probe(peer: PeerAddress): void {
     const channel = this.#openChannel(peer);
-    this.#startHandshake(channel, this.#createHandshakeContext(peer.id), (result) => {
-      this.#onDialResult(peer.id, result);
+    this.#startHandshake(channel, this.#policy.createContext(peer.id), (result) => {
+      this.#policy.onDialResult(peer.id, result);
       const isUnknownToPeer = result.kind === 'refused-by-peer' && result.refusal.code === 'UNKNOWN_NODE';
       // Report `UNKNOWN_NODE` refusals, because a peer that doesn't know this node will not dial it. Other failures of a probe are
       // expected.
@@ -257,7 +242,7 @@ export class TcpTransport implements Transport {
     if (peer === undefined || this.#admission.cluster?.id === undefined) return;
     this.#startHandshake(
       this.#openChannel(peer),
-      { ...this.#createHandshakeContext(id), refusal },
+      { ...this.#policy.createContext(id), refusal },
       () => undefined,
     );
   }
@@ -338,7 +323,7 @@ export class TcpTransport implements Transport {
     const address = socket.remoteAddress ?? 'an unknown address';
     this.#startHandshake(
       channel,
-      this.#createHandshakeContext(undefined),
+      this.#policy.createContext(undefined),
       (result) => void this.#onHandshakeResult(result, socket, { address }),
     );
   }
@@ -377,69 +362,16 @@ export class TcpTransport implements Transport {
       clock,
       random,
       handshakeTimeoutMs,
-      context: this.#createHandshakeContext(address.id),
+      context: this.#policy.createContext(address.id),
       onEnd: (result, socket) => {
-        this.#onDialResult(address.id, result);
+        this.#policy.onDialResult(address.id, result);
         return this.#onHandshakeResult(result, socket, { dialledId: address.id });
       },
     });
   }
 
-  get #hello(): Hello {
-    const isClusterWide = this.#clusterRecord.settings?.siblings !== undefined;
-    return isClusterWide ? { ...this.#baseHello, siblings: clusterWideSiblings } : this.#baseHello;
-  }
-
   get #protocolRange(): ProtocolRange {
     return (this.#options.protocolRange ?? protocolRangeAt)(this.#clusterRecord.level);
-  }
-
-  #createHandshakeContext(dialledId: NodeId | undefined): Omit<HandshakeContext, 'checkChannel'> {
-    const hello = (): Hello => this.#hello;
-    return {
-      // Use getters and functions, so that each handshake sees the current values.
-      get self() {
-        return hello();
-      },
-      protocolRange: () => this.#protocolRange,
-      cluster: this.#admission.cluster,
-      lineage: this.#admission.lineage,
-      onClusterId: ({ id, clusterId, log }) => {
-        const offer = { clusterId, disk: log.generation, knowsPeer: false };
-        if (dialledId === undefined) this.#considerClusterOffer(id, offer, 'inbound');
-      },
-      isSuspect: (id) => dialledId === undefined && this.#dialResults.isSuspect(id),
-      dialledId,
-      isMember: (id) => this.#peers.has(id),
-      remoteFingerprint: (id) => this.#peers.get(id)?.founding,
-      recordVersion: () => this.#clusterRecord.version,
-      classifyUnknownPeer: (clusterFingerprint) =>
-        classifyUnknownPeer(knownRegions(this.#clusterRecord), clusterFingerprint),
-      checkIncarnation: (peer) => this.#admission.check(peer, (known) => this.#isAlive(peer.id, known)),
-      persistIncarnation: (peer) => this.#admission.persist(peer),
-    };
-  }
-
-  /** Processes the result of an outbound handshake, which may reveal a member's cluster id. */
-  #onDialResult(id: NodeId, result: HandshakeResult): void {
-    if (this.#peers.get(id)?.founding === undefined) this.#dialResults.record(id, result);
-    if (result.kind === 'refused-by-peer') this.#considerClusterOffer(id, result.refusal.offer, 'outbound');
-  }
-
-  /**
-   * Passes a member's cluster id to the admission logic, which may adopt it. Ignores nodes of other regions, since each region has its own
-   * cluster id.
-   */
-  #considerClusterOffer(
-    id: NodeId,
-    offer: ClusterOffer | undefined,
-    direction: 'inbound' | 'outbound',
-  ): void {
-    const peer = this.#peers.get(id);
-    if (offer === undefined || peer === undefined || peer.founding !== undefined) return;
-    if (this.#admission.cluster?.offerClusterId(id, offer, direction) !== true) return;
-    for (const peerId of this.#connections.keys())
-      this.disconnect(peerId, 'this node has adopted a cluster id');
   }
 
   /**
@@ -480,7 +412,7 @@ export class TcpTransport implements Transport {
       }
       case 'refused-by-peer':
         // Identify the refusing node by its hello or, if it sent none, by the id that was dialled.
-        this.#reportRefusal(result.peer?.id ?? dialledId, result.refusal);
+        this.#policy.onRefusedBy(result.peer?.id ?? dialledId, result.refusal);
         this.#logThrottled(
           source,
           'warn',
@@ -533,22 +465,6 @@ export class TcpTransport implements Transport {
     this.#handler?.onConnected(peer);
     connection.receive(leftoverBytes);
     return connection;
-  }
-
-  #reportRefusal(
-    peerId: NodeId | undefined,
-    { code, known: knownIncarnation, recordVersion, offer }: HandshakeRefusal,
-  ): void {
-    if (peerId === undefined) return;
-    const clusterFingerprint = this.#peers.get(peerId)?.founding;
-    const region = this.#clusterRecord.regions?.others.find((other) => other.founding === clusterFingerprint);
-    // Acting on a refusal can shut this node down, so refusals from another cluster are only logged.
-    if (!isExpectedCluster(offer?.clusterId, { localId: this.#admission.cluster?.id, region })) return;
-    if (code === 'UNKNOWN_NODE' && recordVersion !== undefined)
-      this.#handler?.onRefusedAsUnknown(peerId, recordVersion);
-    if (knownIncarnation === undefined) return;
-    if (code === 'ROLLED_BACK' || code === 'ID_IN_USE')
-      this.#admission.onRefusedBy(peerId, { code, known: knownIncarnation });
   }
 
   /** Whether this incarnation of a peer is connected and was heard from recently. A dead process may leave its connection open. */

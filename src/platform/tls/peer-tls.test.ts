@@ -14,7 +14,7 @@ import type { NodeId } from '../../core/config.ts';
 import { networkLimits } from '../network-limits.ts';
 import { silentObserver, type Observer } from '../../ports/observer.ts';
 import { RecordingHandler } from '../../../test/support/ports/transport-contract.ts';
-import { encodePreface, encodeWelcome } from '../network/handshake-codec.ts';
+import { encodePreface, encodeWelcome } from '../../protocol/handshake/handshake-codec.ts';
 import { TlsCredentials } from './tls-credentials.ts';
 import type { PeerTls } from './peer-tls.ts';
 import { SystemClock } from '../system-clock.ts';

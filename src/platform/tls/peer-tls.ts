@@ -16,7 +16,7 @@ import { connect, type TLSSocket } from 'node:tls';
 import type { NodeId } from '../../core/config.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { HandshakeRefusal } from '../network/handshake-codec.ts';
+import type { HandshakeRefusal } from '../../protocol/handshake/handshake-codec.ts';
 import {
   acceptPlaintext,
   dialPlaintext,

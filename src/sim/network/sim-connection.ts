@@ -1,23 +1,25 @@
 /**
  * One simulated TCP connection between two nodes. It is tied to one incarnation of each node.
  *
- * The two ends learn at different times that the connection has opened or closed, so an end may send frames that never arrive. During the
- * handshake, each end validates and stores the peer's incarnation, as `platform/network/handshake.ts` does. The handshake waits for any
- * disk write that this requires.
+ * The two ends learn at different times that the connection has opened or closed, so an end may send frames that never arrive. The
+ * handshake applies the rules of real nodes, at the same steps as `protocol/handshake/handshake.ts`. Its messages are not encoded, and
+ * either end may dial.
  */
 
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
-import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
-import type { UnknownPeerInfo } from '../../core/ring/regions.ts';
-import type {
-  ClusterOffer,
-  LineageAdmission,
-  MemberIntroduction,
-  PeerInfo,
-  IncarnationRefusal,
-  TransportConfig,
-} from '../../ports/transport.ts';
+import type { PeerInfo } from '../../ports/transport.ts';
+import type { DialResult } from '../../protocol/handshake/dial-results.ts';
+import type { HandshakeRefusal, Hello } from '../../protocol/handshake/handshake-codec.ts';
+import type { HandshakePolicy } from '../../protocol/handshake/handshake-policy.ts';
+import {
+  checkClusterId,
+  checkHello,
+  createHello,
+  persistPeer,
+  toPeerInfoWithCluster,
+  type HandshakeContext,
+} from '../../protocol/handshake/handshake-rules.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -44,24 +46,12 @@ export interface ConnectionNetwork {
 /** The incarnation of a node at one end of a connection. */
 export interface Endpoint {
   readonly id: NodeId;
-  readonly self: PeerInfo;
   readonly maxLevel: number;
-  readonly record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
+  readonly policy: HandshakePolicy;
   readonly scope: Pick<ProcessScope, 'enter'>;
   readonly isListening: boolean;
-  introduceTo(peer: NodeId): MemberIntroduction;
-  lineageFor(peer: Endpoint): LineageAdmission | undefined;
-  isMember(id: NodeId): boolean;
-  classifyNonMember(nonMember: Endpoint): UnknownPeerInfo;
   isCompatibleWith(peer: Endpoint): boolean;
-  createOffer(peer: Endpoint): ClusterOffer | undefined;
-  considerOffer(peer: Endpoint, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void;
-  isSameCluster(peer: Endpoint): boolean;
-  checkIncarnation(peer: PeerInfo): IncarnationRefusal | undefined;
-  recordIncarnation(peer: PeerInfo): Promise<void> | undefined;
-  onRefused(peer: NodeId, refusal: IncarnationRefusal): void;
-  onUnknownToPeer(peer: NodeId, recordVersion: number): void;
-  accept(connection: SimConnection, end: ConnectionEnd, from: Endpoint): boolean;
+  accept(connection: SimConnection, end: ConnectionEnd, from: Endpoint, peerInfo: PeerInfo): boolean;
   onDialFailed(peer: NodeId): void;
   onFrame(from: Endpoint, frame: Uint8Array): void;
   onConnectionLost(connection: SimConnection, peer: Endpoint, reason: string): void;
@@ -69,6 +59,7 @@ export interface Endpoint {
 
 export interface ConnectionEnd {
   readonly endpoint: Endpoint;
+  readonly context: HandshakeContext;
   isOpen: boolean;
   /** When this end learns that the connection is open. */
   opensAtMicros: number;
@@ -97,7 +88,7 @@ export class SimConnection {
 
   constructor(network: ConnectionNetwork, dialer: Endpoint, acceptor: Endpoint) {
     this.#network = network;
-    this.ends = [createEnd(dialer), createEnd(acceptor)];
+    this.ends = [createEnd(dialer, acceptor.id), createEnd(acceptor, undefined)];
   }
 
   /** Whether the process at one end has died without closing the connection. */
@@ -136,68 +127,87 @@ export class SimConnection {
       this.#network.drawDelayMicros(acceptor.endpoint.id, dialer.endpoint.id);
     const { scheduler } = this.#network;
     scheduler.after(limits.handshakeTimeoutMs * 1_000, () => this.#failHandshake());
-    this.#sendHello(dialer, acceptor, drawForwardDelay(), () => {
-      this.#sendHello(acceptor, dialer, drawReturnDelay(), () => {
-        scheduler.after(drawForwardDelay(), () => this.#open(drawReturnDelay()));
+    this.#sendHello(dialer, drawForwardDelay(), (dialerHello) => {
+      this.#sendHello(acceptor, drawReturnDelay(), (acceptorHello) => {
+        this.#reportDial({ kind: 'open' });
+        scheduler.after(drawForwardDelay(), () =>
+          this.#open({ dialerHello, acceptorHello }, drawReturnDelay()),
+        );
       });
     });
   }
 
-  /**
-   * Delivers the hello message of `from` after a delay. The receiver validates and stores the sender's incarnation, and then `onAccepted` is
-   * called.
-   */
-  #sendHello(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, onAccepted: () => void): void {
-    const { scheduler } = this.#network;
-    const introduction = from.endpoint.introduceTo(to.endpoint.id);
-    scheduler.after(delayMicros, () => {
-      const { endpoint } = to;
+  /** Delivers the hello of `from` after a delay. Calls `onAdmitted` once the other end has validated it and stored its incarnation. */
+  #sendHello(from: ConnectionEnd, delayMicros: number, onAdmitted: (hello: Hello) => void): void {
+    const to = this.#otherEnd(from);
+    const hello = { ...createHello(from.context), report: from.context.lineage?.reportTo(to.endpoint.id) };
+    this.#network.scheduler.after(delayMicros, () => {
       if (!this.#canConnect(to)) return this.#failHandshake();
-      const delay = this.#network.drawDelayMicros(endpoint.id, from.endpoint.id);
-      const lineage = endpoint.lineageFor(from.endpoint);
-      lineage?.introduce(introduction);
-      if (to === this.ends[1])
-        endpoint.considerOffer(from.endpoint, from.endpoint.createOffer(endpoint), 'inbound');
-      if (!endpoint.isSameCluster(from.endpoint)) {
-        const offer = endpoint.createOffer(from.endpoint);
-        if (to === this.ends[1])
-          scheduler.after(delay, () => from.endpoint.considerOffer(endpoint, offer, 'outbound'));
-        return this.#failHandshake();
-      }
-      const isMember = endpoint.isMember(from.endpoint.id);
-      const { region, since: recordVersion } = isMember ? {} : endpoint.classifyNonMember(from.endpoint);
-      if (!isMember && region === undefined) {
-        // As over TCP, a node ignores a refusal from a cluster whose id it does not expect.
-        if (recordVersion !== undefined && from.endpoint.isSameCluster(endpoint))
-          scheduler.after(delay, () => from.endpoint.onUnknownToPeer(endpoint.id, recordVersion));
-        return this.#failHandshake();
-      }
-      if (!endpoint.isCompatibleWith(from.endpoint)) return this.#failHandshake();
-      if (lineage?.check(from.endpoint.id, to === this.ends[1] ? 'inbound' : 'outbound') !== undefined)
-        return this.#failHandshake();
-      const refusal = endpoint.checkIncarnation(from.endpoint.self);
-      if (refusal !== undefined) {
-        scheduler.after(delay, () => from.endpoint.onRefused(endpoint.id, refusal));
-        return this.#failHandshake();
-      }
-      const pendingWrite = isMember ? endpoint.recordIncarnation(from.endpoint.self) : undefined;
-      if (pendingWrite === undefined) onAccepted();
-      else void pendingWrite.then(onAccepted);
+      const returnDelayMicros = this.#network.drawDelayMicros(to.endpoint.id, from.endpoint.id);
+      // This stands for the negotiation of the protocol version, which precedes the hello.
+      if (!to.endpoint.isCompatibleWith(from.endpoint)) return this.#failHandshake();
+      const validate = (): boolean => {
+        const refusal = checkHello(hello, to.context);
+        if (refusal !== undefined) this.#refuse(from, refusal, returnDelayMicros);
+        return refusal === undefined;
+      };
+      if (!validate()) return;
+      const resume = (): void => {
+        if (this.#hasFailed || !to.endpoint.isListening) this.#failHandshake();
+        else if (validate()) onAdmitted(hello);
+      };
+      const pendingWrite = persistPeer(hello, to.context);
+      if (pendingWrite === undefined) onAdmitted(hello);
+      else void pendingWrite.then(resume);
     });
   }
 
-  #open(returnDelayMicros: number): void {
+  /** Ends the handshake, and delivers the other end's refusal to `refused` after a delay. */
+  #refuse(refused: ConnectionEnd, refusal: HandshakeRefusal, delayMicros: number): void {
+    const { endpoint } = refused;
+    const isDialerRefused = refused === this.ends[0];
+    this.#network.scheduler.after(delayMicros, () => {
+      endpoint.scope.enter(() => {
+        if (!endpoint.isListening) return;
+        if (isDialerRefused) this.#reportDial({ kind: 'refused-by-peer', refusal });
+        endpoint.policy.onRefusedBy(this.#otherEnd(refused).endpoint.id, refusal);
+      });
+    });
+    if (!isDialerRefused) this.#reportDial({ kind: 'refused' });
+    this.#hasFailed = true;
+    this.#abortDial();
+  }
+
+  #reportDial(result: DialResult): void {
+    const [dialer, acceptor] = this.ends;
+    dialer.endpoint.policy.onDialResult(acceptor.endpoint.id, result);
+  }
+
+  #open(
+    { dialerHello, acceptorHello }: { readonly dialerHello: Hello; readonly acceptorHello: Hello },
+    returnDelayMicros: number,
+  ): void {
     const [dialer, acceptor] = this.ends;
     const { scheduler } = this.#network;
     // Set this before notifying the acceptor, which may send immediately. Its frames must not arrive before the dialer's end is open.
     dialer.opensAtMicros = scheduler.nowMicros + returnDelayMicros;
-    const isOpen = this.#canConnect(dialer) && acceptor.endpoint.accept(this, acceptor, dialer.endpoint);
-    if (!isOpen) return this.#failHandshake();
+    if (!this.#canConnect(dialer) || !this.#openEnd(acceptor, dialerHello)) return this.#failHandshake();
     this.#isEstablished = true;
     scheduler.at(dialer.opensAtMicros, () => {
-      if (acceptor.isOpen && dialer.endpoint.accept(this, dialer, acceptor.endpoint)) return;
-      this.#abortHalfOpen();
+      if (!acceptor.isOpen || !this.#openEnd(dialer, acceptorHello)) this.#abortHalfOpen();
     });
+  }
+
+  /** Returns false if this end no longer accepts the peer, for example because it has adopted a cluster id since the hello. */
+  #openEnd(end: ConnectionEnd, peerHello: Hello): boolean {
+    const { endpoint, context } = end;
+    if (checkClusterId(peerHello, context) !== undefined) return false;
+    return endpoint.accept(
+      this,
+      end,
+      this.#otherEnd(end).endpoint,
+      toPeerInfoWithCluster(context, peerHello),
+    );
   }
 
   #canConnect(end: ConnectionEnd): boolean {
@@ -320,6 +330,7 @@ export class SimConnection {
   /** Aborts a failed handshake; has no effect on an open connection. */
   #failHandshake(): void {
     if (this.#hasFailed || this.#isEstablished) return;
+    this.#reportDial({ kind: 'failed' });
     this.#hasFailed = true;
     this.#abortDial();
   }
@@ -337,9 +348,14 @@ export class SimConnection {
   }
 }
 
-function createEnd(endpoint: Endpoint): ConnectionEnd {
+function createEnd(endpoint: Endpoint, dialledId: NodeId | undefined): ConnectionEnd {
   return {
     endpoint,
+    context: {
+      ...endpoint.policy.createContext(dialledId),
+      checkChannel: () => undefined,
+      mayEitherEndDial: true,
+    },
     isOpen: false,
     opensAtMicros: 0,
     lastArrivalMicros: 0,

@@ -8,15 +8,13 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { PeerAdmission, PeerInfo } from '../../ports/transport.ts';
 import type { Narrator } from '../narrator.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import { healthyLink, type BlockMode, type LinkConditions } from './link-conditions.ts';
 import { SimConnection, type ConnectionNetwork } from './sim-connection.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { SimTransport, type TransportNetwork } from './sim-transport.ts';
+import { SimTransport, type SimTransportOptions, type TransportNetwork } from './sim-transport.ts';
 import type { TraceLog } from '../kernel/trace-log.ts';
-import type { ProcessScope } from '../kernel/process-scope.ts';
 
 /** The range of the random timeout after which a silent connection is closed. */
 const idleTimeoutMicros = { min: 1_000_000, max: 6_000_000 };
@@ -61,20 +59,9 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   }
 
   /** Creates the transport for a new incarnation of a node. */
-  attach(options: {
-    readonly self: PeerInfo;
-    readonly scope: ProcessScope;
-    readonly admission?: PeerAdmission;
-    /** The nodes to connect to; by default all other members. */
-    readonly peers?: readonly NodeId[];
-    /** The version of the cluster record that lists the peers; by default the initial version. */
-    readonly record?: SimTransport['record'];
-    /** The highest compatibility level that this process supports; by default the latest. */
-    readonly maxLevel?: number | undefined;
-  }): SimTransport {
+  attach(options: SimTransportOptions): SimTransport {
     const { id } = options.self;
-    const { peers = this.members.filter((member) => member !== id) } = options;
-    const transport = new SimTransport({ ...options, network: this, peers });
+    const transport = new SimTransport(this, options);
     this.#transports.set(id, transport);
     for (const connection of this.#findOldConnections(id, transport)) {
       if (!this.isPairBlocked(connection)) {
@@ -97,10 +84,6 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
         this.#closeSoon(connection, resetMicrosMax, 'reset by peer');
       } else this.#closeOnTimeout(connection);
     }
-  }
-
-  transportOf(id: NodeId): SimTransport | undefined {
-    return this.#transports.get(id);
   }
 
   /** Sets the conditions of one direction; undefined restores the default conditions. */
@@ -207,8 +190,10 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   dial(from: SimTransport, to: NodeId): boolean {
     const target = this.#transports.get(to);
     // If two nodes dialled each other concurrently, they would get two connections. So the second attempt fails, and is retried later.
-    if (target === undefined || !target.isListening || target.isDialling(from.id)) return false;
-    if (this.getBlockMode(from.id, to) !== undefined || this.getBlockMode(to, from.id) !== undefined) {
+    if (target?.isListening === true && target.isDialling(from.id)) return false;
+    const isBlocked = (this.getBlockMode(from.id, to) ?? this.getBlockMode(to, from.id)) !== undefined;
+    if (target?.isListening !== true || isBlocked) {
+      from.policy.onDialResult(to, { kind: 'failed' });
       return false;
     }
     const connection = new SimConnection(this, from, target);

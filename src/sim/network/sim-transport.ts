@@ -5,24 +5,19 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
-import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
-import { initialVersion, knownRegions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
-import { classifyUnknownPeer, type UnknownPeerInfo } from '../../core/ring/regions.ts';
-import { isSameIncarnation } from '../../core/ring/incarnation.ts';
+import { initialVersion } from '../../core/ring/cluster-record.ts';
+import { isSameIncarnation, type IncarnationId } from '../../core/ring/incarnation.ts';
 import type {
   PeerAdmission,
-  ClusterOffer,
-  LineageAdmission,
-  MemberIntroduction,
   PeerInfo,
-  IncarnationRefusal,
   PeerIdentity,
   PeerEndpoint,
   TransportConfig,
   Transport,
   TransportHandler,
 } from '../../ports/transport.ts';
+import { HandshakePolicy, type HandshakeSettings } from '../../protocol/handshake/handshake-policy.ts';
 import { IncarnationCheck } from '../../replica/peers/identity/incarnation-check.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import { canEarlierReleaseRead } from './earlier-release.ts';
@@ -34,6 +29,7 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 export interface TransportNetwork {
   readonly scheduler: Scheduler;
   readonly random: SimRandom;
+  readonly members: readonly NodeId[];
   /** Called before each frame is sent. It may crash the sender, and the frame is then lost. */
   beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
   /** Starts connecting to a peer. Returns false if the attempt fails immediately. */
@@ -54,14 +50,38 @@ interface OpenPeer {
 /** Backoff before redialling after a failed or lost connection. It doubles from `min` up to `max`. */
 const redialRangeMicros = { min: 20_000, max: 1_000_000 };
 
-export class SimTransport implements Transport, Endpoint {
+/** The settings of a transport that is tested without a node. */
+const defaultSettings: HandshakeSettings = {
+  clusterName: 'simulated',
+  epoch: initialVersion,
+  fingerprint: 0,
+};
+
+/** The simulated network routes by id, and needs no address. */
+type SimPeer = Omit<PeerEndpoint, 'address'>;
+
+export interface SimTransportOptions {
   readonly self: PeerInfo;
   readonly scope: ProcessScope;
+  readonly settings?: HandshakeSettings;
+  /** Decides which incarnations of peers may connect. The default knows only the incarnations seen since this transport started. */
+  readonly admission?: PeerAdmission;
+  /** The nodes to connect to; by default all other members of the network. */
+  readonly peers?: readonly SimPeer[];
+  /** The version of the cluster record that lists the peers; by default the initial version. */
+  readonly record?: TransportConfig;
+  /** The highest compatibility level that this process supports; by default the latest. */
+  readonly maxLevel?: number | undefined;
+}
+
+export class SimTransport implements Transport, Endpoint {
+  readonly id: NodeId;
+  readonly scope: ProcessScope;
+  readonly policy: HandshakePolicy;
   readonly #network: TransportNetwork;
   readonly #admission: PeerAdmission;
-  #peerIds: readonly NodeId[];
-  /** The version of the cluster record that lists the current peers. */
-  record: TransportConfig & Partial<Pick<ClusterRecord, 'founding'>>;
+  #peers: ReadonlyMap<NodeId, SimPeer>;
+  #record: TransportConfig;
   /** The highest compatibility level that this node supports. */
   readonly maxLevel: number;
   readonly #openPeers = new Map<NodeId, OpenPeer>();
@@ -69,27 +89,26 @@ export class SimTransport implements Transport, Endpoint {
   readonly #diallingPeers = new Set<NodeId>();
   #handler: TransportHandler | undefined;
 
-  constructor(options: {
-    readonly self: PeerInfo;
-    readonly scope: ProcessScope;
-    /** Decides which incarnations of peers may connect. The default knows only the incarnations seen since this transport started. */
-    readonly admission?: PeerAdmission;
-    readonly network: TransportNetwork;
-    readonly peers: readonly NodeId[];
-    readonly record?: SimTransport['record'];
-    readonly maxLevel?: number | undefined;
-  }) {
-    this.self = options.self;
+  constructor(network: TransportNetwork, options: SimTransportOptions) {
+    const { self, settings = defaultSettings } = options;
+    const peers = options.peers ?? network.members.filter((id) => id !== self.id).map((id) => ({ id }));
+    this.id = self.id;
     this.scope = options.scope;
     this.#admission = options.admission ?? new IncarnationCheck();
-    this.#network = options.network;
-    this.#peerIds = options.peers;
-    this.record = options.record ?? { version: initialVersion, level: firstLevel };
+    this.#network = network;
+    this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
+    this.#record = options.record ?? { version: initialVersion, level: firstLevel };
     this.maxLevel = options.maxLevel ?? latestLevel;
-  }
-
-  get id(): NodeId {
-    return this.self.id;
+    this.policy = new HandshakePolicy({
+      self,
+      settings,
+      admission: this.#admission,
+      record: () => this.#record,
+      findPeer: (id) => this.#peers.get(id),
+      isAlive: (id, incarnation) => this.#isAlive(id, incarnation),
+      disconnectAll: (reason) => this.#disconnectAll(reason),
+      onRefusedAsUnknown: (peer, recordVersion) => this.#handler?.onRefusedAsUnknown(peer, recordVersion),
+    });
   }
 
   /** True if this transport has started and has not been stopped, and its process is alive. */
@@ -103,30 +122,27 @@ export class SimTransport implements Transport, Endpoint {
 
   start(handler: TransportHandler): Promise<void> {
     this.#handler = handler;
-    for (const peer of this.#peerIds) this.#dialLater(peer, redialRangeMicros.min);
+    for (const peer of this.#peers.keys()) this.#dialLater(peer, redialRangeMicros.min);
     return Promise.resolve();
   }
 
   setPeers(peers: readonly PeerEndpoint[], record: TransportConfig): void {
-    const previousIds = this.#peerIds;
-    this.record = record;
-    this.#peerIds = peers.map(({ id }) => id);
+    const previousPeers = this.#peers;
+    this.#record = record;
+    this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
     for (const [id, { connection, end, identity, maxLevel }] of [...this.#openPeers]) {
-      if (this.isMember(id) && identity.founding === undefined && maxLevel >= record.level) continue;
-      const reason = this.isMember(id)
+      if (this.#peers.has(id) && identity.founding === undefined && maxLevel >= record.level) continue;
+      const reason = this.#peers.has(id)
         ? 'the peer runs an earlier release'
         : 'the peer is no longer a member';
       this.#openPeers.delete(id);
       connection.closeFrom(end, reason);
       this.#handler?.onDisconnected(identity, reason);
-      if (this.isMember(id)) this.#dialLater(id, redialRangeMicros.max);
+      if (this.#peers.has(id)) this.#dialLater(id, redialRangeMicros.max);
     }
     if (!this.isListening) return;
-    for (const id of this.#peerIds) if (!previousIds.includes(id)) this.#dialLater(id, redialRangeMicros.min);
-  }
-
-  isMember(id: NodeId): boolean {
-    return this.#peerIds.includes(id);
+    for (const id of this.#peers.keys())
+      if (!previousPeers.has(id)) this.#dialLater(id, redialRangeMicros.min);
   }
 
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean {
@@ -160,103 +176,17 @@ export class SimTransport implements Transport, Endpoint {
 
   /** Whether a peer supports the compatibility level of the cluster. */
   isCompatibleWith(peer: Endpoint): boolean {
-    return peer.maxLevel >= this.record.level;
-  }
-
-  /** The cluster id that this node announces to a peer in the handshake; undefined if this node has no cluster id yet. */
-  createOffer(peer: Endpoint): ClusterOffer | undefined {
-    const { cluster } = this.#admission;
-    if (cluster?.id === undefined) return undefined;
-    return { clusterId: cluster.id, disk: this.self.log.generation, knowsPeer: cluster.knowsPeer(peer.self) };
-  }
-
-  introduceTo(peer: NodeId): MemberIntroduction {
-    const { cluster, lineage } = this.#admission;
-    return { ...this.self, clusterId: cluster?.id, report: lineage?.reportTo(peer) };
-  }
-
-  /** This node's lineage rules, if they apply to the peer: only to a member of this region. */
-  lineageFor(peer: Endpoint): LineageAdmission | undefined {
-    const isLocalMember = this.isMember(peer.id) && peer.record.founding === this.record.founding;
-    return isLocalMember ? this.#admission.lineage : undefined;
-  }
-
-  /** If this node has no cluster id yet, considers adopting the id that another member has announced. */
-  considerOffer(peer: Endpoint, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
-    const { cluster } = this.#admission;
-    if (offer === undefined || cluster === undefined || cluster.id !== undefined) return;
-    if (!this.isListening || !this.isMember(peer.id) || this.#findRegion(peer) !== undefined) return;
-    if (!cluster.offerClusterId(peer.id, offer, direction)) return;
-    for (const { connection, end } of [...this.#openPeers.values()]) {
-      connection.close(end, 'adopted a cluster id');
-      connection.closeFrom(end, 'adopted a cluster id');
-    }
-  }
-
-  /**
-   * Whether a peer announces the expected cluster id. Also returns true for a node from an unrelated cluster, because a later step of the
-   * handshake refuses such a node.
-   */
-  isSameCluster(peer: Endpoint): boolean {
-    const region = this.#findRegion(peer);
-    if (region === undefined && peer.record.founding !== this.record.founding) return true;
-    return isExpectedCluster(peer.createOffer(this)?.clusterId, {
-      localId: this.#admission.cluster?.id,
-      region,
-    });
-  }
-
-  #findRegion({ record }: Endpoint): UnknownPeerInfo['region'] {
-    return this.record.regions?.others.find(({ founding }) => founding === record.founding);
-  }
-
-  /** The reason to refuse a peer's incarnation; undefined if it is accepted. */
-  checkIncarnation(peer: PeerInfo): IncarnationRefusal | undefined {
-    return this.#admission.check(peer, (knownIncarnation) => {
-      const openPeer = this.#openPeers.get(peer.id);
-      if (openPeer === undefined || !isSameIncarnation(openPeer.identity, knownIncarnation)) return false;
-      const silentMs = (this.#network.scheduler.nowMicros - openPeer.lastFrameMicros) / 1_000;
-      return (
-        Math.min(silentMs, this.#handler?.unansweredMs?.(openPeer.identity) ?? Infinity) <
-        limits.peerSilenceMsMax
-      );
-    });
-  }
-
-  /** Stores a peer's incarnation. Returns a promise if the handshake must wait for a disk write, and otherwise undefined. */
-  recordIncarnation(peer: PeerInfo): Promise<void> | undefined {
-    return this.#admission.persist(peer);
-  }
-
-  /** Called when a peer has refused this incarnation. */
-  onRefused(peer: NodeId, refusal: IncarnationRefusal): void {
-    this.scope.enter(() => {
-      if (this.isListening) this.#admission.onRefusedBy(peer, refusal);
-    });
-  }
-
-  /** Decides how the handshake treats a non-member, such as a removed node or a node from another region. */
-  classifyNonMember({ record: { founding: clusterFingerprint } }: Endpoint): UnknownPeerInfo {
-    // Test transports without a cluster record all belong to one cluster.
-    if (clusterFingerprint === this.record.founding) return { since: this.record.version };
-    return classifyUnknownPeer(knownRegions(this.record), clusterFingerprint ?? 0);
-  }
-
-  /** Called when a peer has refused the connection because this node is not in the peer's member list. */
-  onUnknownToPeer(peer: NodeId, recordVersion: number): void {
-    this.scope.enter(() => {
-      if (this.isListening) this.#handler?.onRefusedAsUnknown(peer, recordVersion);
-    });
+    return peer.maxLevel >= this.#record.level;
   }
 
   /**
    * Accepts a connection to a peer, whichever end dialled it, and closes any older connection to that peer. Returns false if this process
    * is dead or paused, or has seen a later incarnation of the peer.
    */
-  accept(connection: SimConnection, end: ConnectionEnd, from: Endpoint): boolean {
+  accept(connection: SimConnection, end: ConnectionEnd, from: Endpoint, peerInfo: PeerInfo): boolean {
     this.#diallingPeers.delete(from.id);
     if (!this.isListening || this.scope.isPaused) return false;
-    if (this.#admission.check(from.self, () => false) !== undefined || !this.isCompatibleWith(from))
+    if (this.#admission.check(peerInfo, () => false) !== undefined || !this.isCompatibleWith(from))
       return false;
     const existing = this.#openPeers.get(from.id);
     if (existing !== undefined) {
@@ -265,15 +195,7 @@ export class SimTransport implements Transport, Endpoint {
       existing.connection.closeFrom(existing.end, 'replaced by a new connection');
       this.#handler?.onDisconnected(existing.identity, 'replaced by a new connection');
     }
-    const { id, incarnation, life: nonce } = from.self;
-    const { founding: clusterFingerprint } = from.record;
-    const isLocalRegion = this.isMember(from.id) || clusterFingerprint === undefined;
-    const identity: PeerIdentity = {
-      id,
-      incarnation,
-      life: nonce,
-      ...(isLocalRegion ? {} : { founding: clusterFingerprint }),
-    };
+    const { log: _, ...identity } = peerInfo;
     end.isOpen = true;
     const lastFrameMicros = this.#network.scheduler.nowMicros;
     this.#openPeers.set(from.id, { connection, end, identity, maxLevel: from.maxLevel, lastFrameMicros });
@@ -313,6 +235,21 @@ export class SimTransport implements Transport, Endpoint {
     this.#dialLater(peer, backoffMicros);
   }
 
+  #isAlive(id: NodeId, incarnation: IncarnationId): boolean {
+    const openPeer = this.#openPeers.get(id);
+    if (openPeer === undefined || !isSameIncarnation(openPeer.identity, incarnation)) return false;
+    const silentMs = (this.#network.scheduler.nowMicros - openPeer.lastFrameMicros) / 1_000;
+    const unansweredMs = this.#handler?.unansweredMs?.(openPeer.identity) ?? Infinity;
+    return Math.min(silentMs, unansweredMs) < limits.peerSilenceMsMax;
+  }
+
+  #disconnectAll(reason: string): void {
+    for (const { connection, end } of [...this.#openPeers.values()]) {
+      connection.close(end, reason);
+      connection.closeFrom(end, reason);
+    }
+  }
+
   #dialLater(peer: NodeId, meanDelayMicros: number): void {
     const { scheduler, random } = this.#network;
     scheduler.after(meanDelayMicros / 2 + random.below(meanDelayMicros), () => {
@@ -320,7 +257,7 @@ export class SimTransport implements Transport, Endpoint {
         !this.isListening ||
         this.#openPeers.has(peer) ||
         this.#diallingPeers.has(peer) ||
-        !this.isMember(peer)
+        !this.#peers.has(peer)
       )
         return;
       this.#diallingPeers.add(peer);

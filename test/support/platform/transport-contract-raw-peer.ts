@@ -14,7 +14,7 @@ import {
   HandshakeReader,
   type HandshakeMessage,
   type Hello,
-} from '../../../src/platform/network/handshake-codec.ts';
+} from '../../../src/protocol/handshake/handshake-codec.ts';
 
 export function nodeId(text: string): NodeId {
   assert.ok(isNodeId(text));

@@ -1,11 +1,8 @@
 /** Simulated clusters whose nodes file is edited to drop nodes, and later lists them again. */
 
 import assert from 'node:assert/strict';
-import type { TestContext } from 'node:test';
 import type { QuorumSettings } from '../../../src/core/config.ts';
 import { allTokens } from '../../../src/core/ring/token.ts';
-import type { Endpoint } from '../../../src/sim/network/sim-connection.ts';
-import { SimTransport } from '../../../src/sim/network/sim-transport.ts';
 import { id, until } from './membership-helpers.ts';
 import { asInProduction, isMerged, numbersTo, put, read, start } from './older-data.ts';
 import {
@@ -48,7 +45,7 @@ function defaultQuorum(size: number): QuorumSettings {
   return { n: Math.min(size, 3), r: Math.min(size, 2), w: Math.min(size, 2) };
 }
 
-/** Kills one node, and gives it a nodes file of its own that lists `numbers`. The test must have called `refuseOtherNodeLists`. */
+/** Kills one node, and gives it a nodes file of its own that lists `numbers`. */
 export function editOwnFile(harness: SimHarness, number: number, numbers: readonly number[]): void {
   const machine = harness.machine(number);
   const members = numbers.map((each) => ({ id: id(each), weight: 1, zone: '' }));
@@ -62,17 +59,6 @@ export async function rollOut(harness: SimHarness, numbers: readonly number[], s
     editOwnFile(harness, number, numbersTo(size));
     await start(harness, [number], 1);
   }
-}
-
-/** As in the real handshake, members with different node lists introduce themselves, and are then refused. */
-export function refuseOtherNodeLists(t: TestContext): void {
-  const { lineageFor } = SimTransport.prototype;
-  t.mock.method(SimTransport.prototype, 'lineageFor', function (this: SimTransport, peer: Endpoint) {
-    return lineageFor.call(this, { id: peer.id, record: this.record } as Endpoint);
-  });
-  t.mock.method(SimTransport.prototype, 'isCompatibleWith', function (this: SimTransport, peer: Endpoint) {
-    return peer.record.founding === this.record.founding;
-  });
 }
 
 /** Restarts the cluster with the nodes n1 to n`size`. */

@@ -14,7 +14,6 @@ import {
   churn,
   editOwnFile,
   manyKeys,
-  refuseOtherNodeLists,
   rollOut,
   runOnly,
   listApart,
@@ -185,7 +184,6 @@ for (const write of ['an atomic update', 'a plain write']) {
     withFastFloors(
       { partitions: 8, ...(write === 'an atomic update' && { timing: {} }) },
       async (harness) => {
-        refuseOtherNodeLists(t);
         const { cluster, world } = harness;
         await rollOut(harness, [1], 1);
         await put(harness, 1, { other: 'alone' });
@@ -211,9 +209,8 @@ for (const write of ['an atomic update', 'a plain write']) {
 }
 
 for (const hasWritten of [true, false]) {
-  test(`a member that has missed the return of a node ${hasWritten ? 'loses none of its later writes' : 'admits it if it has no later write'} [slow]`, (t) =>
+  test(`a member that has missed the return of a node ${hasWritten ? 'loses none of its later writes' : 'admits it if it has no later write'} [slow]`, () =>
     withFastFloors({ partitions: 8 }, async (harness) => {
-      refuseOtherNodeLists(t);
       await runWith(harness, 2, 3);
       relist(harness, 3);
       await start(harness, [2, 3], 3);
@@ -234,11 +231,10 @@ for (const hasWritten of [true, false]) {
     }));
 }
 
-test('a node that passes its check does not vouch for another whose return the members have missed [slow]', (t) =>
+test('a node that passes its check does not vouch for another whose return the members have missed [slow]', () =>
   withFastFloors(
     { nodes: 5, partitions: 32, hintedHandoff: false, quorumMode: 'strict' },
     async (harness) => {
-      refuseOtherNodeLists(t);
       const isOwner = (key: string, number: number): boolean =>
         harness.node(1).placementOf(bytes(key)).owners.includes(id(number));
       const key =

@@ -7,12 +7,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { id } from '../../../../test/support/replica/membership-helpers.ts';
 import { asInProduction, isMerged, numbersTo, start } from '../../../../test/support/replica/older-data.ts';
-import {
-  append,
-  editOwnFile,
-  floorLagMs,
-  refuseOtherNodeLists,
-} from '../../../../test/support/replica/shrunk-cluster.ts';
+import { append, editOwnFile, floorLagMs } from '../../../../test/support/replica/shrunk-cluster.ts';
 import {
   bytes,
   kill,
@@ -267,14 +262,13 @@ function describeNodes({ cluster }: SimHarness): string[] {
 const { SEED, SEEDS = 12 } = process.env;
 for (const seed of SEED === undefined ? seedSweep(Number(SEEDS), 2) : SEED.split(',').map(Number)) {
   const [nodes, hasClients] = [seed % 2 === 0 ? 3 : 5, seed % 3 !== 0];
-  test(`a random operator of ${nodes} nodes ${hasClients ? 'destroys no acknowledged write' : 'without clients splits no cluster'}, seed ${seed} [slow]`, (t) => {
+  test(`a random operator of ${nodes} nodes ${hasClients ? 'destroys no acknowledged write' : 'without clients splits no cluster'}, seed ${seed} [slow]`, () => {
     const options = {
       ...{ ...asInProduction, nodes, seed, partitions: 8 },
       started: seed % 5 < 2 ? 0 : nodes,
       quorumMode: seed % 7 < 3 ? 'strict' : 'sloppy',
       timing: seed % 11 < 4 ? {} : { floorMs: 1_000, floorLagMs },
     } as const;
-    refuseOtherNodeLists(t);
     return withSimCluster(options, async (harness) => {
       const { cluster, world } = harness;
       const operator = new Operator(harness);

@@ -10,7 +10,6 @@ import {
   listApart,
   longSeconds,
   manyKeys,
-  refuseOtherNodeLists,
   rollOut,
   storedText,
   withFastFloors,
@@ -38,9 +37,8 @@ async function startRollingEdit(harness: SimHarness): Promise<Record<string, str
 }
 
 for (const seed of seedSweep(3)) {
-  test(`an undone edit keeps no node apart that meets the edited nodes only after the dropped node is back, seed ${seed} [slow]`, (t) =>
+  test(`an undone edit keeps no node apart that meets the edited nodes only after the dropped node is back, seed ${seed} [slow]`, () =>
     withFastFloors({ nodes: 5, timing: {}, seed }, async (harness) => {
-      refuseOtherNodeLists(t);
       const { network } = harness.cluster;
       const values = await startRollingEdit(harness);
       network.partition([1, 2].map(id), [id(3)]);
@@ -57,9 +55,8 @@ for (const seed of seedSweep(3)) {
     }));
 
   for (const isN3Down of [false, true]) {
-    test(`an undone edit keeps no node apart${isN3Down ? ', although a member is down meanwhile' : ''}, seed ${seed} [slow]`, (t) =>
+    test(`an undone edit keeps no node apart${isN3Down ? ', although a member is down meanwhile' : ''}, seed ${seed} [slow]`, () =>
       withFastFloors({ nodes: 5, timing: {}, seed }, async (harness) => {
-        refuseOtherNodeLists(t);
         const values = await startRollingEdit(harness);
         if (isN3Down) kill(harness.machine(3));
         await rollOut(harness, [1, 2], 5);
@@ -71,9 +68,8 @@ for (const seed of seedSweep(3)) {
 }
 
 for (const when of ['before the edit', 'before a second edit']) {
-  test(`a member that was last heard ${when} counts as down, since it may have made updates [slow]`, (t) =>
+  test(`a member that was last heard ${when} counts as down, since it may have made updates [slow]`, () =>
     withFastFloors({ nodes: 5, timing: {} }, async (harness) => {
-      refuseOtherNodeLists(t);
       const { network } = harness.cluster;
       const key = manyKeys.find(
         (each) => harness.node(4).placementOf(bytes(each)).owners.toSorted().join() === 'n1,n4,n5',

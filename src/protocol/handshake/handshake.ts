@@ -36,10 +36,11 @@ import {
 } from './handshake-codec.ts';
 import {
   toPeerIdentity,
-  toPeerInfo,
   toPeerInfoWithCluster,
   checkClusterId,
   checkHello,
+  createHello,
+  persistPeer,
   type HandshakeContext,
 } from './handshake-rules.ts';
 
@@ -162,11 +163,7 @@ export class Handshake {
     this.#peerHello = hello;
     const refusal = checkHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
-    // Do not persist the incarnation of a node that is missing from the cluster record. Such a connection is
-    // used only to fetch the cluster record of the node's region, and the node reconnects afterwards.
-    const done = this.#context.isMember(hello.id)
-      ? this.#context.persistIncarnation(toPeerInfo(hello))
-      : undefined;
+    const done = persistPeer(hello, this.#context);
     if (done === undefined) return this.#admit(hello);
     this.#isPersisting = true;
     return { kind: 'persisting', done };
@@ -191,8 +188,7 @@ export class Handshake {
   }
 
   #sendHello(): void {
-    const { self, cluster } = this.#context;
-    this.#sendMessage(encodeHello(cluster?.id === undefined ? self : { ...self, clusterId: cluster.id }));
+    this.#sendMessage(encodeHello(createHello(this.#context)));
   }
 
   #sendLineage(): void {

@@ -38,6 +38,8 @@ export interface HandshakeContext {
   readonly refusal?: HandshakeRefusal;
   /** The node that this end dialled; undefined for an inbound connection. */
   readonly dialledId: NodeId | undefined;
+  /** True if the transport itself keeps two nodes from dialling each other at once, so that `shouldDial` does not apply. */
+  readonly mayEitherEndDial?: boolean;
   /** Whether the cluster record lists node `id`, either as a member or as a node of another region. */
   readonly isMember: (id: NodeId) => boolean;
   /** The fingerprint of the cluster of node `id`, if that node is in another region; otherwise undefined. */
@@ -60,6 +62,19 @@ export interface HandshakeContext {
 /** Whether `self` dials `peer`. The node with the smaller id dials, so that each pair has one connection. */
 export function shouldDial(self: NodeId, peer: NodeId): boolean {
   return self < peer;
+}
+
+/** This node's hello, with the cluster id that it has now. */
+export function createHello({ self, cluster }: HandshakeContext): Hello {
+  return cluster?.id === undefined ? self : { ...self, clusterId: cluster.id };
+}
+
+/**
+ * Persists the incarnation of an admitted peer; see `PeerAdmission.persist`. A node that is missing from the cluster record is left out. Its
+ * connection is used only to fetch the cluster record of its region, and it reconnects afterwards.
+ */
+export function persistPeer(hello: Hello, context: HandshakeContext): Promise<void> | undefined {
+  return context.isMember(hello.id) ? context.persistIncarnation(toPeerInfo(hello)) : undefined;
 }
 
 /** Validates a peer's hello. Returns the refusal to send, or undefined if the peer may connect. */
@@ -161,7 +176,8 @@ function checkNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
       : undefined;
   if (lineageProblem !== undefined) return refusal('NO_CLUSTER_ID', lineageProblem);
   // A node that the cluster record does not list is never dialled, so the rule that the smaller id dials does not apply to it.
-  if (dialledId === undefined && isMember && shouldDial(self.id, hello.id)) {
+  const mustDial = isMember && context.mayEitherEndDial !== true && shouldDial(self.id, hello.id);
+  if (dialledId === undefined && mustDial) {
     return refusal(
       'WRONG_DIRECTION',
       `${hello.id} must wait for ${self.id} to connect: the node with the smaller id opens the connection`,
@@ -223,7 +239,7 @@ export function toPeerInfoWithCluster(
 }
 
 /** Extracts the fields of a hello that determine whether this incarnation may connect. */
-export function toPeerInfo({ id, incarnation, life, log }: Hello): PeerInfo {
+function toPeerInfo({ id, incarnation, life, log }: Hello): PeerInfo {
   return { id, incarnation, life, log };
 }
 

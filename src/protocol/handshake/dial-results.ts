@@ -7,7 +7,12 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { HandshakeResult } from './socket-handshake.ts';
+import type { HandshakeRefusal } from './handshake-codec.ts';
+
+/** How an outbound handshake has ended. It has `failed` if neither end came to a decision. */
+export type DialResult =
+  | { readonly kind: 'open' | 'refused' | 'failed' }
+  | { readonly kind: 'refused-by-peer'; readonly refusal: HandshakeRefusal };
 
 export class DialResults {
   readonly #results = new Map<NodeId, 'pending' | 'unreachable' | 'with-id' | 'without-id'>();
@@ -18,7 +23,7 @@ export class DialResults {
   }
 
   /** Records the result of an outbound handshake. */
-  record(member: NodeId, outcome: HandshakeResult): void {
+  record(member: NodeId, outcome: DialResult): void {
     const hasId = outcome.kind === 'refused-by-peer' && outcome.refusal.offer !== undefined;
     this.#results.set(member, outcome.kind === 'failed' ? 'unreachable' : hasId ? 'with-id' : 'without-id');
   }
