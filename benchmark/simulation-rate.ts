@@ -4,7 +4,7 @@
  *   node benchmark/simulation-rate.ts [--rounds 5] [--seeds 40] [--json out.json]
  *
  * It measures two mixes: random plans generated from the seed, as in CI, and five nodes under the ordinary workload
- * (`src/sim/plans/benchmark-plan.ts`). Each round uses different seeds. The table shows the median, slowest and fastest rounds. The targets
+ * (`test/support/sim/benchmark-plan.ts`). Each round uses different seeds. The table shows the median, slowest and fastest rounds. The targets
  * are 3,000 client operations and 300 simulated seconds per CPU second.
  */
 
@@ -12,7 +12,7 @@ import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 
 import { inMacrotask } from '../src/sim/kernel/drain.ts';
-import { benchmarkPlan } from '../src/sim/plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../test/support/sim/benchmark-plan.ts';
 import { runSeed } from '../src/sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../src/sim/plans/swarm-plan.ts';
 import { computeSpread } from './suite/spread.ts';

@@ -8,6 +8,7 @@
  */
 
 import type { ClientRequest } from './failover.ts';
+import { overrideMethod, refusesOverride } from './fetch-resends.ts';
 import { createRedirectError, type StoreError } from './store-error.ts';
 import { toKeyFields, toValueFields } from './transaction.ts';
 
@@ -18,15 +19,11 @@ export function isConditionalWrite({ method, headers = {} }: ClientRequest): boo
 
 /** The `POST` that stands for a conditional `PUT` or `DELETE`. */
 export function toPost(write: ClientRequest): ClientRequest {
-  // `method` comes first, because a node names only the first parameter that it refuses.
-  const [keyPath, ...query] = write.path.split('?');
-  const path = [`${keyPath}?method=${write.method}`, ...query].join('&');
-  // Older nodes name the cause only in their message. For a key with siblings, they take every `POST` for an addition.
-  const fallback = ({ code, message }: StoreError): ClientRequest | undefined => {
-    if (message.includes('parameter "method"')) return toTransaction(write) ?? write;
-    return code === 'METHOD_NOT_ALLOWED' || message.includes('?add=') ? write : undefined;
+  const fallback = (error: StoreError): ClientRequest | undefined => {
+    if (error.message.includes('parameter "method"')) return toTransaction(write) ?? write;
+    return refusesOverride(error) ? write : undefined;
   };
-  return { ...write, method: 'POST', path, fallback };
+  return { ...overrideMethod(write), fallback };
 }
 
 /** The write as `POST /keys`; undefined if it has an option that transactions lack. */

@@ -20,7 +20,7 @@ interface Write {
 export function toUnresentForm<Request extends Write>(request: Request): Request {
   const { method, path } = request;
   if (isDeno && method === 'POST' && /^\/kv\/[^?]*\?add=/.test(path)) return withUnchunkedFallback(request);
-  return isBun && !resendsPost && (method === 'PUT' || method === 'DELETE') ? toPost(request) : request;
+  return isBun && !resendsPost && (method === 'PUT' || method === 'DELETE') ? toBunWrite(request) : request;
 }
 
 /** The options with which `fetch` sends a write at most once. They replace its `body`. */
@@ -38,23 +38,22 @@ function withUnchunkedFallback<Request extends Write>(request: Request): Request
 }
 
 /** compat(0.5.0): these nodes refuse `?method=`, and get the original request, on a new connection. */
-function toPost<Request extends Write>(request: Request): Request {
-  const { method, path } = request;
+function toBunWrite<Request extends Write>(request: Request): Request {
   const fallback = (error: StoreError): Request | undefined => (refusesOverride(error) ? request : undefined);
   // A 301 or 302 turns the `POST` into a `GET`, which succeeds if the redirect has dropped the query.
   const extractFailure = ({ status }: { readonly status: number }): object | undefined =>
     status === 204 ? undefined : { error: createRedirectError(status), isRetryable: false };
-  return { ...request, method: 'POST', path: overrideMethod(path, method), fallback, extractFailure };
+  return { ...overrideMethod(request), fallback, extractFailure };
 }
 
-/** The path of the `POST` that stands for a `PUT` or `DELETE`. */
-function overrideMethod(path: string, method: string): string {
+/** The `POST` that stands for a `PUT` or `DELETE`. */
+export function overrideMethod<Request extends Write>(request: Request): Request {
   // `method` comes first, because a node names only the first parameter that it refuses.
-  const [keyPath, ...query] = path.split('?');
-  return [`${keyPath}?method=${method}`, ...query].join('&');
+  const [keyPath, ...query] = request.path.split('?');
+  return { ...request, method: 'POST', path: [`${keyPath}?method=${request.method}`, ...query].join('&') };
 }
 
 /** Whether a node does not know `?method=`. For a key with siblings, such a node takes every `POST` for an addition. */
-function refusesOverride({ code, message }: StoreError): boolean {
+export function refusesOverride({ code, message }: StoreError): boolean {
   return code === 'METHOD_NOT_ALLOWED' || /parameter "method"|\?add=/.test(message);
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { benchmarkPlan } from '../../sim/plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { SeedRunner, type SeedReport } from './seed-runner.ts';
 import { sweepSeeds, type SweepOptions, type SweepResult } from './seed-sweep.ts';
 

@@ -51,7 +51,6 @@ export class HintedHandoff {
    * block later hints.
    */
   readonly #passes = new Map<NodeId, DeliveryPass>();
-  #deliveredCount = 0;
 
   constructor(options: {
     readonly nodeContext: NodeContext;
@@ -77,11 +76,6 @@ export class HintedHandoff {
         }),
       );
     }
-  }
-
-  /** The number of hints delivered since this object was created. */
-  get deliveredCount(): number {
-    return this.#deliveredCount;
   }
 
   /** The last delivery error of the first target that has one; empty if no target has an error. */
@@ -182,7 +176,6 @@ export class HintedHandoff {
       observer.count(refusal === 'STALE_VERSION' ? 'hints.stale' : 'hints.abandoned');
       return;
     }
-    this.#deliveredCount++;
     observer.count('hints.delivered');
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { checkRestartsAdmitted } from './restarts-are-admitted.ts';

@@ -1,6 +1,6 @@
 /** A Redis client on a simulated socket. It pipelines: commands that are sent in one event share one write. It never retries. */
 
-import { parseReplyAsJson } from '../../frontends/redis/protocol/reply-json.ts';
+import { losslessEncoding, ReplyReader } from '../../frontends/http/commands/redis-reply-json.ts';
 import type { RedisFrontend } from '../../frontends/redis/redis-server.ts';
 import type { Session } from '../../frontends/redis/session.ts';
 import { replyEnd } from './reply-framing.ts';
@@ -89,5 +89,6 @@ export function findErrorText(reply: unknown): string | undefined {
 }
 
 function toJson(reply: string): unknown {
-  return parseReplyAsJson(Buffer.from(reply, 'latin1'));
+  const chunks = new ReplyReader(Buffer.from(reply, 'latin1')).readJson(losslessEncoding);
+  return JSON.parse([...chunks].join(''));
 }

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { caches } from './caches.ts';
 
 test('caches stay within their size, and evicted keys never come back, whatever happens to the nodes [slow]', async () => {

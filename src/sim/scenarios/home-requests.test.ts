@@ -4,7 +4,7 @@ import { test } from 'node:test';
 
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { homeRequests } from './home-requests.ts';
 
 test('an update that is forwarded to the home region takes effect at most once, and its reply is correct [slow]', async () => {

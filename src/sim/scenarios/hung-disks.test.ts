@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { hungDisks } from './hung-disks.ts';
 
 test('Redis clients make progress while one disk hangs, and are not moved if all disks hang [slow]', async () => {

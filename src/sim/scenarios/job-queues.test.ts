@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { derivePlan } from '../plans/run-seed.ts';
 import { healthyJobQueues, jobQueues } from './job-queues.ts';
 

@@ -2,7 +2,7 @@
 
 import { test } from 'node:test';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { healthyPipelines, pipelines } from './pipelines.ts';
 

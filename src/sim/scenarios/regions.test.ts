@@ -4,7 +4,7 @@ import { test } from 'node:test';
 
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { regions } from './regions.ts';
 
 test('two regions converge after partitions and crashes, and either may lose its disks [slow]', async () => {

@@ -3,7 +3,7 @@
 import { test } from 'node:test';
 
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { siblings } from './siblings.ts';
 

@@ -6,7 +6,7 @@ import { sweep } from '../../../test/support/sweeps.ts';
 import { History } from '../clients/history.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import { runWorld } from '../kernel/simulation.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { createStoreOpener } from '../plans/run-seed.ts';
 import { runTrouble, sickNodes, troubleNames } from './sick-nodes.ts';
 import { sicknesses } from './sicknesses.ts';

@@ -3,7 +3,7 @@
 import { test } from 'node:test';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { smallDisks } from './small-disks.ts';
 
 test('full disks regain space when values are deleted, whatever happens to the nodes', async () => {

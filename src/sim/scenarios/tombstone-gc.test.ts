@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { inMacrotask } from '../kernel/drain.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { runSeed } from '../plans/run-seed.ts';
 import { withFastTombstoneGc } from './tombstone-gc.ts';

@@ -11,7 +11,7 @@ import { rebalancingPlan } from '../../../test/support/sim/rebalancing-plan.ts';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { upgradeStartLevels, emulateRelease, supportedEarlierLevels } from '../other-release.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 
 test('seeds draw upgrades from the first level and from the last two [slow]', async () => {
   const workload = { ...benchmarkPlan.workload, clients: 1, operationsPerClient: 5 };

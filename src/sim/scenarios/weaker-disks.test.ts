@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 import type { Violation } from '../checkers/violation.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import { History } from '../clients/history.ts';
-import { benchmarkPlan } from '../plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { runSeed, createStoreOpener } from '../plans/run-seed.ts';
 import { runWorld } from '../kernel/simulation.ts';
 import { noFaults } from '../plans/fault-kinds.ts';

@@ -1,7 +1,7 @@
 /** A fixed test plan for the `owners-move` scenario. Seed-generated plans are unsuitable, because they change whenever a fault is added. */
 
 import { noFaults } from '../../../src/sim/plans/fault-kinds.ts';
-import { benchmarkPlan } from '../../../src/sim/plans/benchmark-plan.ts';
+import { benchmarkPlan } from './benchmark-plan.ts';
 import { rebalancing } from '../../../src/sim/scenarios/rebalancing.ts';
 
 const faults = {

@@ -3,7 +3,7 @@
  */
 
 import { noFaults } from '../../../src/sim/plans/fault-kinds.ts';
-import { benchmarkPlan } from '../../../src/sim/plans/benchmark-plan.ts';
+import { benchmarkPlan } from './benchmark-plan.ts';
 import { settingsChange } from '../../../src/sim/scenarios/settings-change.ts';
 
 const faults = {

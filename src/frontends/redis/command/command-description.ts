@@ -13,12 +13,12 @@ import { keySpecsReply } from './key-specs.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from '../protocol/reply.ts';
 
 /** Flags that `COMMAND` reports in addition to `command.flags`, in output order. */
-const reportedFlags =
+export const reportedFlags =
   'denyoom blocking pubsub noscript no_auth allow_busy skip_slowlog skip_monitor no_mandatory_keys stale'.split(
     ' ',
   );
 /** Tips tell cluster-mode clients how to route a command, and how to merge the replies. */
-const tipPattern = /^(?:(?:request|response)_policy:\w+|nondeterministic_output(?:_order)?)$/;
+export const tipPattern = /^(?:(?:request|response)_policy:\w+|nondeterministic_output(?:_order)?)$/;
 
 const categoryByGroup: Partial<Readonly<Record<CommandGroup, string>>> = {
   'sorted-set': 'sortedset',
@@ -33,15 +33,6 @@ export const categories = (
   'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow blocking ' +
   'dangerous connection transaction scripting'
 ).split(' ');
-
-/** Whether `flag` is a valid annotation (flag, tip or ACL category) in a command definition. */
-export function isExtraFlag(flag: string): boolean {
-  return (
-    [...reportedFlags, 'secret', 'while_listening'].includes(flag) ||
-    tipPattern.test(flag) ||
-    categories.some((name) => flag === `@${name}`)
-  );
-}
 
 export function listCategories(command: Command): readonly string[] {
   const { group, extraFlags } = command;

@@ -1,10 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { getRequiredPermission } from './command.ts';
-import { isExtraFlag } from './command-description.ts';
+import { categories, reportedFlags, tipPattern } from './command-description.ts';
 import { commands } from './command-table.ts';
 import { defineCommand } from './define-command.ts';
 import { okReply } from '../protocol/reply.ts';
+
+/** Whether `flag` is a valid annotation (flag, tip or ACL category) in a command definition. */
+function isExtraFlag(flag: string): boolean {
+  return (
+    [...reportedFlags, 'secret', 'while_listening'].includes(flag) ||
+    tipPattern.test(flag) ||
+    categories.some((name) => flag === `@${name}`)
+  );
+}
 
 const oneKey = { first: 1, last: 1, step: 1 };
 const keysToEnd = { first: 1, last: -1, step: 1 };

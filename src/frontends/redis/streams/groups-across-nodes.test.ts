@@ -8,7 +8,7 @@ import { FaultInjector } from '../../../sim/fault-injector.ts';
 import { inMacrotask } from '../../../sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../sim/kernel/simulation.ts';
 import { noFaults } from '../../../sim/plans/fault-kinds.ts';
-import { benchmarkPlan } from '../../../sim/plans/benchmark-plan.ts';
+import { benchmarkPlan } from '../../../../test/support/sim/benchmark-plan.ts';
 import { createPlannedCluster } from '../../../sim/plans/planned-cluster.ts';
 import { createStoreOpener } from '../../../sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../../../sim/plans/swarm-plan.ts';

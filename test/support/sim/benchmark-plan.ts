@@ -1,11 +1,11 @@
 /** A fixed simulation plan for benchmarks and statistics: five nodes, a typical workload, and about one fault per second. */
 
-import { defaultTiming } from '../../core/config.ts';
-import { typicalDisk } from '../disk/disk-latency.ts';
-import { healthyLink } from '../network/link-conditions.ts';
-import { noFaults } from './fault-kinds.ts';
-import type { SwarmPlan } from './swarm-plan.ts';
-import { uniqueValueBytesMin } from '../clients/unique-value.ts';
+import { defaultTiming } from '../../../src/core/config.ts';
+import { typicalDisk } from '../../../src/sim/disk/disk-latency.ts';
+import { healthyLink } from '../../../src/sim/network/link-conditions.ts';
+import { noFaults } from '../../../src/sim/plans/fault-kinds.ts';
+import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
+import { uniqueValueBytesMin } from '../../../src/sim/clients/unique-value.ts';
 
 export const benchmarkPlan: SwarmPlan = {
   scenario: 'durable-writes',
