@@ -86,6 +86,14 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests: ['test/simulation/departed-clients.test.ts'],
   },
   {
+    name: 'departed-old-timestamp-refused',
+    guarantee: 'a plain write is not sent with a timestamp that is older than its timeout',
+    file: 'src/replica/requests/coordinator/request-sender.ts',
+    find: 'ageMs < Math.max(',
+    replace: '0 < Math.max(',
+    tests: ['test/simulation/departed-clients.test.ts'],
+  },
+  {
     name: 'departed-pause-hides-the-wait',
     guarantee: 'a client whose request waited out a pause has not left at once',
     file: 'src/frontends/operations/departure-timer.ts',
