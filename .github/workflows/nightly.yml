@@ -49,6 +49,9 @@ jobs:
       - name: 300 seeds of the random operator of two regions
         if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
         run: SEEDS=300 MINI_DYNAMO_TESTS=all npx node --test src/replica/regions/random-operator.test.ts
+      - name: 50 seeds of replicas that return together on old disks
+        if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
+        run: SEEDS=50 MINI_DYNAMO_TESTS=all npx node --test test/simulation/joint-rollbacks.test.ts
 
   deployment:
     runs-on: ubuntu-24.04

@@ -5,8 +5,9 @@ export function sweep<Case>(cases: readonly Case[], sampleSize = 1): readonly Ca
   return process.env['MINI_DYNAMO_SWEEPS'] === 'sample' ? cases.slice(0, sampleSize) : cases;
 }
 
-/** A `sweep` of the seeds from 1 to `count`. */
+/** A `sweep` of `count` seeds, which start at `FIRST_SEED` or at 1. */
 export function seedSweep(count: number, sampleSize = 1): readonly number[] {
-  const seeds = Array.from({ length: count }, (_, index) => index + 1);
+  const firstSeed = Number(process.env['FIRST_SEED'] ?? 1);
+  const seeds = Array.from({ length: count }, (_, index) => firstSeed + index);
   return sweep(seeds, sampleSize);
 }
