@@ -118,6 +118,14 @@ export const floorMutations: readonly Mutation[] = [
     tests: ['src/replica/replica-promise.test.ts'],
   },
   {
+    name: 'rebuild-drops-strays-against-a-lower-floor',
+    guarantee: 'a node with the highest floor drops its strays',
+    file: 'src/replica/repair/anti-entropy-session.ts',
+    find: 'this.#failedPartitions.has(partition) && !isPeerOutdated',
+    replace: 'this.#failedPartitions.has(partition)',
+    tests: ['test/simulation/joint-rollbacks.test.ts'],
+  },
+  {
     name: 'rebuild-passes-distrusted-replicas',
     guarantee: 'a node with the highest floor finishes its rebuild',
     file: 'src/replica/regions/region-anti-entropy.ts',

@@ -1,19 +1,23 @@
 /**
  * Several replicas return together on disks that are older than the tombstone floor, while clients read. No deleted key returns, and no later
- * key is lost. `SEEDS=50` runs more seeds.
+ * key is lost. `SEEDS=50` runs more seeds, and `FIRST_SEED` other ones.
  */
 
 import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
 import { test } from 'node:test';
 
 import type { World } from '../../src/sim/kernel/simulation.ts';
 import type { SimCluster } from '../../src/sim/sim-cluster.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { SimulatedRedis } from '../support/redis/simulated-redis.ts';
+import { loadPreviousRelease, withoutRelease } from '../support/releases/previous-release.ts';
+import { releases } from '../support/releases/release-list.ts';
 import { apiOf, areInSync, bytes, kill, second, withSimCluster } from '../support/replica/sim-harness.ts';
 import { first, withTwoRegions } from '../support/sim/two-regions.ts';
 import { seedSweep } from '../support/sweeps.ts';
 
+const seeds = seedSweep(Number(process.env['SEEDS'] ?? 2));
 const timing = { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 3_000 };
 const siblings = [{ prefix: 'siblings:', redis: 'newest' }] as const;
 const largeHash = Array.from({ length: 150 }, (_, index) => `field${index} ${'v'.repeat(100)}`).join(' ');
@@ -57,6 +61,14 @@ async function floorPasses({ home }: Rollback): Promise<void> {
   assert.ok(await home.waitUntil(hasPassed, 90 * second, second), 'the floor advances');
 }
 
+/** In a mixed cluster, each start picks a release at random. */
+function startOn(release: 'this release' | 'the earlier release', cluster: SimCluster, node: SimNode): void {
+  do {
+    if (node.isRunning) kill(node);
+    cluster.start(node);
+  } while (node.runsEarlierRelease !== (release === 'the earlier release'));
+}
+
 async function playRollback(rollback: Rollback): Promise<void> {
   const { world, cluster, nodes, hasHints = false, wipesLast = false, staggerMicros = 0 } = rollback;
   const random = world.random.fork('reads');
@@ -79,13 +91,17 @@ async function playRollback(rollback: Rollback): Promise<void> {
   if (rollback.isCutOff === true)
     cluster.network.partition([first(cluster).id], [nodes[0]?.id ?? assert.fail()]);
   for (const node of nodes.toReversed()) {
-    cluster.start(node);
+    startOn('this release', cluster, node);
     await readFor(staggerMicros);
   }
   await readFor(6 * second);
   if (rollback.isCutOff === true) cluster.network.heal();
-  await floorPasses(rollback);
+  await checkKeys(rollback);
+}
 
+async function checkKeys(rollback: Rollback): Promise<void> {
+  const { cluster } = rollback;
+  await floorPasses(rollback);
   assert.ok(areInSync({ cluster }));
   for (const node of cluster.nodes) {
     for (const key of [...deletedKeys, ...laterKeys]) {
@@ -95,7 +111,7 @@ async function playRollback(rollback: Rollback): Promise<void> {
   }
 }
 
-for (const seed of seedSweep(Number(process.env['SEEDS'] ?? 2))) {
+for (const seed of seeds) {
   for (const [title, nodeCount, variant] of [
     [
       'a replica that has dropped its strays meets one that has not',
@@ -112,12 +128,69 @@ for (const seed of seedSweep(Number(process.env['SEEDS'] ?? 2))) {
       ));
   }
 
-  test(`a follower whose nodes return on old disks one by one ends with the keys of its home, seed ${seed} [slow]`, () =>
-    withTwoRegions({ seed, timing, partitions: 16 }, async (regions) => {
-      const { world, eu, us } = regions;
-      await regions.join();
-      const staggerMicros = world.random.below(4 * second);
-      await playRollback({ world, home: eu, cluster: us, nodes: us.nodes, staggerMicros });
+  for (const [title, variant] of [
+    ['old disks', {}],
+    ['two old disks and an empty one', { wipesLast: true }],
+  ] as const) {
+    test(`a follower whose nodes return one by one on ${title} ends with the keys of its home, seed ${seed} [slow]`, () =>
+      withTwoRegions({ seed, timing, partitions: 16 }, async (regions) => {
+        const { world, eu, us } = regions;
+        await regions.join();
+        const staggerMicros = world.random.below(4 * second);
+        await playRollback({ world, home: eu, cluster: us, nodes: us.nodes, staggerMicros, ...variant });
+      }));
+  }
+}
+
+const lastRelease = releases.at(-1) ?? assert.fail();
+test(
+  'deleted keys stay deleted when two nodes are rebuilt from one that runs the last release',
+  { skip: withoutRelease(lastRelease) },
+  async (t) => {
+    const { nodes: earlierRelease, folder } = await loadPreviousRelease(lastRelease);
+    t.after(() => rm(folder, { recursive: true, force: true }));
+    for (const seed of seeds) {
+      await t.test(`seed ${seed}`, () =>
+        withSimCluster(
+          { seed, partitions: 8, timing, siblings, earlierRelease },
+          async ({ world, cluster }) => {
+            const [intactNode = assert.fail(), ...nodes] = cluster.nodes;
+            startOn('the earlier release', cluster, intactNode);
+            await world.sleep(5 * second);
+            await playRollback({ world, home: cluster, cluster, nodes, hasHints: seed % 2 === 0 });
+          },
+        ),
+      );
+    }
+  },
+);
+
+for (const peers of ['have purged', 'still have'] as const) {
+  test(`a node with the highest floor drops its strays if its peers ${peers} the tombstones [slow]`, () =>
+    withSimCluster({ partitions: 8, timing, siblings }, async ({ world, cluster }) => {
+      const node = cluster.nodes[2] ?? assert.fail();
+      const rollback = { world, home: cluster, cluster, nodes: [node] };
+      await runAll(rollback, createKeys('deleted'));
+      await world.sleep(second);
+      const disk = node.snapshotDisk();
+      await runAll(rollback, [...createKeys('later'), ...deletedKeys.map((key) => `DEL ${key}`)]);
+      await (peers === 'have purged' ? floorPasses(rollback) : world.sleep(second));
+      const floorMs = first(cluster).wallNow();
+      node.rollBackDisk(disk);
+      cluster.network.partition(
+        [node.id],
+        cluster.nodes.slice(0, 2).map(({ id }) => id),
+      );
+      await world.sleep(5 * second);
+      assert.ok(await cluster.startAll(10 * second));
+      // The node has raised floors of which no peer has heard, and damage has taken the end of its log.
+      const store = node.store ?? assert.fail();
+      await store.raiseFloors(Array.from({ length: 8 }, (_, partition) => ({ partition, floorMs })));
+      await store.recordLoss('damaged');
+      kill(node);
+      cluster.network.heal();
+      assert.ok(await cluster.startAll(10 * second));
+      await checkKeys(rollback);
     }));
 }
 

@@ -68,8 +68,10 @@ export async function dropStrays(options: {
   readonly client: AntiEntropyClient;
   readonly partition: number;
   readonly partitionCount: number;
+  /** The peer may have lost later versions, so those are dropped only if it has a newer version of their key. */
+  readonly trustedUpToMs: number;
 }): Promise<number> {
-  const { store, client, partition, partitionCount } = options;
+  const { store, client, partition, partitionCount, trustedUpToMs } = options;
   const floorMs = store.partitionFloor(partition);
   if (floorMs === 0) return 0;
   const partitionRange = merkleRange(merkleRoot(partition), partitionCount);
@@ -85,7 +87,7 @@ export async function dropStrays(options: {
     if (belowFloor.length > 0) {
       const remoteIds = await fetchVersionIds(client, { first: range.first, last: lastToken });
       const unlisted = belowFloor.filter((version) => !remoteIds.has(versionId(version)));
-      droppedCount += await store.dropStrays(partition, await confirmStrays(client, unlisted));
+      droppedCount += await store.dropStrays(partition, await confirmStrays(client, unlisted, trustedUpToMs));
     }
     range = listing.next === undefined ? undefined : { first: listing.next, last: partitionRange.last };
   }
@@ -99,6 +101,7 @@ export async function dropStrays(options: {
 async function confirmStrays(
   client: AntiEntropyClient,
   versions: readonly HashedVersion[],
+  trustedUpToMs: number,
 ): Promise<readonly HashedVersion[]> {
   const strays: HashedVersion[] = [];
   for (let start = 0; start < versions.length; start += limits.merkleTokensPerRequest) {
@@ -108,7 +111,8 @@ async function confirmStrays(
     const newestByToken = new Map([...tokens.keys()].map((name, index) => [name, summaries[index]?.newest]));
     for (const version of batch) {
       const newest = newestByToken.get(formatToken(version.token));
-      if (newest !== undefined && compareTimes(newest, version) !== 0) strays.push(version);
+      const order = newest === undefined ? 0 : compareTimes(newest, version);
+      if (order > 0 || (order < 0 && version.wallMs <= trustedUpToMs)) strays.push(version);
     }
   }
   return strays;
