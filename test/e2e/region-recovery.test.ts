@@ -1,9 +1,15 @@
 /** The remedies of docs/operations/regions.md for lost and restored regions, on real nodes. Each test starts and ends with linked regions. */
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
+
+import { Redis } from 'ioredis';
 
 import { formatAddress } from '../../src/program/address.ts';
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
@@ -16,8 +22,8 @@ import { waitTimeoutMs } from './wait-timeout.ts';
 let eu: TemporaryCluster;
 let us: TemporaryCluster;
 before(async () => {
-  eu = await startRegion('e1');
-  us = await startRegion('u1');
+  eu = await startRegion('e1', { groups: ['{}'] });
+  us = await startRegion('u1', { groups: ['{}'] });
   await Promise.all([eu.start(), us.start()]);
   await linkRegions(eu, us);
 });
@@ -94,6 +100,27 @@ async function followAdvice(refusal: string): Promise<string> {
   return output;
 }
 
+/** Runs `regions add` in `us`, and writes to `eu` after the command's first check. Resolves to the output. */
+async function addEuDuringWrite(): Promise<string> {
+  const proxy = createServer((request, response) => {
+    void text(request).then(async (body) => {
+      const isPost = request.method === 'POST';
+      if (isPost) await put(eu, 'raced');
+      const reply = await fetch(`http://${addressOf(eu)}${request.url}`, {
+        headers: { accept: 'application/json' },
+        ...(isPost && { method: 'POST', body }),
+      });
+      response.writeHead(reply.status).end(await reply.text());
+    });
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  try {
+    return await runCli(us, 'regions', 'add', 'eu', `127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  } finally {
+    proxy.close();
+  }
+}
+
 test('a restored home is rebuilt from its follower, as restore has warned', async () => {
   await put(eu, 'backed up');
   await untilBothHave('backed up');
@@ -104,6 +131,16 @@ test('a restored home is rebuilt from its follower, as restore has warned', asyn
   assert.match(await restore(eu), /undoes the restore[^]*regions remove us[^]*--here eu/);
   assert.match(await addUs(), /eu is being rebuilt with the writes and deletes of us/);
   await untilBothHave('later');
+});
+
+test('a write to a restored home during regions add is found before it reaches the follower', async () => {
+  await restore(eu);
+  assert.match(await addEuDuringWrite(), /^exit code 1: .*eu has been written to[^]*eu serves no reads/);
+  assert.equal((await fetch(`http://${addressOf(eu)}/kv/balance`)).status, 503);
+  assert.match(await addUs(), /^exit code 1: .*eu has been written to/);
+  assert.equal(await (await fetch(`http://${addressOf(us)}/kv/balance`)).text(), 'later');
+  assert.match(await addUs('--accept-loss'), /follows eu/);
+  await untilBothHave('raced');
 });
 
 test('a restored home that was written to overwrites its follower only with --accept-loss', async () => {
@@ -158,5 +195,26 @@ test('after all keys have moved, the new home is reported, and the lost follower
   assert.match(await runCli(eu, 'regions'), /^eu +this region, accepts the writes$/m);
   await wipe(us);
   assert.match(await addUs(), /follows eu/);
+  await untilBothHave('moved');
+});
+
+test('a smoke-tested region is added, unless one of its tombstones would delete a key', async () => {
+  const smokeTest = async (key: string): Promise<void> => {
+    await wipe(us);
+    const { host, port } = us.node('u1').address;
+    const redis = new Redis({ host, port });
+    try {
+      const keys = [key, 'other', '{group}member'];
+      await redis.multi(keys.map((name) => ['incr', name])).exec();
+      assert.equal(await redis.del(keys), keys.length);
+    } finally {
+      redis.disconnect();
+    }
+  };
+  await smokeTest('balance');
+  const refusal = await addUs();
+  assert.match(refusal, /^exit code 1: .*tombstones.*\nTo keep the data of eu/);
+  await smokeTest('hello');
+  assert.match(await followAdvice(refusal), /follows eu/);
   await untilBothHave('moved');
 });

@@ -2,11 +2,11 @@
 
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
-import { planLink, type LinkSide } from '../../core/ring/region-link.ts';
+import { planLink, type LinkPlan, type LinkSide } from '../../core/ring/region-link.ts';
+import type { RouteReply } from '../../program/api-client/routes.ts';
 import type { Address } from '../../program/address.ts';
 import { formatAddress } from '../../program/address.ts';
-import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
-import { formatLinkRefusal } from '../output/link-refusal-text.ts';
+import { formatLinkRefusal, type AddressedSide } from '../output/link-refusal-text.ts';
 import { formatRegionsTable } from '../output/regions-text.ts';
 import type { ClusterAdminClient } from '../options/cluster-admin-client.ts';
 import { waitUntil } from '../../program/wait-until.ts';
@@ -15,6 +15,7 @@ import { formatClusterCommand } from '../options/client-command.ts';
 import { parseNodeAddress, withExamples } from '../options/command-options.ts';
 import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
+import { askMembers, fetchStoredData } from '../options/region-reports.ts';
 import { printLine } from '../../program/terminal.ts';
 
 /**
@@ -63,20 +64,13 @@ export const regionsCommand = withExamples(
 
 async function show(options: InspectOptions & JsonOptions): Promise<void> {
   const admin = await createAdminClient(options);
-  const { nodes } = await admin.fetchCluster();
-  // Without a nodes file, only the address that has replied carries the TLS settings.
-  const tls = admin.address?.tls;
-  const pages = await Promise.all(
-    nodes.map(({ address }) =>
-      callRouteOrUndefined({ ...(tls && { tls }), ...address }, 'GET /cluster/regions'),
-    ),
-  );
-  const reports = pages.filter((page) => page !== undefined);
+  const members = await askMembers(admin, 'GET /cluster/regions');
+  const reports = members.flatMap(({ page }) => page ?? []);
   printText(options, formatRegionsTable(reports));
   printJson(options, {
     here: reports[0]?.here ?? null,
     home: reports[0]?.home ?? null,
-    nodes: nodes.map(({ id }, index) => ({ id, others: pages[index]?.others ?? null })),
+    nodes: members.map(({ id, page }) => ({ id, others: page?.others ?? null })),
   });
 }
 
@@ -105,7 +99,7 @@ async function add(
   if (localName === null)
     throw new UsageFailure('The local region has no name yet: set one with --here <name>.');
   const local = {
-    ...(await inspectRegion(admin)),
+    ...(await inspectRegion(admin, { other: remoteAdmin })),
     name: localName,
     admin,
     offer: localRegions.offer,
@@ -118,24 +112,13 @@ async function add(
     ? { config: `<nodes file of ${name}>` }
     : { config: options.config, addr };
   const remote = {
-    ...(await inspectRegion(remoteAdmin)),
+    ...(await inspectRegion(remoteAdmin, { other: admin })),
     name,
     admin: remoteAdmin,
     offer: remoteRegions.offer,
     formatCommand: (...args: readonly string[]) => formatClusterCommand(remoteOptions, ...args),
   };
-  const plan = planLink({ local, remote, acceptLoss });
-  if (plan.kind !== 'steps') throw new CommandFailure(formatLinkRefusal(plan, { local, remote }));
-  for (const step of plan.steps) {
-    await step.side.admin.request('POST /cluster/regions', {
-      here: step.side.name,
-      home: step.home,
-      is_empty: step.isEmpty,
-      // compat(0.7.0): that release rejects the field.
-      ...(step.acceptLoss && { accept_loss: true }),
-      other: { name: step.other.name, ...step.other.offer },
-    });
-  }
+  const plan = await link({ local, remote, acceptLoss });
   const role = plan.defaultHome === name ? 'is the home region of' : 'follows';
   const sync =
     plan.source === local
@@ -146,21 +129,60 @@ async function add(
   );
 }
 
+interface Region extends AddressedSide {
+  readonly admin: ClusterAdminClient;
+  readonly offer: RouteReply<'GET /cluster/regions'>['offer'];
+}
+
+/** Changes both cluster records. Throws `CommandFailure` if that could lose data. */
+async function link(request: {
+  readonly local: Region;
+  readonly remote: Region;
+  readonly acceptLoss: boolean;
+}): Promise<LinkPlan<Region>> {
+  const plan = planLink(request);
+  if (plan.kind !== 'steps') throw new CommandFailure(formatLinkRefusal(plan, request));
+  for (const { side, other, home, isEmpty, acceptLoss, rebuild } of plan.steps) {
+    await side.admin.request('POST /cluster/regions', {
+      here: side.name,
+      home,
+      is_empty: isEmpty,
+      // compat(0.7.0): that release rejects these fields.
+      ...(acceptLoss && { accept_loss: true }),
+      ...(rebuild && { rebuild }),
+      other: { name: other.name, ...other.offer },
+    });
+    if (!rebuild) continue;
+    await waitUntilFenced(side);
+    const fenced = { ...side, ...(await inspectRegion(side.admin, { other: other.admin })) };
+    const newRequest = { ...request, ...(side === request.local ? { local: fenced } : { remote: fenced }) };
+    const newPlan = planLink(newRequest);
+    if (newPlan.kind !== 'steps')
+      throw new CommandFailure(
+        `${formatLinkRefusal(newPlan, newRequest)}\nUntil then, ${side.name} serves no reads.`,
+      );
+  }
+  return plan;
+}
+
+async function waitUntilFenced({ name, admin }: Region): Promise<void> {
+  const isFenced = async (): Promise<boolean> =>
+    (await askMembers(admin, 'GET /cluster/regions')).every(({ page }) => page?.is_authoritative !== true);
+  if (await waitUntil(isFenced, { timeoutMs: stableWaitMsMax, intervalMs: 200 })) return;
+  throw new CommandFailure(
+    `Some nodes of ${name} have missed the change, so the regions were not connected. Repeat the command once its nodes reach each other.`,
+  );
+}
+
 async function inspectRegion(
   admin: ClusterAdminClient,
+  { other }: { readonly other: ClusterAdminClient },
 ): Promise<Omit<LinkSide, 'name'> & { readonly address: string }> {
-  const { page, nodes } = await admin.fetchCluster();
-  // Without a nodes file, only the address that has replied carries the TLS settings.
-  const tls = admin.address?.tls;
-  const pages = await Promise.all(
-    nodes.map(({ address }) =>
-      callRouteOrUndefined({ ...(tls && { tls }), ...address }, 'GET /cluster/regions'),
-    ),
-  );
+  const { page } = await admin.fetchCluster();
   return {
     address: admin.address === undefined ? '<host:port>' : formatAddress(admin.address),
     record: parseClusterRecord(JSON.stringify(page.record)),
-    data: pages.map((report) => report && { hasKeys: report.has_keys, hasNewWrites: report.has_new_writes }),
+    data: await fetchStoredData(admin, { other }),
   };
 }
 

@@ -42,10 +42,12 @@ export function formatLinkRefusal(
         'both-replaced': `Both ${local.name} and ${remote.name} were restored or re-created, so neither can be rebuilt from the other.`,
         removed: 'One of the regions has removed the other, or its backup is from an earlier link.',
         'not-empty':
-          'A new region must be empty, but this one has keys, or tombstones that are not purged yet.',
+          'A new region must be empty, but this one has keys, or tombstones that could delete keys of the other region.',
         'only-data': `Only ${refusal.candidates[0]?.name} has keys, so it cannot be filled from the other region.`,
       }[refusal.kind];
-      return [`${cause} Nothing was changed.`, ...refusal.candidates.map(formatKeeping)].join('\n');
+      return [`${cause} The regions were not connected.`, ...refusal.candidates.map(formatKeeping)].join(
+        '\n',
+      );
     }
     case 'unanswered':
       return (
@@ -56,7 +58,7 @@ export function formatLinkRefusal(
     case 'written':
       return [
         `${refusal.replaced.name} has been written to since it was restored or re-created. Those writes would overwrite the values in ` +
-          `${refusal.survivor.name}, so nothing was changed. To let them, repeat the command with --accept-loss. A region failover discards them instead.`,
+          `${refusal.survivor.name}, so the regions were not connected. To let them, repeat the command with --accept-loss. A region failover discards them instead.`,
         formatKeeping(refusal.survivor),
       ].join('\n');
   }

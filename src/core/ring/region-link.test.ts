@@ -42,7 +42,19 @@ const [eu, us] = [region('eu', 'intact', [written]), region('us', 'intact', [unc
 const homes = [{ prefix: '', home: 'us', from: 'eu', state: 'open', sinceMs: 1, term: 1 }] as const;
 
 for (const [title, one, other, expected] of [
-  ['a restored follower is rebuilt', eu, region('us', 'restored', [written]), 'us copies eu'],
+  ['a restored follower is rebuilt', eu, region('us', 'restored', [unchanged]), 'us copies eu'],
+  [
+    'a restored follower keeps its active-active writes',
+    eu,
+    region('us', 'restored', [written], { homes: [{ ...homes[0], prefix: 'cart:', home: 'any' }] }),
+    'us copies eu',
+  ],
+  [
+    'a follower with writes from before an unfinished link is refused',
+    eu,
+    region('us', 'restored', [written]),
+    'not-empty: keep eu',
+  ],
   [
     'a re-created follower with keys is refused',
     eu,
@@ -104,6 +116,14 @@ for (const [title, one, other, expected] of [
     assert.deepEqual([describePlan(one, other), describePlan(other, one)], [expected, expected]);
   });
 }
+
+test('a re-created home on release 0.7.0 is sent no option that it would reject', () => {
+  const local = region('eu', 're-created', [{ hasKeys: undefined, hasNewWrites: undefined }]);
+  for (const acceptLoss of [false, true]) {
+    const plan = planLink({ local, remote: us, acceptLoss });
+    assert.ok(plan.kind === 'steps' && plan.steps.every((step) => !step.acceptLoss && !step.rebuild));
+  }
+});
 
 test('--accept-loss reconnects a home with new writes, but not two restored regions', () => {
   const home = region('eu', 'restored', [written]);

@@ -4,6 +4,9 @@
  *
  * A region that was restored or re-created has a new cluster id. It is "replaced" as long as the other region lists its former id. A replaced
  * region is rebuilt from the other one, which therefore must not be replaced too: neither could tell a deleted key from one that it has missed.
+ *
+ * Clients may write between the plan and its steps. So the first step fences the region that is to be filled: its nodes stop serving reads and
+ * atomic updates. The plan is then made again with their new reports, and only the second step lets the other region accept them as peers.
  */
 
 import { knownRegions, type ClusterRecord } from './cluster-record.ts';
@@ -16,6 +19,8 @@ export interface StoredData {
   readonly hasKeys: boolean | undefined;
   /** Whether a member has coordinated a write on its current disk. After a restore, such a write is newer than the backup. */
   readonly hasNewWrites: boolean | undefined;
+  /** Whether the node is authoritative for any partition, and so can vote in atomic updates. */
+  readonly isAuthoritative?: boolean | undefined;
 }
 
 export interface LinkSide {
@@ -33,6 +38,8 @@ export interface LinkStep<Side> {
   readonly home: string;
   readonly isEmpty: boolean;
   readonly acceptLoss: boolean;
+  /** Whether the step fences `side`, which must then be checked for writes again. */
+  readonly rebuild: boolean;
 }
 
 export type LinkRefusal<Side> =
@@ -79,18 +86,31 @@ export function planLink<Side extends LinkSide>(options: {
     isReplaced(target, source) && regions !== undefined && isHomeOfAnyKey(regions, target.name);
   const isUnlinked = targetRegions === undefined;
   const isWritten = target.data.some((node) => (isUnlinked ? node?.hasKeys : node?.hasNewWrites) === true);
+  const isAdmitted = sourceRegions !== undefined && !isReplaced(target, source);
+  // A region that has only ever followed coordinates no writes, so it took any such write before the first step.
+  const mustBeEmpty = isUnlinked || (!isAdmitted && targetRegions.homes === undefined);
   const mergesWrites = isReplacedHome && acceptLoss;
-  if (isWritten && (isUnlinked || isReplacedHome) && !mergesWrites && !sidesWithKeys.includes(source))
+  if (isWritten && (mustBeEmpty || isReplacedHome) && !mergesWrites && !sidesWithKeys.includes(source))
     return { kind: 'only-data', candidates };
   if (isReplacedHome && !acceptLoss && (isWritten || target.data.includes(undefined)))
     return { kind: isWritten ? 'written' : 'unanswered', replaced: target, survivor: source };
   // The target's own check lists only live keys, but its tombstones would delete keys of the source.
-  if (isWritten && isUnlinked && !mergesWrites) return { kind: 'not-empty', candidates: [source] };
+  if (isWritten && mustBeEmpty && !mergesWrites) return { kind: 'not-empty', candidates: [source] };
 
-  // The target comes first. If it is new, it then stops serving, and waits for the source's data.
+  // compat(0.7.0): that release rejects both options.
+  const reports = target.data.filter((node) => node !== undefined);
+  const hasOptions = reports.length > 0 && reports.every(({ hasKeys }) => hasKeys !== undefined);
+  const rebuild = hasOptions && !isAdmitted && !mergesWrites && (isUnlinked || isReplacedHome);
   const steps = [
-    { side: target, other: source, home, isEmpty: true, acceptLoss: mergesWrites && isUnlinked },
-    { side: source, other: target, home, isEmpty: false, acceptLoss: false },
+    {
+      side: target,
+      other: source,
+      home,
+      isEmpty: true,
+      acceptLoss: hasOptions && mergesWrites && isUnlinked,
+      rebuild,
+    },
+    { side: source, other: target, home, isEmpty: false, acceptLoss: false, rebuild: false },
   ];
   return { kind: 'steps', steps, source, defaultHome: sourceRegions ? defaultHomeOf(sourceRegions) : home };
 }

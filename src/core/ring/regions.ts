@@ -76,7 +76,10 @@ export interface Regions {
   readonly home: string;
   /** Prefixes with their own home region, sorted by prefix. */
   readonly homes?: readonly PrefixHome[];
-  /** Whether this region was empty when it was linked to the other regions, and copied their data. */
+  /**
+   * Whether this region copied the other regions' data when it was linked or reconnected. A node that sees the flag being set stops being
+   * authoritative until it has fetched that data.
+   */
   readonly beganEmpty?: boolean;
   readonly others: readonly RemoteRegion[];
   readonly former?: readonly RemovedRegion[];

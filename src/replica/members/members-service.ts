@@ -43,7 +43,7 @@ export interface MembersServiceOptions {
   /** The highest timestamp that this node has seen, in wall-clock milliseconds. */
   readonly lastTimestampMs: () => number;
   readonly createHintGuard: () => Promise<HintGuard>;
-  readonly regions: Pick<RegionsServiceOptions, 'peers' | 'scan' | 'storedData'>;
+  readonly regions: Pick<RegionsServiceOptions, 'peers' | 'scan' | 'storedData' | 'listDeletedKeys'>;
 }
 
 export class MembersService implements MembersApi {

@@ -362,7 +362,7 @@ export class Membership {
   }
 
   async #switchToLatest(): Promise<void> {
-    const { config, file, clock, observer, switchTo, onRemoved, resetFloors } = this.#options;
+    const { config, file, clock, observer, switchTo, onRemoved } = this.#options;
     while (this.#latestRecord.version > this.#record.version && !this.#stopController.signal.aborted) {
       const record = this.#latestRecord;
       const includesSelf = (members: ClusterRecord['removed']): boolean =>
@@ -388,8 +388,9 @@ export class Membership {
         observer.log('warn', 'members.removed', message);
       }
       const placement = toPlacement(record, config.quorum.n);
-      // A region that starts empty must fetch all its data.
-      const needsFullSync = record.regions?.beganEmpty === true && this.#record.regions === undefined;
+      // A new or restored region must fetch all its data. Only the floors of a restored one are valid for that data.
+      const needsFullSync = record.regions?.beganEmpty === true && this.#record.regions?.beganEmpty !== true;
+      const resetFloors = this.#record.regions === undefined ? this.#options.resetFloors : undefined;
       const toNextState = ({
         vouched: authoritativePartitions,
         lineage,

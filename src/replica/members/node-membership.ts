@@ -5,6 +5,7 @@ import type { StoredData } from '../../core/ring/region-link.ts';
 import type { KeyValueApi } from '../node-api.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { PeerLiveness } from '../peers/peer-liveness.ts';
+import { listDeletedKeys } from '../regions/deleted-keys.ts';
 import { createHintGuard } from '../regions/failover-hints.ts';
 import { HomeMoves } from '../regions/home-moves.ts';
 import type { NodeServices, EpochState } from '../epoch-state.ts';
@@ -55,6 +56,9 @@ export function createMembership(
   const storedData = (): StoredData => ({
     hasKeys: store.status().keys > 0,
     hasNewWrites: membership.record.members.some(({ id }) => store.knowsActor(actorOf(id))),
+    isAuthoritative: membership.record.owners.some((_, partition) =>
+      epochState().authority.isAuthoritative(partition),
+    ),
   });
   const service = new MembersService({
     ...peerQueries,
@@ -65,7 +69,12 @@ export function createMembership(
     lastTimestampMs: () => nodeClock.last.wallMs,
     createHintGuard: () =>
       createHintGuard({ nodeContext: epochState().nodeContext, store, regions }, membership.record),
-    regions: { peers: regions, scan: (from) => scan({ from, limit: 1 }), storedData },
+    regions: {
+      peers: regions,
+      scan: (from) => scan({ from, limit: 1 }),
+      storedData,
+      listDeletedKeys: () => listDeletedKeys(store),
+    },
   });
   return { membership, service };
 }

@@ -1,7 +1,7 @@
 /**
  * An operator restores, wipes, removes and adds regions, and moves homes, while clients write and delete. The operator follows the advice of
  * each refusal, and finishes by reconnecting. Both regions then have every write and delete, except those that no disk holds any more, or
- * that the operator has discarded. `SEEDS=300` runs more seeds, and `SEED=7,9` only those.
+ * that the operator has discarded. `SEEDS=300` runs more seeds, from `FIRST_SEED` on, and `SEED=7,9` only those.
  */
 
 import assert from 'node:assert/strict';
@@ -234,7 +234,16 @@ class Operator {
       side,
       request: { ...step, here: side.name, other: { name: other.name, ...other.api.offer() } },
     }));
-    for (const { side, request } of requests) await side.api.connect(request);
+    for (const { side, request } of requests) {
+      await side.api.connect(request);
+      if (!request.rebuild) continue;
+      await this.#harness.world.sleep(2 * second);
+      assert.ok(
+        side.data.every((node) => node?.isAuthoritative === false),
+        'the first step fences the region',
+      );
+      assert.equal(planLink({ local, remote: this.#otherThan(local), acceptLoss }).kind, 'steps');
+    }
     await this.#awaitMerge({ source, target, acceptLoss });
   }
 

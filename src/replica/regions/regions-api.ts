@@ -5,6 +5,7 @@ import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { StoredData } from '../../core/ring/region-link.ts';
 import type { RemoteRegion, RegionOffer, Regions } from '../../core/ring/regions.ts';
 import type { RegionLag } from '../../protocol/messages.ts';
+import type { DeletedKey } from './deleted-keys.ts';
 import type { HomeApi } from './home-forwarder.ts';
 
 /** The state of another region, for operators. */
@@ -39,6 +40,8 @@ export interface ConnectRegionRequest {
   readonly isEmpty: boolean;
   /** Allows the new region to have keys. They are merged with those of the other cluster, and the last write wins. */
   readonly acceptLoss?: boolean;
+  /** Makes a region that is reconnected stop serving reads and atomic updates until it has fetched the other region's data. */
+  readonly rebuild?: boolean;
 }
 
 export interface RegionsApi {
@@ -49,6 +52,8 @@ export interface RegionsApi {
   offer(): RegionOffer;
   /** Describes this node's store. */
   storedData(): StoredData;
+  /** The deleted keys in this node's store; undefined if it has any value, or too many to list. */
+  listDeletedKeys(): Promise<readonly DeletedKey[] | undefined>;
   /** See `Transport.listUnknownNodes`. */
   listUnknownNodes(): readonly NodeId[];
   status(): readonly RegionReport[];

@@ -55,6 +55,7 @@ export interface RegionsServiceOptions {
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
   readonly storedData: () => StoredData;
+  readonly listDeletedKeys: RegionsApi['listDeletedKeys'];
   readonly lastTimestampMs: () => number;
   readonly createHintGuard: () => Promise<HintGuard>;
 }
@@ -94,6 +95,10 @@ export class RegionsService implements RegionsApi {
     return this.#options.storedData();
   }
 
+  listDeletedKeys(): ReturnType<RegionsApi['listDeletedKeys']> {
+    return this.#options.listDeletedKeys();
+  }
+
   listUnknownNodes(): readonly NodeId[] {
     return this.#options.peers.listUnknownNodes();
   }
@@ -111,6 +116,7 @@ export class RegionsService implements RegionsApi {
     other: remoteRegion,
     isEmpty,
     acceptLoss = false,
+    rebuild = false,
   }: ConnectRegionRequest): Promise<ClusterRecord> {
     const { membership } = this.#options;
     const { name, founding: foundingId, nodes, version: linkedInVersion } = remoteRegion;
@@ -123,6 +129,7 @@ export class RegionsService implements RegionsApi {
       regions.home === home &&
       regions.others.some((region) => region.name === name && region.founding === foundingId);
     if (isConnected(membership.record)) {
+      if (rebuild) await this.#startRebuild();
       return await membership.change((record) =>
         isConnected(record) ? applyReconnect(record, remoteRegion) : record,
       );
@@ -171,6 +178,19 @@ export class RegionsService implements RegionsApi {
       };
       return withRegions(record, regions, { siblings, groups, wholeGroups: migratedGroups });
     });
+  }
+
+  /** Nodes react when `beganEmpty` becomes set, so a flag from the first link is cleared before that. */
+  async #startRebuild(): Promise<void> {
+    for (const isSet of [false, true]) {
+      await this.#options.membership.change((record) => {
+        if (record.regions === undefined) return record;
+        const { beganEmpty = false, ...regions } = record.regions;
+        return beganEmpty === isSet
+          ? record
+          : withRegions(record, { ...regions, ...(isSet && { beganEmpty: true }) });
+      });
+    }
   }
 
   async moveKeys(

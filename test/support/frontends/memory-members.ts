@@ -61,7 +61,8 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
         settings: { siblings: [], groups: [], wholeGroups: [], ...record.settings },
       }),
       listUnknownNodes: () => [],
-      storedData: () => ({ hasKeys: false, hasNewWrites: false }),
+      storedData: () => ({ hasKeys: false, hasNewWrites: false, isAuthoritative: true }),
+      listDeletedKeys: () => Promise.resolve([]),
       status: () =>
         (record.regions?.others ?? []).map((region) => ({
           ...region,

@@ -24,6 +24,7 @@ test('regions are added and removed over HTTP, and an invalid name is refused wi
     offer: alone.offer,
     has_keys: false,
     has_new_writes: false,
+    is_authoritative: true,
     unknown_nodes: [],
   });
   const nodes = [{ id: 'u1', address: '127.0.0.1:9011' }];

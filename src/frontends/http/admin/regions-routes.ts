@@ -10,6 +10,7 @@ import type { RegionOffer } from '../../../core/ring/regions.ts';
 import { partitionerNames } from '../../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { RegionReport } from '../../../replica/regions/regions-api.ts';
+import { toKeyFields } from '../../values/json-key.ts';
 import { integerSchema } from '../validate-input.ts';
 import { replyToChange } from './members-routes.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
@@ -57,6 +58,7 @@ const addRegionSchema = z.strictObject({
   home: name,
   is_empty: z.boolean(),
   accept_loss: z.boolean().exactOptional(),
+  rebuild: z.boolean().exactOptional(),
   other: z.strictObject({ name, ...offerFields }),
 });
 const removeRegionSchema = z.strictObject({ name, accept_loss: z.boolean().exactOptional() });
@@ -67,7 +69,7 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
     route('GET /cluster/regions', 'monitor', () => {
       const here = regions.regions?.here ?? null;
       const home = regions.regions === undefined ? null : defaultHomeOf(regions.regions);
-      const { hasKeys, hasNewWrites } = regions.storedData();
+      const { hasKeys, hasNewWrites, isAuthoritative } = regions.storedData();
       const offer: RegionOffer = regions.offer();
       return json({
         here,
@@ -76,7 +78,14 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
         offer,
         has_keys: hasKeys,
         has_new_writes: hasNewWrites,
+        is_authoritative: isAuthoritative,
         unknown_nodes: regions.listUnknownNodes(),
+      });
+    }),
+    route('GET /debug/deleted-keys', 'admin', async () => {
+      const deletedKeys = await regions.listDeletedKeys();
+      return json({
+        keys: deletedKeys?.map(({ key, wallMs }) => ({ ...toKeyFields(key), ts: wallMs })) ?? null,
       });
     }),
     routeWithBody('POST /cluster/regions', 'admin', addRegionSchema, ({ body, exchange }) =>

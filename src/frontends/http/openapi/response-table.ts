@@ -64,6 +64,7 @@ const regionsSchema = z.object({
   /** Releases before 0.8.0 omit these fields. */
   has_keys: z.boolean().optional(),
   has_new_writes: z.boolean().optional(),
+  is_authoritative: z.boolean().optional(),
   unknown_nodes: z.array(z.string()).optional(),
 });
 
@@ -112,6 +113,9 @@ export const responseTable = {
   'POST /debug/backup': jobSchema,
   'POST /debug/backup/moment': z.object({ is: z.boolean() }),
   'GET /debug/cluster': clusterStatsSchema,
+  'GET /debug/deleted-keys': z.object({
+    keys: z.array(z.looseObject({ key: z.string().optional(), ts: z.number() })).nullable(),
+  }),
   'GET /debug/figures': statsSchema,
   'GET /debug/compact': jobProgressSchema,
   'POST /debug/compact': jobSchema,

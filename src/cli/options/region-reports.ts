@@ -1,0 +1,55 @@
+/** Asks every node of a cluster about its regions and its data, for `mini-dynamo regions`. */
+
+import type { LinkSide } from '../../core/ring/region-link.ts';
+import type { RouteName, RouteReply } from '../../program/api-client/routes.ts';
+import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
+import type { ClusterAdminClient } from './cluster-admin-client.ts';
+
+/** Each member's reply; undefined for a member that did not answer, or does not have the route. */
+export async function askMembers<Name extends RouteName>(
+  admin: ClusterAdminClient,
+  route: Name,
+): Promise<readonly { readonly id: string; readonly page: RouteReply<Name> | undefined }[]> {
+  const { nodes } = await admin.fetchCluster();
+  // Without a nodes file, only the address that has replied carries the TLS settings.
+  const tls = admin.address?.tls;
+  return await Promise.all(
+    nodes.map(async ({ id, address }) => ({
+      id,
+      page: await callRouteOrUndefined({ ...(tls && { tls }), ...address }, route),
+    })),
+  );
+}
+
+/** What each member stores. A cluster counts as empty if it has only tombstones, and they would delete nothing in the `other` cluster. */
+export async function fetchStoredData(
+  admin: ClusterAdminClient,
+  { other }: { readonly other: ClusterAdminClient },
+): Promise<LinkSide['data']> {
+  const data = (await askMembers(admin, 'GET /cluster/regions')).map(
+    ({ page }) => page && { hasKeys: page.has_keys, hasNewWrites: page.has_new_writes },
+  );
+  if (!data.some((node) => node?.hasKeys === true)) return data;
+  const deletedAtMs = new Map<string, number>();
+  for (const { page } of await askMembers(admin, 'GET /debug/deleted-keys')) {
+    if (page === undefined || page.keys === null) return data;
+    for (const { key, ts } of page.keys) {
+      if (key === undefined) return data;
+      deletedAtMs.set(key, Math.max(ts, deletedAtMs.get(key) ?? 0));
+    }
+  }
+  for (const [key, wallMs] of deletedAtMs) if (await mayHaveOlderValue(other, key, wallMs)) return data;
+  return data.map((node) => node && { ...node, hasKeys: false, hasNewWrites: false });
+}
+
+async function mayHaveOlderValue(
+  { address }: ClusterAdminClient,
+  key: string,
+  wallMs: number,
+): Promise<boolean> {
+  const trace = address && (await callRouteOrUndefined(address, 'GET /debug/why', { query: { key } }));
+  if (trace === undefined) return true;
+  const { nodes, newest } = trace;
+  if (nodes.some(({ role, witness }) => role === 'owner' && witness !== true)) return true;
+  return newest !== null && newest['deleted'] !== true && newest['expired'] !== true && newest.ts <= wallMs;
+}
