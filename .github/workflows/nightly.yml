@@ -85,6 +85,15 @@ jobs:
       - if: ${{ !cancelled() }}
         run: npx node benchmark/limits.ts
 
+  regions:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare
+      - name: The failures of two regions, on real nodes
+        run: npx node test/e2e/region-failures.ts
+
   sick-nodes:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
