@@ -4,6 +4,8 @@ import assert from 'node:assert/strict';
 
 import { clusterSchema, type ClusterPage } from '../../src/frontends/http/openapi/response-schemas.ts';
 import { hasStatus, formatStatus, type KeyClient } from '../../src/program/api-client/key-client.ts';
+import type { Address } from '../../src/program/address.ts';
+import { callRoute, toInspectedNode } from '../../src/program/api-client/typed-request.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { parseClusterRecord } from '../../src/core/ring/cluster-record-json.ts';
 import { murmurHash, partitionOf } from '../../src/core/ring/token.ts';
@@ -12,6 +14,12 @@ export async function clusterPage(client: KeyClient): Promise<ClusterPage> {
   const reply = await client.request('GET', '/cluster');
   assert.ok(hasStatus(reply, 200), formatStatus(reply));
   return clusterSchema.parse(JSON.parse(reply.body.toString()));
+}
+
+/** The replicas of a key, in the order of its preference list. */
+export async function fetchOwners(address: Address, key: string): Promise<readonly string[]> {
+  const ring = await callRoute(toInspectedNode(address), 'GET /debug/ring', { query: { key } });
+  return ring.key?.owners ?? [];
 }
 
 /** Whether the cluster has reached the latest compatibility level. Requests that are in flight when the level rises are restarted. */

@@ -11,6 +11,7 @@ import { slotOf } from '../../src/core/ring/partitioner.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { numberedKeys } from './load.ts';
+import { fetchOwners } from './placement-check.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
@@ -59,7 +60,7 @@ test('a cluster-mode client sends each key to its first replica, and lists each 
   for (const key of keys) assert.equal(await client.incr(key), 1);
   await client.hset('large', largeHash);
   for (const key of keys) {
-    const [first = ''] = (await slots.client('n2').fetchPlacement(key)).owners;
+    const [first = ''] = await fetchOwners(slots.node('n2').address, key);
     assert.deepEqual(
       client.slots[slotOf(Buffer.from(key))],
       [`127.0.0.1:${slots.node(first).address.port}`],

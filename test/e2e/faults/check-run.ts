@@ -25,6 +25,7 @@ import { checkNoInventedValues } from '../../../src/sim/checkers/no-invented-val
 import { checkMonotonicReads } from '../../../src/sim/checkers/monotonic-reads.ts';
 import { checkReplicasConverge, type KeyCopies } from '../../../src/sim/checkers/replicas-converge.ts';
 import { toViolations } from '../../../src/sim/scenarios/fault-phase.ts';
+import { fetchOwners } from '../placement-check.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 import { timing, type FaultCluster } from './fault-cluster.ts';
 import type { RecordedNode } from './recorded-client.ts';
@@ -139,7 +140,7 @@ async function convergedCopies(cluster: FaultCluster, load: RecordedLoad): Promi
 }
 
 async function copiesOf(cluster: FaultCluster, key: string): Promise<KeyCopies> {
-  const { owners } = await cluster.client('n1').fetchPlacement(key);
+  const owners = await fetchOwners(cluster.node('n1').address, key);
   const copies = owners.map(async (node) => ({ node, record: await localRecord(cluster, node, key) }));
   return { key, copies: await Promise.all(copies) };
 }
