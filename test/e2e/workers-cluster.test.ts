@@ -13,6 +13,7 @@ import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numberedKeys } from './load.ts';
+import { fetchOwners } from './placement-check.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand } from './run-command.ts';
 
@@ -54,7 +55,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
     assert.ok(await found(addr1), 'a key was missing after a worker was added');
     assert.ok(await found(addr2), 'a key was missing after a worker was added');
     for (const key of keys) {
-      const { owners } = await at(addr2).fetchPlacement(key);
+      const owners = await fetchOwners({ host: '127.0.0.1', port: addr2 }, key);
       const machines = owners.map((owner) => owner.replace(/-2$/, ''));
       assert.deepEqual(machines.toSorted(), ['n1', 'n2'], `${key} is on ${owners.join(' and ')}`);
     }

@@ -66,16 +66,6 @@ export class KeyClient {
     const { peers } = await callRoute(toInspectedNode(this.#address), 'GET /debug/peers');
     return peers.filter((peer) => peer.up).map((peer) => peer.id);
   }
-
-  /** The preference list of a key: its replicas (`owners`) and its fallback nodes, in order. */
-  async fetchPlacement(
-    key: string,
-  ): Promise<{ readonly owners: readonly string[]; readonly fallbacks: readonly string[] }> {
-    const { key: placement } = await callRoute(toInspectedNode(this.#address), 'GET /debug/ring', {
-      query: { key },
-    });
-    return placement ?? { owners: [], fallbacks: [] };
-  }
 }
 
 /** Formats a reply's status for a message, including the reason if the request failed. */
