@@ -87,9 +87,9 @@ const losesEveryFrame = { ...healthyLink, lossPerMillion: 1_000_000 };
 
 test('a master that hears no peer loses its roles, although one peer has lost its connection too early to vote', () =>
   withMasterN1({}, async ({ cluster: { network }, node, nodes, world }) => {
-    network.setLink('n3', 'n1', losesEveryFrame);
-    network.block('n2', 'n1');
-    network.reset('n2', 'n1');
+    network.setLink(node(3).id, node(1).id, losesEveryFrame);
+    network.block(node(2).id, node(1).id);
+    network.reset(node(2).id, node(1).id);
     await world.sleep(4 * second);
     assert.deepEqual(node(2).master.laggingPeers, []);
     assert.deepEqual(node(3).master.laggingPeers, ['n1']);
@@ -99,11 +99,19 @@ test('a master that hears no peer loses its roles, although one peer has lost it
 
 test('a master that hears all peers but one keeps its role', () =>
   withMasterN1({}, async (harness) => {
-    harness.cluster.network.setLink('n3', 'n1', losesEveryFrame);
+    harness.cluster.network.setLink(harness.node(3).id, harness.node(1).id, losesEveryFrame);
     await harness.world.sleep(8 * second);
     assert.deepEqual(listMasters(harness.nodes), ['n1']);
     assert.deepEqual(harness.node(2).master.healthyNodes, ['n1', 'n2', 'n3']);
     assert.equal(countStepDowns(harness), 0);
+  }));
+
+test('one link whose heartbeats are answered after their timeout changes no slot map', () =>
+  withMasterN1({}, async (harness) => {
+    const { cluster, nodes } = harness;
+    delayLinks(harness, listLinks(nodes.slice(0, 2)), 900);
+    const isAnyWithdrawn = (): boolean => nodes.some(({ api }) => api?.master.healthyNodes.length !== 3);
+    assert.equal(await cluster.waitUntil(isAnyWithdrawn, 8 * second, 100_000), false);
   }));
 
 test('a master whose link fills up steps down at its first lost heartbeat, although earlier ones are still answered', async () => {

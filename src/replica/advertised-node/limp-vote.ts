@@ -15,10 +15,11 @@ export interface MemberLag {
   /** The member's node. It differs from `id` only for a worker. */
   readonly node: NodeId;
   readonly isUp: boolean;
-  /** The next four fields are those of `PeerLag`. */
+  /** The next five fields are those of `PeerLag`. */
   readonly isLagging: boolean;
   readonly isPrompt: boolean;
   readonly isTimingOut: boolean;
+  readonly isUnresponsive: boolean;
   readonly wasBusy: boolean;
   /** Whether the member has last reported that it can serve clients, and has no stalled disk. */
   readonly isFit: boolean;

@@ -70,7 +70,7 @@ export class LimpWatchdog {
   }
 
   /**
-   * The peers that this member votes against, and whose heartbeats time out. Their own requests may keep them up, but their reports are
+   * The peers that this member votes against, and that answer no heartbeat. Their own requests may keep them up, but their reports are
    * stale, so this member sends them no clients. It cannot wait for a majority, because a voter whose connection broke early casts no vote.
    */
   get unresponsivePeers(): readonly NodeId[] {
@@ -103,6 +103,7 @@ export class LimpWatchdog {
       isLagging: false,
       isPrompt: true,
       isTimingOut: false,
+      isUnresponsive: false,
       wasBusy: isBusy,
     };
     const observed = [{ ...own, report: undefined }, ...peers];
@@ -121,8 +122,8 @@ export class LimpWatchdog {
     const liveMembers = members.filter(({ isUp }) => isUp);
     const named = countVotes(members);
     this.#namedNode = named !== undefined && canSpare(named, liveMembers, isQuorum) ? named : undefined;
-    this.#unresponsivePeers = peers.flatMap(({ id, node, isTimingOut }) =>
-      isTimingOut && node === laggingNode && canSpare(node, liveMembers, isQuorum) ? [id] : [],
+    this.#unresponsivePeers = peers.flatMap(({ id, node, isUnresponsive }) =>
+      isUnresponsive && node === laggingNode && canSpare(node, liveMembers, isQuorum) ? [id] : [],
     );
     const isInTouch = (peer: MemberLag): boolean =>
       (!peer.isTimingOut || peer.wasBusy) && peer.report?.laggingNode !== self.node;

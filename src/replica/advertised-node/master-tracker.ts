@@ -94,7 +94,7 @@ interface MasterTrackerDependencies {
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
   readonly diskWatchdog: Pick<DiskWatchdog, 'state' | 'onHeartbeat'>;
   readonly limpWatchdog: LimpWatchdog;
-  readonly lag: Pick<PeerLag, 'isLagging' | 'isPrompt' | 'isTimingOut' | 'wasBusy'>;
+  readonly lag: Pick<PeerLag, 'isLagging' | 'isPrompt' | 'isTimingOut' | 'isUnresponsive' | 'wasBusy'>;
   /** Whether the node has left an epoch, and has yet to store the cluster record of the next. */
   readonly isSwitchingEpoch: boolean;
   readonly record: Pick<ClusterRecord, 'regions'>;
@@ -412,6 +412,7 @@ export class MasterTracker implements MasterApi {
           isLagging: lag.isLagging(id),
           isPrompt: lag.isPrompt(id),
           isTimingOut: lag.isTimingOut(id, nowMs),
+          isUnresponsive: lag.isUnresponsive(id, nowMs),
           wasBusy: lag.wasBusy(id, nowMs),
           isFit: isFit(view),
           report: view?.lag,

@@ -66,6 +66,7 @@ export class PeerLiveness {
       status,
       onProbeSent: (peer, sentAtMs) => this.lag.onProbeSent(peer, sentAtMs),
       onPong: (...pong) => this.#onPong(...pong),
+      onLatePong: (peer) => this.lag.onLatePong(peer),
     });
     this.heartbeat.setPeers(peers, placement.level);
     this.suspicion = new PeerSuspicion({

@@ -25,6 +25,8 @@ export interface HeartbeatOptions {
   readonly onProbeSent?: (peer: NodeId, sentAtMs: number) => void;
   /** Called with each reply to a probe. `sentAtMs` is the monotonic time at which the probe was sent. */
   readonly onPong: (peer: NodeId, pong: Pong, sentAtMs: number) => void;
+  /** Called with a reply to a probe that has timed out. */
+  readonly onLatePong?: (peer: NodeId) => void;
   /**
    * Called with the peers that have just missed a probe. The callback can alert nodes that also monitor those peers, but that this
    * `Heartbeat` does not probe.
@@ -88,11 +90,17 @@ export class Heartbeat {
     this.#options.onProbeSent?.(peer, sentAtMs);
     this.#schedule.onProbeSent(peer);
     const ping = suspects.length === 0 ? createPing(peer) : { ...createPing(peer), suspects };
-    rpc().call([peer], ping, timing.peerDownAfterMs, (_, result) => {
-      if (result.kind !== 'pong') return;
-      this.#schedule.onReply(peer);
-      onPong(peer, result, sentAtMs);
-    });
+    rpc().call(
+      [peer],
+      ping,
+      timing.peerDownAfterMs,
+      (_, result) => {
+        if (result.kind !== 'pong') return;
+        this.#schedule.onReply(peer);
+        onPong(peer, result, sentAtMs);
+      },
+      this.#options.onLatePong,
+    );
   }
 
   /**

@@ -30,6 +30,8 @@ interface PeerState {
   pendingProbesMs: readonly number[];
   /** When the peer first came back from being down since then. */
   backUpAtMs: number | undefined;
+  /** When the first heartbeat after the last reply, timely or not, was sent. */
+  ignoredSinceMs: number | undefined;
   /** When the peer last reported a busy CPU. */
   busyAtMs: number;
   /** The strikes since then whose late replies reported a CPU that was not busy. */
@@ -85,6 +87,7 @@ export class PeerLag {
     const state = this.#peers.get(peer);
     if (state?.isConnected !== true) return;
     state.unansweredSinceMs ??= nowMs;
+    state.ignoredSinceMs ??= nowMs;
     const timedOutMs = nowMs - this.#timing.peerDownAfterMs;
     state.pendingProbesMs = [...state.pendingProbesMs.filter((sentAtMs) => sentAtMs > timedOutMs), nowMs];
   }
@@ -98,11 +101,17 @@ export class PeerLag {
     // On a link that fills up, the reply to an old heartbeat does not excuse the later ones.
     state.pendingProbesMs = state.pendingProbesMs.filter((sentAtMs) => sentAtMs > times.sentAtMs);
     state.unansweredSinceMs = state.pendingProbesMs[0];
-    state.backUpAtMs = undefined;
+    state.backUpAtMs = state.ignoredSinceMs = undefined;
     if (isBusy) [state.busyAtMs, state.idleStrikes] = [times.nowMs, []];
     else if (latencyMs > lateAfterMs(state) && this.wasBusy(peer, times.nowMs))
       this.#addStrike(state.idleStrikes, times.sentAtMs);
     this.#judgeHeartbeat(state, times.sentAtMs, latencyMs);
+  }
+
+  /** Records the reply to a heartbeat that has timed out. */
+  onLatePong(peer: NodeId): void {
+    const state = this.#peers.get(peer);
+    if (state !== undefined) state.ignoredSinceMs = undefined;
   }
 
   /** Records a read that `PeerSuspicion` found slow. */
@@ -154,6 +163,12 @@ export class PeerLag {
     return nowMs - unansweredSinceMs >= waitMsMax && nowMs - backUpAtMs >= 2 * heartbeatMs;
   }
 
+  /** Whether heartbeats get no reply at all, unlike those over a slow link. A late reply is awaited for a second timeout. */
+  isUnresponsive(peer: NodeId, nowMs: number): boolean {
+    const ignoredMs = nowMs - (this.#peers.get(peer)?.ignoredSinceMs ?? nowMs);
+    return ignoredMs >= 2 * this.#timing.peerDownAfterMs && this.isTimingOut(peer, nowMs);
+  }
+
   /** Whether the peer has reported a busy CPU so recently that load may explain its strikes, and has not since lagged without load. */
   wasBusy(peer: NodeId, nowMs: number): boolean {
     const state = this.#peers.get(peer);
@@ -178,7 +193,7 @@ export class PeerLag {
 }
 
 function stopWaiting(state: PeerState): void {
-  state.unansweredSinceMs = state.backUpAtMs = undefined;
+  state.unansweredSinceMs = state.backUpAtMs = state.ignoredSinceMs = undefined;
   state.pendingProbesMs = [];
 }
 
@@ -196,6 +211,7 @@ function createState(incarnation: number): PeerState {
     unansweredSinceMs: undefined,
     pendingProbesMs: [],
     backUpAtMs: undefined,
+    ignoredSinceMs: undefined,
     busyAtMs: -Infinity,
     idleStrikes: [],
   };
