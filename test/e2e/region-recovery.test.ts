@@ -204,9 +204,11 @@ test('a smoke-tested region is added, unless one of its tombstones would delete 
     const { host, port } = us.node('u1').address;
     const redis = new Redis({ host, port });
     try {
-      const keys = [key, 'other', '{group}member'];
+      const keys = [key, 'other', '{group}member', Buffer.from([0x6b, 0xff])];
       await redis.multi(keys.map((name) => ['incr', name])).exec();
       assert.equal(await redis.del(keys), keys.length);
+      await redis.set('{expired}member', 'value', 'PX', 100);
+      await until(async () => (await redis.exists('{expired}member')) === 0);
     } finally {
       redis.disconnect();
     }

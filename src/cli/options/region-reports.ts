@@ -33,21 +33,23 @@ export async function fetchStoredData(
   const deletedAtMs = new Map<string, number>();
   for (const { page } of await askMembers(admin, 'GET /debug/deleted-keys')) {
     if (page === undefined || page.keys === null) return data;
-    for (const { key, ts } of page.keys) {
-      if (key === undefined) return data;
-      deletedAtMs.set(key, Math.max(ts, deletedAtMs.get(key) ?? 0));
+    for (const { key = '', key_base64: encoded, ts } of page.keys) {
+      const keyBase64 = encoded ?? Buffer.from(key).toString('base64');
+      deletedAtMs.set(keyBase64, Math.max(ts, deletedAtMs.get(keyBase64) ?? 0));
     }
   }
-  for (const [key, wallMs] of deletedAtMs) if (await mayHaveOlderValue(other, key, wallMs)) return data;
+  for (const [keyBase64, wallMs] of deletedAtMs)
+    if (await mayHaveOlderValue(other, keyBase64, wallMs)) return data;
   return data.map((node) => node && { ...node, hasKeys: false, hasNewWrites: false });
 }
 
 async function mayHaveOlderValue(
   { address }: ClusterAdminClient,
-  key: string,
+  keyBase64: string,
   wallMs: number,
 ): Promise<boolean> {
-  const trace = address && (await callRouteOrUndefined(address, 'GET /debug/why', { query: { key } }));
+  const trace =
+    address && (await callRouteOrUndefined(address, 'GET /debug/why', { query: { key_base64: keyBase64 } }));
   if (trace === undefined) return true;
   const { nodes, newest } = trace;
   if (nodes.some(({ role, witness }) => role === 'owner' && witness !== true)) return true;

@@ -73,7 +73,7 @@ export function createMembership(
       peers: regions,
       scan: (from) => scan({ from, limit: 1 }),
       storedData,
-      listDeletedKeys: () => listDeletedKeys(store),
+      listDeletedKeys: () => listDeletedKeys(store, clock.wallNow()),
     },
   });
   return { membership, service };

@@ -4,19 +4,21 @@
  */
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
+import { readsAsDeleted } from '../../core/record/record.ts';
 import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import type { ScanCursor, Store } from '../../storage/store.ts';
 import { regionLimits } from './region-limits.ts';
 
 export interface DeletedKey {
   readonly key: Uint8Array;
-  /** The timestamp of the tombstone. */
+  /** The timestamp of the tombstone or expired version. */
   readonly wallMs: number;
 }
 
-/** Resolves to undefined if the store has a value, or too many tombstones. Ledgers do not count, since each belongs to one node. */
+/** Resolves to undefined if the store has a live value, or too many tombstones. Ledgers do not count, since each belongs to one node. */
 export async function listDeletedKeys(
   store: Pick<Store, 'scan'>,
+  nowMs: number,
 ): Promise<readonly DeletedKey[] | undefined> {
   const deletedKeys: DeletedKey[] = [];
   let after: ScanCursor | undefined;
@@ -24,7 +26,8 @@ export async function listDeletedKeys(
     const { entries, next } = await store.scan({ after, limit: regionLimits.deletedKeysPerScan });
     for (const { key, fingerprint } of entries) {
       if (isLedgerKey(keyBytes(key))) continue;
-      if (!fingerprint.tombstone || deletedKeys.length === regionLimits.deletedKeysMax) return undefined;
+      if (!readsAsDeleted(fingerprint, nowMs) || deletedKeys.length === regionLimits.deletedKeysMax)
+        return undefined;
       deletedKeys.push({ key, wallMs: fingerprint.dot.wallMs });
     }
     after = next;

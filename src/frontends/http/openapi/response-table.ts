@@ -114,7 +114,9 @@ export const responseTable = {
   'POST /debug/backup/moment': z.object({ is: z.boolean() }),
   'GET /debug/cluster': clusterStatsSchema,
   'GET /debug/deleted-keys': z.object({
-    keys: z.array(z.looseObject({ key: z.string().optional(), ts: z.number() })).nullable(),
+    keys: z
+      .array(z.object({ key: z.string().optional(), key_base64: z.string().optional(), ts: z.number() }))
+      .nullable(),
   }),
   'GET /debug/figures': statsSchema,
   'GET /debug/compact': jobProgressSchema,
