@@ -100,12 +100,12 @@ async function followAdvice(refusal: string): Promise<string> {
   return output;
 }
 
-/** Runs `regions add` in `us`, and writes to `eu` after the command's first check. Resolves to the output. */
-async function addEuDuringWrite(): Promise<string> {
+/** Runs `regions add` in `us`, and calls `interfere` after the command's first check. Resolves to the output. */
+async function addEuDuring(interfere: () => Promise<unknown>): Promise<string> {
   const proxy = createServer((request, response) => {
     void text(request).then(async (body) => {
       const isPost = request.method === 'POST';
-      if (isPost) await put(eu, 'raced');
+      if (isPost) await interfere();
       const reply = await fetch(`http://${addressOf(eu)}${request.url}`, {
         headers: { accept: 'application/json' },
         ...(isPost && { method: 'POST', body }),
@@ -133,9 +133,21 @@ test('a restored home is rebuilt from its follower, as restore has warned', asyn
   await untilBothHave('later');
 });
 
+test('if the follower dies during regions add, the command names both ways out of the fence', async () => {
+  await restore(eu);
+  assert.match(
+    await addEuDuring(() => us.kill('u1')),
+    /^exit code 1: [^]*eu serves no reads.*repeat the command.*\n.*regions remove us --accept-loss/,
+  );
+  await us.start();
+});
+
 test('a write to a restored home during regions add is found before it reaches the follower', async () => {
   await restore(eu);
-  assert.match(await addEuDuringWrite(), /^exit code 1: .*eu has been written to[^]*eu serves no reads/);
+  assert.match(
+    await addEuDuring(() => put(eu, 'raced')),
+    /^exit code 1: .*eu has been written to[^]*eu serves no reads/,
+  );
   assert.equal((await fetch(`http://${addressOf(eu)}/kv/balance`)).status, 503);
   assert.match(await addUs(), /^exit code 1: .*eu has been written to/);
   assert.equal(await (await fetch(`http://${addressOf(us)}/kv/balance`)).text(), 'later');

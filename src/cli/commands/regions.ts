@@ -1,5 +1,6 @@
 /** `mini-dynamo regions`: shows, adds and removes regions. */
 
+import { errorMessageOf } from '../../core/errors.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { planLink, type LinkPlan, type LinkSide } from '../../core/ring/region-link.ts';
@@ -142,8 +143,9 @@ async function link(request: {
 }): Promise<LinkPlan<Region>> {
   const plan = planLink(request);
   if (plan.kind !== 'steps') throw new CommandFailure(formatLinkRefusal(plan, request));
+  let explainFence: ((error: unknown) => never) | undefined;
   for (const { side, other, home, isEmpty, acceptLoss, rebuild } of plan.steps) {
-    await side.admin.request('POST /cluster/regions', {
+    const body = {
       here: side.name,
       home,
       is_empty: isEmpty,
@@ -151,10 +153,22 @@ async function link(request: {
       ...(acceptLoss && { accept_loss: true }),
       ...(rebuild && { rebuild }),
       other: { name: other.name, ...other.offer },
-    });
+    };
+    await side.admin.request('POST /cluster/regions', body).catch(explainFence);
     if (!rebuild) continue;
-    await waitUntilFenced(side);
-    const fenced = { ...side, ...(await inspectRegion(side.admin, { other: other.admin })) };
+    explainFence = (error) => {
+      const removal = side.formatCommand('regions', 'remove', other.name, '--accept-loss');
+      throw new CommandFailure(
+        `${errorMessageOf(error)}\n${side.name} serves no reads until the regions are connected, so repeat the command. ` +
+          `If ${other.name} is lost for good, run this instead:\n  ${removal}`,
+        { cause: error },
+      );
+    };
+    await waitUntilFenced(side).catch(explainFence);
+    const fenced = {
+      ...side,
+      ...(await inspectRegion(side.admin, { other: other.admin }).catch(explainFence)),
+    };
     const newRequest = { ...request, ...(side === request.local ? { local: fenced } : { remote: fenced }) };
     const newPlan = planLink(newRequest);
     if (newPlan.kind !== 'steps')
@@ -170,7 +184,7 @@ async function waitUntilFenced({ name, admin }: Region): Promise<void> {
     (await askMembers(admin, 'GET /cluster/regions')).every(({ page }) => page?.is_authoritative !== true);
   if (await waitUntil(isFenced, { timeoutMs: stableWaitMsMax, intervalMs: 200 })) return;
   throw new CommandFailure(
-    `Some nodes of ${name} have missed the change, so the regions were not connected. Repeat the command once its nodes reach each other.`,
+    `Some nodes of ${name} have missed the change, so the regions were not connected. Check that its nodes reach each other.`,
   );
 }
 
