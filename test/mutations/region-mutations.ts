@@ -393,4 +393,12 @@ export const regionMutations: readonly Mutation[] = [
     replace: 'false &&',
     tests: ['src/core/ring/region-link.test.ts'],
   },
+  {
+    name: 'reconnect-fences-the-region',
+    guarantee: 'a restored home serves no reads or atomic updates once regions add has checked it',
+    file: 'src/replica/regions/regions-service.ts',
+    find: 'if (rebuild) await this.#startRebuild();',
+    replace: '',
+    tests: ['src/replica/regions/region-fence.test.ts'],
+  },
 ];
