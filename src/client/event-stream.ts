@@ -67,7 +67,7 @@ export async function readEvents(
   let text = '';
   try {
     for (;;) {
-      // Two timers in a row: if this process has stalled, it reads what has arrived before it blames the node.
+      // Two timers in a row: if this process has paused, it reads what has arrived before it blames the node.
       let cancelTimer = session.setTimer(keepAliveMs, () => {
         cancelTimer = session.setTimer(keepAliveMs, onSilence);
       });

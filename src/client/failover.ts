@@ -353,7 +353,7 @@ export class ClientSession {
     return Promise.any(probes).catch(() => undefined);
   }
 
-  /** Probes a node. A 4xx counts as a prompt reply, since it may mean only that a proxy does not forward `/ready`. */
+  /** Probes a node. A 4xx counts as a fast reply, since it may mean only that a proxy does not forward `/ready`. */
   async #canServe(node: Node): Promise<boolean> {
     const response = await this.#sendOnce(node, readinessRequest, { remainingMs: probeTimeoutMs, round: 0 });
     return !('error' in response && response.isRetryable);
@@ -575,7 +575,7 @@ export class ClientSession {
     }
   }
 
-  /** The deadline header. It keeps a stalled node from applying a write after the client has given up and written again. */
+  /** The deadline header. It keeps a paused node from applying a write after the client has given up and written again. */
   #createDeadlineHeader(timeoutMs: number): Readonly<Record<string, string>> {
     if (this.#monotonicOffsetMs === undefined) return {};
     const untilMs = this.#environment.now() + timeoutMs + this.#monotonicOffsetMs;

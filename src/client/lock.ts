@@ -4,7 +4,7 @@
  * The value is the holder's unique id. A client holds the lock only after an acknowledged write. If a write gets no response, the client
  * reads the key. If the client finds its own id there, it rewrites the key with a compare-and-set.
  *
- * A stalled process cannot notice in time that its lock has expired. To guard against this, the protected resource must reject any fencing
+ * A paused process cannot notice in time that its lock has expired. To guard against this, the protected resource must reject any fencing
  * token lower than the highest it has seen (Kleppmann, "How to do distributed locking", 2016).
  */
 

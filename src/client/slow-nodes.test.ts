@@ -112,7 +112,7 @@ test('a write that is in flight on a frozen node is not resent, and ends unknown
   assert.deepEqual([await outcome, nodes.timesOf('b')], ['unknown', []]);
 });
 
-test('slow calls do not move the client if the probes are prompt, or a proxy does not forward them', async () => {
+test('slow calls do not move the client if the probes are fast, or a proxy does not forward them', async () => {
   for (const probeReply of [0, 300, { status: 404 }]) {
     const nodes = new Nodes();
     nodes.behaviours.set('a', (path) => (isProbe(path) ? probeReply : 2_000));

@@ -16,9 +16,9 @@ export const overdueMs = 500;
 export const probeTimeoutMs = 500;
 /** A probe is slow if it takes this much longer than the fastest of its series. TCP resends a lost packet after 200 ms at the earliest. */
 const jitterMsMax = 150;
-/** Probes are spread out, so that a series does not fit between two stalls of a node. */
+/** Probes are spread out, so that a series does not fit between two pauses of a node. */
 const probeIntervalMs = 100;
-/** The number of prompt probes in a row that clear a node. With a fifth of all packets lost, one in 200 series of twelve passes. */
+/** The number of fast probes in a row that clear a node. With a fifth of all packets lost, one in 200 series of twelve passes. */
 const probesAfterOverdueCall = 5;
 const probesBeforeReturn = 12;
 /** The first time of avoidance is short, since the node may only have paused. */
@@ -31,7 +31,7 @@ interface NodeState {
   isAvoided: boolean;
   /** Whether a call has failed since the last probe. */
   hasFailed: boolean;
-  /** The number of prompt probes that the current series still needs. */
+  /** The number of fast probes that the current series still needs. */
   probesLeft: number;
   fastestProbeMs: number;
   nextProbeAtMs: number;

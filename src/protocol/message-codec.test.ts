@@ -301,7 +301,7 @@ const statuses = fc
           term: 2 ** 40 * index,
           master,
           seesMaster: index === 0,
-          isEligible: index === 1,
+          isHealthy: index === 1,
           isQueried: index === 2,
         };
         return [
@@ -320,7 +320,7 @@ const statuses = fc
               lag: {
                 ...(master !== undefined && { laggingNode: master }),
                 isBusy: index === 0,
-                hasPromptQuorum: index === 1,
+                hasResponsiveQuorum: index === 1,
                 isLimping: index === 2,
               },
             },

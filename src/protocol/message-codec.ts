@@ -22,10 +22,10 @@
  *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions
  *   parts         u8 flags that say which fields follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: master view ·
  *                 8: vote (only after a master view; releases before 0.7.0 ignore it)
- *   master view   u8 flags: 1 `seesMaster`, 2 `isEligible`, 4 `isQueried`, 8 `isForced`, 16 `reachesHome`,
+ *   master view   u8 flags: 1 `seesMaster`, 2 `isHealthy`, 4 `isQueried`, 8 `isForced`, 16 `reachesHome`,
  *                 32 a port follows, 64 and 128 `disk` · u48 term · u8 length · node id, or none · optional u16 Sentinel port
  *                 (nodes that don't know the flags from 8 on ignore them, and the port)
- *   vote          u8 flags: 1 `isBusy`, 2 `hasPromptQuorum`, 4 `isLimping` · u8 length · id of the lagging node, or none
+ *   vote          u8 flags: 1 `isBusy`, 2 `hasResponsiveQuorum`, 4 `isLimping` · u8 length · id of the lagging node, or none
  *   refused (134) u8 code length · code · message (UTF-8)
  *
  * `Ping`, `NodeStatus` and `MasterView` in messages.ts explain the fields and flags. The other message kinds
@@ -220,7 +220,7 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
   if (masterView !== undefined) {
     const {
       seesMaster,
-      isEligible,
+      isHealthy,
       isQueried,
       isForced = false,
       reachesHome = false,
@@ -228,15 +228,15 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
       disk = 'working',
     } = masterView;
     writer.uint8(
-      packFlags(seesMaster, isEligible, isQueried, isForced, reachesHome, sentinelPort !== undefined) |
+      packFlags(seesMaster, isHealthy, isQueried, isForced, reachesHome, sentinelPort !== undefined) |
         (diskStates.indexOf(disk) << 6),
     );
     shortText.write(writer.uint48(masterView.term), masterView.master ?? '');
     if (sentinelPort !== undefined) writer.uint16(sentinelPort);
     // Earlier releases stop reading here.
     if (masterView.lag !== undefined) {
-      const { isBusy, hasPromptQuorum, isLimping, laggingNode = '' } = masterView.lag;
-      shortText.write(writer.uint8(packFlags(isBusy, hasPromptQuorum, isLimping)), laggingNode);
+      const { isBusy, hasResponsiveQuorum, isLimping, laggingNode = '' } = masterView.lag;
+      shortText.write(writer.uint8(packFlags(isBusy, hasResponsiveQuorum, isLimping)), laggingNode);
     }
   }
   return writer.output;
@@ -313,7 +313,7 @@ function decodeMasterView(reader: FieldReader): MasterView {
     term,
     master,
     seesMaster: (flags & 1) !== 0,
-    isEligible: (flags & 2) !== 0,
+    isHealthy: (flags & 2) !== 0,
     isQueried: (flags & 4) !== 0,
     ...((flags & 8) === 0 ? {} : { isForced: true }),
     ...((flags & 16) === 0 ? {} : { reachesHome: true }),
@@ -327,7 +327,7 @@ function decodeLagReport(reader: FieldReader): LagReport {
   return {
     ...(id === '' ? {} : { laggingNode: parseNodeId(id) }),
     isBusy: (flags & 1) !== 0,
-    hasPromptQuorum: (flags & 2) !== 0,
+    hasResponsiveQuorum: (flags & 2) !== 0,
     isLimping: (flags & 4) !== 0,
   };
 }

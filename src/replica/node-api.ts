@@ -26,7 +26,7 @@ import type { UnmergedScripts } from './peers/identity/unmerged-scripts.ts';
 import type { AntiEntropyStatus, RepairReport } from './repair/anti-entropy-status.ts';
 import type { ScrubStatus } from './repair/scrub-loop.ts';
 import type { MessagesApi } from './pubsub/message-exchange.ts';
-import type { MasterApi } from './advertised-node/master-tracker.ts';
+import type { MasterApi } from './master/master-tracker.ts';
 import type { KeyTrace } from './operator/key-trace.ts';
 import type { PageLoader, TreePages } from './pages/tree-pages.ts';
 import type { RegionsApi } from './regions/regions-api.ts';
@@ -380,9 +380,9 @@ export interface AdmissionApi {
   admission(): AdmissionStatus;
   /** True if so many requests are queued that frontends should stop reading from connections with a pending request. */
   readonly isSaturated: boolean;
-  /** Calls `listener` with the number of times that this process has stalled: once immediately, and again after each stall. */
+  /** Calls `listener` with the number of stalls (process pauses and long waits for the disk): once immediately, and again after each stall. */
   watchStalls(listener: (stallCount: number) => void): void;
-  /** Whether the process has paused since it had stalled `stallCount` times. A stall of the disk is no pause. */
+  /** Whether the process has paused since stall number `stallCount`. A stall of the disk is no pause. */
   hasPausedSince(stallCount: number): boolean;
   /**
    * True if the client may have given up during a recent stall (requests/admission/departed-clients.ts). Its request must not be executed,
@@ -432,7 +432,7 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   /** Pub/sub. */
   readonly messages: MessagesApi;
 
-  /** Selects the node that the cluster advertises to clients that need a single address. */
+  /** Selects the master for Sentinel clients. */
   readonly master: MasterApi;
 
   /** Forwarding of updates among the workers of this node; undefined if the node has only one worker. */

@@ -256,7 +256,7 @@ export class NodeProcess {
   }
 
   /**
-   * Stops gracefully. If this node is the one advertised to Sentinel clients, it first hands that role to a peer. It then replies to the
+   * Stops gracefully. If this node is the master for Sentinel clients, it first hands that role to a peer. It then replies to the
    * requests in flight, closes the store with a checkpoint, and unlocks the data directory.
    */
   async stop(): Promise<void> {

@@ -8,7 +8,7 @@ import type { NodeStatus } from '../protocol/messages.ts';
 import { ArrivalLog } from './arrival-log.ts';
 import { ClosedTimestamp, InFlightWrites } from './floor/closed-timestamp.ts';
 import type { Membership } from './members/membership.ts';
-import type { MasterTracker } from './advertised-node/master-tracker.ts';
+import type { MasterTracker } from './master/master-tracker.ts';
 import type { NodeOptions } from './node-options.ts';
 import type { Counters } from './operator/counters.ts';
 import { createHedgePolicy } from './requests/coordinator/hedge-policy.ts';

@@ -30,15 +30,15 @@ export const replicaLimits = {
    */
   probesPerHeartbeat: 6,
   /**
-   * The cluster advertises one node to clients that need a single address. If the advertised node changes several times within this window,
+   * If the master for Sentinel clients changes several times within this window,
    * only one announcement is sent. An announcement costs two round trips with each peer.
    */
   masterAnnounceMs: 10,
-  /** How long the advertised node waits at shutdown for its peers to pick a successor. That takes milliseconds unless a peer is frozen. */
+  /** How long the master waits at shutdown for its peers to pick a successor. That takes milliseconds unless a peer is frozen. */
   successorWaitMsMax: 3_000,
   /**
-   * When the advertised node becomes unable to serve, it keeps disconnecting Sentinel clients for this multiple of
-   * `timing.peerDownAfterMs`. After that time, no peer advertises it any more.
+   * When the master becomes unable to serve, it keeps disconnecting Sentinel clients for this multiple of
+   * `timing.peerDownAfterMs`. After that time, no peer reports it as the master any more.
    */
   sentinelDisconnectFactor: 3,
   /**

@@ -189,7 +189,7 @@ test(
     assert.ok((await redis.cluster('SLOTS')).every(([, , owner]) => owner?.[1] !== address.port));
 
     strace.kill('SIGKILL');
-    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), 'the node stays withdrawn');
+    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), 'the node does not become ready again');
     for (const key of ['before', 'during']) await expectRead(cluster.client(id), key, 'kept');
   },
 );

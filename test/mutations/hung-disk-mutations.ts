@@ -8,7 +8,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-steps-down',
     guarantee: 'a node with a hung disk gives up its clients',
-    file: 'src/replica/advertised-node/disk-watchdog.ts',
+    file: 'src/replica/master/disk-watchdog.ts',
     find: '(this.isStalled && canWrite())',
     replace: 'false',
     tests,
@@ -16,7 +16,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-needs-working-peers',
     guarantee: 'a stall of all disks moves no client',
-    file: 'src/replica/advertised-node/disk-watchdog.ts',
+    file: 'src/replica/master/disk-watchdog.ts',
     find: 'this.isStalled && canWrite()',
     replace: 'this.isStalled',
     tests,
@@ -24,7 +24,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-idle-is-no-proof',
     guarantee: 'an idle disk is not assumed to be healthy',
-    file: 'src/replica/advertised-node/disk-watchdog.ts',
+    file: 'src/replica/master/disk-watchdog.ts',
     find: "this.#sinceSaveMs < proofMs ? 'working' : 'idle'",
     replace: "'working'",
     tests,
@@ -32,7 +32,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-recovers-slowly',
     guarantee: 'a disk that keeps stalling gets no clients in between',
-    file: 'src/replica/advertised-node/disk-watchdog.ts',
+    file: 'src/replica/master/disk-watchdog.ts',
     find: 'const recoveryMs = 5_000',
     replace: 'const recoveryMs = 1',
     tests,
@@ -40,7 +40,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-log-starts-probe',
     guarantee: 'a node that only stores copies notices its hung disk',
-    file: 'src/replica/advertised-node/disk-watchdog.ts',
+    file: 'src/replica/master/disk-watchdog.ts',
     find: 'this.#pollLogStall() || ',
     replace: '',
     tests,
@@ -48,7 +48,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-refuses-at-once',
     guarantee: 'a node that has stepped down makes no write wait',
-    file: 'src/replica/advertised-node/disk-watchdog.ts',
+    file: 'src/replica/master/disk-watchdog.ts',
     find: "this.#state === 'hung' ? slowAfterMs : waitMsMax",
     replace: 'waitMsMax',
     tests,
@@ -209,7 +209,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-between-epochs',
     guarantee: 'a node that cannot store a new cluster record gives up its clients',
-    file: 'src/replica/advertised-node/master-tracker.ts',
+    file: 'src/replica/master/master-tracker.ts',
     find: 'isSwitchingEpoch || reachesQuorum',
     replace: 'reachesQuorum',
     tests,
@@ -241,7 +241,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'planned-failover-refuses-nothing',
     guarantee: 'a planned failover gives a client that resends no errors',
-    file: 'src/replica/advertised-node/master-tracker.ts',
+    file: 'src/replica/master/master-tracker.ts',
     find: "shouldShed ? 'unhealthy' : 'planned'",
     replace: "'unhealthy'",
     tests: ['test/simulation/step-down.test.ts'],

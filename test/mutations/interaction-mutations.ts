@@ -187,7 +187,7 @@ export const interactionMutations: readonly Mutation[] = [
     tests: failover,
   },
   {
-    name: 'follower-avoids-unfit-home-nodes',
+    name: 'follower-avoids-unhealthy-home-nodes',
     guarantee: 'writes are not forwarded to a node that has no quorum',
     file: 'src/replica/regions/region-peers.ts',
     find: 'if (unhealthyNodes.length === 0) return nodes;',

@@ -25,7 +25,7 @@ import { droppedNodeMutations } from './dropped-node-mutations.ts';
 import { lineageMutations } from './lineage-mutations.ts';
 import { logTailMutations } from './log-tail-mutations.ts';
 import { migrationMutations } from './migration-mutations.ts';
-import { namingMutations } from './naming-mutations.ts';
+import { masterMutations } from './master-mutations.ts';
 import { operatorMutations } from './operator-mutations.ts';
 import { overloadMutations } from './overload-mutations.ts';
 import { pageMutations } from './page-mutations.ts';
@@ -71,7 +71,7 @@ export const mutations: readonly Mutation[] = [
   ...siblingMutations,
   ...repairMutations,
   ...floorMutations,
-  ...namingMutations,
+  ...masterMutations,
   ...hungDiskMutations,
   ...limpingMutations,
   ...operatorMutations,

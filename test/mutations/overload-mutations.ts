@@ -79,7 +79,7 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'own-pause-refuses-nobody',
     guarantee: 'a node refuses no client because of its own stall',
     file: 'src/replica/requests/admission/admission-gate.ts',
-    find: 'const ignoresWaitLimit = wasStalled || this.#closeDepth > 0;',
+    find: 'const ignoresWaitLimit = wasPaused || this.#closeDepth > 0;',
     replace: 'const ignoresWaitLimit = this.#closeDepth > 0;',
     tests: ['src/replica/requests/admission/admission-gate.test.ts'],
   },

@@ -31,7 +31,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'publish-filter-after-stall',
     guarantee: 'a publisher that has stalled trusts no filter',
     file: 'src/replica/pubsub/message-exchange.ts',
-    find: ' || this.#wasStalled() ?',
+    find: ' || this.#wasPaused() ?',
     replace: ' ?',
     tests: ['test/simulation/publish-routing.test.ts'],
   },

@@ -106,7 +106,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'own-pause-blames-nobody',
     guarantee: 'a node does not blame its peers for its own stall',
     file: 'src/replica/peers/liveness/peer-suspicion.ts',
-    find: 'return sentAtMs <= this.#stalledUntilMs;',
+    find: 'return sentAtMs <= this.#pausedUntilMs;',
     replace: 'return sentAtMs < 0;',
     tests: ['src/replica/peers/liveness/peer-suspicion.test.ts'],
   },

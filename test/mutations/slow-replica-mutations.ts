@@ -34,7 +34,7 @@ export const slowReplicaMutations: readonly Mutation[] = [
     name: 'suspect-keeps-no-lease',
     guarantee: 'contended updates do not ask a suspect for leases',
     file: 'src/replica/consensus/key-leases.ts',
-    find: '? promptIds : liveIds',
+    find: '? responsiveIds : liveIds',
     replace: '? liveIds : liveIds',
     tests,
   },

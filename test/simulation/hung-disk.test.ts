@@ -21,18 +21,18 @@ const write = { key: keyOf(0), value: someValue };
 /** After this idle time, a write must wait until the bound of the clock has been saved again. */
 const pastClockBoundMicros = 4 * second;
 
-/** The members that any running node considers withdrawn. */
-function listWithdrawn({ nodes }: SimHarness): readonly string[] {
-  return nodes.map(({ id }) => id).filter((id) => nodes.some(({ api }) => api?.master.isWithdrawn(id)));
+/** The members that any running node sees as stepped down. */
+function listSteppedDown({ nodes }: SimHarness): readonly string[] {
+  return nodes.map(({ id }) => id).filter((id) => nodes.some(({ api }) => api?.master.hasSteppedDown(id)));
 }
 
-async function assertStaysWithdrawn(
+async function assertStaysSteppedDown(
   harness: SimHarness,
   ids: readonly string[],
   seconds: number,
 ): Promise<void> {
   for (let step = 0; step < 10 * seconds; step++) {
-    assert.deepEqual(listWithdrawn(harness), ids, `after ${step / 10} s`);
+    assert.deepEqual(listSteppedDown(harness), ids, `after ${step / 10} s`);
     await harness.world.sleep(second / 10);
   }
 }
@@ -54,24 +54,24 @@ for (const [nodes, workers] of [
         assert.match(node.master.unhealthyReason() ?? '', /disk/);
         assert.equal(node.readiness().ready, false);
         assert.partialDeepStrictEqual(node.health(), { code: 'DISK_SLOW' });
-        assert.ok(harness.nodes.every(({ api }) => api?.master.isWithdrawn(node.id)));
+        assert.ok(harness.nodes.every(({ api }) => api?.master.hasSteppedDown(node.id)));
       }
       const masters = new Set(harness.nodes.map((node) => apiOf(node).master.getMaster() ?? master));
       assert.ok(masters.size === 1 && !masters.has(master), [...masters].join());
       for (const { diskHang } of hung) diskHang.end();
       await harness.world.sleep(6 * second);
-      assert.deepEqual(listWithdrawn(harness), []);
+      assert.deepEqual(listSteppedDown(harness), []);
       assert.equal((await apiOf(hung[0]).put(write)).kind, 'stored');
     }));
 }
 
-test('without Sentinel clients, a replica withdraws within 5 s of a write through another node', () =>
+test('without Sentinel clients, a replica steps down within 5 s of a write through another node', () =>
   withSimCluster({}, async (harness) => {
     await harness.world.sleep(pastClockBoundMicros);
     harness.machine(3).diskHang.begin('fsyncs');
     assert.equal((await harness.node(1).put(write)).kind, 'stored');
     await harness.world.sleep(5 * second);
-    assert.deepEqual(listWithdrawn(harness), ['n3']);
+    assert.deepEqual(listSteppedDown(harness), ['n3']);
   }));
 
 for (const foundingLevel of [firstLevel, latestLevel]) {
@@ -87,7 +87,7 @@ for (const foundingLevel of [firstLevel, latestLevel]) {
         : other.members.set({ siblings: [{ prefix: 'cart/', redis: 'newest' }] }));
       await world.sleep(5 * second);
       for (const { api } of nodes) assert.notEqual(api?.master.getMaster(), master);
-      assert.ok(other.master.getMaster() !== undefined && other.master.isWithdrawn(hung.id));
+      assert.ok(other.master.getMaster() !== undefined && other.master.hasSteppedDown(hung.id));
       assert.equal(await client?.call('PING'), lost);
       assert.equal((await other.put(write)).kind, 'stored');
     }));
@@ -206,7 +206,7 @@ test('writes outlast a short stall, in their order', () =>
     assert.equal(readText(await node(2).get(write)), 'c');
   }));
 
-test('if all disks hang, a submitted write is unknown at its deadline, and no node withdraws', () =>
+test('if all disks hang, a submitted write is unknown at its deadline, and no node steps down', () =>
   withSimCluster({}, async (harness) => {
     await harness.node(1).put(write);
     for (const { diskHang } of harness.nodes) diskHang.begin('fsyncs');
@@ -214,32 +214,32 @@ test('if all disks hang, a submitted write is unknown at its deadline, and no no
       assert.equal((await harness.node(1).put(write)).kind, 'unknown'),
     );
     assert.ok(tookMs <= 2_010, `${tookMs} ms`);
-    await assertStaysWithdrawn(harness, [], 10);
+    await assertStaysSteppedDown(harness, [], 10);
   }));
 
-test('if all disks hang while only one node has something to write, no node withdraws', () =>
+test('if all disks hang while only one node has something to write, no node steps down', () =>
   withSimCluster({}, async (harness) => {
     await harness.world.sleep(pastClockBoundMicros);
     for (const { diskHang } of harness.nodes) diskHang.begin('fsyncs');
     void harness.node(1).put(write);
-    await assertStaysWithdrawn(harness, [], 10);
+    await assertStaysSteppedDown(harness, [], 10);
   }));
 
-test('if every fsync takes 1 to 6 s on all disks, no node withdraws [slow]', () =>
+test('if every fsync takes 1 to 6 s on all disks, no node steps down [slow]', () =>
   withSimCluster({}, async (harness) => {
     harness.node(1).master.getMaster();
     for (const node of harness.nodes)
       node.diskLatency = { operationMicrosMax: 100, syncMicrosMin: second, syncMicrosMax: 6 * second };
-    await assertStaysWithdrawn(harness, [], 120);
+    await assertStaysSteppedDown(harness, [], 120);
   }));
 
-test('if disks hang one after another, nodes withdraw only while the others can write', () =>
+test('if disks hang one after another, nodes step down only while the others can write', () =>
   withSimCluster({}, async (harness) => {
     harness.node(1).master.getMaster();
     for (const { diskHang } of harness.nodes) {
       diskHang.begin('fsyncs');
       await harness.world.sleep(5 * second);
-      await assertStaysWithdrawn(harness, ['n1'], 3);
+      await assertStaysSteppedDown(harness, ['n1'], 3);
     }
   }));
 
@@ -248,7 +248,7 @@ test('a node with a hung disk keeps its clients while its peer has no quorum wit
     harness.node(1).master.getMaster();
     kill(harness.machine(3));
     harness.machine(1).diskHang.begin('fsyncs');
-    await assertStaysWithdrawn(harness, [], 10);
+    await assertStaysSteppedDown(harness, [], 10);
   }));
 
 test('a disk that keeps stalling gets no clients in between', () =>
@@ -259,9 +259,9 @@ test('a disk that keeps stalling gets no clients in between', () =>
     await harness.world.sleep(5 * second);
     for (let stall = 0; stall < 4; stall++) {
       diskHang.end();
-      await assertStaysWithdrawn(harness, ['n1'], 2);
+      await assertStaysSteppedDown(harness, ['n1'], 2);
       diskHang.begin('fsyncs');
-      await assertStaysWithdrawn(harness, ['n1'], 4);
+      await assertStaysSteppedDown(harness, ['n1'], 4);
     }
   }));
 

@@ -44,7 +44,7 @@ async function timeReturn(harness: SimHarness, node: SimNode): Promise<number> {
   return ms / 1_000;
 }
 
-test('a limping master gives up its roles, names its successor, and stays a replica that is up', () =>
+test('a limping master gives up its roles, reports its successor, and stays a replica that is up', () =>
   withMasterN1({}, async (harness) => {
     const { node, nodes, world } = harness;
     harness.slowDown(1, 600);
@@ -55,7 +55,7 @@ test('a limping master gives up its roles, names its successor, and stays a repl
     assert.ok(node(1).readiness().ready);
     for (const { api } of nodes) {
       assert.deepEqual(api?.master.limpingMembers, ['n1']);
-      assert.ok(api.master.isWithdrawn('n1'));
+      assert.ok(api.master.hasSteppedDown('n1'));
       assert.ok(api.peers().every(({ up }) => up));
     }
   }));
@@ -68,7 +68,7 @@ test('a master whose heartbeats time out steps down without the verdict of its p
     assert.match(node(1).master.unhealthyReason() ?? '', /limping: its heartbeats/);
     assert.equal(node(1).master.getMaster(), undefined);
     assert.deepEqual(listMasters(nodes.slice(1)), ['n2']);
-    assert.ok(node(2).master.isWithdrawn('n1'));
+    assert.ok(node(2).master.hasSteppedDown('n1'));
   }));
 
 type Link = readonly [from: SimNode, to: SimNode];
@@ -93,7 +93,7 @@ test('a master that hears no peer loses its roles, although one peer has lost it
     await world.sleep(4 * second);
     assert.deepEqual(node(2).master.laggingPeers, []);
     assert.deepEqual(node(3).master.laggingPeers, ['n1']);
-    assert.ok(node(3).master.isWithdrawn('n1'));
+    assert.ok(node(3).master.hasSteppedDown('n1'));
     assert.deepEqual(listMasters(nodes.slice(1)), ['n2']);
   }));
 
@@ -170,13 +170,13 @@ test('a node whose pauses are in step with the heartbeats steps down, and stays 
       const sickness = afflict(harness, nodes[0], sicknesses['limping-cpu'], 14);
       await world.sleep(3 * second);
       for (let seconds = 3; seconds < 14; seconds++, await world.sleep(second))
-        assert.ok(harness.node(2).master.isWithdrawn('n1'), `phase ${phaseMs} ms, after ${seconds} s`);
+        assert.ok(harness.node(2).master.hasSteppedDown('n1'), `phase ${phaseMs} ms, after ${seconds} s`);
       await sickness;
     });
   }
 });
 
-test('the prompt spell doubles with each relapse, and a restart ends it', () =>
+test('the probation doubles with each relapse, and a restart ends it', () =>
   withMasterN1({}, async (harness) => {
     const [sick] = harness.nodes;
     const waits: number[] = [];
@@ -268,7 +268,7 @@ test('an outage of the whole network makes no node step down when it ends', asyn
   }
 });
 
-test('a limping node returns at once if the others cannot spare it', () =>
+test('a limping node returns at once if it is not redundant', () =>
   withMasterN1({}, async (harness) => {
     const { node, nodes, world } = harness;
     harness.slowDown(1, 600);
@@ -374,7 +374,7 @@ test('each region votes on its own nodes, and a slow link between regions moves 
 
 const lastRelease = { commit: '3243355c', level: 6 };
 test(
-  'a node of 0.6.0 is never named, and follows the vote of a majority',
+  'a node of 0.6.0 is never voted out, and follows the vote of a majority',
   { skip: withoutRelease(lastRelease) },
   async (t) => {
     const { nodes: earlierRelease, folder } = await loadPreviousRelease(lastRelease);

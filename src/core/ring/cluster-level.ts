@@ -50,7 +50,7 @@ export const featureLevels = {
    */
   confirmedTimestamps: 5,
   /** Heartbeats carry the id of the node that is reported to Redis Sentinel clients as the master. */
-  advertisedMaster: 5,
+  masterGossip: 5,
   /** A single read request can fetch full records for some keys and only fingerprints for other keys. */
   mixedReads: 5,
   /** Probes carry gossip about other nodes, so a node need not probe all its peers at each heartbeat. */

@@ -9,7 +9,7 @@
 
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { ChannelMessage } from '../../protocol/pubsub-messages.ts';
-import type { MasterApi } from '../../replica/advertised-node/master-tracker.ts';
+import type { MasterApi } from '../../replica/master/master-tracker.ts';
 import type { MessagesApi } from '../../replica/pubsub/message-exchange.ts';
 import type { Subscriber } from '../../replica/pubsub/subscriptions.ts';
 import type { Access } from '../access/access.ts';

@@ -1,5 +1,5 @@
 /**
- * Distinguishes requests that sat in kernel buffers while this process was stalled (frozen) from requests that were sent after the stall.
+ * Distinguishes requests that sat in kernel buffers during a stall, such as a pause of this process, from those sent after it.
  * The difference matters if the client has disconnected. In that case, a request that sat in a buffer is dropped
  * (replica/requests/admission/stall-detector.ts). A request sent after the stall still runs, as in Redis, because its client has merely closed
  * without waiting for the reply.

@@ -20,7 +20,7 @@ import type { NodeAccess } from '../operations/execute-operation.ts';
 import type { GatewayRequest } from '../operations/redis-gateway.ts';
 import type { ReplyBudget } from '../memory/reply-budget.ts';
 import { unmapIpv4 } from '../sockets/socket-address.ts';
-import type { StepDownCause } from '../../replica/advertised-node/master-tracker.ts';
+import type { StepDownCause } from '../../replica/master/master-tracker.ts';
 import type { FrontendNodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { CommandError, ProtocolVersion, Reply } from './protocol/reply.ts';

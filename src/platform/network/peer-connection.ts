@@ -133,7 +133,7 @@ export class PeerConnection {
 
   /**
    * Closes the connection if the peer stays silent. After an outage, reconnecting is faster than waiting for TCP retransmission, which
-   * backs off for up to two minutes. Silence is measured in checks rather than elapsed time, so that a stall of this process counts as at
+   * backs off for up to two minutes. Silence is measured in checks rather than elapsed time, so that a pause of this process counts as at
    * most one check.
    */
   #watchForSilence(idleTimeoutMs: number): void {

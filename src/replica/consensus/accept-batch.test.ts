@@ -59,7 +59,7 @@ test('the fast path is used where two replicas are a majority and the proposer i
 });
 
 /** How long an accept of n1 waits for n3, after n2 has stored the version and n1 itself has refused it with `code`. */
-async function measureWaitMs(code: string, n3: 'prompt' | 'suspect' | 'silent'): Promise<number> {
+async function measureWaitMs(code: string, n3: 'responsive' | 'suspect' | 'silent'): Promise<number> {
   const clock = new ManualClock();
   const nodeContext = {
     clock,
@@ -93,7 +93,7 @@ async function measureWaitMs(code: string, n3: 'prompt' | 'suspect' | 'silent'):
 
 test('after a refusal, an accept waits only briefly for a silent replica, and after a nack also for a suspect', async () => {
   const { silentPeerTimeoutMs, keyLeaseMsMax } = replicaLimits;
-  assert.equal(await measureWaitMs('CLAIMED', 'prompt'), keyLeaseMsMax);
+  assert.equal(await measureWaitMs('CLAIMED', 'responsive'), keyLeaseMsMax);
   assert.equal(await measureWaitMs('CLAIMED', 'silent'), silentPeerTimeoutMs);
   assert.equal(await measureWaitMs('CLAIMED', 'suspect'), silentPeerTimeoutMs);
   assert.equal(await measureWaitMs('DISK_FULL', 'suspect'), keyLeaseMsMax);

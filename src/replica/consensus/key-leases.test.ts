@@ -24,6 +24,6 @@ test('the keeper is the first live replica that is not suspect', () => {
   );
 });
 
-test('a node without a prompt majority keeps to the first live replica, as the other nodes do', () => {
+test('a node without a responsive majority keeps to the first live replica, as the other nodes do', () => {
   assert.deepEqual([keeperWith(['n1', 'n2']), keeperWith(['n2'], ['n1'])], ['n1', 'n2']);
 });

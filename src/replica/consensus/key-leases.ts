@@ -80,7 +80,7 @@ export class KeyLeases {
 }
 
 /**
- * A suspect is passed over only if a majority of the replicas is prompt. Otherwise the fault is more likely this node's, or all nodes are
+ * A suspect is passed over only if a majority of the replicas is responsive. Otherwise the fault is more likely this node's, or all nodes are
  * overloaded, and each would make itself the keeper just when duels cost most.
  */
 export function chooseKeeper(
@@ -96,8 +96,8 @@ export function chooseKeeper(
 ): NodeId | undefined {
   const nowMs = clock.monotonicNow();
   const liveIds = replicaIds.filter((replicaId) => isUp(replicaId));
-  const promptIds = liveIds.filter((replicaId) => !suspicion.isSuspect(replicaId));
-  const candidates = 2 * promptIds.length > replicaIds.length ? promptIds : liveIds;
+  const responsiveIds = liveIds.filter((replicaId) => !suspicion.isSuspect(replicaId));
+  const candidates = 2 * responsiveIds.length > replicaIds.length ? responsiveIds : liveIds;
   return candidates.find((replicaId) => (leases.skippedKeepers.get(replicaId) ?? 0) <= nowMs);
 }
 

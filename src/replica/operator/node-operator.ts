@@ -4,7 +4,7 @@ import type { NodeId } from '../../core/config.ts';
 import type { ScrubReport, Store } from '../../storage/store.ts';
 import type { AntiEntropy } from '../repair/anti-entropy.ts';
 import type { RepairReport } from '../repair/anti-entropy-status.ts';
-import type { MasterApi } from '../advertised-node/master-tracker.ts';
+import type { MasterApi } from '../master/master-tracker.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi } from '../node-api.ts';

@@ -4,8 +4,8 @@ import type { NodeId } from '../../core/config.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { StoreStatus } from '../../storage/store.ts';
-import type { DiskWatchdog } from '../advertised-node/disk-watchdog.ts';
-import type { MasterTracker } from '../advertised-node/master-tracker.ts';
+import type { DiskWatchdog } from '../master/disk-watchdog.ts';
+import type { MasterTracker } from '../master/master-tracker.ts';
 import type { Membership } from '../members/membership.ts';
 import type {
   FloorStatus,

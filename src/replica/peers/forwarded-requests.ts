@@ -98,7 +98,7 @@ export class ForwardedRequests {
           return;
         }
         const outcome = toForwardOutcome(peer, result);
-        // The peer may only have stalled, so tell it to cancel the request unless execution has started.
+        // The peer may only have paused, so tell it to cancel the request unless execution has started.
         if (outcome.kind === 'unknown') cancel();
         resolve(outcome);
       });

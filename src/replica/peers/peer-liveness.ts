@@ -8,7 +8,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
-import type { MasterTracker } from '../advertised-node/master-tracker.ts';
+import type { MasterTracker } from '../master/master-tracker.ts';
 import type { NodeOptions } from '../node-options.ts';
 import { listPeers, type NodeServices, type EpochState, type EpochConfig } from '../epoch-state.ts';
 import { Heartbeat, type Pong } from './liveness/heartbeat.ts';
@@ -117,10 +117,10 @@ export class PeerLiveness {
     const nowMs = this.#dependencies.clock.monotonicNow();
     this.health.tick(nowMs);
     this.history.tick(this.isUp, nowMs);
-    this.suspicion.detectLocalStall({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
+    this.suspicion.detectLocalPause({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
     this.#tickDueMs = nowMs + periodMs;
     // Between epochs, no heartbeat is sent.
-    if (this.health.wasStalled(nowMs) || this.#dependencies.epochState().nodeContext.rpc.isStopped)
+    if (this.health.wasPaused(nowMs) || this.#dependencies.epochState().nodeContext.rpc.isStopped)
       this.lag.forgetProbes();
     const slowPeers = this.lag.tick(nowMs);
     for (const peer of slowPeers) this.heartbeat.probeNext(peer);

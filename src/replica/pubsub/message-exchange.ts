@@ -103,7 +103,7 @@ export class MessageExchange implements MessagesApi {
   readonly #clock: Clock;
   readonly #observer: Observer;
   readonly #peers: () => readonly MessagePeer[];
-  readonly #wasStalled: () => boolean;
+  readonly #wasPaused: () => boolean;
   readonly #confirmMsMax: number;
   /** The filter updates in flight. New subscriptions are confirmed only after these finish. */
   readonly #pendingFilterUpdates = new Set<Promise<void>>();
@@ -127,15 +127,15 @@ export class MessageExchange implements MessagesApi {
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
     readonly peers: () => readonly MessagePeer[];
     /**
-     * Whether this node has recently stalled. If so, its copies of the peers' filters may be missing subscriptions that were confirmed
-     * during the stall.
+     * Whether this node has recently paused. If so, its copies of the peers' filters may be missing subscriptions that were confirmed
+     * during the pause.
      */
-    readonly wasStalled: () => boolean;
+    readonly wasPaused: () => boolean;
     /** How long a new subscription waits for an unresponsive peer. After this time, the peer is considered down. */
     readonly confirmMsMax: number;
   }) {
     this.#serialStart = options.serialStart ?? 0;
-    this.#wasStalled = options.wasStalled;
+    this.#wasPaused = options.wasPaused;
     this.#confirmMsMax = options.confirmMsMax;
     this.#valueBytesMax = options.valueBytesMax;
     this.#clock = options.clock;
@@ -159,7 +159,7 @@ export class MessageExchange implements MessagesApi {
       const onReply = (): void => {
         if (--pendingCount === 0) resolve(deliveryCount);
       };
-      const bit = message.isInternal === true || this.#wasStalled() ? undefined : channelBit(message.channel);
+      const bit = message.isInternal === true || this.#wasPaused() ? undefined : channelBit(message.channel);
       for (const { id, isResponsive, isUp } of this.#peers()) {
         const outbound = this.#outboundStreams.get(id);
         if (outbound === undefined || recipients?.has(id) === false) continue;

@@ -50,7 +50,7 @@ export function createMessaging(
         .filter((id) => supportsPubSub(id) === true)
         .map(toMessagePeer),
     floorMs: () => store.status().floorMinMs,
-    wasStalled: () => health.wasStalled(clock.monotonicNow()),
+    wasPaused: () => health.wasPaused(clock.monotonicNow()),
     confirmMsMax: config.timing.peerDownAfterMs,
   });
   const keyWatch = new KeyWatch({

@@ -160,7 +160,7 @@ export class RegionAntiEntropy {
 
   /** A peer that is cut off from its own region lacks that region's latest writes, so a comparison with it says nothing about the lag. */
   #mayBeCutOff(peer: NodeId): boolean {
-    return this.#options.regions.statusOf(peer)?.masterView?.isEligible === false;
+    return this.#options.regions.statusOf(peer)?.masterView?.isHealthy === false;
   }
 
   #isRebuilding(peer: NodeId): boolean {

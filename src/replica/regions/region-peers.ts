@@ -347,7 +347,7 @@ export class RegionPeers {
       ...replicaIds.filter((id) => liveNodes.includes(id)),
       ...liveNodes.filter((id) => !replicaIds.includes(id)),
     ];
-    const unhealthyNodes = nodes.filter((id) => this.statusOf(id)?.masterView?.isEligible === false);
+    const unhealthyNodes = nodes.filter((id) => this.statusOf(id)?.masterView?.isHealthy === false);
     if (unhealthyNodes.length === 0) return nodes;
     const healthyNodes = nodes.filter((id) => !unhealthyNodes.includes(id));
     const areMostUnhealthy =

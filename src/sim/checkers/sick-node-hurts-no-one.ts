@@ -17,11 +17,11 @@ export interface SicknessHistory {
   readonly sick: readonly string[];
   /** From this time on, the sick node must have no role. */
   readonly stepDownMsMax: number;
-  /** Whether the node is prompt between its outages, so that it may serve slots and be ready then. It must still stop being the master. */
+  /** Whether the node is responsive between its outages, so that it may serve slots and be ready then. It must still stop being the master. */
   readonly isFlapping: boolean;
   readonly healedAtMs: number;
   readonly requests: readonly TimedRequest[];
-  /** For each healthy node, the masters that it has named, in order. */
+  /** For each healthy node, the masters that it has reported, in order. */
   readonly masters: ReadonlyMap<NodeId, readonly NodeId[]>;
   readonly before: Routing;
   readonly during: readonly Routing[];
@@ -55,8 +55,8 @@ function checkLatency({ sick, stepDownMsMax, healedAtMs, requests }: SicknessHis
 function checkFailovers({ sick, masters, before }: SicknessHistory): string[] {
   const failoversMax = sick.some((id) => before.masters.includes(id)) ? 1 : 0;
   return [...masters]
-    .filter(([, named]) => named.length - 1 > failoversMax)
-    .map(([id, named]) => `${id} has named the masters ${named.join(', ')}`);
+    .filter(([, reported]) => reported.length - 1 > failoversMax)
+    .map(([id, reported]) => `${id} has reported the masters ${reported.join(', ')}`);
 }
 
 function checkRoles({ sick, stepDownMsMax, isFlapping, before, during, after }: SicknessHistory): string[] {

@@ -25,9 +25,9 @@ const sicknessMicros = 14_000_000;
 const routingPollMicros = 500_000;
 /** Four late heartbeats, one that carries the vote, and two that carry the verdict to the sick node. */
 const steadyStepDownMsMax = 5_000;
-/** These sicknesses leave some heartbeats prompt, so they take longer to tell from a single pause. */
+/** These sicknesses leave some heartbeats fast, so they take longer to tell from a single pause. */
 const intermittent = { names: ['lossy-link', 'thin-link', 'flapping-link'], stepDownMsMax: 10_000 };
-/** Enough for the prompt spell after two relapses. */
+/** Enough for the probation after two relapses. */
 const returnMicrosMax = 30_000_000;
 
 const commands = [

@@ -107,7 +107,7 @@ export class MemoryNode implements NodeApi {
     observer: { log: () => {}, count: () => {} },
     peerIncarnation: () => undefined,
     peers: () => [],
-    wasStalled: () => false,
+    wasPaused: () => false,
     confirmMsMax: 0,
   });
   readonly master: NodeApi['master'] = {
@@ -123,7 +123,7 @@ export class MemoryNode implements NodeApi {
     limpingMembers: [],
     failOver: () => 'no-successor',
     advertiseSentinelPort: () => {},
-    isWithdrawn: () => false,
+    hasSteppedDown: () => false,
     sentinelPortOf: () => undefined,
   };
   caches: CachesApi | undefined;

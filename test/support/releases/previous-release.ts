@@ -125,7 +125,10 @@ export async function loadPreviousRelease({
  * are renamed throughout the release's code. None of them is stored or sent.
  */
 async function bundleRelease(entry: string, outfile: string, hasFormerNames: boolean): Promise<void> {
-  const members: Record<string, string> = hasFormerNames ? renamed.members : {};
+  const members: Record<string, string> = {
+    ...(hasFormerNames && renamed.members),
+    ...renamed.membersOfAllReleases,
+  };
   const kinds = new Map(Object.entries<string>(hasFormerNames ? renamed.kinds : {}));
   const renameKinds = (source: string): string =>
     source.replaceAll(/'([\w-]+)'/g, (_, kind: string) => `'${kinds.get(kind) ?? kind}'`);

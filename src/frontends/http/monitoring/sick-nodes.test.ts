@@ -193,7 +193,7 @@ test('the word of a limping node accuses no other node', () => {
   );
 });
 
-test('a limping node that is prompt again still shows that both ends of a slow link are fine', () => {
+test('a limping node that is responsive again still shows that both ends of a slow link are fine', () => {
   const findings = find({ views: { 'n2>n3|n3>n2': late }, limping: ['n1'] });
   assert.ok(findings.every(({ kind }) => kind !== 'slow-node'));
 });

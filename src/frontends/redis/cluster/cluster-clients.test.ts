@@ -169,9 +169,11 @@ const changes: Readonly<Record<string, (host: Host) => Promise<unknown> | void>>
     harness.machine(3).scope?.pause();
     await harness.world.sleep(5 * second);
     harness.machine(3).scope?.resume();
-    // The node gets its slots back after a prompt spell.
+    // The node gets its slots back after a probation.
     await harness.world.sleep(2 * second);
-    assert.ok(await harness.cluster.waitUntil(() => !harness.node(1).master.isWithdrawn('n3'), 30 * second));
+    assert.ok(
+      await harness.cluster.waitUntil(() => !harness.node(1).master.hasSteppedDown('n3'), 30 * second),
+    );
   },
   join: async ({ harness }) => {
     await join(harness, 5);

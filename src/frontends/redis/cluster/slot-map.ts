@@ -92,7 +92,7 @@ export class SlotMapTracker {
   #observe(): SlotMap {
     const { node, members } = this.#sources;
     const peers = node.peers();
-    const live = [node, ...peers.filter(({ up }) => up)].filter(({ id }) => !node.master.isWithdrawn(id));
+    const live = [node, ...peers.filter(({ up }) => up)].filter(({ id }) => !node.master.hasSteppedDown(id));
     const state = JSON.stringify([members, live.map(({ id, incarnation }) => [id, incarnation])]);
     const owners = node.partitioner.name === 'redis-slots' ? node.members.record.owners : undefined;
     const previous = this.#observed;

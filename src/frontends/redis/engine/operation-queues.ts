@@ -205,7 +205,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     const hasLateArrivals = sessions.length > 0 && sessions.length < this.#requests.length;
     if (!hasLateArrivals || this.#server.wallNow() > this.#batchOpenUntilMs) return;
     for (const { session } of this.#requests.slice(sessions.length)) {
-      // After this process has stalled (been frozen), a new batch waits until the node knows which connections closed during the stall. A
+      // After a stall, such as a pause of this process, a new batch waits until the node knows which connections closed during the stall. A
       // request must not bypass that check by joining a running batch.
       if (this.#server.node.isAbandoned({ isDisconnected: true, presence: session.presence })) return;
       sessions.push(session);

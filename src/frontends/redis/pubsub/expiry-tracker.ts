@@ -8,7 +8,7 @@
  *
  * Each node invalidates the caches of its own clients, but only one node raises the event. That node is the key's first live replica. It
  * then announces to all other nodes that it has raised the event. If the announcement does not arrive in time, the next replica takes over.
- * So, except during a network partition, the event is raised once even if a node stalls or crashes.
+ * So, except during a network partition, the event is raised once even if a node pauses or crashes.
  */
 
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
@@ -143,7 +143,7 @@ export class ExpiryTracker implements KeyChangeListener {
       .placementOf(key)
       .owners.filter((replicaId) => replicaId === node.id || livePeerIds.has(replicaId));
     const rank = replicaIds.includes(node.id) ? replicaIds.indexOf(node.id) : replicaIds.length;
-    // If this node has stalled, another node may already have raised the event. Wait longer, so that the other node's announcement can
+    // If this node has paused, another node may already have raised the event. Wait longer, so that the other node's announcement can
     // arrive.
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const emit = (): void => {

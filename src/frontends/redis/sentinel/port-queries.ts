@@ -1,5 +1,5 @@
 /**
- * `SENTINEL`, `INFO` and `ROLE` on the Sentinel port. The named node is presented as the master, all other healthy nodes as its replicas,
+ * `SENTINEL`, `INFO` and `ROLE` on the Sentinel port. All healthy nodes other than the master are presented as its replicas,
  * and every node that has a Sentinel port as a sentinel. Any master name is accepted.
  */
 

@@ -1,5 +1,5 @@
 /**
- * The `SENTINEL` subcommands of the client port, which clients use to find a master. The cluster picks one healthy node (the "named node") and presents it as
+ * The `SENTINEL` subcommands of the client port, which clients use to find a master. The cluster picks one healthy node and presents it as
  * a master that has no replicas. Every node acts as a sentinel. Reply fields are strings, in the same order as in Redis, since Predis reads
  * them by position.
  */

@@ -9,7 +9,7 @@ import { createAccess, createUsers } from '../../../../test/support/access/known
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { call, multibulk, next, RawRedisClient } from '../../../../test/support/redis/test-harness.ts';
 import type { NodeId } from '../../../core/config.ts';
-import type { FailoverOutcome, MasterListener } from '../../../replica/advertised-node/master-tracker.ts';
+import type { FailoverOutcome, MasterListener } from '../../../replica/master/master-tracker.ts';
 import { Access } from '../../access/access.ts';
 import { commands } from '../command/command-table.ts';
 import { SentinelPort, type SentinelPortOptions } from './sentinel-port.ts';
@@ -18,7 +18,7 @@ interface Harness {
   readonly port: SentinelPort;
   /** The state that the node's master tracker reports. */
   readonly state: {
-    named?: string;
+    master?: string;
     healthy: string[];
     problem?: string;
     outcome: FailoverOutcome;
@@ -35,7 +35,7 @@ interface Harness {
 async function start(context: TestContext, options: Partial<SentinelPortOptions> = {}): Promise<Harness> {
   const memory = new MemoryNode();
   const state: Harness['state'] = {
-    named: 'n2',
+    master: 'n2',
     healthy: ['n1', 'n2', 'n3'],
     outcome: 'started',
     failovers: 0,
@@ -47,11 +47,11 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
     get healthyNodes() {
       return state.healthy as NodeId[];
     },
-    getMaster: () => state.named as NodeId | undefined,
+    getMaster: () => state.master as NodeId | undefined,
     follow: (given) => (listener = given).onMasterChange(master.getMaster()),
     unhealthyReason: () => state.problem,
     failOver: () => (state.failovers++, state.outcome),
-    isWithdrawn: () => false,
+    hasSteppedDown: () => false,
     sentinelPortOf: (peer) => (peer === 'n2' ? 26_380 : undefined),
   };
   const counts: string[] = [];
@@ -79,10 +79,10 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
     await client.connected;
     return client;
   };
-  let announced = state.named;
+  let announced = state.master;
   const announce = (): void => {
-    if (announced !== state.named) listener?.onMasterChange(master.getMaster());
-    announced = state.named;
+    if (announced !== state.master) listener?.onMasterChange(master.getMaster());
+    announced = state.master;
     listener?.onHealthChange?.();
   };
   return { port, state, counts, sockets, announce, connect };
@@ -169,7 +169,7 @@ test('the other healthy nodes are replicas, and only nodes with a Sentinel port 
     );
   }
   assert.match(await raw(client, 'SENTINEL CKQUORUM any'), /^\+OK \d usable Sentinels/);
-  Object.assign(harness.state, { named: undefined, problem: 'it is alone' });
+  Object.assign(harness.state, { master: undefined, problem: 'it is alone' });
   assert.match(await raw(client, 'SENTINEL CKQUORUM any'), /^-NOQUORUM .*it is alone/);
   assert.match(await raw(client, 'SENTINEL MASTER any'), /^-MASTERDOWN /);
   assert.equal(await raw(client, 'SENTINEL GET-MASTER-ADDR-BY-NAME any'), '*-1\r\n');
@@ -186,7 +186,7 @@ test('subscribers are notified of a failover and of replicas that come and go', 
     ['n1', 'n2', 'n3'],
     ['n1', 'n2'],
   ]) {
-    Object.assign(harness.state, { named: 'n1', healthy });
+    Object.assign(harness.state, { master: 'n1', healthy });
     harness.announce();
   }
   client.send(multibulk('PING'));
@@ -266,7 +266,7 @@ test('a login can be required, and a removed user receives no more events', asyn
   client.send(Buffer.concat([multibulk('AUTH', 'app', 'app-token'), multibulk('SUBSCRIBE', '+sdown')]));
   assert.match((await client.replies(2)).join(''), /^\+OK\r\n\*3/);
   access.users = createUsers({ ops: users.ops });
-  harness.state.named = 'n1';
+  harness.state.master = 'n1';
   harness.announce();
   assert.equal(await client.ended(), '');
 });

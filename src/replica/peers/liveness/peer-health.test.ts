@@ -41,7 +41,7 @@ test('a closed connection of a past incarnation says nothing about the current o
   assert.equal(deciding.isUp(peer, 1), true);
 });
 
-test('a node that stalled does not count that silence against its peers', () => {
+test('a node that paused does not count that silence against its peers', () => {
   const deciding = health();
   deciding.onConnected({ id: peer, incarnation: 1, life: 1 }, 0);
   deciding.onProbeSent(peer, 0);
@@ -53,7 +53,7 @@ test('a node that stalled does not count that silence against its peers', () => 
   assert.equal(deciding.isUp(peer, 12_000), false);
 });
 
-test('after a stall its peers are up immediately, before it has read their messages', () => {
+test('after a pause its peers are up immediately, before it has read their messages', () => {
   const deciding = health();
   deciding.onConnected({ id: peer, incarnation: 1, life: 1 }, 0);
   deciding.onProbeSent(peer, 0);

@@ -4,7 +4,7 @@
  *
  * A peer is up while it is connected and has not been silent for `peerDownAfterMs`. Any received frame resets the silence. In a large
  * cluster, two healthy nodes may exchange no messages for seconds. So silence counts only while a probe is unanswered. Of the silence
- * before that probe, at most one heartbeat interval counts. A node whose own event loop has stalled does not count that time against its
+ * before that probe, at most one heartbeat interval counts. A node whose own event loop has paused does not count that time against its
  * peers (cf. Lifeguard, Dadgar et al. 2017): their messages may have arrived and be waiting unread.
  */
 
@@ -19,7 +19,7 @@ interface PeerState {
   /** When the oldest unanswered probe was sent; undefined if no probe is outstanding. */
   probedAtMs: number | undefined;
   status: NodeStatus | undefined;
-  /** Whether the peer has been up, and this node has not stalled, since the peer reported `status`. */
+  /** Whether the peer has been up, and this node has not paused, since the peer reported `status`. */
   isStatusCurrent: boolean;
 }
 
@@ -28,7 +28,7 @@ export class PeerHealth {
   readonly #peerDownAfterMs: number;
   readonly #heartbeatMs: number;
   #lastTickMs: number | undefined;
-  #stalledUntilMs = -Infinity;
+  #pausedUntilMs = -Infinity;
 
   constructor(options: {
     readonly peers: readonly NodeId[];
@@ -112,14 +112,14 @@ export class PeerHealth {
     return isInContact && state?.isStatusCurrent === true ? state.status : undefined;
   }
 
-  /** Called every `heartbeatMs`. A late call shows that this node itself has stalled. */
+  /** Called every `heartbeatMs`. A late call shows that this node itself has paused. */
   tick(nowMs: number): void {
     const lateMs = this.#lastTickMs === undefined ? 0 : nowMs - this.#lastTickMs - this.#heartbeatMs;
     this.#lastTickMs = nowMs;
-    const hasStalled = lateMs > this.#heartbeatMs;
-    for (const [peer, state] of this.#peers) state.isStatusCurrent &&= !hasStalled && this.isUp(peer, nowMs);
-    if (!hasStalled) return;
-    this.#stalledUntilMs = nowMs;
+    const hasPaused = lateMs > this.#heartbeatMs;
+    for (const [peer, state] of this.#peers) state.isStatusCurrent &&= !hasPaused && this.isUp(peer, nowMs);
+    if (!hasPaused) return;
+    this.#pausedUntilMs = nowMs;
     for (const state of this.#peers.values()) {
       if (state.lastHeardMs !== undefined) state.lastHeardMs = Math.min(nowMs, state.lastHeardMs + lateMs);
       if (state.probedAtMs !== undefined) state.probedAtMs = Math.min(nowMs, state.probedAtMs + lateMs);
@@ -127,11 +127,11 @@ export class PeerHealth {
   }
 
   /**
-   * Whether this node is stalled now, or recovered from a stall less than one heartbeat interval ago. Messages that arrived during the
-   * stall may still be unread.
+   * Whether this node is paused now, or recovered from a pause less than one heartbeat interval ago. Messages that arrived during the
+   * pause may still be unread.
    */
-  wasStalled(nowMs: number): boolean {
-    return this.#silenceEndMs(nowMs) < nowMs || nowMs - this.#stalledUntilMs < this.#heartbeatMs;
+  wasPaused(nowMs: number): boolean {
+    return this.#silenceEndMs(nowMs) < nowMs || nowMs - this.#pausedUntilMs < this.#heartbeatMs;
   }
 
   isUp(peer: NodeId, nowMs: number): boolean {
@@ -144,7 +144,7 @@ export class PeerHealth {
 
   /**
    * The time up to which a peer's silence is measured. Normally `nowMs`, but earlier if `tick` is overdue, because this node itself may be
-   * stalled.
+   * paused.
    */
   #silenceEndMs(nowMs: number): number {
     return this.#lastTickMs === undefined ? nowMs : Math.min(nowMs, this.#lastTickMs + 2 * this.#heartbeatMs);

@@ -1,6 +1,6 @@
 /**
  * Finds the peers whose round trips have been late for seconds, although their frames may keep arriving. The fault may be on either side, so
- * this is only evidence for a vote (`advertised-node/limp-vote.ts`). It does no I/O, and takes `nowMs` as an argument.
+ * this is only evidence for a vote (`master/limp-vote.ts`). It does no I/O, and takes `nowMs` as an argument.
  *
  * Each late round trip is a strike, but at most one counts per heartbeat interval, by the time at which its request was sent. So the strikes
  * measure how long the trouble has lasted, whatever the rate of requests. A peer *lags* if it has more recent strikes than one pause of less
@@ -148,7 +148,7 @@ export class PeerLag {
   }
 
   /** Whether the peer is far from lagging. One slow heartbeat is forgiven. */
-  isPrompt(peer: NodeId): boolean {
+  isResponsive(peer: NodeId): boolean {
     return !this.isLagging(peer) && (this.#peers.get(peer)?.slowStrikes.length ?? 0) < this.#strikesMin / 2;
   }
 

@@ -92,11 +92,11 @@ test('two consecutive fast replies clear the suspicion', () => {
   assert.equal(suspicion.rank(n3), 0);
 });
 
-test('a node that stalled blames no peer for the requests that were in flight', () => {
+test('a node that paused blames no peer for the requests that were in flight', () => {
   const { suspicion, changes, warmUp } = createHarness();
   const sentAtMs = warmUp();
   const wokeAtMs = sentAtMs + 3_000;
-  assert.equal(suspicion.detectLocalStall({ dueAtMs: sentAtMs + 50, nowMs: wokeAtMs }), true);
+  assert.equal(suspicion.detectLocalPause({ dueAtMs: sentAtMs + 50, nowMs: wokeAtMs }), true);
   for (let index = 0; index < 10; index++) {
     const nowMs = wokeAtMs + 20 * index;
     suspicion.onTimeout(n3, { sentAtMs, nowMs });
@@ -105,7 +105,7 @@ test('a node that stalled blames no peer for the requests that were in flight', 
   }
   assert.deepEqual(changes, []);
   assert.equal(suspicion.rank(n3), 0);
-  assert.equal(suspicion.detectLocalStall({ dueAtMs: wokeAtMs, nowMs: wokeAtMs + 1 }), false);
+  assert.equal(suspicion.detectLocalPause({ dueAtMs: wokeAtMs, nowMs: wokeAtMs + 1 }), false);
 });
 
 test('peers that are all slow are compared with each other, and none is suspect', () => {

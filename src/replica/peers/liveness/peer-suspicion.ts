@@ -7,8 +7,8 @@
  * hits all requests in flight. Reads query a suspect last, so a slow peer delays only the first few requests. Heartbeats and probes
  * continue, and two consecutive fast replies clear the suspicion.
  *
- * A node does not blame its peers for its own stalls (Lifeguard, Dadgar et al. 2017). A timer that fires late reveals a stall. Requests
- * that were in flight during the stall do not count against any peer. Latency is an exponentially weighted average over small replies to
+ * A node does not blame its peers for its own pauses (Lifeguard, Dadgar et al. 2017). A timer that fires late reveals a pause. Requests
+ * that were in flight during the pause do not count against any peer. Latency is an exponentially weighted average over small replies to
  * reads and heartbeats. Writes are excluded, because fsync time does not show how fast a peer reads.
  */
 
@@ -70,7 +70,7 @@ export class PeerSuspicion {
   readonly #onSlowReply: ((peer: NodeId, times: RequestTimes) => void) | undefined;
   /** Estimates the 98th percentile latency of the peers that are not suspect. */
   readonly #tailLatency = new LatencyQuantile(replicaLimits.suspectAfterMsMin / 2);
-  #stalledUntilMs = Number.NEGATIVE_INFINITY;
+  #pausedUntilMs = Number.NEGATIVE_INFINITY;
   #rankedAtMs = Number.NEGATIVE_INFINITY;
   #hasDemotedPeers = false;
   /** The fastest peer that is not suspect. The next two fields are its average latency and that of the second fastest peer. */
@@ -110,7 +110,7 @@ export class PeerSuspicion {
     const latencyMs = nowMs - sentAtMs;
     const slowMs = this.#slowThresholdMs(stats);
     if (latencyMs > slowMs) {
-      if (this.#overlapsStall(sentAtMs)) return;
+      if (this.#overlapsPause(sentAtMs)) return;
       this.#addStrike(peer, stats, { sentAtMs, nowMs });
       this.#onSlowReply?.(peer, { sentAtMs, nowMs });
     } else {
@@ -135,10 +135,10 @@ export class PeerSuspicion {
     if (stats !== undefined) this.#addStrike(peer, stats, times);
   }
 
-  /** Called when a timer fires. Returns true if it fired so late that this node itself must have stalled. */
-  detectLocalStall({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
+  /** Called when a timer fires. Returns true if it fired so late that this node itself must have paused. */
+  detectLocalPause({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
     if (nowMs - dueAtMs < replicaLimits.suspectAfterMsMin) return false;
-    this.#stalledUntilMs = nowMs;
+    this.#pausedUntilMs = nowMs;
     for (const stats of this.#peers.values()) stats.strikeCount = 0;
     return true;
   }
@@ -214,7 +214,7 @@ export class PeerSuspicion {
   }
 
   #addStrike(peer: NodeId, stats: PeerStats, { sentAtMs, nowMs }: RequestTimes): void {
-    if (this.#overlapsStall(sentAtMs)) return;
+    if (this.#overlapsPause(sentAtMs)) return;
     stats.fastReplyStreak = 0;
     if (nowMs - stats.lastStrikeMs < strikeSpacingMs) return;
     stats.lastStrikeMs = nowMs;
@@ -225,9 +225,9 @@ export class PeerSuspicion {
     this.#onChange(peer, true);
   }
 
-  /** Whether a request was in flight while this node stalled. If so, its latency must not count against the peer. */
-  #overlapsStall(sentAtMs: number): boolean {
-    return sentAtMs <= this.#stalledUntilMs;
+  /** Whether a request was in flight while this node paused. If so, its latency must not count against the peer. */
+  #overlapsPause(sentAtMs: number): boolean {
+    return sentAtMs <= this.#pausedUntilMs;
   }
 
   #clearSuspicion(peer: NodeId, stats: PeerStats, latencyMs: number): void {

@@ -172,7 +172,7 @@ test('the failure detector is notified of fast replies, timeouts and late timers
   const { clock, remote, sent } = calls({
     onReply: (peer, { sentAtMs, nowMs }) => told.push(`${peer} answered in ${nowMs - sentAtMs}`),
     onTimeout: (peer, { sentAtMs, nowMs }) => told.push(`${peer} silent for ${nowMs - sentAtMs}`),
-    detectLocalStall: ({ dueAtMs, nowMs }) => told.push(`timer ${nowMs - dueAtMs} late`) === 0,
+    detectLocalPause: ({ dueAtMs, nowMs }) => told.push(`timer ${nowMs - dueAtMs} late`) === 0,
   });
   remote.call([n2], { kind: 'ping', logEntries: 7 }, 100, () => undefined);
   clock.advance(3);

@@ -61,7 +61,7 @@ export class RemoteCalls {
   readonly #header: { readonly epoch: number; readonly incarnation: number };
   readonly #clockReading: () => HlcTime;
   readonly #peerIncarnation: (peer: NodeId) => number | undefined;
-  readonly #suspicion: Pick<PeerSuspicion, 'onReply' | 'onTimeout' | 'detectLocalStall'> | undefined;
+  readonly #suspicion: Pick<PeerSuspicion, 'onReply' | 'onTimeout' | 'detectLocalPause'> | undefined;
   readonly #calls = new CallTable<Call>();
   /** Timed-out calls that still accept late replies, oldest first. Holds at most `replicaLimits.lateRepliesMax`. */
   readonly #lateCalls = new Map<number, LateCall>();
@@ -78,7 +78,7 @@ export class RemoteCalls {
     readonly clockReading: () => HlcTime;
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
     /** The failure detector, which is notified of replies and timeouts. */
-    readonly suspicion?: Pick<PeerSuspicion, 'onReply' | 'onTimeout' | 'detectLocalStall'>;
+    readonly suspicion?: Pick<PeerSuspicion, 'onReply' | 'onTimeout' | 'detectLocalPause'>;
     /** Called when a peer rejects a request because the peer is already in a later placement epoch. */
     readonly onStaleEpoch?: (peer: NodeId) => void;
   }) {
@@ -201,7 +201,7 @@ export class RemoteCalls {
   #onTimeout(call: Call): void {
     const nowMs = this.#clock.monotonicNow();
     const { sentAtMs, timeoutMs } = call;
-    this.#suspicion?.detectLocalStall({ dueAtMs: sentAtMs + timeoutMs, nowMs });
+    this.#suspicion?.detectLocalPause({ dueAtMs: sentAtMs + timeoutMs, nowMs });
     if (call.onLateReply !== undefined) this.#awaitLateReplies(call, call.onLateReply);
     for (const { id } of [...call.pendingTargets]) {
       if (!hasTrait(call, 'background')) this.#suspicion?.onTimeout(id, { sentAtMs, nowMs });

@@ -3,7 +3,7 @@
  *
  * Every message carries its sender's monotonic time. The receiver's time minus that value is a constant clock offset plus the transit time.
  * The smallest recent difference is the baseline: the message that produced it is assumed not to have waited. Anything above the baseline
- * is queueing delay: in the sender's queue, in the network, or in this process while it stalled (one-way delay variation, as in LEDBAT, RFC
+ * is queueing delay: in the sender's queue, in the network, or in this process while it paused (one-way delay variation, as in LEDBAT, RFC
  * 6817). So a node can recognise a request whose sender has already timed out.
  *
  * The baseline covers only the current and the previous one-minute window, so that it adapts to clock drift. Ages up to 524 s can be

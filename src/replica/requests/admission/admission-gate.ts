@@ -12,7 +12,7 @@
  *
  * A request is refused once it has waited for `admissionWaitMsMax`, or for as long as its client allows. The criterion is waiting time
  * rather than queue length, since only waiting time indicates overload (CoDel, Nichols and Jacobson 2012). A timer sweeps the queue for
- * such requests. If the timer fires late, this process was stalled and could admit nothing. In that case the sweep ignores
+ * such requests. If the timer fires late, this process was paused and could admit nothing. In that case the sweep ignores
  * `admissionWaitMsMax`. A request whose client may have given up is dropped when it is dequeued, or by the next sweep.
  *
  * Invariants: No request starts while the node is at the limit, or after its client's deadline. No request waits while the node is below
@@ -301,8 +301,8 @@ export class AdmissionGate {
   #sweep(dueMs: number): void {
     this.#cancelSweep = undefined;
     const nowMs = this.#clock.monotonicNow();
-    const wasStalled = nowMs - dueMs > replicaLimits.admissionSweepMs;
-    const ignoresWaitLimit = wasStalled || this.#closeDepth > 0;
+    const wasPaused = nowMs - dueMs > replicaLimits.admissionSweepMs;
+    const ignoresWaitLimit = wasPaused || this.#closeDepth > 0;
     const queuedAfterMs = ignoresWaitLimit ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
     const waiting = this.#queue.slice(this.#headIndex);
     this.#queue = waiting.filter((waiter) => this.#keepOrRefuse(waiter, nowMs, queuedAfterMs));

@@ -1,5 +1,6 @@
 /**
- * Detects that this process has stalled. After a stall, each write is delayed until it is known whether its client has disconnected.
+ * Detects stalls of writes: a pause of this process, or a long wait for the disk. After a stall, each write is delayed until it is known
+ * whether its client has disconnected.
  *
  * While a process is paused, clients time out, close their connections, and write again through other nodes. Their old requests are still
  * in the socket buffers, each followed by an EOF. If those requests ran immediately, they would get current timestamps and overwrite newer

@@ -182,7 +182,7 @@ for (const nodes of [3, 5]) {
   }
 }
 
-test('a scan waits for a slow replica if the prompt one has lost its data', () =>
+test('a scan waits for a slow replica if the responsive one has lost its data', () =>
   withSimCluster(unrepaired, async (harness) => {
     await without(harness, 1, () => write(harness.node(2), numbered(20)));
     await without(harness, 2, async () => harness.machine(2).replaceDisk());
@@ -230,7 +230,7 @@ for (const [sickness, sicken] of Object.entries(sicknesses)) {
     }));
 }
 
-test('an update waits for a suspect if the prompt replica has a full disk', () =>
+test('an update waits for a suspect if the responsive replica has a full disk', () =>
   withSimCluster({}, async (harness) => {
     const client = new SimulatedRedis(harness.world).connect(harness.machine(1)) ?? assert.fail();
     harness.slowDown(3, 100);

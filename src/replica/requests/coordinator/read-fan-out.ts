@@ -191,8 +191,8 @@ export class ReadFanOut {
       return;
     }
     this.#scheduleCheck(hedgePolicy.checkIntervalMs);
-    // If this node stalled, replies may be waiting unread, so no peer is considered late.
-    if (suspicion.detectLocalStall({ dueAtMs, nowMs })) return;
+    // If this node paused, replies may be waiting unread, so no peer is considered late.
+    if (suspicion.detectLocalPause({ dueAtMs, nowMs })) return;
     for (const { node, sentAtMs } of this.#pendingQueries)
       suspicion.onStillWaiting(node, { sentAtMs, nowMs });
     if (this.#unqueriedNodes.length > 0 && this.#canQueryAnother()) this.queryNext();

@@ -1,11 +1,11 @@
 /**
  * Holds admitted writes until their timestamps may be sent: until the clock's bound is on disk (peers/clock/node-clock.ts), and, after a
- * process stall, until it is known whether their clients are still connected (admission/stall-detector.ts).
+ * process pause, until it is known whether their clients are still connected (admission/stall-detector.ts).
  *
  * Writes get their timestamps on arrival, and leave in that order. A write whose deadline passes while it waits for the disk is refused.
  */
 
-import { stalledDiskRefusal } from '../../advertised-node/disk-watchdog.ts';
+import { stalledDiskRefusal } from '../../master/disk-watchdog.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { StallDetector } from '../admission/stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
@@ -49,7 +49,7 @@ export class TimestampQueue {
     earlier: Promise<void> | undefined,
   ): Promise<void> {
     const { writes, waitedMs } = reservation === undefined ? held : await this.#awaitDisk(held, reservation);
-    // Check for a process stall only after the disk write, since the process may also stall during it.
+    // Check for a process pause only after the disk write, since the process may also pause during it.
     await Promise.all([this.#stallDetector.waitForPendingEofs(), earlier]);
     held.send(writes, waitedMs);
   }

@@ -1,10 +1,11 @@
 /**
- * Chooses the "named" node: the node that is advertised to clients that need a single address (docs/decisions/0050-nodes-choose-the-master-for-sentinel-clients-by-gossip.md).
+ * Chooses the master: the node that is reported to Sentinel clients
+ * (docs/decisions/0050-nodes-choose-the-master-for-sentinel-clients-by-gossip.md).
  *
  * This is not a leader election: every node accepts writes, so a brief disagreement loses no data. Each node gossips its choice, and the
- * highest term wins. The choice stays the same while any reachable node sees the named node as healthy. So clients are not redirected when
- * another node comes back, or when a single link breaks. Once no node sees the named node as healthy, any node with a quorum starts the
- * next term and names the first healthy node.
+ * highest term wins. The choice stays the same while any reachable node sees the master as healthy. So clients are not redirected when
+ * another node comes back, or when a single link breaks. Once no node sees the master as healthy, any node with a quorum starts the
+ * next term and chooses the first healthy node.
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
@@ -17,9 +18,9 @@ export type MasterChoice = Pick<MasterView, 'term' | 'master' | 'seesMaster' | '
 export interface ClusterView {
   /**
    * All members, including this one. If a member is a worker, `node` is the id of its parent node; otherwise it is the member's own id.
-   * `isEligible` is true if the member can serve clients.
+   * `isHealthy` is true if the member can serve clients.
    */
-  readonly members: readonly { readonly node: NodeId; readonly isEligible: boolean }[];
+  readonly members: readonly { readonly node: NodeId; readonly isHealthy: boolean }[];
   /** The choices of the peers that are up. */
   readonly peerChoices: readonly MasterChoice[];
   readonly hasQuorum: boolean;
@@ -47,7 +48,7 @@ export function chooseMaster(
 }
 
 /**
- * Starts a term that names the next healthy node in order of ids, although the named node may be healthy. Returns undefined if there is no
+ * Starts a term whose master is the next healthy node in order of ids, although the current master may be healthy. Returns undefined if there is no
  * other healthy node, or no quorum.
  */
 export function chooseSuccessor(
@@ -97,8 +98,8 @@ export function reachesQuorum(
  * if no node is fully healthy.
  */
 export function listHealthyNodes(members: ClusterView['members']): readonly NodeId[] {
-  const degradedNodes = new Set(members.filter(({ isEligible }) => !isEligible).map(({ node }) => node));
-  const servingNodes = members.filter(({ isEligible }) => isEligible).map(({ node }) => node);
+  const degradedNodes = new Set(members.filter(({ isHealthy }) => !isHealthy).map(({ node }) => node));
+  const servingNodes = members.filter(({ isHealthy }) => isHealthy).map(({ node }) => node);
   const fullyHealthy = servingNodes.filter((node) => !degradedNodes.has(node));
   return [...new Set(fullyHealthy.length > 0 ? fullyHealthy : servingNodes)].toSorted();
 }

@@ -5,9 +5,9 @@ import { chooseMaster, noChoice, type MasterChoice, type ClusterView } from './c
 
 const [a, b, c] = ['a', 'b', 'c'] as [NodeId, NodeId, NodeId];
 
-/** `a+ a- b+` is a node with a fit and an unfit worker, and a fit node. */
+/** `a+ a- b+` is a node with a healthy and an unhealthy worker, and a healthy node. */
 function view(members: string, peerChoices: readonly MasterChoice[] = []): ClusterView {
-  const each = members.split(' ').map(([node, sign]) => ({ node: node as NodeId, isEligible: sign === '+' }));
+  const each = members.split(' ').map(([node, sign]) => ({ node: node as NodeId, isHealthy: sign === '+' }));
   return { members: each, peerChoices, hasQuorum: true };
 }
 

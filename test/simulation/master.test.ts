@@ -48,7 +48,7 @@ class Harness {
     return [...new Set(nodes.map(({ api }) => api?.master.getMaster()))];
   }
 
-  /** Waits until all these nodes name the same node, and not `former`. */
+  /** Waits until all these nodes report the same master, and not `former`. */
   async agree(nodes: readonly SimNode[], withinMs: number, former?: string): Promise<NodeId> {
     const isAgreed = (): boolean => {
       const [first, ...more] = this.answersOf(nodes);
@@ -59,7 +59,7 @@ class Harness {
     return this.answersOf(nodes)[0] ?? assert.fail();
   }
 
-  /** Checks that these nodes name `named` throughout that time. */
+  /** Checks that these nodes report `master` throughout that time. */
   async keep(nodes: readonly SimNode[], forMs: number, master: string | undefined): Promise<void> {
     for (let passedMs = 0; passedMs < forMs; passedMs += 100) {
       assert.deepEqual(this.answersOf(nodes), [master], `after ${passedMs} ms`);

@@ -2,30 +2,30 @@
 
 import type { Mutation } from './mutation.ts';
 
-const tests = ['test/simulation/advertised-node.test.ts'];
+const tests = ['test/simulation/master.test.ts'];
 
-export const namingMutations: readonly Mutation[] = [
+export const masterMutations: readonly Mutation[] = [
   {
-    name: 'named-node-needs-quorum',
+    name: 'master-needs-quorum',
     guarantee: 'a node that has lost its quorum is not reported as the master',
-    file: 'src/replica/advertised-node/master-tracker.ts',
+    file: 'src/replica/master/master-tracker.ts',
     find: 'const reason = hasQuorum ?',
     replace: 'const reason = true ?',
     tests,
   },
   {
-    name: 'named-node-survives-a-broken-link',
+    name: 'master-survives-a-broken-link',
     guarantee: 'all nodes report the same master while one of them cannot reach it',
-    file: 'src/replica/advertised-node/choose-master.ts',
+    file: 'src/replica/master/choose-master.ts',
     find: 'if (isMasterSeenHealthy(unchanged, peerChoices) ||',
     replace: 'if (unchanged.seesMaster ||',
     tests,
   },
   {
-    name: 'named-node-needs-link-home',
+    name: 'master-needs-link-home',
     guarantee:
       'a follower node that alone has lost its link to the home region is not reported as the master',
-    file: 'src/replica/advertised-node/master-tracker.ts',
+    file: 'src/replica/master/master-tracker.ts',
     find: 'return isIsolated\n',
     replace: 'return false\n',
     tests,
@@ -47,7 +47,7 @@ export const namingMutations: readonly Mutation[] = [
     tests: ['src/client/replica-routing.test.ts'],
   },
   {
-    name: 'named-node-hands-over',
+    name: 'master-hands-over',
     guarantee: 'a node that is stopped on purpose hands over first',
     file: 'src/replica/node-process.ts',
     find: 'await this.#node?.master.handOver();',

@@ -1,8 +1,7 @@
 /**
- * Tracks the "named" node, which is the node advertised to clients (`choose-master.ts`). Notifies peers and frontends when a different node
- * is named.
+ * Tracks the master, which is the node reported to Sentinel clients (`choose-master.ts`). Notifies peers and frontends when it changes.
  *
- * Each node's choice is piggybacked on heartbeat replies. Once any client has asked which node is named, a node also announces each change
+ * Each node's choice is piggybacked on heartbeat replies. Once any client has asked for the master, a node also announces each change
  * immediately, by asking all peers for a heartbeat probe. Until then, extra messages are sent only while a disk stalls (`disk-watchdog.ts`).
  */
 
@@ -37,32 +36,32 @@ import type { LimpWatchdog } from './limp-watchdog.ts';
 export type StepDownCause = 'planned' | 'unhealthy';
 
 export interface MasterListener {
-  /** Called when the named node changes; undefined means that there is none. */
+  /** Called when the master changes; undefined means that there is none. */
   onMasterChange(master: NodeId | undefined): void;
-  /** Called when `MasterApi.healthyNodes` or `MasterApi.isWithdrawn` has changed. */
+  /** Called when `MasterApi.healthyNodes` or `MasterApi.hasSteppedDown` has changed. */
   onHealthChange?(): void;
   /**
-   * Called when this node's clients should look up the named node again. If this node can't serve, the call repeats at each heartbeat while
-   * peers may still advertise this node. After a forced failover, it comes once.
+   * Called when this node's clients should look up the master again. If this node can't serve, the call repeats at each heartbeat while
+   * peers may still report it as the master. After a forced failover, it comes once.
    */
   onStepDown?(cause: StepDownCause): void;
   /** Called every `heartbeatMs`. */
   onHeartbeat?(): void;
 }
 
-/** The interface through which frontends look up the named node. */
+/** The interface through which frontends look up the master. */
 export interface MasterApi {
   readonly clusterName: string;
-  /** Returns the named node, or undefined if no healthy node is known. The first call also turns on immediate announcement of changes. */
+  /** Returns the master, or undefined if no healthy node is known. The first call also turns on immediate announcement of changes. */
   getMaster(): NodeId | undefined;
   /** Calls `onMasterChange` now, and at each change. */
   follow(listener: MasterListener): void;
-  /** A number that rises whenever another node is named. It is 0 below the compatibility level at which nodes gossip their choice. */
+  /** A number that rises whenever the master changes. It is 0 below the compatibility level at which nodes gossip their choice. */
   readonly term: number;
-  /** The ids of the nodes that could be named now, sorted. */
+  /** The ids of the nodes that could be the master now, sorted. */
   readonly healthyNodes: readonly NodeId[];
   /** Whether a member is up, but leaves its clients to other nodes, because it cannot serve them and another node can. */
-  isWithdrawn(member: string): boolean;
+  hasSteppedDown(member: string): boolean;
   /** Why this member should get no clients; undefined if it is healthy. */
   unhealthyReason(): string | undefined;
   /** Whether this member lacks a quorum, or lacks a link to a home region that its peers have. */
@@ -71,9 +70,9 @@ export interface MasterApi {
   readonly isCutOff: boolean;
   /** The peers that are up, but whose replies to this member have been late for seconds. The fault may be on either side. */
   readonly laggingPeers: readonly NodeId[];
-  /** The members that have stepped down because they limp, or that a majority names as limping. May include this member. */
+  /** The members that have stepped down because they limp, or that a majority has voted out. May include this member. */
   readonly limpingMembers: readonly NodeId[];
-  /** Names another healthy node, and makes the former one disconnect its clients. */
+  /** Chooses another healthy node as the master, and makes the former one disconnect its clients. */
   failOver(): FailoverOutcome;
   /** Tells the peers the number of this member's Sentinel port. */
   advertiseSentinelPort(sentinelPort: number): void;
@@ -94,7 +93,7 @@ interface MasterTrackerDependencies {
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
   readonly diskWatchdog: Pick<DiskWatchdog, 'state' | 'onHeartbeat'>;
   readonly limpWatchdog: LimpWatchdog;
-  readonly lag: Pick<PeerLag, 'isLagging' | 'isPrompt' | 'isTimingOut' | 'isUnresponsive' | 'wasBusy'>;
+  readonly lag: Pick<PeerLag, 'isLagging' | 'isResponsive' | 'isTimingOut' | 'isUnresponsive' | 'wasBusy'>;
   /** Whether the node has left an epoch, and has yet to store the cluster record of the next. */
   readonly isSwitchingEpoch: boolean;
   readonly record: Pick<ClusterRecord, 'regions'>;
@@ -102,9 +101,9 @@ interface MasterTrackerDependencies {
   readonly refusal: string | undefined;
 }
 
-const announcedFields = ['master', 'seesMaster', 'reachesHome', 'isEligible', 'isQueried'] as const;
+const announcedFields = ['master', 'seesMaster', 'reachesHome', 'isHealthy', 'isQueried'] as const;
 /** The fields that are announced while any member's disk stalls, also without Sentinel clients. */
-const diskFields = ['disk', 'isEligible'] as const;
+const diskFields = ['disk', 'isHealthy'] as const;
 
 /** One recomputation asks about up to six sets of members. */
 const cachedQuorumsMax = 16;
@@ -117,13 +116,13 @@ const homeUnreachableReason = 'this node cannot reach the home region, although 
 export class MasterTracker implements MasterApi {
   readonly #dependencies: () => MasterTrackerDependencies;
   readonly #listeners: MasterListener[] = [];
-  #localView: MasterView = { ...noChoice, isEligible: false, isQueried: false };
+  #localView: MasterView = { ...noChoice, isHealthy: false, isQueried: false };
   #wasQueried = false;
   /** Whether a load balancer has asked for this member's health. */
   #wasChecked = false;
   /** What the members that are up have last reported. This member's entry is empty. */
   #liveViews: ReadonlyMap<NodeId, MasterView | undefined> = new Map();
-  #withdrawnMembers: readonly string[] = [];
+  #steppedDownMembers: readonly string[] = [];
   #clusterView: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly MasterView[] } = {
     members: [],
     peerChoices: [],
@@ -174,8 +173,8 @@ export class MasterTracker implements MasterApi {
     return this.#healthyNodes;
   }
 
-  isWithdrawn(member: string): boolean {
-    return this.#withdrawnMembers.includes(member);
+  hasSteppedDown(member: string): boolean {
+    return this.#steppedDownMembers.includes(member);
   }
 
   /** Set while the disk of this node hangs. The workers of a node share the disk and the clients, so the first to notice speaks for all. */
@@ -213,7 +212,7 @@ export class MasterTracker implements MasterApi {
     const viewOf = (id: NodeId): MasterView | undefined =>
       id === epoch.config.id ? this.#localView : this.#liveViews.get(id);
     return epoch.config.members.flatMap(({ id, node = id }) =>
-      this.#liveViews.has(id) && (node === limpWatchdog.namedNode || viewOf(id)?.lag?.isLimping === true)
+      this.#liveViews.has(id) && (node === limpWatchdog.votedOutNode || viewOf(id)?.lag?.isLimping === true)
         ? [id]
         : [],
     );
@@ -225,7 +224,7 @@ export class MasterTracker implements MasterApi {
     const { term, isForced } = this.#localView;
     if (
       isForced === true &&
-      this.#clusterView.peerChoices.some((peerView) => peerView.isEligible && peerView.term < term)
+      this.#clusterView.peerChoices.some((peerView) => peerView.isHealthy && peerView.term < term)
     )
       return 'in-progress';
     const choice = chooseSuccessor(this.#localView, this.#clusterView);
@@ -244,7 +243,7 @@ export class MasterTracker implements MasterApi {
     return this.#dependencies().services.health.statusOf(peer)?.masterView?.sentinelPort;
   }
 
-  /** The naming state that this node reports to its peers in heartbeats. */
+  /** The master view that this node reports to its peers in heartbeats. */
   report(): Pick<NodeStatus, 'masterView'> {
     return this.#canGossip ? { masterView: this.#localView } : {};
   }
@@ -255,12 +254,12 @@ export class MasterTracker implements MasterApi {
     this.#dependencies().limpWatchdog.measureCpu(nowMs);
     this.#checkHomeLinks(nowMs);
     this.recompute();
-    const { isEligible, isQueried } = this.#localView;
+    const { isHealthy, isQueried } = this.#localView;
     // A hung disk also sheds the clients of a load balancer, which usually leaves open connections alone.
     const shouldShed =
-      !isEligible && (isQueried || this.hungDiskReason !== undefined) && nowMs <= this.#shedClientsUntilMs;
-    // A client that is disconnected too early may ask a peer that still advertises this node.
-    const shouldStepDown = this.#wasDeposed && !this.#isAdvertised();
+      !isHealthy && (isQueried || this.hungDiskReason !== undefined) && nowMs <= this.#shedClientsUntilMs;
+    // A client that is disconnected too early may ask a peer that still reports this node as the master.
+    const shouldStepDown = this.#wasDeposed && !this.#isReportedAsMaster();
     if (shouldStepDown) this.#wasDeposed = false;
     if (shouldShed || shouldStepDown) this.#stepDown(shouldShed ? 'unhealthy' : 'planned');
     for (const listener of this.#listeners) listener.onHeartbeat?.();
@@ -281,8 +280,8 @@ export class MasterTracker implements MasterApi {
     // What a limping member knows of its peers may be old. It starts no term, and does not trust a peer that still sees it as healthy.
     const isLimping = limpingReason !== undefined;
     const canServe = reason === undefined;
-    const isEligible = canServe && this.#stage === 'serving';
-    this.#unhealthyReason = isEligible ? undefined : (reason ?? 'this node is stopping');
+    const isHealthy = canServe && this.#stage === 'serving';
+    this.#unhealthyReason = isHealthy ? undefined : (reason ?? 'this node is stopping');
     const peerChoices = [...liveViews.values()].filter((masterView) => masterView !== undefined);
     const view = (this.#clusterView = {
       peerChoices,
@@ -290,7 +289,7 @@ export class MasterTracker implements MasterApi {
       termMin: Math.floor(services.clock.wallNow() / 1_000),
       members: members.map(({ id, node = id }) => ({
         node,
-        isEligible: id === self ? isEligible : this.#isPeerEligible(id),
+        isHealthy: id === self ? isHealthy : this.#isPeerHealthy(id),
       })),
     });
     const previousView = this.#localView;
@@ -299,7 +298,7 @@ export class MasterTracker implements MasterApi {
       this.#wasQueried || previousView.isQueried || peerChoices.some((peerView) => peerView.isQueried);
     this.#localView = {
       ...choice,
-      isEligible,
+      isHealthy,
       isQueried,
       ...(this.#canReachHomeRegions && { reachesHome: true }),
       ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
@@ -308,9 +307,9 @@ export class MasterTracker implements MasterApi {
     };
     if (choice.master !== previousView.master && previousView.master === this.#localNodeId)
       this.#wasDeposed = choice.isForced === true;
-    if (previousView.isEligible && !canServe) {
+    if (previousView.isHealthy && !canServe) {
       this.#shedClientsUntilMs = nowMs + replicaLimits.sentinelDisconnectFactor * timing.peerDownAfterMs;
-      // The peers of a limping node have named its successor by now, and the disconnects need time to cross a bad link.
+      // The peers of a limping node have chosen its successor by now, and the disconnects need time to cross a bad link.
       if (isLimping && isQueried) services.clock.setImmediate(() => this.#stepDown('unhealthy'));
     }
     const hasChanged = (field: keyof MasterView): boolean => previousView[field] !== this.#localView[field];
@@ -320,23 +319,23 @@ export class MasterTracker implements MasterApi {
     if ((isQueried && hasNews) || (isDiskStalled && diskFields.some(hasChanged))) this.#announceSoon();
     // Between epochs, the peers' choices are not updated. If that lasts, clients must ask another sentinel.
     const isStuck = isSwitchingEpoch && diskWatchdog.state === 'hung';
-    const hasSteppedDown = isLimping && choice.master === this.#localNodeId;
-    const isUsable = !isStuck && !hasSteppedDown && isMasterSeenHealthy(choice, peerChoices);
+    const isLimpingMaster = isLimping && choice.master === this.#localNodeId;
+    const isUsable = !isStuck && !isLimpingMaster && isMasterSeenHealthy(choice, peerChoices);
     this.#setMaster(isUsable ? choice.master : undefined);
-    const unfitMembers = members.filter(
-      ({ id }, index) => liveViews.has(id) && view.members[index]?.isEligible === false,
+    const unhealthyMembers = members.filter(
+      ({ id }, index) => liveViews.has(id) && view.members[index]?.isHealthy === false,
     );
-    this.#setHealth(listHealthyNodes(view.members), unfitMembers);
+    this.#setHealth(listHealthyNodes(view.members), unhealthyMembers);
     this.#onRecomputed?.();
   }
 
   /**
-   * Gives up the role of named node. Resolves once no node advertises this one, or after `successorWaitMsMax`. This node keeps serving in the
+   * Gives up the role of master. Resolves once all nodes report another, or after `successorWaitMsMax`. This node keeps serving in the
    * meantime.
    */
   async handOver(): Promise<void> {
     const { services } = this.#dependencies();
-    const isDone = (): boolean => this.#master === undefined || !this.#isAdvertised();
+    const isDone = (): boolean => this.#master === undefined || !this.#isReportedAsMaster();
     this.#stage = 'handing-over';
     this.recompute();
     if (!this.#localView.isQueried || isDone()) return;
@@ -357,7 +356,7 @@ export class MasterTracker implements MasterApi {
   }
 
   get #canGossip(): boolean {
-    return this.#dependencies().epoch.placement.level >= featureLevels.advertisedMaster;
+    return this.#dependencies().epoch.placement.level >= featureLevels.masterGossip;
   }
 
   /** The id of this member's node. It differs from the member's id only for a worker. */
@@ -382,16 +381,16 @@ export class MasterTracker implements MasterApi {
     const liveViews = new Map<NodeId, MasterView | undefined>();
     this.#liveViews = liveViews;
     for (const { id } of members) {
-      // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
+      // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly choose a different master.
       const status = services.health.isUp(id, nowMs) ? services.health.statusOf(id) : undefined;
       if (status !== undefined || id === self) liveViews.set(id, status?.masterView);
     }
     if (this.#canGossip) this.#judgeLimping(nowMs);
     // The latest report of a limping node may be from before its sickness.
     for (const { id, node = id } of members) {
-      const isStale = node === limpWatchdog.namedNode || limpWatchdog.unresponsivePeers.includes(id);
+      const isStale = node === limpWatchdog.votedOutNode || limpWatchdog.stalePeers.includes(id);
       const view = isStale ? liveViews.get(id) : undefined;
-      if (view !== undefined) liveViews.set(id, { ...view, isEligible: false, seesMaster: false });
+      if (view !== undefined) liveViews.set(id, { ...view, isHealthy: false, seesMaster: false });
     }
     return liveViews;
   }
@@ -399,8 +398,8 @@ export class MasterTracker implements MasterApi {
   #judgeLimping(nowMs: number): void {
     const { services, epoch, lag, limpWatchdog } = this.#dependencies();
     const { id: self, members } = epoch.config;
-    const isFit = (view: MasterView | undefined): boolean =>
-      view?.isEligible === true && !hasStalledDisk(view);
+    const canTakeOver = (view: MasterView | undefined): boolean =>
+      view?.isHealthy === true && !hasStalledDisk(view);
     const peers = members
       .filter(({ id }) => id !== self)
       .map(({ id, node = id }): MemberLag => {
@@ -410,21 +409,21 @@ export class MasterTracker implements MasterApi {
           node,
           isUp: this.#liveViews.has(id),
           isLagging: lag.isLagging(id),
-          isPrompt: lag.isPrompt(id),
+          isResponsive: lag.isResponsive(id),
           isTimingOut: lag.isTimingOut(id, nowMs),
           isUnresponsive: lag.isUnresponsive(id, nowMs),
           wasBusy: lag.wasBusy(id, nowMs),
-          isFit: isFit(view),
+          canTakeOver: canTakeOver(view),
           report: view?.lag,
         };
       });
     const isQuorum: IsQuorum = (quorum) => this.#reachesQuorum(quorum.map(({ id }) => id));
-    const own = { id: self, node: this.#localNodeId, isFit: isFit(this.#localView) };
+    const own = { id: self, node: this.#localNodeId, canTakeOver: canTakeOver(this.#localView) };
     limpWatchdog.judge({ self: own, peers, isQuorum }, nowMs);
   }
 
-  /** Whether this node, or any peer that is up, names this node. */
-  #isAdvertised(): boolean {
+  /** Whether this node, or any peer that is up, reports this node as the master. */
+  #isReportedAsMaster(): boolean {
     const node = this.#localNodeId;
     return this.#master === node || this.#clusterView.peerChoices.some(({ master }) => master === node);
   }
@@ -433,13 +432,13 @@ export class MasterTracker implements MasterApi {
    * Whether to treat a peer as able to serve clients. A peer that has not chosen a node yet has just started, and will be able to serve soon.
    * Treating it as healthy makes nodes that start together choose the same node.
    */
-  #isPeerEligible(id: NodeId): boolean {
+  #isPeerHealthy(id: NodeId): boolean {
     if (!this.#liveViews.has(id)) return false;
     const masterView = this.#liveViews.get(id);
     // compat(level 4): a peer reports no view. It stays at that level if its disk hangs while the others move on.
     if (masterView === undefined)
       return !this.#canGossip || this.#dependencies().services.health.statusOf(id)?.hasSlowDisk !== true;
-    return masterView.isEligible || (masterView.master === undefined && masterView.disk !== 'hung');
+    return masterView.isHealthy || (masterView.master === undefined && masterView.disk !== 'hung');
   }
 
   /** Why this member can't serve although it has a quorum. */
@@ -457,7 +456,7 @@ export class MasterTracker implements MasterApi {
     const { members, quorum } = epoch.config;
     const [localNodeId, previousState] = [this.#localNodeId, diskWatchdog.state];
     const servingPeers = members.flatMap(({ id, node = id }) =>
-      node !== localNodeId && this.#isPeerEligible(id) ? [id] : [],
+      node !== localNodeId && this.#isPeerHealthy(id) ? [id] : [],
     );
     const hasWorkingDisk = (id: NodeId): boolean => {
       const view = this.#liveViews.get(id);
@@ -487,7 +486,7 @@ export class MasterTracker implements MasterApi {
     const isIsolated =
       hasRemoteHomes &&
       !this.#canReachHomeRegions &&
-      this.#clusterView.peerChoices.some(({ isEligible, reachesHome }) => isEligible && reachesHome === true);
+      this.#clusterView.peerChoices.some(({ isHealthy, reachesHome }) => isHealthy && reachesHome === true);
     this.#isolatedSinceMs = isIsolated ? Math.min(this.#isolatedSinceMs, nowMs) : Infinity;
   }
 
@@ -521,14 +520,14 @@ export class MasterTracker implements MasterApi {
     for (const listener of this.#listeners) listener.onMasterChange(master);
   }
 
-  #setHealth(healthyNodes: readonly NodeId[], unfitMembers: NodeConfig['members']): void {
-    const withdrawnMembers = healthyNodes.length === 0 ? [] : unfitMembers.map(({ id }) => id);
+  #setHealth(healthyNodes: readonly NodeId[], unhealthyMembers: NodeConfig['members']): void {
+    const steppedDownMembers = healthyNodes.length === 0 ? [] : unhealthyMembers.map(({ id }) => id);
     if (
       healthyNodes.join() === this.#healthyNodes.join() &&
-      withdrawnMembers.join() === this.#withdrawnMembers.join()
+      steppedDownMembers.join() === this.#steppedDownMembers.join()
     )
       return;
-    this.#withdrawnMembers = withdrawnMembers;
+    this.#steppedDownMembers = steppedDownMembers;
     this.#healthyNodes = healthyNodes;
     for (const listener of this.#listeners) listener.onHealthChange?.();
   }

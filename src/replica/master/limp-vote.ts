@@ -2,8 +2,8 @@
  * The vote by which the nodes find one that *limps*: it is up, but so slow that its clients are better off elsewhere
  * (docs/decisions/0050-nodes-choose-the-master-for-sentinel-clients-by-gossip.md). These rules are pure; `limp-watchdog.ts` applies them.
  *
- * A late round trip does not show which side is at fault, nor whether the cause is load. So a member names a node only if that node alone
- * lags, the other nodes are prompt, and the node does not report a busy CPU. Each node has one vote, so at most one node has a majority.
+ * A late round trip does not show which side is at fault, nor whether the cause is load. So a member votes against a node only if it alone
+ * lags, the other nodes are responsive, and the node does not report a busy CPU. Each node has one vote, so at most one node has a majority.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -17,12 +17,12 @@ export interface MemberLag {
   readonly isUp: boolean;
   /** The next five fields are those of `PeerLag`. */
   readonly isLagging: boolean;
-  readonly isPrompt: boolean;
+  readonly isResponsive: boolean;
   readonly isTimingOut: boolean;
   readonly isUnresponsive: boolean;
   readonly wasBusy: boolean;
   /** Whether the member has last reported that it can serve clients, and has no stalled disk. */
-  readonly isFit: boolean;
+  readonly canTakeOver: boolean;
   /** The member's latest report; undefined for a release before 0.7.0, which can neither report load nor step down. */
   readonly report: LagReport | undefined;
 }
@@ -31,8 +31,8 @@ export interface MemberLag {
 export type IsQuorum = (members: readonly MemberLag[]) => boolean;
 
 /**
- * The node that a member of `ownNode` names as lagging, if any. A bad link can make a node seem down to one voter and up to the next, so a
- * node that lagged until it went down can be named too. But a dead node must not protect one that limps.
+ * The node that a member of `ownNode` votes against, if any. A bad link can make a node seem down to one voter and up to the next, so a
+ * node that lagged until it went down can get a vote too. But a dead node must not protect one that limps.
  */
 export function castVote(
   ownNode: NodeId,
@@ -45,12 +45,14 @@ export function castVote(
   const isSick = ({ node, wasBusy, report }: MemberLag): boolean =>
     node === candidate && !wasBusy && report !== undefined;
   if (candidate === undefined || !lagging.every(isSick)) return undefined;
-  return isQuorum(members.filter(({ node, isUp, isPrompt }) => isUp && isPrompt && node !== candidate))
+  return isQuorum(
+    members.filter(({ node, isUp, isResponsive }) => isUp && isResponsive && node !== candidate),
+  )
     ? candidate
     : undefined;
 }
 
-/** The node that a majority of all nodes name. A node names what most of its workers that are up name. */
+/** The node that a majority of all nodes vote against. A node votes as most of its live workers do. */
 export function countVotes(members: readonly MemberLag[]): NodeId | undefined {
   if (members.every(({ report }) => report?.laggingNode === undefined)) return undefined;
   const nodes = new Set(members.map(({ node }) => node));
@@ -62,13 +64,14 @@ export function countVotes(members: readonly MemberLag[]): NodeId | undefined {
 }
 
 /**
- * Whether the clients of a node would be better off elsewhere: the other nodes are a quorum, can serve, and find each other prompt. If all
- * links are bad, no node can be spared.
+ * Whether the clients of a node would be better off elsewhere: the other nodes are a quorum, can serve, and find each other responsive. If all
+ * links are bad, no node is redundant.
  */
-export function canSpare(limpingNode: NodeId, members: readonly MemberLag[], isQuorum: IsQuorum): boolean {
+export function isRedundant(limpingNode: NodeId, members: readonly MemberLag[], isQuorum: IsQuorum): boolean {
   return isQuorum(
     members.filter(
-      ({ node, isFit, report }) => node !== limpingNode && isFit && report?.hasPromptQuorum !== false,
+      ({ node, canTakeOver, report }) =>
+        node !== limpingNode && canTakeOver && report?.hasResponsiveQuorum !== false,
     ),
   );
 }

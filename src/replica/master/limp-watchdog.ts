@@ -1,21 +1,22 @@
 /**
  * Decides whether this member steps down because it limps, and when it returns. It does no I/O, and takes `nowMs` as an argument.
  *
- * - It steps down if a majority names its node (`limp-vote.ts`). That verdict may never arrive over a bad link, so it also steps down if its
- *   heartbeats to a quorum time out, unless a busy CPU on either side explains that. A peer that names it does not count toward that quorum.
- * - It returns after a spell without such signs and with a prompt quorum. The spell doubles with each relapse, because a node without clients
- *   may only seem to have recovered.
- * - It does not step down, and returns at once, if the other nodes cannot spare it.
+ * - It steps down if a majority votes it out (`limp-vote.ts`). That verdict may never arrive over a bad link, so it also steps down if its
+ *   heartbeats to a quorum time out, unless a busy CPU on either side explains that. A peer that votes against it does not count toward
+ *   that quorum.
+ * - It returns after a probation without such signs and with a responsive quorum. The probation doubles with each relapse, because a node
+ *   without clients may only seem to have recovered.
+ * - It does not step down, and returns at once, if it is not redundant, that is, if the others have no healthy quorum without it.
  */
 
 import type { NodeId } from '../../core/config.ts';
 import type { CpuMeter, CpuReading } from '../../ports/cpu-meter.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { LagReport } from '../../protocol/messages.ts';
-import { canSpare, castVote, countVotes, type IsQuorum, type MemberLag } from './limp-vote.ts';
+import { isRedundant, castVote, countVotes, type IsQuorum, type MemberLag } from './limp-vote.ts';
 
-/** The first prompt spell, and the longest. */
-const spellMs = { min: 3_000, max: 300_000 };
+/** The first probation, and the longest. */
+const probationMs = { min: 3_000, max: 300_000 };
 /** A step-down this long after the last return is no relapse. */
 const relapseWindowMs = 600_000;
 /**
@@ -27,13 +28,13 @@ const busyShare = { active: 0.9, cpu: 0.2 };
 const busyHeartbeats = 2;
 
 const reasons = {
-  named: 'this node is limping: most of its peers get late replies from it, but not from each other',
+  votedOut: 'this node is limping: most of its peers get late replies from it, but not from each other',
   outOfTouch:
     'this node is limping: its heartbeats to a quorum are late or time out, although its peers are up',
 } as const;
 
 export interface LimpView {
-  readonly self: Pick<MemberLag, 'id' | 'node' | 'isFit'>;
+  readonly self: Pick<MemberLag, 'id' | 'node' | 'canTakeOver'>;
   /** All other members. */
   readonly peers: readonly MemberLag[];
   readonly isQuorum: IsQuorum;
@@ -44,14 +45,14 @@ export class LimpWatchdog {
   readonly #observer: Pick<Observer, 'log' | 'count'>;
   #lastCpu: (CpuReading & { readonly atMs: number }) | undefined;
   #heartbeatsSinceBusy = Infinity;
-  #report: LagReport = { isBusy: false, hasPromptQuorum: true, isLimping: false };
-  /** The peers that are down, and were so while this member had a prompt quorum. So its own link is not the cause. */
+  #report: LagReport = { isBusy: false, hasResponsiveQuorum: true, isLimping: false };
+  /** The peers that are presumed dead: they were down while a quorum still responded, so this member's own link is not the cause. */
   #deadPeers: readonly NodeId[] = [];
-  #namedNode: NodeId | undefined;
+  #votedOutNode: NodeId | undefined;
   #reason: string | undefined;
-  #unresponsivePeers: readonly NodeId[] = [];
-  #spellMs = spellMs.min;
-  #spellStartMs = -Infinity;
+  #stalePeers: readonly NodeId[] = [];
+  #probationMs = probationMs.min;
+  #probationStartMs = -Infinity;
   #returnedAtMs = -Infinity;
 
   constructor(options: { readonly cpuMeter: CpuMeter; readonly observer: Pick<Observer, 'log' | 'count'> }) {
@@ -64,17 +65,17 @@ export class LimpWatchdog {
     return this.#report;
   }
 
-  /** The node that a majority names, if the others can spare it. It gets no clients, whatever it has last reported of itself. */
-  get namedNode(): NodeId | undefined {
-    return this.#namedNode;
+  /** The node that a majority has voted out, if it is redundant. It gets no clients, whatever it has last reported of itself. */
+  get votedOutNode(): NodeId | undefined {
+    return this.#votedOutNode;
   }
 
   /**
    * The peers that this member votes against, and that answer no heartbeat. Their own requests may keep them up, but their reports are
    * stale, so this member sends them no clients. It cannot wait for a majority, because a voter whose connection broke early casts no vote.
    */
-  get unresponsivePeers(): readonly NodeId[] {
-    return this.#unresponsivePeers;
+  get stalePeers(): readonly NodeId[] {
+    return this.#stalePeers;
   }
 
   /** Why this member has stepped down; undefined if it has not. */
@@ -101,46 +102,48 @@ export class LimpWatchdog {
       ...self,
       isUp: true,
       isLagging: false,
-      isPrompt: true,
+      isResponsive: true,
       isTimingOut: false,
       isUnresponsive: false,
       wasBusy: isBusy,
     };
     const observed = [{ ...own, report: undefined }, ...peers];
     const laggingNode = castVote(self.node, observed, isQuorum);
-    const hasPromptQuorum = isQuorum(observed.filter(({ isUp, isPrompt }) => isUp && isPrompt));
-    const report = { isBusy, hasPromptQuorum, isLimping: false, ...(laggingNode && { laggingNode }) };
-    // A peer's death may be what has just ended the prompt quorum.
-    const isLinkSound = hasPromptQuorum || this.#report.hasPromptQuorum;
-    // When a flapping link fails again, one peer goes down before the other. So a limping member trusts its link only after a prompt spell.
-    const trustsLink = this.#reason === undefined || nowMs - this.#spellStartMs >= spellMs.min;
+    const hasResponsiveQuorum = isQuorum(observed.filter(({ isUp, isResponsive }) => isUp && isResponsive));
+    const report = { isBusy, hasResponsiveQuorum, isLimping: false, ...(laggingNode && { laggingNode }) };
+    // A peer's death may be what has just ended the responsive quorum.
+    const isLinkSound = hasResponsiveQuorum || this.#report.hasResponsiveQuorum;
+    // When a flapping link fails again, one peer goes down before the other. So a limping member trusts its link only after a probation.
+    const trustsLink = this.#reason === undefined || nowMs - this.#probationStartMs >= probationMs.min;
     this.#deadPeers = peers.flatMap(({ id, isUp }) =>
       !isUp && ((isLinkSound && trustsLink) || this.#deadPeers.includes(id)) ? [id] : [],
     );
 
     const members = [{ ...own, report }, ...peers];
     const liveMembers = members.filter(({ isUp }) => isUp);
-    const named = countVotes(members);
-    this.#namedNode = named !== undefined && canSpare(named, liveMembers, isQuorum) ? named : undefined;
-    this.#unresponsivePeers = peers.flatMap(({ id, node, isUnresponsive }) =>
-      isUnresponsive && node === laggingNode && canSpare(node, liveMembers, isQuorum) ? [id] : [],
+    const votedOut = countVotes(members);
+    this.#votedOutNode =
+      votedOut !== undefined && isRedundant(votedOut, liveMembers, isQuorum) ? votedOut : undefined;
+    this.#stalePeers = peers.flatMap(({ id, node, isUnresponsive }) =>
+      isUnresponsive && node === laggingNode && isRedundant(node, liveMembers, isQuorum) ? [id] : [],
     );
     const isInTouch = (peer: MemberLag): boolean =>
       (!peer.isTimingOut || peer.wasBusy) && peer.report?.laggingNode !== self.node;
     const isOutOfTouch = !isBusy && !isQuorum(liveMembers.filter(isInTouch));
     // A peer cannot learn of a long computation until it has ended, and may have voted by then.
-    const isNamed = !isBusy && named === self.node;
-    const sign = isNamed ? reasons.named : isOutOfTouch ? reasons.outOfTouch : undefined;
-    if (sign !== undefined || !(hasPromptQuorum || isBusy)) this.#spellStartMs = nowMs;
+    const isVotedOut = !isBusy && votedOut === self.node;
+    const sign = isVotedOut ? reasons.votedOut : isOutOfTouch ? reasons.outOfTouch : undefined;
+    if (sign !== undefined || !(hasResponsiveQuorum || isBusy)) this.#probationStartMs = nowMs;
 
     // A member without a quorum is unhealthy anyway, and knows nothing of the others.
     if ((sign ?? this.#reason) !== undefined && isQuorum(liveMembers)) {
       // Over a bad link, a healthy peer may seem down. Then its last report counts.
       const maybeLive = members.filter(({ id }) => !this.#deadPeers.includes(id));
-      const isSpare = canSpare(self.node, maybeLive, isQuorum);
-      if (!isSpare) this.#return('the other nodes cannot spare it', nowMs);
+      const mayStepDown = isRedundant(self.node, maybeLive, isQuorum);
+      if (!mayStepDown) this.#return('the other nodes have no healthy quorum without it', nowMs);
       else if (sign !== undefined) this.#stepDown(sign, nowMs);
-      else if (nowMs - this.#spellStartMs >= this.#spellMs) this.#return('it responds promptly', nowMs);
+      else if (nowMs - this.#probationStartMs >= this.#probationMs)
+        this.#return('it responds promptly', nowMs);
     }
     this.#report = { ...report, isLimping: this.#reason !== undefined };
   }
@@ -148,10 +151,10 @@ export class LimpWatchdog {
   #stepDown(reason: string, nowMs: number): void {
     if (this.#reason !== undefined) return;
     const isRelapse = nowMs - this.#returnedAtMs < relapseWindowMs;
-    this.#spellMs = isRelapse ? Math.min(2 * this.#spellMs, spellMs.max) : spellMs.min;
+    this.#probationMs = isRelapse ? Math.min(2 * this.#probationMs, probationMs.max) : probationMs.min;
     this.#reason = reason;
     this.#observer.count('node.limping');
-    const consequence = `It sends its clients to other nodes until it has been prompt for ${this.#spellMs / 1_000} s`;
+    const consequence = `It sends its clients to other nodes until it has been responsive for ${this.#probationMs / 1_000} s`;
     this.#observer.log('warn', 'node.limping', `${reason}. ${consequence}. Check its network and its CPU`);
   }
 
