@@ -19,7 +19,7 @@ export interface MemberLag {
   readonly isLagging: boolean;
   readonly isResponsive: boolean;
   readonly isTimingOut: boolean;
-  readonly isUnresponsive: boolean;
+  readonly isDeaf: boolean;
   readonly wasBusy: boolean;
   /** Whether the member has last reported that it can serve clients, and has no stalled disk. */
   readonly canTakeOver: boolean;

@@ -104,7 +104,7 @@ export class LimpWatchdog {
       isLagging: false,
       isResponsive: true,
       isTimingOut: false,
-      isUnresponsive: false,
+      isDeaf: false,
       wasBusy: isBusy,
     };
     const observed = [{ ...own, report: undefined }, ...peers];
@@ -124,8 +124,8 @@ export class LimpWatchdog {
     const votedOut = countVotes(members);
     this.#votedOutNode =
       votedOut !== undefined && isRedundant(votedOut, liveMembers, isQuorum) ? votedOut : undefined;
-    this.#stalePeers = peers.flatMap(({ id, node, isUnresponsive }) =>
-      isUnresponsive && node === laggingNode && isRedundant(node, liveMembers, isQuorum) ? [id] : [],
+    this.#stalePeers = peers.flatMap(({ id, node, isDeaf }) =>
+      isDeaf && node === laggingNode && isRedundant(node, liveMembers, isQuorum) ? [id] : [],
     );
     const isInTouch = (peer: MemberLag): boolean =>
       (!peer.isTimingOut || peer.wasBusy) && peer.report?.laggingNode !== self.node;

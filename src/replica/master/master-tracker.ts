@@ -93,7 +93,7 @@ interface MasterTrackerDependencies {
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
   readonly diskWatchdog: Pick<DiskWatchdog, 'state' | 'onHeartbeat'>;
   readonly limpWatchdog: LimpWatchdog;
-  readonly lag: Pick<PeerLag, 'isLagging' | 'isResponsive' | 'isTimingOut' | 'isUnresponsive' | 'wasBusy'>;
+  readonly lag: Pick<PeerLag, 'isLagging' | 'isResponsive' | 'isTimingOut' | 'isDeaf' | 'wasBusy'>;
   /** Whether the node has left an epoch, and has yet to store the cluster record of the next. */
   readonly isSwitchingEpoch: boolean;
   readonly record: Pick<ClusterRecord, 'regions'>;
@@ -411,7 +411,7 @@ export class MasterTracker implements MasterApi {
           isLagging: lag.isLagging(id),
           isResponsive: lag.isResponsive(id),
           isTimingOut: lag.isTimingOut(id, nowMs),
-          isUnresponsive: lag.isUnresponsive(id, nowMs),
+          isDeaf: lag.isDeaf(id, nowMs),
           wasBusy: lag.wasBusy(id, nowMs),
           canTakeOver: canTakeOver(view),
           report: view?.lag,

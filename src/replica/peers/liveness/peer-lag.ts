@@ -164,7 +164,7 @@ export class PeerLag {
   }
 
   /** Whether heartbeats get no reply at all, unlike those over a slow link. A late reply is awaited for a second timeout. */
-  isUnresponsive(peer: NodeId, nowMs: number): boolean {
+  isDeaf(peer: NodeId, nowMs: number): boolean {
     const ignoredMs = nowMs - (this.#peers.get(peer)?.ignoredSinceMs ?? nowMs);
     return ignoredMs >= 2 * this.#timing.peerDownAfterMs && this.isTimingOut(peer, nowMs);
   }
