@@ -262,7 +262,7 @@ function describeNodes({ cluster }: SimHarness): string[] {
 const { SEED, SEEDS = 12 } = process.env;
 for (const seed of SEED === undefined ? seedSweep(Number(SEEDS), 2) : SEED.split(',').map(Number)) {
   const [nodes, hasClients] = [seed % 2 === 0 ? 3 : 5, seed % 3 !== 0];
-  test(`a random operator of ${nodes} nodes ${hasClients ? 'destroys no acknowledged write' : 'without clients splits no cluster'}, seed ${seed} [slow]`, () => {
+  test(`a random operator of ${nodes} nodes ${hasClients ? 'destroys no acknowledged write' : 'without clients splits no cluster'}, seed ${seed} [slow]`, (t) => {
     const options = {
       ...{ ...asInProduction, nodes, seed, partitions: 8 },
       started: seed % 5 < 2 ? 0 : nodes,
