@@ -401,4 +401,12 @@ export const regionMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/replica/regions/region-fence.test.ts'],
   },
+  {
+    name: 'new-region-forgets-purged-tombstones',
+    guarantee: 'a tombstone that a new region has purged deletes no key of the home region',
+    file: 'src/replica/members/node-membership.ts',
+    find: 'if (store.status().collectedBytes > 0) await store.compactNow();',
+    replace: '',
+    tests: ['src/replica/regions/region-fence.test.ts'],
+  },
 ];

@@ -49,13 +49,19 @@ export function createMembership(
     rpc: () => epochState().nodeContext.rpc,
     switchTo,
     findRegionEdit: (record) => homeMoves.findAutoEdit(record),
-    resetFloors: () => store.resetFloors(),
+    resetFloors: async () => {
+      // A purged tombstone that came back would delete its key in the other region.
+      if (store.status().collectedBytes > 0) await store.compactNow();
+      await store.resetFloors();
+    },
   });
   const actorOf = (id: NodeId): string =>
     id === config.id ? identity.actor : `${id}.${options.members.diskIdOf(id)}`;
   const storedData = (): StoredData => ({
     hasKeys: store.status().keys > 0,
-    hasNewWrites: membership.record.members.some(({ id }) => store.knowsActor(actorOf(id))),
+    // The store still knows the actors of the tombstones that it has purged.
+    hasNewWrites:
+      store.status().keys > 0 && membership.record.members.some(({ id }) => store.knowsActor(actorOf(id))),
     isAuthoritative: membership.record.owners.some((_, partition) =>
       epochState().authority.isAuthoritative(partition),
     ),

@@ -30,3 +30,31 @@ for (const [here, name] of [
       assert.equal(await read(), 'found');
     }));
 }
+
+test('the purged tombstones of a new region are no writes, and delete nothing after a restart [slow]', () =>
+  withTwoRegions(
+    { seed: 2, partitions: 4, timing: { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 5_000 } },
+    async (regions) => {
+      const { eu, us, world } = regions;
+      const key = keyOf(0);
+      await writeAll(first(eu));
+      // A node that is down holds back the floor of the home region.
+      kill(eu.nodes[2] ?? assert.fail());
+      await world.sleep(second);
+      assert.equal((await first(us).delete({ key })).kind, 'stored');
+      await regions.until(() => us.nodes.every(({ store }) => store?.status().keys === 0));
+      assert.equal(first(us).members.regions.storedData().hasNewWrites, false);
+
+      const home = { name: 'eu', ...first(eu).members.regions.offer() };
+      const follower = { name: 'us', ...first(us).members.regions.offer() };
+      await first(us).members.regions.connect({ here: 'us', home: 'eu', other: home, isEmpty: true });
+      await world.sleep(second);
+      for (const node of us.nodes) kill(node);
+      assert.ok(await us.startAll(10 * second));
+      assert.ok(await eu.startAll(10 * second));
+      await world.sleep(second / 2);
+      await first(eu).members.regions.connect({ here: 'eu', home: 'eu', other: follower, isEmpty: false });
+      await world.sleep(20 * second);
+      for (const cluster of [eu, us]) assert.equal((await first(cluster).get({ key })).kind, 'found');
+    },
+  ));
