@@ -50,7 +50,8 @@ export function createMembership(
     switchTo,
     findRegionEdit: (record) => homeMoves.findAutoEdit(record),
     resetFloors: async () => {
-      // A purged tombstone that came back would delete its key in the other region.
+      // A purged tombstone that came back would delete its key in the other region. The empty raise waits for a purge in progress.
+      await store.raiseFloors([]);
       if (store.status().collectedBytes > 0) await store.compactNow();
       await store.resetFloors();
     },
