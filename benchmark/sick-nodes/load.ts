@@ -1,5 +1,5 @@
 /**
- * The steady load of a trial. It is an open loop: each activity starts five requests a second, whether or not earlier ones have ended. The
+ * The steady load of a trial. It is an open loop: each activity starts requests at a fixed rate, whether or not earlier ones have ended. The
  * prefix of an activity's name selects its thresholds (cell-verdict.ts):
  *
  *   healthy/   goes through healthy nodes
@@ -47,6 +47,7 @@ const script =
 
 export class Load {
   readonly #cluster: SickCluster;
+  readonly #intervalMs: number;
   readonly #ended: Sample[] = [];
   readonly #inFlight = new Map<Promise<void>, Omit<Sample, 'durationMs'>>();
   readonly #tallies: Tally[] = [];
@@ -55,8 +56,9 @@ export class Load {
   readonly #admin: Call;
   #isStopped = false;
 
-  constructor(cluster: SickCluster) {
+  constructor(cluster: SickCluster, requestsPerSecond: number) {
     this.#cluster = cluster;
+    this.#intervalMs = 1_000 / requestsPerSecond;
     this.#admin = this.#connect('n3');
   }
 
@@ -294,7 +296,8 @@ export class Load {
     const tick = (): void => {
       if (!this.#isStopped) this.#record(activity, request(turn++));
     };
-    setTimeout(() => setInterval(tick, 190 + Math.random() * 20), Math.random() * 200);
+    const intervalMs = this.#intervalMs * (0.95 + Math.random() * 0.1);
+    setTimeout(() => setInterval(tick, intervalMs), Math.random() * intervalMs);
   }
 
   #record(activity: Activity, request: Promise<unknown>): void {

@@ -8,6 +8,7 @@
  *   --workers 2            the worker processes of each node
  *   --regions              adds a follower region of three nodes, with a read and a write through it
  *   --tls                  the cluster that `init` writes, with TLS and users. Not with --regions or --starts
+ *   --rate 2               the requests per second of each activity; five by default. Lower it if no CPU time is idle
  *   --last-release n2      these nodes, separated by commas, run the last release. n1 is the sick node
  *   --starts 10            instead of the matrix, times the contended scripts on this many new, healthy clusters (start-trial.ts)
  *   --out FOLDER           keeps each trial's logs, samples and result, and the table
@@ -45,6 +46,7 @@ const { values, positionals } = parseArgs({
     workers: { type: 'string', default: '1' },
     regions: { type: 'boolean', default: false },
     tls: { type: 'boolean', default: false },
+    rate: { type: 'string', default: '5' },
     'last-release': { type: 'string' },
     starts: { type: 'string' },
     out: { type: 'string' },
@@ -52,6 +54,7 @@ const { values, positionals } = parseArgs({
 });
 const nodes = parseCount('nodes', 3);
 const workers = parseCount('workers', 1);
+const requestsPerSecond = parseCount('rate', 1);
 const all = [...sicknesses, ...controls];
 const chosen = all.filter(({ name }) => new RegExp(positionals.join('|')).test(name));
 if (chosen.length === 0) giveUp(`the pattern matches none of ${all.map(({ name }) => name).join(', ')}`);
@@ -123,6 +126,7 @@ async function runTrial<Result>(program: string, name: string): Promise<Result |
     workers,
     hasRegions,
     hasTls,
+    requestsPerSecond,
     earlier,
     dataFolder,
     logFolder,
@@ -151,7 +155,7 @@ function removeOnExit(folder: string): string {
   return folder;
 }
 
-function parseCount(option: 'nodes' | 'workers' | 'starts', min: number): number {
+function parseCount(option: 'nodes' | 'workers' | 'rate' | 'starts', min: number): number {
   const count = Number(values[option]);
   if (!Number.isInteger(count) || count < min) giveUp(`--${option} must be a whole number, at least ${min}`);
   return count;

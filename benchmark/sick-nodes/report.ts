@@ -20,6 +20,8 @@ export interface TrialResult {
   readonly exits: readonly string[];
   /** The longest pause of the load generator. A long one means that the machine was too busy to trust the result. */
   readonly ownPauseMs: number;
+  /** The share of the machine's CPU time that was idle during the sickness. Near zero, the healthy nodes are overloaded too. */
+  readonly idleShare: number;
 }
 
 /** The contended scripts in the first seconds of a healthy cluster. */
@@ -56,7 +58,7 @@ export function listFailures(results: readonly TrialResult[]): readonly string[]
 
 /** The details of one trial: its bad cells, its masters, and what `status` said. */
 export function formatTrial(result: TrialResult): string {
-  const { evidence, masters, status, exits, ownPauseMs } = result;
+  const { evidence, masters, status, exits, ownPauseMs, idleShare } = result;
   const { findings = [], advice = [] } = status.report ?? {};
   const lines = [
     `effect: ${evidence}`,
@@ -64,7 +66,7 @@ export function formatTrial(result: TrialResult): string {
     `master: ${masters.map(({ sinceMs, id }) => `${id ?? 'none'} at ${formatSeconds(sinceMs)}`).join(', ')}`,
     `status: ${formatStatus(result)}`,
     ...[...findings.map(({ summary }) => summary), ...advice].map((sentence) => `  - ${sentence}`),
-    `exits: ${exits.join(', ') || 'none'}; longest pause of the load: ${ownPauseMs} ms`,
+    `exits: ${exits.join(', ') || 'none'}; longest pause of the load: ${ownPauseMs} ms; idle CPU time: ${Math.round(100 * idleShare)} %`,
   ];
   return lines.map((line) => `  ${line}`).join('\n');
 }

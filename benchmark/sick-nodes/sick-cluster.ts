@@ -45,6 +45,8 @@ export interface ClusterPlan {
   readonly hasRegions: boolean;
   /** Whether the cluster has the settings, certificates and users that `init` writes. */
   readonly hasTls: boolean;
+  /** The rate of each activity of the load. */
+  readonly requestsPerSecond: number;
   /** The nodes that run an earlier release, and the entry point of that release. */
   readonly earlier: { readonly ids: readonly string[]; readonly main: string } | undefined;
   readonly dataFolder: string;

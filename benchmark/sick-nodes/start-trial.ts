@@ -27,7 +27,7 @@ const cluster = new SickCluster(plan);
 await cluster.startAll();
 const setThreshold = ['CONFIG', 'SET', 'slowlog-log-slower-than', String(1_000 * slowerThanMs)];
 for (const id of cluster.ids) await new RedisConnections(2_000).send(cluster.addressOf(id), [setThreshold]);
-const load = new Load(cluster);
+const load = new Load(cluster, plan.requestsPerSecond);
 await load.start();
 await sleep(loadMs);
 await load.stop();

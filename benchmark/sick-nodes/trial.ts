@@ -6,6 +6,7 @@
  */
 
 import { writeFileSync } from 'node:fs';
+import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -40,7 +41,7 @@ if (condition === undefined) throw new Error(`no sickness or control is named ${
 const cluster = new SickCluster(plan);
 await condition.prepare?.(cluster);
 await cluster.startAll();
-const load = new Load(cluster);
+const load = new Load(cluster, plan.requestsPerSecond);
 await load.start();
 await sleep(warmUpMs);
 if (!(await waitForCalm())) {
@@ -56,8 +57,10 @@ ownPauses.enable();
 const masters: TrialResult['masters'][number][] = [{ sinceMs: 0, id: sickId }];
 void followMaster();
 const asking = sleep(statusAfterMs).then(() => cluster.runStatus());
+const idleBeforeMs = measureIdleMs();
 const evidence = await condition.run(cluster, AbortSignal.timeout(sickMs));
 const healedMs = performance.now() - onsetMs;
+const idleShare = (measureIdleMs() - idleBeforeMs) / healedMs;
 const hasCalmed = await waitForCalm();
 await load.stop();
 
@@ -77,6 +80,7 @@ const result: TrialResult = {
   hasCalmed,
   exits: cluster.exits,
   ownPauseMs: Math.round(ownPauses.max / 1e6),
+  idleShare,
 };
 writeFileSync(
   join(plan.logFolder, 'samples.jsonl'),
@@ -94,6 +98,12 @@ async function waitForCalm(): Promise<boolean> {
     return !recent.some(violatesLimit) && (await cluster.isReady(sickId));
   };
   return await waitUntil(isCalm, { timeoutMs: calmWaitMsMax, intervalMs: 250 });
+}
+
+/** The idle time of the average core since the machine started. */
+function measureIdleMs(): number {
+  const cores = cpus();
+  return cores.reduce((sum, { times }) => sum + times.idle, 0) / cores.length;
 }
 
 async function followMaster(): Promise<never> {

@@ -124,6 +124,7 @@ describe('the matrix', () => {
     hasCalmed: true,
     exits: [],
     ownPauseMs: 0,
+    idleShare: 0.5,
     ...changes,
   });
 
