@@ -83,7 +83,10 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   const { sizeBytes, isFolder, isPipe, readChunks } = await openInput(file);
   const address = await chooseTarget(options);
   using client = new RetryingClient(address);
-  using sender = new CommandSender({ address, login: getCredentials() });
+  using sender = new CommandSender(
+    { address, login: getCredentials() },
+    { waitsForQuorum: options.skip !== true },
+  );
   let bytesRead = 0;
   const startPass = async (): Promise<{ readonly head: Buffer; readonly all: Chunks }> => {
     bytesRead = 0;

@@ -116,16 +116,25 @@ export function unreadableEntry(number: number, reason: string): ImportEntry {
   };
 }
 
+interface RetryPolicy {
+  readonly retryTimeoutMs?: number;
+  /** Whether an idempotent command that finds no quorum is retried, as it is by default. Otherwise its key is refused. */
+  readonly waitsForQuorum?: boolean;
+}
+
 export class CommandSender implements Disposable {
   readonly #node: RedisServer;
   readonly #clients: DatabaseClients;
-  readonly #retryTimeoutMs: number;
+  readonly #policy: Required<RetryPolicy>;
   readonly #sendersByLogin = new Map<string, CommandSender>();
 
-  constructor(node: RedisServer, retryTimeoutMs = retryTimeoutMsDefault) {
+  constructor(
+    node: RedisServer,
+    { retryTimeoutMs = retryTimeoutMsDefault, waitsForQuorum = true }: RetryPolicy = {},
+  ) {
     this.#node = node;
     this.#clients = new DatabaseClients(node);
-    this.#retryTimeoutMs = retryTimeoutMs;
+    this.#policy = { retryTimeoutMs, waitsForQuorum };
   }
 
   [Symbol.dispose](): void {
@@ -136,8 +145,7 @@ export class CommandSender implements Disposable {
   /** Returns a sender that acts as another user, and is disposed with this one. Throws `KeyRefusedError` if the login is refused. */
   async logIn(login: RedisServer['login']): Promise<CommandSender> {
     const id = JSON.stringify(login);
-    const sender =
-      this.#sendersByLogin.get(id) ?? new CommandSender({ ...this.#node, login }, this.#retryTimeoutMs);
+    const sender = this.#sendersByLogin.get(id) ?? new CommandSender({ ...this.#node, login }, this.#policy);
     this.#sendersByLogin.set(id, sender);
     try {
       await sender.runIdempotent(0, 'PING');
@@ -234,13 +242,14 @@ export class CommandSender implements Disposable {
     call: (client: RedisClient) => Promise<RedisReply>,
     { database, isIdempotent }: { readonly database: number; readonly isIdempotent: boolean },
   ): Promise<RedisReply> {
-    for (const deadlineMs = performance.now() + this.#retryTimeoutMs; ;) {
+    for (const deadlineMs = performance.now() + this.#policy.retryTimeoutMs; ;) {
       const reply = await this.#callOnce(call, database);
       if (!(reply instanceof Error)) return reply;
       const isOutcomeUnknown = reply instanceof ConnectionLostError || reply.message.startsWith('UNKNOWN');
       if (isOutcomeUnknown && !isIdempotent)
         throw new KeyRefusedError(`the command may or may not have been executed: ${reply.message}`);
-      const isRepeatable = isIdempotent && reply.message.startsWith('NOQUORUM');
+      const isRepeatable =
+        isIdempotent && this.#policy.waitsForQuorum && reply.message.startsWith('NOQUORUM');
       if (!isOutcomeUnknown && !isRepeatable && !transientErrorPattern.test(reply.message))
         throw new KeyRefusedError(reply.message);
       // Fail the whole import, since the problem lies with the node or the cluster, not with this command.

@@ -91,7 +91,7 @@ export class NodeClients implements Disposable {
     const { retryTimeoutMs = retryTimeoutMsDefault } = this.#options;
     return [
       new RetryingClient(node.address, retryTimeoutMs),
-      new CommandSender(node, retryTimeoutMs),
+      new CommandSender(node, { retryTimeoutMs }),
       new DatabaseClients(node),
     ];
   }
