@@ -2,11 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { defaultTiming } from '../../src/core/config.ts';
 import { limits } from '../../src/core/limits.ts';
 import { operationClock } from '../../src/frontends/redis/engine/time-sliced-operation.ts';
 import { ScriptRunner } from '../../src/frontends/redis/scripts/script-runner.ts';
 import { GroupWrites } from '../../src/replica/groups/group-writes.ts';
-import type { WaitingClient } from '../../src/replica/requests/admission/departed-clients.ts';
+import { ClientPresence, type WaitingClient } from '../../src/replica/requests/admission/departed-clients.ts';
 import { createWrite } from '../../src/replica/requests/api/client-request.ts';
 import {
   openPorts,
@@ -300,15 +301,60 @@ test('writes that wait for the disk follow their causal contexts, and keep their
     assert.equal(await stage.read('k'), 'new');
   }));
 
-test('a timestamp from arrival is not sent after a pause that outlasts the timeout [slow]', (context) =>
+/** Pauses n1 twice, and calls `send` just before the second pause, which outlasts the timeout. */
+async function holdThroughPause<Sent>(stage: Stage, send: () => Sent): Promise<{ readonly sent: Sent }> {
+  await delays.pause(stage);
+  await stage.node(1).put({ key: bytes('k'), value: bytes('first') });
+  const sent = send();
+  stage.machine(1).scope?.pause();
+  await stage.world.sleep(3 * second);
+  stage.machine(1).scope?.resume();
+  return { sent };
+}
+
+test('a pause that outlasts the timeout restamps a held write, and the writes behind it [slow]', (context) =>
   withStage(context, false, async (stage) => {
-    await delays.pause(stage);
-    await stage.node(1).put({ key: bytes('k'), value: bytes('first') });
-    const write = stage.node(1).put({ key: bytes('k'), value: bytes('old') });
-    stage.machine(1).scope?.pause();
-    await stage.world.sleep(3 * second);
-    stage.machine(1).scope?.resume();
-    assert.deepEqual([(await write).kind, await stage.read('k')], ['refused', 'first']);
+    const [node, key] = [stage.node(1), bytes('k')];
+    const { sent } = await holdThroughPause(stage, () => node.put({ key, value: bytes('old') }));
+    const resumedAtMs = node.wallNow();
+    const [held, behind] = await Promise.all([sent, node.put({ key, value: bytes('new') })]);
+    assert.ok(held.kind === 'stored' && held.dot.wallMs >= resumedAtMs);
+    assert.deepEqual([behind.kind, await stage.read('k')], ['stored', 'new']);
+  }));
+
+test('a restamped write waits until the bound of the clock is on disk [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const { sent } = await holdThroughPause(stage, () =>
+      stage.node(1).put({ key: bytes('k'), value: bytes('old') }),
+    );
+    stage.machine(1).diskHang.begin('fsyncs');
+    await stage.world.sleep(second / 2);
+    assert.equal(await stage.read('k'), 'first');
+    stage.machine(1).diskHang.end();
+    assert.equal((await sent).kind, 'stored');
+  }));
+
+test('a held write is not restamped if its client has left at once [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const client = { isDisconnected: true, presence: new ClientPresence() };
+    client.presence.hasLeftAtOnce = true;
+    const { sent } = await holdThroughPause(stage, () =>
+      stage.node(1).put({ key: bytes('k'), value: bytes('old'), client }),
+    );
+    assert.deepEqual([(await sent).kind, await stage.read('k')], ['refused', 'first']);
+  }));
+
+test('a disk stall that ends just before the timeout restamps no write [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const key = bytes('k');
+    stage.machine(1).diskHang.begin('fsyncs');
+    const stall = stage.world.sleep((defaultTiming.requestTimeoutMs - 30) * 1_000);
+    const write = stage.node(1).put({ key, value: bytes('old') });
+    await stage.world.sleep(second / 10);
+    await stage.node(3).put({ key, value: bytes('new') });
+    await stall;
+    stage.machine(1).diskHang.end();
+    assert.deepEqual([(await write).kind, await stage.read('k')], ['refused', 'new']);
   }));
 
 for (const [leavesAtMs, expected] of [
@@ -366,16 +412,36 @@ for (const [delay, isForwarded] of [
     }));
 }
 
+/** Sends a transaction on a new connection. All such transactions share one queue. */
+async function sendToGroup(stage: Stage, command: string): Promise<RawConnection['socket']> {
+  const { socket } = stage.connect('redis');
+  socket.sendFromClient(`MULTI\r\nINCR {g}count\r\n${command}\r\nEXEC\r\n`);
+  await stage.world.sleep(2_000);
+  return socket;
+}
+
+for (const [leavesAtMs, expected] of [
+  [0, ['old', 0]],
+  [100, ['new', 1]],
+] as const) {
+  test(`an update behind an overloaded batch, whose client left after ${leavesAtMs} ms, leaves the value "${expected[0]}" [slow]`, (context) =>
+    withStage(context, false, async (stage) => {
+      void delays.overload(stage);
+      await sendToGroup(stage, 'GETSET {g}other 1');
+      const socket = await sendToGroup(stage, 'GETSET {g}k old');
+      await stage.world.sleep(leavesAtMs * 1_000);
+      socket.closeFromClient();
+      await stage.node(3).put({ key: bytes('{g}k'), value: bytes('new') });
+      await stage.world.sleep(3 * second);
+      assert.deepEqual([await stage.read('{g}k'), stage.count('writes.dropped.overload')], expected);
+    }));
+}
+
 for (const companion of ['left at once', 'is connected']) {
   test(`an overload drops the update of a client that gave up, in a batch with one that ${companion} [slow]`, (context) =>
     withStage(context, false, async (stage) => {
       void delays.overload(stage);
-      const send = async (command: string): Promise<RawConnection['socket']> => {
-        const { socket } = stage.connect('redis');
-        socket.sendFromClient(`MULTI\r\nINCR {g}count\r\n${command}\r\nEXEC\r\n`);
-        await stage.world.sleep(2_000);
-        return socket;
-      };
+      const send = (command: string): Promise<RawConnection['socket']> => sendToGroup(stage, command);
       // The first update is a batch of its own, and the other two share the next one.
       const impatient = [await send('GETSET {g}k old'), await send('GETSET {g}k old')];
       const other = await send('APPEND {g}k +');

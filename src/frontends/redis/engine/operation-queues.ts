@@ -128,6 +128,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   #endBatch(): void {
     this.#sessions = [];
     if (this.ageMs > 0) this.#rejectTimedOut();
+    if (this.#requests.some(isDisconnected)) this.#dropBehindOverload();
     if (this.#requests.length > 0) return this.#startBatch();
     this.#cancelTick?.();
     this.#queues.delete(this.#name);
@@ -251,6 +252,14 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     return true;
   }
 
+  /** The requests behind a batch have shared its wait in the admission queue, so the same rule applies to them. */
+  #dropBehindOverload(): void {
+    for (const request of this.#requests.splice(0)) {
+      if (request.isDropped || this.#dropAfterOverload(request.session)) request.resolve(droppedReply);
+      else this.#requests.push(request);
+    }
+  }
+
   /** Runs a request from a failed batch on its own, since another request may have caused the failure. */
   #runIndividually(request: QueuedRequest): Promise<Reply> {
     if (this.#hasTimedOut(request)) return Promise.resolve(this.#recordTimeout());
@@ -260,6 +269,10 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
 
 function sessionOf({ session }: QueuedRequest): Session {
   return session;
+}
+
+function isDisconnected({ session }: QueuedRequest): boolean {
+  return session.isDisconnected;
 }
 
 function toReplyArray(reply: Reply): readonly Reply[] {

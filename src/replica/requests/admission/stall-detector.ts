@@ -69,6 +69,12 @@ export class StallDetector {
     return this.#hasRecentStall;
   }
 
+  /** The number of stalls so far, for a later call of `hasPausedSince`. */
+  pollStallCount(): number {
+    this.#checkForStall();
+    return this.#stallCount;
+  }
+
   /** See `AdmissionApi.isAbandoned`. */
   isAbandoned(client: WaitingClient | undefined): boolean {
     return findDropCause(client, this.#recentStall) !== undefined;

@@ -421,15 +421,7 @@ export class Coordinator implements ClientRequests {
     }
     const refuse = (write: WriteRequest, refusal: Refusal): void =>
       onOutcome(write, { kind: 'refused', ...refusal });
-    const sendStamped = this.#sender.stampWrites(writes, onOutcome);
-    const send = (released: readonly WriteRequest[], elapsedMs: number): void => {
-      const keptWrites: WriteRequest[] = [];
-      for (const write of released) {
-        if (this.stallDetector.dropIfAbandoned(write.client)) refuse(write, clientGoneRefusal);
-        else keptWrites.push(write);
-      }
-      sendStamped(keptWrites, elapsedMs);
-    };
+    const send = this.#sender.stampWrites(writes, onOutcome);
     this.#timestampQueue.hold({ writes, waitedMs, send, refuse }, reservation);
   }
 

@@ -43,6 +43,7 @@ import { coordinateWrites } from './coordinate-write.ts';
 import { withSpan, type NodeContext } from '../../node-context.ts';
 import { RouteBatches, RequestRoutes, type Route } from './request-routes.ts';
 import { createClockAheadRefusal, validateHome, deadlineRefusal } from '../api/write-validation.ts';
+import type { SendHeldWrites } from './timestamp-queue.ts';
 import { WriteOrder } from './write-order.ts';
 import { compareTimes, type HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
 
@@ -61,12 +62,6 @@ interface ArrivalTimestamps {
   readonly mintedAtMs: number;
   usedCount: number;
 }
-
-const heldTooLongRefusal: RefusedWrite = {
-  kind: 'refused',
-  code: 'OVERLOADED',
-  message: 'the write timed out while this node was stalled; nothing was changed',
-};
 
 export class RequestSender {
   #nodeContext: NodeContext;
@@ -179,22 +174,17 @@ export class RequestSender {
   stampWrites(
     writes: readonly WriteRequest[],
     onDone: OnRequestDone<WriteRequest, WriteOutcome>,
-  ): (remaining: readonly WriteRequest[], waitedMs: number) => void {
-    const { nodeClock, clock, config, replica } = this.#nodeContext;
+  ): SendHeldWrites {
+    const { nodeClock, clock, replica } = this.#nodeContext;
     for (const { options } of writes) if (options?.context !== undefined) nodeClock.observe(options.context);
     const first = nodeClock.mint(writes.length);
     const mintedAtMs = clock.monotonicNow();
     // From now on, the round of an earlier write can overtake these timestamps, as it can those of writes in flight.
     const tokens = writes.map(({ token }) => token).filter((token) => !replica.hasConsensusVersion(token));
     for (const token of tokens) this.#writeOrder.begin(token);
-    return (remaining, waitedMs) => {
-      // Repair and the tombstone floor rely on a write being sent within its timeout.
-      const ageMs = clock.monotonicNow() - mintedAtMs;
-      const isFresh = ({ options }: WriteRequest): boolean =>
-        ageMs < Math.max(options?.timeoutMs ?? 0, config.timing.requestTimeoutMs);
-      const fresh = remaining.filter(isFresh);
-      for (const write of remaining) if (!isFresh(write)) onDone(write, heldTooLongRefusal);
-      this.sendWrites(fresh, waitedMs, onDone, first && { first, mintedAtMs, usedCount: 0 });
+    return (remaining, waitedMs, timestamps) => {
+      const arrival = first && { first, mintedAtMs, usedCount: 0 };
+      this.sendWrites(remaining, waitedMs, onDone, timestamps === 'arrival' ? arrival : undefined);
       for (const token of tokens) this.#writeOrder.end(token);
     };
   }

@@ -3,31 +3,48 @@
  * process pause, until it is known whether their clients are still connected (admission/stall-detector.ts).
  *
  * Writes get their timestamps on arrival, and leave in that order. A write whose deadline passes while it waits for the disk is refused.
+ *
+ * Repair and the tombstone floor rely on a timestamp being sent within the write's timeout. If a pause of the process outlasts that, a write
+ * whose client still waits is restamped, as if it had spent the pause in the socket buffer. So are the writes behind it, to keep their order.
  */
 
 import { stalledDiskRefusal } from '../../master/disk-watchdog.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { StallDetector } from '../admission/stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
-import { toRefusal, type Refusal } from '../api/write-validation.ts';
+import { clientGoneRefusal, toRefusal, type Refusal } from '../api/write-validation.ts';
+
+/** Sends writes with their timestamps from arrival, or with new ones. */
+export type SendHeldWrites = (
+  writes: readonly WriteRequest[],
+  waitedMs: number,
+  timestamps: 'arrival' | 'new',
+) => void;
 
 /** Writes that were admitted together. Each is passed to either `send`, which is called exactly once, or `refuse`. */
 interface HeldWrites {
   readonly writes: readonly WriteRequest[];
   /** How much of their timeouts the writes have used. */
   readonly waitedMs: number;
-  readonly send: (writes: readonly WriteRequest[], waitedMs: number) => void;
+  readonly send: SendHeldWrites;
   readonly refuse: (write: WriteRequest, refusal: Refusal) => void;
 }
 
+const heldTooLongRefusal: Refusal = {
+  code: 'OVERLOADED',
+  message: 'the write timed out while this node was stalled; nothing was changed',
+};
+
 export class TimestampQueue {
-  readonly #nodeContext: Pick<NodeContext, 'clock' | 'config'>;
+  readonly #nodeContext: Pick<NodeContext, 'clock' | 'config' | 'nodeClock'>;
   readonly #stallDetector: StallDetector;
   /** Resolves once all held writes have left. */
   #tail: Promise<void> | undefined;
+  /** How many batches have been sent with new timestamps. */
+  #restampCount = 0;
 
-  constructor({ clock, config }: NodeContext, stallDetector: StallDetector) {
-    this.#nodeContext = { clock, config };
+  constructor({ clock, config, nodeClock }: NodeContext, stallDetector: StallDetector) {
+    this.#nodeContext = { clock, config, nodeClock };
     this.#stallDetector = stallDetector;
   }
 
@@ -48,10 +65,47 @@ export class TimestampQueue {
     reservation: Promise<void> | undefined,
     earlier: Promise<void> | undefined,
   ): Promise<void> {
-    const { writes, waitedMs } = reservation === undefined ? held : await this.#awaitDisk(held, reservation);
-    // Check for a process pause only after the disk write, since the process may also pause during it.
-    await Promise.all([this.#stallDetector.waitForPendingEofs(), earlier]);
-    held.send(writes, waitedMs);
+    const { clock, config, nodeClock } = this.#nodeContext;
+    const stampedAtMs = clock.monotonicNow();
+    const stallCount = this.#stallDetector.pollStallCount();
+    const restampCount = this.#restampCount;
+    let { writes, waitedMs } = held;
+    let save = reservation;
+    do {
+      if (save !== undefined)
+        ({ writes, waitedMs } = await this.#awaitDisk({ ...held, writes, waitedMs }, save));
+      // Check for a process pause only after the disk write, since the process may also pause during it.
+      await Promise.all([this.#stallDetector.waitForPendingEofs(), earlier]);
+      const ageMs = clock.monotonicNow() - stampedAtMs;
+      const isFresh = ({ options }: WriteRequest): boolean =>
+        ageMs < Math.max(options?.timeoutMs ?? 0, config.timing.requestTimeoutMs);
+      const hasPaused = this.#stallDetector.hasPausedSince(stallCount);
+      writes = this.#keepSendable(
+        held,
+        writes,
+        (write) => isFresh(write) || (hasPaused && write.client?.isDisconnected !== true),
+      );
+      const isOvertaken = restampCount !== this.#restampCount && writes.length > 0;
+      if (!isOvertaken && writes.every(isFresh)) return held.send(writes, waitedMs, 'arrival');
+      save = nodeClock.reserve();
+    } while (save !== undefined);
+    this.#restampCount++;
+    held.send(writes, waitedMs, 'new');
+  }
+
+  /** Returns the writes that may still be sent, and refuses the others. */
+  #keepSendable(
+    { refuse }: HeldWrites,
+    writes: readonly WriteRequest[],
+    isTimely: (write: WriteRequest) => boolean,
+  ): readonly WriteRequest[] {
+    const kept: WriteRequest[] = [];
+    for (const write of writes) {
+      if (this.#stallDetector.dropIfAbandoned(write.client)) refuse(write, clientGoneRefusal);
+      else if (isTimely(write)) kept.push(write);
+      else refuse(write, heldTooLongRefusal);
+    }
+    return kept;
   }
 
   /** Resolves to the writes that have not been refused meanwhile. */
