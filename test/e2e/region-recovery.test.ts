@@ -14,6 +14,7 @@ import { Redis } from 'ioredis';
 import { formatAddress } from '../../src/program/address.ts';
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { regionLimits } from '../../src/replica/regions/region-limits.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { runCommand } from './run-command.ts';
 import { linkRegions, runCli, startRegion } from './small-region.ts';
@@ -219,6 +220,11 @@ test('a smoke-tested region is added, unless one of its tombstones would delete 
       const keys = [key, 'other', '{group}member', Buffer.from([0x6b, 0xff])];
       await redis.multi(keys.map((name) => ['incr', name])).exec();
       assert.equal(await redis.del(keys), keys.length);
+      const pagesOfKeys = Array.from(
+        { length: 5 * regionLimits.deletedKeysPerScan },
+        (_, index) => `load:${index}`,
+      );
+      await Promise.all(pagesOfKeys.map((name) => redis.set(name, 'value', 'PX', 100)));
       await redis.set('{expired}member', 'value', 'PX', 100);
       await until(async () => (await redis.exists('{expired}member')) === 0);
     } finally {

@@ -1,6 +1,7 @@
 /** Asks every node of a cluster about its regions and its data, for `mini-dynamo regions`. */
 
 import type { LinkSide } from '../../core/ring/region-link.ts';
+import type { Address } from '../../program/address.ts';
 import type { RouteName, RouteReply } from '../../program/api-client/routes.ts';
 import { callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
 import type { ClusterAdminClient } from './cluster-admin-client.ts';
@@ -10,14 +11,9 @@ export async function askMembers<Name extends RouteName>(
   admin: ClusterAdminClient,
   route: Name,
 ): Promise<readonly { readonly id: string; readonly page: RouteReply<Name> | undefined }[]> {
-  const { nodes } = await admin.fetchCluster();
-  // Without a nodes file, only the address that has replied carries the TLS settings.
-  const tls = admin.address?.tls;
+  const members = await listMembers(admin);
   return await Promise.all(
-    nodes.map(async ({ id, address }) => ({
-      id,
-      page: await callRouteOrUndefined({ ...(tls && { tls }), ...address }, route),
-    })),
+    members.map(async ({ id, address }) => ({ id, page: await callRouteOrUndefined(address, route) })),
   );
 }
 
@@ -30,17 +26,39 @@ export async function fetchStoredData(
     ({ page }) => page && { hasKeys: page.has_keys, hasNewWrites: page.has_new_writes },
   );
   if (!data.some((node) => node?.hasKeys === true)) return data;
-  const deletedAtMs = new Map<string, number>();
-  for (const { page } of await askMembers(admin, 'GET /debug/deleted-keys')) {
-    if (page === undefined || page.keys === null) return data;
-    for (const { key = '', key_base64: encoded, ts } of page.keys) {
-      const keyBase64 = encoded ?? Buffer.from(key).toString('base64');
-      deletedAtMs.set(keyBase64, Math.max(ts, deletedAtMs.get(keyBase64) ?? 0));
-    }
-  }
+  const deletedAtMs = await fetchTombstones(admin);
+  if (deletedAtMs === undefined) return data;
   for (const [keyBase64, wallMs] of deletedAtMs)
     if (await mayHaveOlderValue(other, keyBase64, wallMs)) return data;
   return data.map((node) => node && { ...node, hasKeys: false, hasNewWrites: false });
+}
+
+async function listMembers(
+  admin: ClusterAdminClient,
+): Promise<readonly { readonly id: string; readonly address: Address }[]> {
+  const { nodes } = await admin.fetchCluster();
+  // Without a nodes file, only the address that has replied carries the TLS settings.
+  const tls = admin.address?.tls;
+  return nodes.map(({ id, address }) => ({ id, address: { ...(tls && { tls }), ...address } }));
+}
+
+/** The timestamp of each tombstone, by its key in base64; undefined if a member has a live value, or did not answer. */
+async function fetchTombstones(admin: ClusterAdminClient): Promise<ReadonlyMap<string, number> | undefined> {
+  const deletedAtMs = new Map<string, number>();
+  for (const { address } of await listMembers(admin)) {
+    const query: Record<string, string> = {};
+    for (;;) {
+      const page = await callRouteOrUndefined(address, 'GET /debug/deleted-keys', { query });
+      if (page === undefined || page.keys === null) return undefined;
+      for (const { key = '', key_base64: encoded, ts } of page.keys) {
+        const keyBase64 = encoded ?? Buffer.from(key).toString('base64');
+        deletedAtMs.set(keyBase64, Math.max(ts, deletedAtMs.get(keyBase64) ?? 0));
+      }
+      if (page.cursor === null) break;
+      query['cursor'] = page.cursor;
+    }
+  }
+  return deletedAtMs;
 }
 
 async function mayHaveOlderValue(

@@ -80,7 +80,7 @@ export function createMembership(
       peers: regions,
       scan: (from) => scan({ from, limit: 1 }),
       storedData,
-      listDeletedKeys: () => listDeletedKeys(store, clock.wallNow()),
+      listDeletedKeys: (after) => listDeletedKeys(store, clock.wallNow(), after),
     },
   });
   return { membership, service };

@@ -9,28 +9,30 @@ import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import type { ScanCursor, Store } from '../../storage/store.ts';
 import { regionLimits } from './region-limits.ts';
 
-export interface DeletedKey {
+interface DeletedKey {
   readonly key: Uint8Array;
   /** The timestamp of the tombstone or expired version. */
   readonly wallMs: number;
 }
 
-/** Resolves to undefined if the store has a live value, or too many tombstones. Ledgers do not count, since each belongs to one node. */
+export interface DeletedKeysPage {
+  readonly keys: readonly DeletedKey[];
+  /** The cursor for the next page; undefined on the last page. */
+  readonly next: ScanCursor | undefined;
+}
+
+/** Resolves to undefined if the page has a live value. Ledgers do not count, since each belongs to one node. */
 export async function listDeletedKeys(
   store: Pick<Store, 'scan'>,
   nowMs: number,
-): Promise<readonly DeletedKey[] | undefined> {
-  const deletedKeys: DeletedKey[] = [];
-  let after: ScanCursor | undefined;
-  do {
-    const { entries, next } = await store.scan({ after, limit: regionLimits.deletedKeysPerScan });
-    for (const { key, fingerprint } of entries) {
-      if (isLedgerKey(keyBytes(key))) continue;
-      if (!readsAsDeleted(fingerprint, nowMs) || deletedKeys.length === regionLimits.deletedKeysMax)
-        return undefined;
-      deletedKeys.push({ key, wallMs: fingerprint.dot.wallMs });
-    }
-    after = next;
-  } while (after !== undefined);
-  return deletedKeys;
+  after: ScanCursor | undefined,
+): Promise<DeletedKeysPage | undefined> {
+  const { entries, next } = await store.scan({ after, limit: regionLimits.deletedKeysPerScan });
+  const keys: DeletedKey[] = [];
+  for (const { key, fingerprint } of entries) {
+    if (isLedgerKey(keyBytes(key))) continue;
+    if (!readsAsDeleted(fingerprint, nowMs)) return undefined;
+    keys.push({ key, wallMs: fingerprint.dot.wallMs });
+  }
+  return { keys, next };
 }

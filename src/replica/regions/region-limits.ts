@@ -32,8 +32,6 @@ export const regionLimits = {
   inFlightBytesMax: 4 * 1024 * 1024,
   /** The maximum number of RPCs in flight to another region. Further records are queued, and batched into later RPCs. */
   inFlightMessagesMax: 4,
-  /** Maximum number of deleted keys on a node of a new region. `regions add` makes one request for each. */
-  deletedKeysMax: 10_000,
-  /** The page size for listing those keys. It is small, because the first live key ends the listing. */
+  /** The page size for listing a new region's deleted keys. It is small, because the first live key ends the listing. */
   deletedKeysPerScan: 100,
 } as const;

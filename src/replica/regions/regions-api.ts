@@ -5,7 +5,8 @@ import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { StoredData } from '../../core/ring/region-link.ts';
 import type { RemoteRegion, RegionOffer, Regions } from '../../core/ring/regions.ts';
 import type { RegionLag } from '../../protocol/messages.ts';
-import type { DeletedKey } from './deleted-keys.ts';
+import type { ScanCursor } from '../../storage/store.ts';
+import type { DeletedKeysPage } from './deleted-keys.ts';
 import type { HomeApi } from './home-forwarder.ts';
 
 /** The state of another region, for operators. */
@@ -52,8 +53,8 @@ export interface RegionsApi {
   offer(): RegionOffer;
   /** Describes this node's store. */
   storedData(): StoredData;
-  /** The deleted keys in this node's store; undefined if it has any value, or too many to list. */
-  listDeletedKeys(): Promise<readonly DeletedKey[] | undefined>;
+  /** A page of the deleted keys in this node's store; undefined if the page has a live value. */
+  listDeletedKeys(after: ScanCursor | undefined): Promise<DeletedKeysPage | undefined>;
   /** See `Transport.listUnknownNodes`. */
   listUnknownNodes(): readonly NodeId[];
   status(): readonly RegionReport[];

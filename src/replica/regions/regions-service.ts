@@ -36,6 +36,7 @@ import {
 } from '../../core/ring/regions.ts';
 import type { StoredData } from '../../core/ring/region-link.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
+import type { ScanCursor } from '../../storage/store.ts';
 import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../requests/api/request-outcomes.ts';
@@ -95,8 +96,8 @@ export class RegionsService implements RegionsApi {
     return this.#options.storedData();
   }
 
-  listDeletedKeys(): ReturnType<RegionsApi['listDeletedKeys']> {
-    return this.#options.listDeletedKeys();
+  listDeletedKeys(after: ScanCursor | undefined): ReturnType<RegionsApi['listDeletedKeys']> {
+    return this.#options.listDeletedKeys(after);
   }
 
   listUnknownNodes(): readonly NodeId[] {

@@ -62,7 +62,7 @@ export function memoryMembers(ids: readonly string[]): MembersApi {
       }),
       listUnknownNodes: () => [],
       storedData: () => ({ hasKeys: false, hasNewWrites: false, isAuthoritative: true }),
-      listDeletedKeys: () => Promise.resolve([]),
+      listDeletedKeys: () => Promise.resolve({ keys: [], next: undefined }),
       status: () =>
         (record.regions?.others ?? []).map((region) => ({
           ...region,

@@ -10,6 +10,7 @@ import type { RegionOffer } from '../../../core/ring/regions.ts';
 import { partitionerNames } from '../../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { RegionReport } from '../../../replica/regions/regions-api.ts';
+import type { ScanCursor } from '../../../storage/store.ts';
 import { toKeyFields } from '../../values/json-key.ts';
 import { integerSchema } from '../validate-input.ts';
 import { replyToChange } from './members-routes.ts';
@@ -82,10 +83,13 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
         unknown_nodes: regions.listUnknownNodes(),
       });
     }),
-    route('GET /debug/deleted-keys', 'admin', async () => {
-      const deletedKeys = await regions.listDeletedKeys();
+    route('GET /debug/deleted-keys', 'admin', async ({ query }) => {
+      // The store validates the cursor.
+      const cursor = new URLSearchParams(query).get('cursor') as ScanCursor | null;
+      const page = await regions.listDeletedKeys(cursor ?? undefined);
       return json({
-        keys: deletedKeys?.map(({ key, wallMs }) => ({ ...toKeyFields(key), ts: wallMs })) ?? null,
+        keys: page?.keys.map(({ key, wallMs }) => ({ ...toKeyFields(key), ts: wallMs })) ?? null,
+        cursor: page?.next ?? null,
       });
     }),
     routeWithBody('POST /cluster/regions', 'admin', addRegionSchema, ({ body, exchange }) =>

@@ -117,6 +117,7 @@ export const responseTable = {
     keys: z
       .array(z.object({ key: z.string().optional(), key_base64: z.string().optional(), ts: z.number() }))
       .nullable(),
+    cursor: z.string().nullable(),
   }),
   'GET /debug/figures': statsSchema,
   'GET /debug/compact': jobProgressSchema,

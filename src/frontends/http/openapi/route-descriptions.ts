@@ -308,7 +308,10 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'GET /debug/load': { summary: 'Running and queued requests.' },
   'GET /debug/hints': { summary: 'Hints that this node stores for other nodes.' },
   'GET /debug/ae': { summary: 'Anti-entropy status: differences between replicas.' },
-  'GET /debug/deleted-keys': { summary: 'Lists the deleted keys of a node that has no live keys.' },
+  'GET /debug/deleted-keys': {
+    summary: 'Lists the deleted keys of a node that has no live keys.',
+    query: z.object({ cursor: optionalString }),
+  },
   'GET /debug/floor': { summary: 'The tombstone GC watermark (floor) of each partition.' },
   'GET /debug/persist': { summary: 'Storage statistics.' },
   'GET /debug/peers': { summary: 'This node’s view of its peers.' },
