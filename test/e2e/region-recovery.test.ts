@@ -164,6 +164,17 @@ test('a restored home that was written to overwrites its follower only with --ac
   await untilBothHave('new');
 });
 
+test("a backup that predates the other region's restore is refused, and the advice keeps the latest writes", async () => {
+  await restore(us);
+  assert.match(
+    await addUs(),
+    /^exit code 1: .*start the restored region on empty disks, and repeat the command/,
+  );
+  await wipe(us);
+  assert.match(await addUs(), /follows eu/);
+  await untilBothHave('new');
+});
+
 test('two restored regions are refused, and the advice takes both back in time', async () => {
   for (const region of [eu, us]) await restore(region);
   const refusal = await addUs('--accept-loss');
@@ -224,7 +235,8 @@ test('a smoke-tested region is added, unless one of its tombstones would delete 
         { length: 5 * regionLimits.deletedKeysPerScan },
         (_, index) => `load:${index}`,
       );
-      await Promise.all(pagesOfKeys.map((name) => redis.set(name, 'value', 'PX', 100)));
+      await Promise.all(pagesOfKeys.map((name) => redis.set(name, 'value')));
+      await redis.del(pagesOfKeys);
       await redis.set('{expired}member', 'value', 'PX', 100);
       await until(async () => (await redis.exists('{expired}member')) === 0);
     } finally {
