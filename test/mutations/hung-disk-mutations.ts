@@ -134,6 +134,14 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests: ['test/simulation/departed-clients.test.ts'],
   },
   {
+    name: 'departed-after-overload',
+    guarantee: 'an update is not dropped for an overload that had ended before it arrived',
+    file: 'src/frontends/redis/engine/operation-queues.ts',
+    find: 'admittedBatch === this.timeline',
+    replace: 'false',
+    tests: ['test/simulation/departed-clients.test.ts'],
+  },
+  {
     name: 'departed-pause-hides-the-wait',
     guarantee: 'a client whose request waited out a pause has not left at once',
     file: 'src/frontends/operations/departure-timer.ts',
@@ -169,7 +177,7 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'departed-overloaded-batch',
     guarantee: 'a batch does not carry the update of a client that gave up through an overload',
     file: 'src/frontends/redis/engine/operation-queues.ts',
-    find: ' || this.#dropAfterOverload(request.session);',
+    find: ' || this.#dropAfterOverload(request);',
     replace: ';',
     tests: ['test/simulation/departed-clients.test.ts'],
   },

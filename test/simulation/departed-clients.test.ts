@@ -437,6 +437,21 @@ for (const [leavesAtMs, expected] of [
     }));
 }
 
+test('an update that arrives after an overload has ended runs, although its client leaves [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const node = stage.node(1);
+    stage.slowDown(1, 200);
+    const reads = Array.from({ length: node.admission().limit }, () => node.get({ key: keyOf(0), r: 3 }));
+    await stage.world.sleep(2_000);
+    await Promise.all([...reads, sendToGroup(stage, 'GETSET {g}other 1')]);
+    await stage.world.sleep(60_000);
+    const socket = await sendToGroup(stage, 'GETSET {g}k late');
+    await stage.world.sleep(70_000);
+    socket.closeFromClient();
+    await stage.world.sleep(3 * second);
+    assert.deepEqual([await stage.read('{g}k'), stage.count('writes.dropped.overload')], ['late', 0]);
+  }));
+
 for (const companion of ['left at once', 'is connected']) {
   test(`an overload drops the update of a client that gave up, in a batch with one that ${companion} [slow]`, (context) =>
     withStage(context, false, async (stage) => {

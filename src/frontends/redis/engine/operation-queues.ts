@@ -38,6 +38,8 @@ interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeli
   readonly queuedAtMs: number;
   /** It stays set, so that a batch that runs again counts the drop only once. */
   isDropped: boolean;
+  /** The timeline of the batch that had already been admitted when the request arrived. The request did not share its wait. */
+  admittedBatch: RequestTimeline | undefined;
 }
 
 const noKeys: readonly Buffer[] = [];
@@ -71,7 +73,17 @@ export function enqueueUpdate(
   const span = server.isTraced ? currentSpan() : undefined;
   timeline?.enter('key-queue');
   return new Promise((resolve) =>
-    queue.add({ session, keys, work, timeline, resolve, span, queuedAtMs: queue.ageMs, isDropped: false }),
+    queue.add({
+      session,
+      keys,
+      work,
+      timeline,
+      resolve,
+      span,
+      queuedAtMs: queue.ageMs,
+      isDropped: false,
+      admittedBatch: undefined,
+    }),
   );
 }
 
@@ -102,6 +114,8 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   add(request: QueuedRequest): void {
+    if (this.timeline?.hasQueued === true && this.timeline.phase !== 'overload')
+      request.admittedBatch = this.timeline;
     this.#requests = append(this.#requests, request);
     if (this.#isRunning) return this.#startTimeoutTimer();
     this.#isRunning = true;
@@ -238,12 +252,13 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     const { node } = this.#server;
     const { clientDeadlineMs } = request.session;
     if (clientDeadlineMs !== undefined && node.timestampNow() > clientDeadlineMs) return deadlineReply;
-    request.isDropped ||= node.dropIfAbandoned(request.session) || this.#dropAfterOverload(request.session);
+    request.isDropped ||= node.dropIfAbandoned(request.session) || this.#dropAfterOverload(request);
     return request.isDropped ? droppedReply : undefined;
   }
 
   /** Drops the request of a client that has given up, if the batch has stayed in the admission queue for the sake of its other clients. */
-  #dropAfterOverload(session: Session): boolean {
+  #dropAfterOverload({ session, admittedBatch }: QueuedRequest): boolean {
+    if (admittedBatch === this.timeline) return false;
     const cause = findDropCause(session, 'overload');
     if (cause === undefined || (this.timeline?.explain().phasesMs.overload ?? 0) < overloadMsMin)
       return false;
@@ -252,10 +267,10 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     return true;
   }
 
-  /** The requests behind a batch have shared its wait in the admission queue, so the same rule applies to them. */
+  /** The requests behind a batch may have shared its wait in the admission queue, so the same rule applies to them. */
   #dropBehindOverload(): void {
     for (const request of this.#requests.splice(0)) {
-      if (request.isDropped || this.#dropAfterOverload(request.session)) request.resolve(droppedReply);
+      if (request.isDropped || this.#dropAfterOverload(request)) request.resolve(droppedReply);
       else this.#requests.push(request);
     }
   }

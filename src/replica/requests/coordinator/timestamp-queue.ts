@@ -89,8 +89,8 @@ export class TimestampQueue {
       if (!isOvertaken && writes.every(isFresh)) return held.send(writes, waitedMs, 'arrival');
       save = nodeClock.reserve();
     } while (save !== undefined);
-    this.#restampCount++;
     held.send(writes, waitedMs, 'new');
+    this.#restampCount++;
   }
 
   /** Returns the writes that may still be sent, and refuses the others. */
