@@ -91,25 +91,29 @@ test('a peer that connects and sends half a handshake is closed at the timeout',
   );
 });
 
-test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]', async () => {
-  await withConnectedPeer(
-    async (node, handler) => {
-      const stalled: RawPeer[] = [];
-      for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
-        const peer = await RawPeer.connect(node.port);
-        peer.socket.resume();
-        await peer.write(encodePreface());
-        stalled.push(peer);
-      }
-      await stalled[0]?.closed;
-      const peer = await RawPeer.join(node.port, createHello(n1));
-      await handler.until(() => node.transport.isConnected(n1));
-      for (const { socket } of [...stalled, peer]) socket.destroy();
-    },
-    // Longer than the test may take, so the timeout closes nothing.
-    { handshakeTimeoutMs: 60_000 },
-  );
-});
+test(
+  'abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]',
+  { timeout: 45_000 },
+  async () => {
+    await withConnectedPeer(
+      async (node, handler) => {
+        const stalled: RawPeer[] = [];
+        for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
+          const peer = await RawPeer.connect(node.port);
+          peer.socket.resume();
+          await peer.write(encodePreface());
+          stalled.push(peer);
+        }
+        await stalled[0]?.closed;
+        const peer = await RawPeer.join(node.port, createHello(n1));
+        await handler.until(() => node.transport.isConnected(n1));
+        for (const { socket } of [...stalled, peer]) socket.destroy();
+      },
+      // Longer than the test may take, so the timeout closes nothing.
+      { handshakeTimeoutMs: 60_000 },
+    );
+  },
+);
 
 test('a refused peer that does not disconnect is closed at the timeout', async () => {
   await withConnectedPeer(

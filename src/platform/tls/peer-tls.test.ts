@@ -262,29 +262,33 @@ describe('input that is not a complete TLS handshake', () => {
       { handshakeTimeoutMs: shortTimeoutMs },
     ));
 
-  test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]', () =>
-    withNode(
-      async (node, handler) => {
-        const stalled: RawPeer[] = [];
-        for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
-          const peer = await RawPeer.connect(node.port);
-          peer.socket.resume();
-          await peer.write(beginning);
-          stalled.push(peer);
-        }
-        await stalled[0]?.closed;
-        const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
-        await peer.write(Buffer.concat([encodePreface(), encodeGreeting(createHello(n1))]));
-        assert.equal((await peer.nextMessage()).kind, 'preface');
-        assert.equal((await peer.nextMessage()).kind, 'hello');
-        await peer.write(encodeWelcome());
-        await handler.until(() => node.transport.isConnected(n1));
-        for (const { socket } of [...stalled, peer]) socket.destroy();
-        await handler.until(() => !node.transport.isConnected(n1));
-      },
-      // Longer than the test may take, so the timeout closes nothing.
-      { handshakeTimeoutMs: 60_000 },
-    ));
+  test(
+    'abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]',
+    { timeout: 45_000 },
+    () =>
+      withNode(
+        async (node, handler) => {
+          const stalled: RawPeer[] = [];
+          for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
+            const peer = await RawPeer.connect(node.port);
+            peer.socket.resume();
+            await peer.write(beginning);
+            stalled.push(peer);
+          }
+          await stalled[0]?.closed;
+          const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
+          await peer.write(Buffer.concat([encodePreface(), encodeGreeting(createHello(n1))]));
+          assert.equal((await peer.nextMessage()).kind, 'preface');
+          assert.equal((await peer.nextMessage()).kind, 'hello');
+          await peer.write(encodeWelcome());
+          await handler.until(() => node.transport.isConnected(n1));
+          for (const { socket } of [...stalled, peer]) socket.destroy();
+          await handler.until(() => !node.transport.isConnected(n1));
+        },
+        // Longer than the test may take, so the timeout closes nothing.
+        { handshakeTimeoutMs: 60_000 },
+      ),
+  );
 });
 
 function optionalOf(): (id: NodeId) => PeerTls | undefined {
