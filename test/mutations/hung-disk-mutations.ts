@@ -177,8 +177,8 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'departed-overloaded-batch',
     guarantee: 'a batch does not carry the update of a client that gave up through an overload',
     file: 'src/frontends/redis/engine/operation-queues.ts',
-    find: ' || this.#dropAfterOverload(request);',
-    replace: ';',
+    find: 'this.#dropIfAbandoned(request) ? droppedReply : undefined',
+    replace: 'undefined',
     tests: ['test/simulation/departed-clients.test.ts'],
   },
   {

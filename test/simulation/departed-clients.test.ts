@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { defaultTiming } from '../../src/core/config.ts';
 import { limits } from '../../src/core/limits.ts';
+import type { Dot } from '../../src/core/record/dot.ts';
 import { operationClock } from '../../src/frontends/redis/engine/time-sliced-operation.ts';
 import { ScriptRunner } from '../../src/frontends/redis/scripts/script-runner.ts';
 import { GroupWrites } from '../../src/replica/groups/group-writes.ts';
@@ -324,14 +325,17 @@ test('a pause that outlasts the timeout restamps a held write, and the writes be
 
 test('a restamped write waits until the bound of the clock is on disk [slow]', (context) =>
   withStage(context, false, async (stage) => {
+    const dots: Dot[] = [];
     const { sent } = await holdThroughPause(stage, () =>
-      stage.node(1).put({ key: bytes('k'), value: bytes('old') }),
+      stage
+        .node(1)
+        .put({ key: bytes('k'), value: bytes('old'), onDotAssigned: (dot) => void dots.push(dot) }),
     );
     stage.machine(1).diskHang.begin('fsyncs');
     await stage.world.sleep(second / 2);
-    assert.equal(await stage.read('k'), 'first');
+    assert.equal(dots.length, 0);
     stage.machine(1).diskHang.end();
-    assert.equal((await sent).kind, 'stored');
+    assert.deepEqual([(await sent).kind, dots.length], ['stored', 1]);
   }));
 
 test('a held write is not restamped if its client has left at once [slow]', (context) =>
@@ -461,8 +465,10 @@ for (const companion of ['left at once', 'is connected']) {
       const impatient = [await send('GETSET {g}k old'), await send('GETSET {g}k old')];
       const other = await send('APPEND {g}k +');
       if (companion === 'left at once') other.closeFromClient();
-      await stage.world.sleep(second / 10);
-      for (const socket of impatient) socket.closeFromClient();
+      for (const socket of impatient) {
+        await stage.world.sleep(second / 5);
+        socket.closeFromClient();
+      }
       await stage.node(3).put({ key: bytes('{g}k'), value: bytes('new') });
       await stage.world.sleep(2 * second);
       assert.deepEqual([await stage.read('{g}k'), stage.count('writes.dropped.overload')], ['new+', 2]);

@@ -142,7 +142,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   #endBatch(): void {
     this.#sessions = [];
     if (this.ageMs > 0) this.#rejectTimedOut();
-    if (this.#requests.some(isDisconnected)) this.#dropBehindOverload();
+    if (this.#requests.some(isDisconnected)) this.#dropBehindBatch();
     if (this.#requests.length > 0) return this.#startBatch();
     this.#cancelTick?.();
     this.#queues.delete(this.#name);
@@ -252,8 +252,13 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     const { node } = this.#server;
     const { clientDeadlineMs } = request.session;
     if (clientDeadlineMs !== undefined && node.timestampNow() > clientDeadlineMs) return deadlineReply;
+    return this.#dropIfAbandoned(request) ? droppedReply : undefined;
+  }
+
+  #dropIfAbandoned(request: QueuedRequest): boolean {
+    const { node } = this.#server;
     request.isDropped ||= node.dropIfAbandoned(request.session) || this.#dropAfterOverload(request);
-    return request.isDropped ? droppedReply : undefined;
+    return request.isDropped;
   }
 
   /** Drops the request of a client that has given up, if the batch has stayed in the admission queue for the sake of its other clients. */
@@ -268,9 +273,9 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   /** The requests behind a batch may have shared its wait in the admission queue, so the same rule applies to them. */
-  #dropBehindOverload(): void {
+  #dropBehindBatch(): void {
     for (const request of this.#requests.splice(0)) {
-      if (request.isDropped || this.#dropAfterOverload(request)) request.resolve(droppedReply);
+      if (this.#dropIfAbandoned(request)) request.resolve(droppedReply);
       else this.#requests.push(request);
     }
   }

@@ -28,4 +28,5 @@ test('a request whose client gave up during a stall is dropped, even in a batch 
     const [first, , last] = await Promise.all(replies);
     assert.deepEqual([first, last], ['OK', 'OK']);
     assert.deepEqual(await other.call('MGET {g}a {g}b'), ['new', 'second']);
+    assert.equal(harness.node(1).counters()['writes.dropped.pause'], 1);
   }));
