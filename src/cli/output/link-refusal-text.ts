@@ -38,11 +38,13 @@ export function formatLinkRefusal(
     case 'removed':
     case 'not-empty':
     case 'only-data': {
+      const shortcut =
+        refusal.candidates.length < 2
+          ? ''
+          : ' If only one was just restored, and the other was in sync until then, start the restored region on empty disks, and repeat the ' +
+            'command. That discards its writes since the restore.';
       const cause = {
-        'both-replaced':
-          `Both ${local.name} and ${remote.name} were restored or re-created, or one was restored from a backup that predates the ` +
-          "other's replacement. If only one was just restored, the other has the latest writes: start the restored region on empty " +
-          'disks, and repeat the command.',
+        'both-replaced': `Both ${local.name} and ${remote.name} were restored or re-created, or one was restored from a backup that predates the other's replacement.${shortcut}`,
         removed: 'One of the regions has removed the other, or its backup is from an earlier link.',
         'not-empty':
           'A new region must be empty, but this one has keys, or tombstones that could delete keys of the other region.',
