@@ -137,8 +137,8 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'departed-after-overload',
     guarantee: 'an update is not dropped for an overload that had ended before it arrived',
     file: 'src/frontends/redis/engine/operation-queues.ts',
-    find: 'admittedBatch === this.timeline',
-    replace: 'false',
+    find: ' - earlierOverloadMs',
+    replace: '',
     tests: ['test/simulation/departed-clients.test.ts'],
   },
   {

@@ -8,7 +8,7 @@
  * An update is rejected if it has not started within `limits.queueWaitMsMax`.
  */
 
-import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
+import { requestPhases, RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { append } from '../../../core/append.ts';
 import { limits } from '../../../core/limits.ts';
 import { mapSliced, type MaybeSliced } from '../../../core/async/time-slicing.ts';
@@ -38,13 +38,14 @@ interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeli
   readonly queuedAtMs: number;
   /** It stays set, so that a batch that runs again counts the drop only once. */
   isDropped: boolean;
-  /** The timeline of the batch that had already been admitted when the request arrived. The request did not share its wait. */
-  admittedBatch: RequestTimeline | undefined;
+  /** The time in the admission queue that the current batch had behind it when the request arrived. */
+  earlierOverloadMs: number;
 }
 
 const noKeys: readonly Buffer[] = [];
 /** A shorter wait for admission may be just the wait for pending EOFs after a stall. */
 const overloadMsMin = 50;
+const overloadIndex = requestPhases.indexOf('overload');
 
 const queueTimeoutReply = errorReply(
   `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on the same keys, and timed out; nothing was changed`,
@@ -82,7 +83,7 @@ export function enqueueUpdate(
       span,
       queuedAtMs: queue.ageMs,
       isDropped: false,
-      admittedBatch: undefined,
+      earlierOverloadMs: queue.overloadMs,
     }),
   );
 }
@@ -113,9 +114,12 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     this.#name = name;
   }
 
+  /** The current batch's completed waits in the admission queue. */
+  get overloadMs(): number {
+    return this.timeline?.durationsMs[overloadIndex] ?? 0;
+  }
+
   add(request: QueuedRequest): void {
-    if (this.timeline?.hasQueued === true && this.timeline.phase !== 'overload')
-      request.admittedBatch = this.timeline;
     this.#requests = append(this.#requests, request);
     if (this.#isRunning) return this.#startTimeoutTimer();
     this.#isRunning = true;
@@ -131,6 +135,7 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     this.keys =
       soleRequest?.keys ?? requests.flatMap(({ keys }, index) => (index === 0 ? keys : keys.slice(1)));
     this.#sessions = requests.map(sessionOf);
+    for (const request of requests) request.earlierOverloadMs = 0;
     this.timeline = new RequestTimeline(this.#server.monotonicNow, 'key-queue');
     new RedisOperation(this.#server, this.#sessions, this).start(this);
   }
@@ -262,11 +267,9 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
   }
 
   /** Drops the request of a client that has given up, if the batch has stayed in the admission queue for the sake of its other clients. */
-  #dropAfterOverload({ session, admittedBatch }: QueuedRequest): boolean {
-    if (admittedBatch === this.timeline) return false;
+  #dropAfterOverload({ session, earlierOverloadMs }: QueuedRequest): boolean {
     const cause = findDropCause(session, 'overload');
-    if (cause === undefined || (this.timeline?.explain().phasesMs.overload ?? 0) < overloadMsMin)
-      return false;
+    if (cause === undefined || this.overloadMs - earlierOverloadMs < overloadMsMin) return false;
     session.presence.onDrop();
     session.node.recordDrop(cause);
     return true;
