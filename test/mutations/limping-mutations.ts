@@ -46,6 +46,14 @@ export const limpingMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'limping-idle-workers-abstain',
+    guarantee: 'a thin link moves clients, even if only one worker of each peer notices it',
+    file: 'src/replica/master/limp-vote.ts',
+    find: 'report?.laggingNode ?? []',
+    replace: '[report?.laggingNode]',
+    tests: ['src/replica/master/limp-vote.test.ts'],
+  },
+  {
     name: 'limping-needs-a-majority',
     guarantee: 'one slow link moves no client',
     file: 'src/replica/master/limp-vote.ts',

@@ -52,13 +52,16 @@ export function castVote(
     : undefined;
 }
 
-/** The node that a majority of all nodes vote against. A node votes as most of its live workers do. */
+/**
+ * The node that a majority of all nodes vote against. A node votes as most of its voting workers do. The others abstain, because a worker
+ * with little traffic does not notice a thin link.
+ */
 export function countVotes(members: readonly MemberLag[]): NodeId | undefined {
   if (members.every(({ report }) => report?.laggingNode === undefined)) return undefined;
   const nodes = new Set(members.map(({ node }) => node));
   const votes = [...nodes].map((voter) => {
     const workers = members.filter(({ node, isUp }) => isUp && node === voter);
-    return findMajority(workers.map(({ report }) => report?.laggingNode));
+    return findMajority(workers.flatMap(({ report }) => report?.laggingNode ?? []));
   });
   return findMajority(votes);
 }
