@@ -102,11 +102,10 @@ jobs:
       matrix:
         arguments:
           - ''
-          - --nodes 5 frozen limping-cpu thin-link one-way-deaf slow-links saturated-master
-          - --tls
+          - --nodes 5 --rate 2 frozen limping-cpu thin-link one-way-deaf slow-links saturated-master
+          - --tls --rate 2
           - --workers 2 frozen limping-cpu thin-link saturated-master
           - --regions frozen limping-cpu thin-link
-          # Release 0.6.0 neither votes against a limping master nor steps down, so these leave out the sicknesses that need that.
           - --last-release n2 killed frozen one-way-deaf slow-links saturated-master
           - --last-release n1 killed frozen slow-fsync slow-links
     steps:
