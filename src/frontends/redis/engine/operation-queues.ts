@@ -38,7 +38,7 @@ interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeli
   readonly queuedAtMs: number;
   /** It stays set, so that a batch that runs again counts the drop only once. */
   isDropped: boolean;
-  /** The time in the admission queue that the current batch had behind it when the request arrived. */
+  /** The current batch's waits in the admission queue that had ended before the request arrived. */
   earlierOverloadMs: number;
 }
 
