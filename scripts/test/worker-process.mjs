@@ -35,8 +35,10 @@ const openHandlesGraceMs = 60_000;
 let current;
 let previousSeconds = 0;
 
-// node:test reports uncaught exceptions and fails the run, but cannot name the test while its async hook is disabled. So log the file.
-process.on('uncaughtException', (error) => console.error(`✘ while ${current} ran:`, error));
+// node:test reports unhandled errors and fails the run, but cannot name the test while its async hook is disabled. So log the file.
+for (const event of ['uncaughtException', 'unhandledRejection']) {
+  process.on(event, (error) => console.error(`✘ while ${current} ran:`, error));
+}
 // A test that exits the process, even with code 0, would silently skip the files after it.
 process.on('exit', () => {
   if (current === undefined) return;

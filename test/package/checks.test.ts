@@ -53,6 +53,16 @@ test('a failure is final, although a second run would pass', () => {
   assert.match(said, /✘ one.test.mjs: fails once\n[^]*✘ test:e2e .*\n.*\n1 passed, 1 failed\n$/);
 });
 
+test('an unhandled rejection fails the run, and its error is printed [slow]', () => {
+  const source = `test('leaves a rejection', async () => {
+    void Promise.reject(new Error('nobody awaits this'));
+    await new Promise((resolve) => setImmediate(resolve));
+  });`;
+  const { code, said } = check(source, {});
+  assert.equal(code, 1, said);
+  assert.match(said, /✘ while one.test.mjs ran: Error: nobody awaits this/);
+});
+
 test('a missing program is a named skip for a developer, and a failure in CI [slow]', () => {
   const source = `test('needs it', { skip: withoutProgram('no-such-program') }, () => undefined);`;
   const local = check(source, {}, '--system');
