@@ -13,7 +13,6 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { joinedActor } from '../../core/siblings/sibling-record.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { WriteOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { Violation } from '../checkers/violation.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { siblingPrefix, type SiblingRun } from './sibling-workload.ts';
@@ -48,10 +47,16 @@ interface ReadResult {
   readonly dot?: Dot;
 }
 
+/** Unlike a plain write, an atomic update with an unknown outcome does not report its version id. */
+type AtomicOutcome =
+  | { readonly kind: 'stored'; readonly dot: Dot }
+  | { readonly kind: 'unknown'; readonly dot: undefined }
+  | { readonly kind: 'refused' };
+
 export class SiblingToggleWorkload {
   readonly #run: SiblingRun;
-  /** For each read of siblings: the values that it returned, and the time at which siblings had last been switched on. */
-  readonly #siblingReads: { readonly ids: readonly number[]; readonly sinceMs: number }[] = [];
+  /** For each read of siblings: the version id of each value that it returned, and the time at which siblings had last been switched on. */
+  readonly #siblingReads: { readonly dotsById: ReadonlyMap<number, Dot>; readonly sinceMs: number }[] = [];
   readonly #writes: Write[] = [];
   readonly #violations: string[] = [];
   /** Whether siblings are on, for each version of the cluster record seen so far. */
@@ -95,7 +100,8 @@ export class SiblingToggleWorkload {
       const outcome = await api.siblings.read({ key });
       if (outcome.kind !== 'found') return { kind: 'none' };
       const ids = outcome.siblings.map(({ value }) => decodeId(value));
-      this.#siblingReads.push({ ids, sinceMs: api.members.settings.siblings[0]?.sinceMs ?? 0 });
+      const dotsById = new Map(outcome.siblings.map(({ value, dot }) => [decodeId(value), dot]));
+      this.#siblingReads.push({ dotsById, sinceMs: api.members.settings.siblings[0]?.sinceMs ?? 0 });
       return { kind: 'read', ids, context: outcome.context };
     }
     const outcome = await api.get({ key });
@@ -186,12 +192,13 @@ export class SiblingToggleWorkload {
 
   /** Finds reads that returned two plain writes together, or a plain write together with an earlier sibling that it had replaced. */
   #findInvalidSiblings(): readonly string[] {
-    return this.#siblingReads.flatMap(({ ids, sinceMs }) => {
-      const returnedWrites = this.#writes.filter(({ id }) => ids.includes(id));
+    return this.#siblingReads.flatMap(({ dotsById, sinceMs }) => {
+      const returnedWrites = this.#writes.filter(({ id }) => dotsById.has(id));
       const [newest, ...otherPlainWrites] = returnedWrites.filter(({ isSibling }) => !isSibling);
       if (newest === undefined) return [];
+      const newestDot = newest.dot ?? dotsById.get(newest.id);
       const replacedSiblings = returnedWrites.filter(
-        ({ isSibling, dot }) => isSibling && isLater(newest.dot, dot) && (dot?.wallMs ?? sinceMs) < sinceMs,
+        ({ isSibling, dot }) => isSibling && isLater(newestDot, dot) && (dot?.wallMs ?? sinceMs) < sinceMs,
       );
       return [...otherPlainWrites, ...replacedSiblings].map(
         ({ id }) => `a reader got write ${id} together with the plain write ${newest.id}`,
@@ -263,7 +270,7 @@ function isLater(dot: Dot | undefined, other: Dot | undefined): boolean {
 }
 
 /** Writes the value with an atomic update (Paxos), as a counter or a conditional write does. */
-async function writeAtomically(api: NodeApi, value: Uint8Array | undefined): Promise<WriteOutcome> {
+async function writeAtomically(api: NodeApi, value: Uint8Array | undefined): Promise<AtomicOutcome> {
   const outcome = await api.update({
     key,
     decide: () => ({
@@ -271,31 +278,11 @@ async function writeAtomically(api: NodeApi, value: Uint8Array | undefined): Pro
       result: 0,
     }),
   });
-  const zeroAcks = { acknowledged: 0, required: 0 };
-  switch (outcome.kind) {
-    case 'refused':
-      return outcome;
-    case 'done':
-      if (outcome.dot !== undefined) return { kind: 'stored', dot: outcome.dot, ...zeroAcks };
-      return {
-        kind: 'unknown',
-        code: 'QUORUM_NOT_MET',
-        dot: unknownDot,
-        message: 'no version',
-        ...zeroAcks,
-      };
-    default:
-      return {
-        kind: 'unknown',
-        code: 'QUORUM_NOT_MET',
-        dot: unknownDot,
-        message: outcome.kind,
-        ...zeroAcks,
-      };
-  }
+  if (outcome.kind === 'refused') return outcome;
+  return outcome.kind === 'done' && outcome.dot !== undefined
+    ? { kind: 'stored', dot: outcome.dot }
+    : { kind: 'unknown', dot: undefined };
 }
-
-const unknownDot: Dot = { wallMs: Number.MAX_SAFE_INTEGER, counter: 0, actor: '' };
 
 function decodeId(value: Uint8Array): number {
   return Number(new TextDecoder().decode(value));
