@@ -19,6 +19,7 @@ import type { NodeApi } from '../replica/node-api.ts';
 import type { NodeEnvironment, NodeProcess } from '../replica/node-process.ts';
 import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { clusterFilePath } from '../storage/node-files/cluster-file.ts';
+import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import type { Store } from '../storage/store.ts';
 import { DiskHang } from './disk/disk-hang.ts';
 import { drawLatencyMicros, typicalDisk, type DiskLatency } from './disk/disk-latency.ts';
@@ -76,6 +77,15 @@ interface Incarnation {
 /** Where an aged node starts: a few messages, and 16 seconds, before its 32-bit counters and its 16-bit message ticks wrap. */
 const nearWraparound = { serialStart: 2 ** 32 - 4, uptimeMs: 2 ** 32 - 16_000 };
 
+/**
+ * A start from a persisted clock bound that is still in the future when the node serves. A hung disk lengthens the bound's lead
+ * (node-clock.ts), so this follows a crash soon after a hang.
+ */
+export interface StartAhead {
+  readonly micros: number;
+  readonly leadMs: number;
+}
+
 export class SimNode {
   readonly id: NodeId;
   readonly disk: SimDisk;
@@ -86,6 +96,7 @@ export class SimNode {
   ownAddresses: { readonly address: string; readonly clients: string } | undefined;
   /** Every power loss of this machine, including those while the process was down. */
   readonly powerLosses: PowerLoss[] = [];
+  readonly startsAhead: StartAhead[] = [];
   readonly #world: World;
   readonly #network: SimNetwork;
   #config: NodeConfig;
@@ -266,6 +277,11 @@ export class SimNode {
     return Number(/^\{"format":(\d+),/.exec(head)?.[1] ?? firstLevel);
   }
 
+  get #clockBoundMsOnDisk(): number {
+    const state = new TextDecoder().decode(this.disk.readNow(nodeStatePath));
+    return Number(/"clockBoundWallMs":(\d+)/.exec(state)?.[1] ?? 0);
+  }
+
   /** Builds the simulated environment (disk, clock, network and store) for one incarnation. */
   #buildEnvironment(incarnation: Incarnation, random: SimRandom): NodeEnvironment {
     const config = this.#config;
@@ -273,6 +289,7 @@ export class SimNode {
     const maxLevel = release.level;
     const observer = createObserver(this.id, incarnation, this.#world);
     const disk = this.disk.session();
+    const clockBoundMs = this.#clockBoundMsOnDisk;
     // Caches were introduced at the same compatibility level as transactions.
     const hasCaches = config.caches !== undefined && maxLevel >= featureLevels.transactions;
     const storeCaches = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
@@ -325,6 +342,9 @@ export class SimNode {
               closers,
             );
           incarnation.servingSinceMicros ??= this.#world.scheduler.nowMicros;
+          const leadMs = clockBoundMs - clock.wallNow();
+          if (leadMs > config.timing.clockSkewMsMax)
+            this.startsAhead.push({ micros: incarnation.servingSinceMicros, leadMs });
           this.#report('serves', `serves, incarnation ${self.incarnation}`);
         },
       }),

@@ -287,6 +287,7 @@ class DurableWritesScenario {
     // only when it connects to a peer, so its timestamps may go backwards until then.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
     const clockRewindIds: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#unreliableIds : new Set();
+    const startsAhead = this.#cluster.nodes.flatMap((node) => node.startsAhead);
     return [
       ...checkNoInventedValues({ history }),
       ...checkValuesExpireOnTime({ history }),
@@ -300,7 +301,7 @@ class DurableWritesScenario {
         ? checkTimestampsFollowTime({ history, toleranceMicros: timestampToleranceMicros })
         : []),
       ...(this.#hasNoClockSteps()
-        ? checkNoWritesAfterDisconnect({ history, toleranceMs: clockLeadMsMax })
+        ? checkNoWritesAfterDisconnect({ history, toleranceMs: clockLeadMsMax, startsAhead })
         : []),
       ...checkCausalOrder({ history }),
       ...checkClocksMonotonic({ history: history.filter(({ node }) => !clockRewindIds.has(node)) }),

@@ -16,6 +16,8 @@ import { startTimeoutMicros, type ScenarioContext } from './fault-phase.ts';
 const quiescenceTimeoutMicros = 120_000_000;
 /** Polling interval. It is long because inspecting all Paxos promises and B+trees costs as much as simulating many events. */
 const pollMicros = 200_000;
+/** How long a node may refuse writes after a crash soon after its disk hung (docs/operations/troubleshooting.md, "Clocks"). */
+const clockBoundLeadMsMax = 30_000;
 
 /**
  * Waits until the cluster is quiescent. Resolves to a list of problems: any nodes that failed to start and, if the cluster is still busy
@@ -27,6 +29,7 @@ export async function awaitQuiescence(context: ScenarioContext): Promise<string[
   if (!(await cluster.startAll(startTimeoutMicros))) return ['a node did not start', ...takeFailedStarts()];
   // Writes may still be waiting for a replica after the last fault. Let them time out and store their hints.
   await world.sleep(4_000 * plan.timing.requestTimeoutMs);
+  await awaitClockBounds(context);
   let lastTimestampMs = latestWallMs(cluster);
   const record = cluster.nodes[0]?.api?.members.record;
   if (record !== undefined) cluster.placement = toPlacement(record, plan.quorum.n);
@@ -39,6 +42,15 @@ export async function awaitQuiescence(context: ScenarioContext): Promise<string[
     await world.sleep(pollMicros);
     // Replaying a hint may rewrite its key with a new timestamp.
     if (hasHints) lastTimestampMs = latestWallMs(cluster);
+  }
+}
+
+/** A node refuses writes and Paxos ballots until the clocks have reached the bound from which it started. */
+async function awaitClockBounds({ world, cluster, plan }: ScenarioContext): Promise<void> {
+  for (const { micros, leadMs } of cluster.nodes.flatMap((node) => node.startsAhead)) {
+    const remainingMicros =
+      micros + 1_000 * (leadMs + plan.timing.clockSkewMsMax) - world.scheduler.nowMicros;
+    if (leadMs <= clockBoundLeadMsMax && remainingMicros > 0) await world.sleep(remainingMicros);
   }
 }
 
