@@ -30,6 +30,8 @@ export async function openChat(
   onEnd(async () => {
     client.disconnect();
     await server.close();
+    // The adapter does not await its own unsubscriptions, so a node that is killed before it replies would leave unhandled rejections.
+    await subscriber.unsubscribe();
     publisher.disconnect();
     subscriber.disconnect();
   });

@@ -27,10 +27,10 @@ describe('two nodes, of which one dies', () => {
   });
   after(() => cluster.remove());
 
-  /** Numbers its messages, from 1, and publishes at the first node until the test has heard enough. */
-  async function publishUntil(channel: string, isEnough: () => boolean): Promise<number> {
+  /** Publishes the numbers after `lastNumber` at the first node, until the test has heard enough. Returns the last of them. */
+  async function publishUntil(channel: string, isEnough: () => boolean, lastNumber = 0): Promise<number> {
     const client = new Redis({ host, port: ports[0] ?? 0 });
-    let count = 0;
+    let count = lastNumber;
     const hasHeard = await waitUntil(
       async () => {
         await client.publish(channel, String(++count));
@@ -54,8 +54,7 @@ describe('two nodes, of which one dies', () => {
     const reached = heard.length;
     await cluster.kill('n2');
     try {
-      await publishUntil(channel, () => heard.length >= reached + 20);
-      // Its publisher counts from 1 again.
+      await publishUntil(channel, () => heard.length >= reached + 20, before);
       const again = heard.slice(reached).slice(-20);
       assert.ok(
         again.every((number, index) => index === 0 || number > (again[index - 1] ?? 0)),
