@@ -24,7 +24,7 @@ import { RequestDurations } from './request-durations.ts';
 import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api/request-outcomes.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
-import { TimestampQueue } from './timestamp-queue.ts';
+import { TimestampQueue, type SendHeldWrites } from './timestamp-queue.ts';
 import { StallDetector } from '../admission/stall-detector.ts';
 import {
   clientGoneRefusal,
@@ -421,8 +421,8 @@ export class Coordinator implements ClientRequests {
     }
     const refuse = (write: WriteRequest, refusal: Refusal): void =>
       onOutcome(write, { kind: 'refused', ...refusal });
-    const send = this.#sender.stampWrites(writes, onOutcome);
-    this.#timestampQueue.hold({ writes, waitedMs, send, refuse }, reservation);
+    const stamp = (): SendHeldWrites => this.#sender.stampWrites(writes, onOutcome);
+    this.#timestampQueue.hold({ writes, waitedMs, stamp, refuse }, reservation);
   }
 
   /**

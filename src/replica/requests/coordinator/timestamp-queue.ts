@@ -21,13 +21,20 @@ export type SendHeldWrites = (
   timestamps: 'arrival' | 'new',
 ) => void;
 
-/** Writes that were admitted together. Each is passed to either `send`, which is called exactly once, or `refuse`. */
+/** Writes that were admitted together. Each is either sent or passed to `refuse`. */
 interface HeldWrites {
   readonly writes: readonly WriteRequest[];
   /** How much of their timeouts the writes have used. */
   readonly waitedMs: number;
-  readonly send: SendHeldWrites;
+  /** Mints their timestamps. The returned function is called exactly once. */
+  readonly stamp: () => SendHeldWrites;
   readonly refuse: (write: WriteRequest, refusal: Refusal) => void;
+}
+
+interface StampedWrites extends HeldWrites {
+  readonly send: SendHeldWrites;
+  readonly stampedAtMs: number;
+  readonly stallCount: number;
 }
 
 const heldTooLongRefusal: Refusal = {
@@ -55,19 +62,22 @@ export class TimestampQueue {
 
   /** `reservation` is the result of `NodeClock.reserve`. */
   hold(held: HeldWrites, reservation: Promise<void> | undefined): void {
-    const tail = (this.#tail = this.#release(held, reservation, this.#tail).then(() => {
+    // In this order, a pause between any two steps that ages the timestamps is both measured and recognised as a pause.
+    const stallCount = this.#stallDetector.pollStallCount();
+    const stampedAtMs = this.#nodeContext.clock.monotonicNow();
+    const stamped = { ...held, stallCount, stampedAtMs, send: held.stamp() };
+    const tail = (this.#tail = this.#release(stamped, reservation, this.#tail).then(() => {
       if (this.#tail === tail) this.#tail = undefined;
     }));
   }
 
   async #release(
-    held: HeldWrites,
+    held: StampedWrites,
     reservation: Promise<void> | undefined,
     earlier: Promise<void> | undefined,
   ): Promise<void> {
     const { clock, config, nodeClock } = this.#nodeContext;
-    const stampedAtMs = clock.monotonicNow();
-    const stallCount = this.#stallDetector.pollStallCount();
+    const { stampedAtMs, stallCount } = held;
     const restampCount = this.#restampCount;
     let { writes, waitedMs } = held;
     let save = reservation;
