@@ -180,7 +180,7 @@ export class EpochState {
     this.#rpc = new RemoteCalls({
       ...services,
       epoch: placement.epoch,
-      clockReading: () => nodeClock.last,
+      clockReading: () => nodeClock.advertisedTimestamp,
       peerIncarnation: (peer) => health.incarnationOf(peer),
       onStaleEpoch: (peer) => crossEpoch.onNewerEpoch(peer),
     });

@@ -125,7 +125,7 @@ function createWorkerRequests(
     incarnation: identity.incarnation,
     health: liveness.health,
     suspicion: liveness.suspicion,
-    clockReading: () => nodeClock.last,
+    clockReading: () => nodeClock.advertisedTimestamp,
     stallDetector: () => pipeline().coordinator.stallDetector,
   });
 }

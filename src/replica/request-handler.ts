@@ -188,7 +188,10 @@ export class RequestHandler {
   ): boolean {
     span?.end({ problem: describeFailure(reply) });
     const { nodeClock, transport, observer } = this.#options;
-    const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: nodeClock.last }, reply);
+    const frame = encodeReply(
+      { epoch, incarnation, sequence, sentTick, clock: nodeClock.advertisedTimestamp },
+      reply,
+    );
     const isSent = transport.send(from.id, frame, largeReplyTail(reply));
     if (!isSent) observer.count('replies.dropped');
     return isSent;

@@ -81,7 +81,7 @@ const nearWraparound = { serialStart: 2 ** 32 - 4, uptimeMs: 2 ** 32 - 16_000 };
  * A start from a persisted clock bound that is still in the future when the node serves. A hung disk lengthens the bound's lead
  * (node-clock.ts), so this follows a crash soon after a hang.
  */
-export interface StartAhead {
+interface StartAhead {
   readonly micros: number;
   readonly leadMs: number;
 }

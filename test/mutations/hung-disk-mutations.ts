@@ -54,6 +54,22 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'hung-disk-bound-not-advertised',
+    guarantee: 'nodes that crash after their disks hung do not take the cluster ahead',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'return this.#isAwaitingBound ?',
+    replace: 'return false ?',
+    tests,
+  },
+  {
+    name: 'hung-disk-leads-do-not-add-up',
+    guarantee: 'repeated crashes after hangs do not move the bound of the clock ever further ahead',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'this.#isAwaitingBound ? leadMsMin : ',
+    replace: '',
+    tests,
+  },
+  {
     name: 'hung-disk-write-deadline',
     guarantee: 'a write that waits for the disk ends at its deadline, and never runs later',
     file: 'src/replica/requests/coordinator/timestamp-queue.ts',

@@ -31,7 +31,7 @@ export function createMessaging(
     incarnation: identity.incarnation,
     transport,
     clock,
-    clockReading: () => nodeClock.last,
+    clockReading: () => nodeClock.advertisedTimestamp,
     peerIncarnation: (peer: NodeId) => health.incarnationOf(peer),
   };
   // Nodes of earlier releases don't support pub/sub, and their heartbeats have no `supportsPubSub` field.

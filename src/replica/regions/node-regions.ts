@@ -39,7 +39,7 @@ export function createRegionPeers(
     serialStart,
     transport,
     partitioner: store.partitioner,
-    clockReading: () => dependencies.nodeClock.last,
+    clockReading: () => dependencies.nodeClock.advertisedTimestamp,
     logEntryCount: () => store.status().logEntries,
     onPeerLog,
     onSuspects: (suspects) => dependencies.heartbeat.announce(suspects),

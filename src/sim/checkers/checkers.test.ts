@@ -27,7 +27,6 @@ import { checkNoInventedValues } from './no-invented-values.ts';
 import { checkMonotonicReads } from './monotonic-reads.ts';
 import { checkReplicasConverge } from './replicas-converge.ts';
 import { checkTimestampsFollowTime } from './timestamps-follow-time.ts';
-import type { StartAhead } from '../sim-node.ts';
 import { checkNoWritesAfterDisconnect } from './no-writes-after-disconnect.ts';
 import { simulationStartWallMs } from '../kernel/sim-clock.ts';
 
@@ -216,29 +215,18 @@ describe('the quiet phase', () => {
 });
 
 describe('who-has-gone-writes-nothing', () => {
-  const toViolations = (
-    timestampMs: number,
-    outcome: WriteOutcome | NoReply,
-    ...startsAhead: StartAhead[]
-  ): number =>
+  const toViolations = (timestampMs: number, outcome: WriteOutcome | NoReply): number =>
     checkNoWritesAfterDisconnect({
       history: [
         write(1, [0, 1_000_000], outcome),
         read(2, [4_000_000, 4_000_100], found(simulationStartWallMs + timestampMs, 1)),
       ],
       toleranceMs: 500,
-      startsAhead,
     }).length;
 
   test('a read reveals a write that got its timestamp long after its client had given up', () => {
     assert.equal(toViolations(3_000, { kind: 'lost' }), 1);
     assert.equal(toViolations(1_400, { kind: 'lost' }), 0);
-  });
-
-  test('only an earlier start from a future clock bound explains a late timestamp, and only up to its lead', () => {
-    assert.equal(toViolations(3_000, { kind: 'lost' }, { micros: 0, leadMs: 2_000 }), 0);
-    assert.equal(toViolations(3_000, { kind: 'lost' }, { micros: 0, leadMs: 1_000 }), 1);
-    assert.equal(toViolations(3_000, { kind: 'lost' }, { micros: 2_000_000, leadMs: 2_000 }), 1);
   });
 
   test('a client that was answered has not given up', () => {

@@ -9,7 +9,6 @@ import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation } from '../clients/history.ts';
 import { parseWriterId } from '../clients/unique-value.ts';
 import { simulationStartWallMs } from '../kernel/sim-clock.ts';
-import type { StartAhead } from '../sim-node.ts';
 import type { Violation } from './violation.ts';
 
 const guarantee = 'who-has-gone-writes-nothing';
@@ -19,8 +18,6 @@ export function checkNoWritesAfterDisconnect(input: {
   readonly history: readonly Operation[];
   /** The maximum time by which the nodes' clocks may be ahead of simulation time. */
   readonly toleranceMs: number;
-  /** After such a start, all timestamps may be ahead by its lead too. */
-  readonly startsAhead: readonly StartAhead[];
 }): Violation[] {
   const abandonedMicrosById = new Map(
     input.history.flatMap((operation) =>
@@ -38,8 +35,7 @@ export function checkNoWritesAfterDisconnect(input: {
     const abandonedMicros = abandonedMicrosById.get(writeId);
     if (abandonedMicros === undefined) continue;
     const lateMs = dot.wallMs - simulationStartWallMs - abandonedMicros / 1_000;
-    const earlierStarts = input.startsAhead.filter(({ micros }) => micros <= abandonedMicros);
-    if (lateMs <= input.toleranceMs + Math.max(0, ...earlierStarts.map(({ leadMs }) => leadMs))) continue;
+    if (lateMs <= input.toleranceMs) continue;
     const message = `#${writeId} got the timestamp ${formatDot(dot)}, ${Math.floor(lateMs)} ms after its client had given up`;
     violations.push({ guarantee, key: read.key, message });
     abandonedMicrosById.delete(writeId);

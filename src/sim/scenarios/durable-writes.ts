@@ -287,7 +287,6 @@ class DurableWritesScenario {
     // only when it connects to a peer, so its timestamps may go backwards until then.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
     const clockRewindIds: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#unreliableIds : new Set();
-    const startsAhead = this.#cluster.nodes.flatMap((node) => node.startsAhead);
     return [
       ...checkNoInventedValues({ history }),
       ...checkValuesExpireOnTime({ history }),
@@ -300,8 +299,8 @@ class DurableWritesScenario {
       ...(this.#hasCorrectClockMajority()
         ? checkTimestampsFollowTime({ history, toleranceMicros: timestampToleranceMicros })
         : []),
-      ...(this.#hasNoClockSteps()
-        ? checkNoWritesAfterDisconnect({ history, toleranceMs: clockLeadMsMax, startsAhead })
+      ...(this.#hasNoClockSteps() && !this.#hasMintedAhead()
+        ? checkNoWritesAfterDisconnect({ history, toleranceMs: clockLeadMsMax })
         : []),
       ...checkCausalOrder({ history }),
       ...checkClocksMonotonic({ history: history.filter(({ node }) => !clockRewindIds.has(node)) }),
@@ -470,6 +469,11 @@ class DurableWritesScenario {
   #hasCorrectClockMajority(): boolean {
     const { nodes, quorum, faults } = this.#plan;
     return nodes > 2 && 2 * quorum.w > nodes && !faults.clockStepsOfAll;
+  }
+
+  /** A single node continues from a future clock bound at once, since no other node's writes can lose to it. */
+  #hasMintedAhead(): boolean {
+    return this.#plan.nodes === 1 && this.#cluster.nodes.some(({ startsAhead }) => startsAhead.length > 0);
   }
 
   #hasNoClockSteps(): boolean {

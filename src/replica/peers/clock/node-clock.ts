@@ -3,7 +3,8 @@
  *
  * Every timestamp is below an upper bound that is persisted on disk, and a restart continues from that bound. The bound is set one second
  * ahead, and is extended in the background when half a second is left. So minting a timestamp rarely waits for the disk. On a slow disk the
- * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them.
+ * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them. After a crash, a
+ * member mints nothing until real time has nearly reached the bound, and does not advertise the bound to its peers.
  *
  * Another persisted bound limits the Paxos ballots that this node may promise in memory, without a disk write (`Store.promiseInMemory`, F5 in
  * docs/internals/consensus.md). After a crash, all ballots up to this bound count as promised. So the bound advances only while the node
@@ -37,6 +38,8 @@ const leadMsMin = 1_000;
 const leadPerSaveFactor = 4;
 /** The maximum lead of the persisted bound over the clock. */
 const leadMsMax = 30_000;
+/** Twice the lead, since each restart during the wait can add `leadMsMin`. A bound beyond this means that the clocks were set back. */
+const boundWaitMsMax = 2 * leadMsMax;
 /** Each save keeps at least this fraction of the previous lead, so that the lead shrinks only gradually after a slow save. */
 const leadDecayFactor = 0.8;
 /**
@@ -88,6 +91,7 @@ export class NodeClock {
   #isSingleNode: boolean;
   readonly #saveBound: NodeClockOptions['saveBound'];
   readonly #awaitSave: NodeClockOptions['awaitSave'];
+  readonly #boundAtStartMs: number;
   #boundMs: number;
   #leadMs = leadMsMin;
   /**
@@ -113,6 +117,7 @@ export class NodeClock {
     this.#clockSkewMsMax = options.clockSkewMsMax;
     this.#saveBound = options.saveBound;
     this.#awaitSave = options.awaitSave;
+    this.#boundAtStartMs = options.boundAtStartMs;
     this.#boundMs = options.boundAtStartMs;
     this.#promisedUntilMs = options.promisedUntilMs ?? 0;
     this.#confirmedMs = options.confirmedMs ?? 0;
@@ -193,6 +198,22 @@ export class NodeClock {
 
   get last(): HlcTime {
     return this.#hybridClock.last;
+  }
+
+  /**
+   * The timestamp for the header of a message to a peer. If two members advertised their future bounds, both would mint from there. A later
+   * write through a member that has not heard from them yet would then lose to their earlier writes, although all clocks are correct.
+   */
+  get advertisedTimestamp(): HlcTime {
+    return this.#isAwaitingBound ? { wallMs: this.wallNow, counter: 0 } : this.last;
+  }
+
+  /** Whether the bound from before the restart is too far ahead to mint from, but near enough to wait for. */
+  get #isAwaitingBound(): boolean {
+    const { lastMs } = this.#hybridClock;
+    return (
+      lastMs === this.#boundAtStartMs && lastMs - this.wallNow <= boundWaitMsMax && this.isAheadOfMembers
+    );
   }
 
   /** Why this node can't mint timestamps; undefined if it can. */
@@ -416,7 +437,8 @@ export class NodeClock {
     const nextMs = (): number => Math.max(this.#hybridClock.lastMs, this.wallNow);
     do {
       const startedAtMs = this.monotonicNow;
-      const boundMs = nextMs() + this.#leadMs;
+      // The leads of successive crashes must not add up.
+      const boundMs = nextMs() + (this.#isAwaitingBound ? leadMsMin : this.#leadMs);
       const promisedUntilMs = this.#hasPromisedSinceSave ? boundMs : this.#promisedUntilMs;
       this.#hasPromisedSinceSave = false;
       await this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave());
