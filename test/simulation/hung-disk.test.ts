@@ -326,6 +326,6 @@ for (const crashCount of [1, 3]) {
       assert.equal(readText(await node(1).get({ key: write.key })), 'later');
       await world.sleep(30 * second);
       const outcome = await node(1).put(write);
-      assert.ok(outcome.kind === 'stored' && outcome.dot.wallMs <= node(3).wallNow() + 500);
+      assert.ok(outcome.kind === 'stored' && outcome.dot.wallMs <= node(3).wallNow());
     }));
 }

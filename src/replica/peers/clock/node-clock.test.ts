@@ -104,6 +104,24 @@ test('a future time that no clock shows any more blocks a lone member, and none 
   assert.equal(node.observe({ wallMs: 15_000_000, counter: 0 }), false, 'no further than that');
 });
 
+for (const peerOffsetMs of [0, 2_000]) {
+  test(`a member mints nothing before real time reaches its bound, beside a clock that is ${peerOffsetMs} ms ahead`, async () => {
+    const clock = new ManualClock(10_000_000);
+    const { node } = nodeClock(clock, 10_030_000, 3);
+    await node.start();
+    while (clock.wallNow() < 10_030_000) {
+      const wallMs = clock.wallNow();
+      node.recordPeerTime('n2' as NodeId, wallMs, clock.monotonicNow());
+      node.recordPeerTime('n3' as NodeId, wallMs + peerOffsetMs, clock.monotonicNow());
+      assert.deepEqual([node.mint(), node.problem?.code], [undefined, 'CLOCK_AHEAD']);
+      assert.equal(node.advertisedTimestamp.wallMs, wallMs);
+      assert.ok(node.isTooFarAhead({ wallMs: wallMs + 2_000 }));
+      clock.advance(100);
+    }
+    assert.equal(node.mint()?.wallMs, 10_030_000);
+  });
+}
+
 test('a clock that was ahead leaves no trace once it is right again', async () => {
   const clock = new ManualClock(10_000_000);
   const { node, saved } = nodeClock(clock, 0, 3);

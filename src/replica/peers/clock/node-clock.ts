@@ -4,7 +4,7 @@
  * Every timestamp is below an upper bound that is persisted on disk, and a restart continues from that bound. The bound is set one second
  * ahead, and is extended in the background when half a second is left. So minting a timestamp rarely waits for the disk. On a slow disk the
  * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them. After a crash, a
- * member mints nothing until real time has nearly reached the bound, and does not advertise the bound to its peers.
+ * member mints nothing until real time has reached the bound, and does not advertise the bound to its peers.
  *
  * Another persisted bound limits the Paxos ballots that this node may promise in memory, without a disk write (`Store.promiseInMemory`, F5 in
  * docs/internals/consensus.md). After a crash, all ballots up to this bound count as promised. So the bound advances only while the node
@@ -91,7 +91,8 @@ export class NodeClock {
   #isSingleNode: boolean;
   readonly #saveBound: NodeClockOptions['saveBound'];
   readonly #awaitSave: NodeClockOptions['awaitSave'];
-  readonly #boundAtStartMs: number;
+  /** The bound from before the restart, if it was too far ahead for `start` to wait for it. */
+  #futureBoundMs: number | undefined;
   #boundMs: number;
   #leadMs = leadMsMin;
   /**
@@ -117,7 +118,6 @@ export class NodeClock {
     this.#clockSkewMsMax = options.clockSkewMsMax;
     this.#saveBound = options.saveBound;
     this.#awaitSave = options.awaitSave;
-    this.#boundAtStartMs = options.boundAtStartMs;
     this.#boundMs = options.boundAtStartMs;
     this.#promisedUntilMs = options.promisedUntilMs ?? 0;
     this.#confirmedMs = options.confirmedMs ?? 0;
@@ -208,12 +208,12 @@ export class NodeClock {
     return this.#isAwaitingBound ? { wallMs: this.wallNow, counter: 0 } : this.last;
   }
 
-  /** Whether the bound from before the restart is too far ahead to mint from, but near enough to wait for. */
+  /** Whether real time has yet to reach `#futureBoundMs`. There is no wait if the cluster's timestamps are in the future anyway. */
   get #isAwaitingBound(): boolean {
-    const { lastMs } = this.#hybridClock;
-    return (
-      lastMs === this.#boundAtStartMs && lastMs - this.wallNow <= boundWaitMsMax && this.isAheadOfMembers
-    );
+    if (this.#hybridClock.lastMs !== this.#futureBoundMs || this.#isSingleNode) return false;
+    const wallMs = this.wallNow;
+    const waitMs = this.#futureBoundMs - wallMs;
+    return waitMs > 0 && waitMs <= boundWaitMsMax && this.#confirmedMs <= wallMs + 2 * this.#clockSkewMsMax;
   }
 
   /** Why this node can't mint timestamps; undefined if it can. */
@@ -246,7 +246,8 @@ export class NodeClock {
    */
   async start(): Promise<void> {
     const behindMs = this.#boundMs - this.#clock.wallNow();
-    if (behindMs > 0 && behindMs <= 2 * leadMsMin) await sleep(this.#clock, behindMs);
+    if (behindMs > 2 * leadMsMin) this.#futureBoundMs = this.#boundMs;
+    else if (behindMs > 0) await sleep(this.#clock, behindMs);
     if (this.#isSingleNode) await this.#extendBound();
   }
 
@@ -309,6 +310,7 @@ export class NodeClock {
    * Returns undefined if most members would reject the timestamp (`CLOCK_AHEAD`).
    */
   mint(count = 1): HlcTime | undefined {
+    if (this.#isAwaitingBound) return undefined;
     const wallMs = this.wallNow;
     return this.#hybridClock.issue(wallMs, this.#timestampMsMax(wallMs), count);
   }
@@ -364,7 +366,7 @@ export class NodeClock {
 
   /** True if this node's clock is too far ahead of the other members, so `mint` would fail. */
   get isAheadOfMembers(): boolean {
-    return this.isTooFarAhead({ wallMs: this.#hybridClock.lastMs });
+    return this.#isAwaitingBound || this.isTooFarAhead({ wallMs: this.#hybridClock.lastMs });
   }
 
   /** True if a peer's clock lags too far, judged by `timestamp`: a timestamp that the peer minted at most `ageMsMax` ago. */
@@ -412,7 +414,8 @@ export class NodeClock {
 
   /** The highest timestamp that most members currently accept. */
   #timestampMsMax(wallMs: number): number {
-    const { lastMs } = this.#hybridClock;
+    // No clock has shown the awaited bound, so it must not second a peer's wrong clock.
+    const lastMs = this.#isAwaitingBound ? 0 : this.#hybridClock.lastMs;
     const acceptedFutureMs = Math.max(
       this.#memberClocks.acceptedFutureMs(Math.max(lastMs, this.#reportedWallMs), lastMs),
       this.#confirmedMs,
