@@ -11,6 +11,14 @@ const blocking = ['src/replica/floor/blocking-keys.test.ts'];
 
 export const interactionMutations: readonly Mutation[] = [
   {
+    name: 'no-promises-that-block-a-move',
+    guarantee: 'updates without a quorum do not block the removal of dead nodes',
+    file: 'src/replica/consensus/paxos-phases.ts',
+    find: 'this.#wouldBlockMove(replicaSet)',
+    replace: 'false',
+    tests: ['src/replica/members/removal-under-updates.test.ts'],
+  },
+  {
     name: 'workers-count-as-one-copy',
     guarantee: 'a hint counts only on a machine that has no other copy of the write',
     file: 'src/replica/requests/coordinator/routing.ts',

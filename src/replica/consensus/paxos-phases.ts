@@ -102,6 +102,7 @@ export class PaxosPhases {
   ): Promise<PrepareResult | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
     if (siblingKeys.has(ballotRecord)) return Promise.resolve(undefined);
+    if (this.#wouldBlockMove(replicaSet)) return Promise.resolve(undefined);
     const pendingReplicas = new Set(replicaSet.replicaIds);
     let firstRefusal: Refusal | undefined;
     const promiseTally = new AckTallies(replicaSet, this.quorums.prepare);
@@ -171,6 +172,15 @@ export class PaxosPhases {
       )
         clock.setImmediate(() => this.nodeContext.rpc.batch(() => this.#sendPrepares()));
     });
+  }
+
+  /**
+   * A round without a quorum leaves promises behind, and a new replica that has promised refuses the key's older version (A4). The move
+   * would then wait for a round, while the round waits for the move to replace the dead replicas.
+   */
+  #wouldBlockMove(replicaSet: ReplicaSet): boolean {
+    const { prepare, accept } = this.quorums;
+    return replicaSet.isMoving && countJointly(replicaSet, this.nodeContext.isUp) < Math.max(prepare, accept);
   }
 
   /**
