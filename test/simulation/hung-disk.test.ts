@@ -329,3 +329,13 @@ for (const crashCount of [1, 3]) {
       assert.ok(outcome.kind === 'stored' && outcome.dot.wallMs <= node(3).wallNow());
     }));
 }
+
+test('at level 4, nodes that restart after all clocks were set back do not wait for their bounds [slow]', () =>
+  withSimCluster({ foundingLevel: 4, upgrade: 'manual' }, async ({ nodes, node, world }) => {
+    assert.equal((await node(1).put(write)).kind, 'stored');
+    for (const one of nodes) await one.stop();
+    for (const { hardware } of nodes) hardware.setOffset(-20_000);
+    await Promise.all(nodes.map((one) => one.start()));
+    await world.sleep(2 * second);
+    assert.equal((await node(1).put(write)).kind, 'stored');
+  }));

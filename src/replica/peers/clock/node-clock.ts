@@ -211,6 +211,8 @@ export class NodeClock {
   /** Whether real time has yet to reach `#futureBoundMs`. There is no wait if the cluster's timestamps are in the future anyway. */
   get #isAwaitingBound(): boolean {
     if (this.#hybridClock.lastMs !== this.#futureBoundMs || this.#isSingleNode) return false;
+    // compat(level 4): without a saved confirmed timestamp, a clock that is behind looks like the lead of the bound.
+    if (this.#isConfigured && !this.#sharesConfirmedTimestamp) return false;
     const wallMs = this.wallNow;
     const waitMs = this.#futureBoundMs - wallMs;
     return waitMs > 0 && waitMs <= boundWaitMsMax && this.#confirmedMs <= wallMs + 2 * this.#clockSkewMsMax;
