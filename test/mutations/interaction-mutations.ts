@@ -11,6 +11,14 @@ const blocking = ['src/replica/floor/blocking-keys.test.ts'];
 
 export const interactionMutations: readonly Mutation[] = [
   {
+    name: 'foreign-promises-are-swept',
+    guarantee: 'the promises of a cancelled move are deleted, however many others lack a quorum',
+    file: 'src/replica/consensus/promise-sweep.ts',
+    find: 'if (!isFullScan) await this.#sweepForeignPartitions(signal);',
+    replace: '',
+    tests: ['src/replica/members/removal-under-updates.test.ts'],
+  },
+  {
     name: 'no-promises-that-block-a-move',
     guarantee: 'updates without a quorum do not block the removal of dead nodes',
     file: 'src/replica/consensus/paxos-phases.ts',

@@ -13,6 +13,7 @@
  */
 
 import { modeOf } from '../../core/consensus/key-mode.ts';
+import { merkleRange } from '../../core/merkle/merkle-tree.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf, formatToken } from '../../core/ring/token.ts';
@@ -62,6 +63,8 @@ export class PromiseSweep {
     const relevantPromises = storedPromises.filter(isRelevant);
     const obsoletePromises = storedPromises.filter((promise) => !relevantPromises.includes(promise));
     await Promise.all(obsoletePromises.map((promise) => this.#store.removePromise(promise)));
+    const isFullScan = storedPromises.length < replicaLimits.promisesPerSweep;
+    if (!isFullScan) await this.#sweepForeignPartitions(signal);
     const nowMs = clock.monotonicNow();
     this.#firstSeenMs = new Map(
       relevantPromises.map((promise) => [
@@ -75,7 +78,6 @@ export class PromiseSweep {
     if (overduePromises.length > 0) observer.count('agreement.claims-abandoned', overduePromises.length);
     await Promise.all(overduePromises.map((promise) => consensus.settle(promise, requestTimeoutMs, signal)));
     if (homes?.mustClearPromises !== true) return requestTimeoutMs;
-    const isFullScan = storedPromises.length < replicaLimits.promisesPerSweep;
     // With a sloppy quorum, a write may exist only on one replica and in a hint. So before keys are handed over to another region, all
     // hints must have been delivered.
     const hasNoPendingHints =
@@ -87,6 +89,21 @@ export class PromiseSweep {
     )
       homes.onPromisesCleared();
     return heartbeatMs;
+  }
+
+  /**
+   * Deletes promises in partitions that this node does not own, which would block a later move of those partitions to it. Otherwise they
+   * could wait for ever behind promises that lack a quorum.
+   */
+  async #sweepForeignPartitions(signal: AbortSignal): Promise<void> {
+    const { placement, replica } = this.#nodeContext;
+    for (let partition = 0; partition < placement.partitions; partition++) {
+      const range = merkleRange({ partition, depth: 0, prefix: 0 }, placement.partitions);
+      if (replica.owns(range.first)) continue;
+      const promises = await this.#store.storedPromises(replicaLimits.promisesPerSweep, range);
+      if (signal.aborted) return;
+      await Promise.all(promises.map((promise) => this.#store.removePromise(promise)));
+    }
   }
 
   /**

@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { id } from '../../../test/support/replica/membership-helpers.ts';
+import { id, until } from '../../../test/support/replica/membership-helpers.ts';
 import { keyOf, kill, second, someValue, withSimCluster } from '../../../test/support/replica/sim-harness.ts';
+import { replicaLimits } from '../replica-limits.ts';
 
 const keys = Array.from({ length: 16 }, (_, index) => keyOf(index));
 const decision = { mutation: { kind: 'put', value: someValue }, result: 0 } as const;
@@ -37,3 +38,31 @@ for (const { nodes, n, dead } of [
       assert.ok(await updateAll());
     }));
 }
+
+test('after a second death during a removal, a cancellation clears the way for removing both nodes [slow]', () =>
+  withSimCluster({ nodes: 5 }, async (harness) => {
+    const { node, machine, world } = harness;
+    const { members } = node(1);
+    const manyKeys = Array.from({ length: 12 * replicaLimits.promisesPerSweep }, (_, index) => keyOf(index));
+    const updateAll = (): Promise<unknown> =>
+      Promise.all(manyKeys.map((key) => node(1).update({ key, decide: () => decision })));
+    const remove = async (...numbers: readonly number[]): Promise<void> => {
+      await members.wish(new Map(numbers.map((number) => [id(number), { go: 'remove' }])));
+      await members.apply({ version: members.plan().version, acceptLoss: true });
+    };
+    await updateAll();
+    await world.sleep(second);
+    kill(machine(5));
+    await world.sleep(5 * second);
+    await remove(5);
+    harness.slowDown(4, 20_000);
+    await updateAll();
+    kill(machine(4));
+    await world.sleep(5 * second);
+    await members.cancel();
+    await world.sleep(10 * second);
+    await remove(4, 5);
+    await until(harness, () => members.record.members.length === 3);
+    const reads = await Promise.all(manyKeys.map((key) => node(2).get({ key })));
+    assert.ok(reads.every(({ kind }) => kind === 'found'));
+  }));

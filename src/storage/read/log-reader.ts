@@ -199,8 +199,8 @@ export class LogReader {
     return space === undefined ? [] : await this.#readRange(space, limit, range);
   }
 
-  async readPromises(limit: number): Promise<readonly StoredRecord[]> {
-    return await this.#readRange(this.#index.storedPromises, limit, allTokens);
+  async readPromises(limit: number, range: TokenRange = allTokens): Promise<readonly StoredRecord[]> {
+    return await this.#readRange(this.#index.storedPromises, limit, range);
   }
 
   /** Finds the first `limit` entries of a key space in a token range. */
