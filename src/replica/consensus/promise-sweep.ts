@@ -13,10 +13,10 @@
  */
 
 import { modeOf } from '../../core/consensus/key-mode.ts';
-import { merkleRange } from '../../core/merkle/merkle-tree.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { partitionOf, formatToken } from '../../core/ring/token.ts';
+import { allTokens, nextToken, partitionOf, formatToken, type Token } from '../../core/ring/token.ts';
+import { yieldToEventLoop } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -31,6 +31,7 @@ export class PromiseSweep {
    * may have been ahead.
    */
   #firstSeenMs = new Map<string, number>();
+  #hasSweptForeignPartitions = false;
 
   constructor(options: {
     readonly nodeContext: NodeContext;
@@ -93,16 +94,23 @@ export class PromiseSweep {
 
   /**
    * Deletes promises in partitions that this node does not own, which would block a later move of those partitions to it. Otherwise they
-   * could wait for ever behind promises that lack a quorum.
+   * could wait for ever behind promises that lack a quorum. Once per epoch is enough, since only an owner makes promises.
    */
   async #sweepForeignPartitions(signal: AbortSignal): Promise<void> {
-    const { placement, replica } = this.#nodeContext;
-    for (let partition = 0; partition < placement.partitions; partition++) {
-      const range = merkleRange({ partition, depth: 0, prefix: 0 }, placement.partitions);
-      if (replica.owns(range.first)) continue;
-      const promises = await this.#store.storedPromises(replicaLimits.promisesPerSweep, range);
-      if (signal.aborted) return;
-      await Promise.all(promises.map((promise) => this.#store.removePromise(promise)));
+    if (this.#hasSweptForeignPartitions) return;
+    this.#hasSweptForeignPartitions = true;
+    const { clock, replica } = this.#nodeContext;
+    let first: Token | undefined = allTokens.first;
+    while (first !== undefined && !signal.aborted) {
+      const promises = await this.#store.storedPromises(replicaLimits.promisesPerSweep, {
+        ...allTokens,
+        first,
+      });
+      const foreignPromises = promises.filter(({ token }) => !replica.owns(token));
+      await Promise.all(foreignPromises.map((promise) => this.#store.removePromise(promise)));
+      const last = promises.at(-1);
+      first = last && nextToken(last.token);
+      await yieldToEventLoop(clock);
     }
   }
 

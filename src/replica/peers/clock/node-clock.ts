@@ -4,7 +4,7 @@
  * Every timestamp is below an upper bound that is persisted on disk, and a restart continues from that bound. The bound is set one second
  * ahead, and is extended in the background when half a second is left. So minting a timestamp rarely waits for the disk. On a slow disk the
  * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them. After a crash, a
- * member mints nothing until real time has reached the bound, and does not advertise the bound to its peers.
+ * member mints nothing until real time has reached the bound, and does not advertise the bound to its peers (from level 5).
  *
  * Another persisted bound limits the Paxos ballots that this node may promise in memory, without a disk write (`Store.promiseInMemory`, F5 in
  * docs/internals/consensus.md). After a crash, all ballots up to this bound count as promised. So the bound advances only while the node
