@@ -56,7 +56,7 @@ import {
   canPowerLossDropWrites,
   type SwarmPlan,
 } from '../plans/swarm-plan.ts';
-import { awaitQuiescence } from './quiescence.ts';
+import { awaitClockBounds, awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import {
@@ -318,6 +318,8 @@ class DurableWritesScenario {
     await this.#cluster.startAll(startTimeoutMicros);
     await this.#cluster.waitUntil(() => this.#cluster.isConnected, readyTimeoutMicros);
     await this.#world.sleep(settleMicros);
+    if (this.#plan.faults.hungDisks)
+      await awaitClockBounds({ world: this.#world, cluster: this.#cluster, plan: this.#plan });
     const refusals: string[] = [];
     for (const node of nodes) {
       const { end } = await this.#client.put(node, keyName(0), this.#plan.workload.valueBytesMin);

@@ -46,7 +46,7 @@ export async function awaitQuiescence(context: ScenarioContext): Promise<string[
 }
 
 /** A node refuses writes and Paxos ballots until the clocks have reached the bound from which it started. */
-async function awaitClockBounds({ world, cluster, plan }: ScenarioContext): Promise<void> {
+export async function awaitClockBounds({ world, cluster, plan }: ScenarioContext): Promise<void> {
   for (const { micros, leadMs } of cluster.nodes.flatMap((node) => node.startsAhead)) {
     const remainingMicros =
       micros + 1_000 * (leadMs + plan.timing.clockSkewMsMax) - world.scheduler.nowMicros;
