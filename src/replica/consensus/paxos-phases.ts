@@ -179,8 +179,16 @@ export class PaxosPhases {
    * would then wait for a round, while the round waits for the move to replace the dead replicas.
    */
   #wouldBlockMove(replicaSet: ReplicaSet): boolean {
-    const { prepare, accept } = this.quorums;
-    return replicaSet.isMoving && countJointly(replicaSet, this.nodeContext.isUp) < Math.max(prepare, accept);
+    return replicaSet.isMoving && !this.isQuorumUp(replicaSet);
+  }
+
+  /** The number of replicas that a round needs for both of its phases. */
+  get quorumSize(): number {
+    return Math.max(this.quorums.prepare, this.quorums.accept);
+  }
+
+  isQuorumUp(replicaSet: ReplicaSet): boolean {
+    return countJointly(replicaSet, this.nodeContext.isUp) >= this.quorumSize;
   }
 
   /**
