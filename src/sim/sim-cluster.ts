@@ -6,6 +6,7 @@ import { latestLevel } from '../core/ring/cluster-level.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
 import { initialVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import { computePlacement, type PlacementTable } from '../core/ring/placement.ts';
+import { boundWaitMsMax } from '../replica/peers/clock/node-clock.ts';
 import { SimNetwork } from './network/sim-network.ts';
 import type { LinkConditions } from './network/link-conditions.ts';
 import { SimNode, type CrashMode, type OpenStore } from './sim-node.ts';
@@ -210,7 +211,9 @@ export class SimCluster {
       for (const node of nodes ?? this.nodes) this.start(node);
       return (nodes ?? this.nodes).every((node) => node.isServing);
     };
-    return await this.waitUntil(areAllServing, timeoutMicros);
+    if (await this.waitUntil(areAllServing, timeoutMicros)) return true;
+    const isDelayed = (nodes ?? this.nodes).some((node) => node.isStartDelayed);
+    return isDelayed && (await this.waitUntil(areAllServing, 1_000 * boundWaitMsMax));
   }
 
   /** Cuts the power of all nodes simultaneously. */

@@ -69,6 +69,7 @@ interface Incarnation {
   readonly runsEarlierRelease: boolean;
   servingSinceMicros: number | undefined;
   isStopping: boolean;
+  isStartDelayed?: boolean;
   store?: Store;
   process?: NodeProcess;
   cacheTrimmer?: CacheTrimmer;
@@ -199,6 +200,11 @@ export class SimNode {
   /** Whether the node accepts requests and is not shutting down. */
   get isServing(): boolean {
     return this.#incarnation?.process?.node !== undefined && !this.#incarnation.isStopping;
+  }
+
+  /** True if the node has announced that it waits for its clock bound, and does not serve yet. */
+  get isStartDelayed(): boolean {
+    return this.#incarnation?.isStartDelayed === true && !this.isServing;
   }
 
   get isStopping(): boolean {
@@ -465,12 +471,14 @@ export class SimNode {
   }
 }
 
-function createObserver(node: NodeId, { scope, runsEarlierRelease }: Incarnation, world: World): Observer {
+function createObserver(node: NodeId, incarnation: Incarnation, world: World): Observer {
+  const { scope, runsEarlierRelease } = incarnation;
   const { coverage, narrator, traceLog } = world;
   return {
     log: (level, event, message) => {
       if (!scope.isAlive) return;
       coverage.count(`log ${event}`);
+      if (event === 'clock.start-delayed') incarnation.isStartDelayed = true;
       traceLog?.add('log', node, { level, event, message });
       if (level === 'warn' || level === 'error') narrator?.logNodeEvent(node, event, message);
     },

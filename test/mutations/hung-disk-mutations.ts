@@ -3,6 +3,7 @@
 import type { Mutation } from './mutation.ts';
 
 const tests = ['test/simulation/hung-disk.test.ts'];
+const boundTests = ['test/simulation/future-clock-bound.test.ts'];
 
 export const hungDiskMutations: readonly Mutation[] = [
   {
@@ -57,17 +58,41 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'hung-disk-bound-not-advertised',
     guarantee: 'nodes that crash after their disks hung do not take the cluster ahead',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: 'return this.#isAwaitingBound ?',
+    find: 'return this.isAwaitingBound ?',
     replace: 'return false ?',
-    tests,
+    tests: boundTests,
   },
   {
     name: 'hung-disk-leads-do-not-add-up',
     guarantee: 'repeated crashes after hangs do not move the bound of the clock ever further ahead',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: 'this.#isAwaitingBound ? leadMsMin : ',
+    find: 'this.isAwaitingBound ? leadMsMin : ',
     replace: '',
-    tests,
+    tests: boundTests,
+  },
+  {
+    name: 'hung-disk-bound-delays-start',
+    guarantee: 'a future bound takes no cluster ahead at an old level, or after the clocks were set back',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'await sleep(this.#clock, delayMs);',
+    replace: '',
+    tests: boundTests,
+  },
+  {
+    name: 'hung-disk-bound-in-regions',
+    guarantee: 'a region of one node does not mint ahead of the other regions',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: ' || this.#hasRegions',
+    replace: '',
+    tests: boundTests,
+  },
+  {
+    name: 'hung-disk-bound-not-in-settings',
+    guarantee: 'a future bound does not date a change of the settings',
+    file: 'src/replica/members/node-membership.ts',
+    find: 'nodeClock.advertisedTimestamp.wallMs',
+    replace: 'nodeClock.last.wallMs',
+    tests: boundTests,
   },
   {
     name: 'hung-disk-write-deadline',

@@ -305,37 +305,3 @@ test('an update whose pages need several messages does not wait for a hung repli
     const client = new SimulatedRedis(world).connect(machine(1));
     assert.equal(await client?.call(`RPUSH list${` ${'x'.repeat(200)}`.repeat(250)}`), 250);
   }));
-
-for (const crashCount of [1, 3]) {
-  test(`two nodes that crash after their disks hung stamp no write ahead, and accept writes again (crashes: ${crashCount}) [slow]`, () =>
-    withSimCluster({}, async ({ machine, node, world }) => {
-      const hung = [machine(1), machine(2)];
-      for (let crash = 0; crash < crashCount; crash++) {
-        for (const { diskHang } of hung) diskHang.begin('fsyncs');
-        await world.sleep(crash === 0 ? pastClockBoundMicros : 0);
-        for (const one of hung) void apiOf(one).put(write);
-        await world.sleep(8 * second);
-        for (const { diskHang } of hung) diskHang.end();
-        await world.sleep(second);
-        for (const one of hung) kill(one);
-        await Promise.all(hung.map((one) => one.start()));
-      }
-      await world.sleep(second);
-      assert.partialDeepStrictEqual(await node(1).put(write), { kind: 'refused', code: 'CLOCK_AHEAD' });
-      assert.equal((await node(3).put({ ...write, value: bytes('later') })).kind, 'stored');
-      assert.equal(readText(await node(1).get({ key: write.key })), 'later');
-      await world.sleep(30 * second);
-      const outcome = await node(1).put(write);
-      assert.ok(outcome.kind === 'stored' && outcome.dot.wallMs <= node(3).wallNow());
-    }));
-}
-
-test('at level 4, nodes that restart after all clocks were set back do not wait for their bounds [slow]', () =>
-  withSimCluster({ foundingLevel: 4, upgrade: 'manual' }, async ({ nodes, node, world }) => {
-    assert.equal((await node(1).put(write)).kind, 'stored');
-    for (const one of nodes) await one.stop();
-    for (const { hardware } of nodes) hardware.setOffset(-20_000);
-    await Promise.all(nodes.map((one) => one.start()));
-    await world.sleep(2 * second);
-    assert.equal((await node(1).put(write)).kind, 'stored');
-  }));

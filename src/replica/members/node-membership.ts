@@ -73,7 +73,7 @@ export function createMembership(
     membership,
     softwareVersion,
     silentMs: (node) => health.silentMs(node, clock.monotonicNow()),
-    lastTimestampMs: () => nodeClock.last.wallMs,
+    lastTimestampMs: () => nodeClock.advertisedTimestamp.wallMs,
     createHintGuard: () =>
       createHintGuard({ nodeContext: epochState().nodeContext, store, regions }, membership.record),
     regions: {

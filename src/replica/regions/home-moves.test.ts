@@ -30,19 +30,26 @@ interface Told {
   readonly down?: readonly string[];
   readonly records?: readonly ClusterRecord[];
   readonly nowMs?: number;
+  readonly isAwaitingBound?: boolean;
 }
 
 /** The home regions after the next stage of a move; undefined if none is due. */
 function nextHomes(
   record: ClusterRecord,
-  { conditions = {}, down = [], records: clusterRecords = [], nowMs = 1_000 }: Told = {},
+  {
+    conditions = {},
+    down = [],
+    records: clusterRecords = [],
+    nowMs = 1_000,
+    isAwaitingBound = false,
+  }: Told = {},
 ): readonly PrefixHome[] | undefined {
   const moves = new HomeMoves({
     config: { quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
     regionPeers: { clusterRecords, clockAheadMs: 0, findAutoEdit: () => undefined },
     isUp: (id) => !down.includes(id),
     statusOf: (id) => ({ epoch: record.version, ...conditions[id] }) as NodeStatus,
-    nodeClock: { nextMs: nowMs + 300, wallNow: nowMs },
+    nodeClock: { nextMs: nowMs + 300, wallNow: nowMs, isAwaitingBound },
   });
   return moves.findAutoEdit(record)?.(record).regions?.homes;
 }
@@ -56,6 +63,11 @@ test('a home region releases its keys only once enough replicas have finished th
   assert.deepEqual([stopped[0]?.state, stopped[0]?.sinceMs], ['stopped', 0]);
   const open = nextHomes(withHomes(giving, stopped)) ?? [];
   assert.deepEqual([open[0]?.state, open[0]?.sinceMs], ['open', 1_301]);
+});
+
+test('a node that awaits its clock bound dates no move', () => {
+  const stopped = withHomes(giving, nextHomes(giving) ?? assert.fail());
+  assert.equal(nextHomes(stopped, { isAwaitingBound: true }), undefined);
 });
 
 test('the new home region takes over once the former has stopped, and its own clocks have reached that time', () => {

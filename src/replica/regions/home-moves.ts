@@ -37,7 +37,7 @@ export interface HomeMovesOptions {
   readonly regionPeers: Pick<RegionPeers, 'clockAheadMs' | 'clusterRecords' | 'findAutoEdit'>;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
-  readonly nodeClock: Pick<NodeClock, 'nextMs' | 'wallNow'>;
+  readonly nodeClock: Pick<NodeClock, 'nextMs' | 'wallNow' | 'isAwaitingBound'>;
 }
 
 export class HomeMoves {
@@ -73,6 +73,8 @@ export class HomeMoves {
     const mergedHomes = mergeHomeEntries(homes, adoptableHomes);
     if (JSON.stringify(mergedHomes) !== JSON.stringify(homes))
       return (current) => withHomes(current, mergedHomes);
+    // The other nodes would stamp their writes before a move that is dated by a future bound.
+    if (nodeClock.isAwaitingBound) return undefined;
     const advanceableMoves = homes.filter((entry) => canRegionAdvance(entry, localRegion));
     if (advanceableMoves.length === 0) {
       const isReconciled =

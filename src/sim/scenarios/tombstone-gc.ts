@@ -138,7 +138,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
 }
 
 /**
- * A node that crashes soon after its disk has hung restarts from a clock bound that is up to 30 s ahead (node-clock.ts). Tombstones with such
+ * A single node, or one of an earlier release, mints from a future clock bound without waiting for it (node-clock.ts). Tombstones with such
  * timestamps stay until the floors have passed them.
  */
 async function awaitFutureTimestamps(cluster: SimCluster): Promise<void> {

@@ -10,6 +10,7 @@ function nodeClock(
   clock: ManualClock,
   boundAtStartMs = 0,
   memberCount = 1,
+  confirmedMs = 0,
 ): { node: NodeClock; saved: number[] } {
   const saved: number[] = [];
   const node = new NodeClock({
@@ -17,6 +18,7 @@ function nodeClock(
     clockSkewMsMax: 500,
     memberCount,
     boundAtStartMs,
+    confirmedMs,
     saveBound: (wallMs) => {
       saved.push(wallMs);
       return Promise.resolve();
@@ -107,7 +109,7 @@ test('a future time that no clock shows any more blocks a lone member, and none 
 for (const peerOffsetMs of [0, 2_000]) {
   test(`a member mints nothing before real time reaches its bound, beside a clock that is ${peerOffsetMs} ms ahead`, async () => {
     const clock = new ManualClock(10_000_000);
-    const { node } = nodeClock(clock, 10_030_000, 3);
+    const { node } = nodeClock(clock, 10_030_000, 3, 10_000_000);
     await node.start();
     while (clock.wallNow() < 10_030_000) {
       const wallMs = clock.wallNow();

@@ -4,7 +4,7 @@
  * Every timestamp is below an upper bound that is persisted on disk, and a restart continues from that bound. The bound is set one second
  * ahead, and is extended in the background when half a second is left. So minting a timestamp rarely waits for the disk. On a slow disk the
  * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them. After a crash, a
- * member mints nothing until real time has reached the bound, and does not advertise the bound to its peers (from level 5).
+ * member waits out that lead (`start`).
  *
  * Another persisted bound limits the Paxos ballots that this node may promise in memory, without a disk write (`Store.promiseInMemory`, F5 in
  * docs/internals/consensus.md). After a crash, all ballots up to this bound count as promised. So the bound advances only while the node
@@ -28,6 +28,7 @@ import { owningMembers, type PlacementTable } from '../../../core/ring/placement
 import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import { sleep } from '../../../ports/clock.ts';
+import type { Observer } from '../../../ports/observer.ts';
 import { MajorityClock } from './majority-clock.ts';
 import { MemberClocks } from './member-clocks.ts';
 import { heartbeatsPerRotation } from '../liveness/probe-schedule.ts';
@@ -39,7 +40,7 @@ const leadPerSaveFactor = 4;
 /** The maximum lead of the persisted bound over the clock. */
 const leadMsMax = 30_000;
 /** Twice the lead, since each restart during the wait can add `leadMsMin`. A bound beyond this means that the clocks were set back. */
-const boundWaitMsMax = 2 * leadMsMax;
+export const boundWaitMsMax = 2 * leadMsMax;
 /** Each save keeps at least this fraction of the previous lead, so that the lead shrinks only gradually after a slow save. */
 const leadDecayFactor = 0.8;
 /**
@@ -57,6 +58,7 @@ export interface ClockConfig {
   readonly placement: PlacementTable;
   /** Removed members. Heartbeats probe them too, which lengthens the interval between clock readings. */
   readonly removed?: readonly NodeId[];
+  readonly hasRegions?: boolean;
 }
 
 export interface ClockProblem {
@@ -67,6 +69,7 @@ export interface ClockProblem {
 
 export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs'>> {
   readonly clock: Clock;
+  readonly observer?: Observer;
   readonly clockSkewMsMax: number;
   /** The cluster size, including this node, to assume until `applyConfig` is called. */
   readonly memberCount?: number;
@@ -83,15 +86,17 @@ export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | '
 
 export class NodeClock {
   readonly #clock: Clock;
+  readonly #observer: Observer | undefined;
   readonly #hybridClock: HybridLogicalClock;
   readonly #memberClocks: MemberClocks;
   readonly #majorityClock: MajorityClock;
   readonly #clockSkewMsMax: number;
   /** True in a single-node cluster, where there are no other clocks to compare with. */
   #isSingleNode: boolean;
+  #hasRegions = false;
   readonly #saveBound: NodeClockOptions['saveBound'];
   readonly #awaitSave: NodeClockOptions['awaitSave'];
-  /** The bound from before the restart, if it was too far ahead for `start` to wait for it. */
+  /** The bound from before the restart, if the node waits for it while it serves. */
   #futureBoundMs: number | undefined;
   #boundMs: number;
   #leadMs = leadMsMin;
@@ -115,6 +120,7 @@ export class NodeClock {
 
   constructor(options: NodeClockOptions) {
     this.#clock = options.clock;
+    this.#observer = options.observer;
     this.#clockSkewMsMax = options.clockSkewMsMax;
     this.#saveBound = options.saveBound;
     this.#awaitSave = options.awaitSave;
@@ -131,13 +137,14 @@ export class NodeClock {
   }
 
   /** Applies the members, partition owners and compatibility level of a new cluster record. */
-  applyConfig({ config, placement, removed = [] }: ClockConfig): void {
+  applyConfig({ config, placement, removed = [], hasRegions = false }: ClockConfig): void {
     // Confirm the current timestamp before the membership changes. The timestamp has been checked against the previous members' clocks, but
     // the new members do not know it yet.
     if (this.#isConfigured) this.#confirmTimestamp();
     this.#isConfigured = true;
     const peers = config.members.map(({ id }) => id).filter((id) => id !== config.id);
     this.#isSingleNode = peers.length === 0;
+    this.#hasRegions = hasRegions;
     this.#memberClocks.setPeers(peers);
     this.#majorityClock.heartbeatsPerReading = heartbeatsPerRotation({
       peerCount: peers.length + removed.length,
@@ -205,17 +212,21 @@ export class NodeClock {
    * write through a member that has not heard from them yet would then lose to their earlier writes, although all clocks are correct.
    */
   get advertisedTimestamp(): HlcTime {
-    return this.#isAwaitingBound ? { wallMs: this.wallNow, counter: 0 } : this.last;
+    return this.isAwaitingBound ? { wallMs: this.wallNow, counter: 0 } : this.last;
   }
 
-  /** Whether real time has yet to reach `#futureBoundMs`. There is no wait if the cluster's timestamps are in the future anyway. */
-  get #isAwaitingBound(): boolean {
-    if (this.#hybridClock.lastMs !== this.#futureBoundMs || this.#isSingleNode) return false;
-    // compat(level 4): without a saved confirmed timestamp, a clock that is behind looks like the lead of the bound.
-    if (this.#isConfigured && !this.#sharesConfirmedTimestamp) return false;
-    const wallMs = this.wallNow;
-    const waitMs = this.#futureBoundMs - wallMs;
-    return waitMs > 0 && waitMs <= boundWaitMsMax && this.#confirmedMs <= wallMs + 2 * this.#clockSkewMsMax;
+  /** True while the node serves after a crash, but the cluster time has yet to reach its bound. */
+  get isAwaitingBound(): boolean {
+    if (this.#hybridClock.lastMs !== this.#futureBoundMs) return false;
+    const waitMs = this.#futureBoundMs - this.wallNow;
+    return waitMs > 0 && waitMs <= boundWaitMsMax;
+  }
+
+  /** Explains `isAwaitingBound`, as a sentence without its subject; undefined if there is no wait. */
+  get boundWaitReason(): string | undefined {
+    if (!this.isAwaitingBound) return undefined;
+    const seconds = Math.ceil((this.#hybridClock.lastMs - this.wallNow) / 1_000);
+    return `restarted with its saved clock bound ahead, as after a crash on a stalled disk, and can issue timestamps again in ${seconds} s`;
   }
 
   /** Why this node can't mint timestamps; undefined if it can. */
@@ -225,9 +236,10 @@ export class NodeClock {
       return { ok: false, code: errorCodeOf(this.#boundError), message };
     }
     if (!this.isAheadOfMembers) return undefined;
-    const message =
-      'this node has issued timestamps far ahead of the clocks of the other members, so they would reject its writes; ' +
-      'see docs/operations/troubleshooting.md, "Clocks"';
+    const reason =
+      this.boundWaitReason ??
+      'has issued timestamps far ahead of the clocks of the other members, so they would reject its writes';
+    const message = `this node ${reason}; see docs/operations/troubleshooting.md, "Clocks"`;
     return { ok: false, code: 'CLOCK_AHEAD', message };
   }
 
@@ -242,15 +254,38 @@ export class NodeClock {
   }
 
   /**
-   * Waits until the wall clock has reached the bound from before the restart, which takes at most about a second. In a single-node cluster,
-   * the node then extends the bound immediately. Otherwise it defers this until it needs a timestamp, because its clock may be wrong and no
-   * peer has checked it yet.
+   * Waits for the bound from before the restart, which usually takes at most a second. In a single-node cluster, the node then extends the
+   * bound immediately. Otherwise it defers this until it needs a timestamp, because its clock may be wrong and no peer has checked it yet.
    */
   async start(): Promise<void> {
     const behindMs = this.#boundMs - this.#clock.wallNow();
-    if (behindMs > 2 * leadMsMin) this.#futureBoundMs = this.#boundMs;
-    else if (behindMs > 0) await sleep(this.#clock, behindMs);
+    if (behindMs > 0 && behindMs <= 2 * leadMsMin) await sleep(this.#clock, behindMs);
+    if (!this.#isSingleNode || this.#hasRegions) await this.#awaitLongLead();
     if (this.#isSingleNode) await this.#extendBound();
+  }
+
+  /**
+   * Keeps a bound with a long lead from the peers until their timestamps have reached it.
+   *
+   * If the confirmed timestamp is in the past, so are the stored versions. The node then serves, and only hides its bound. Otherwise the
+   * peers may need the bound to mint above those versions, so the node delays its start.
+   */
+  async #awaitLongLead(): Promise<void> {
+    const wallMs = this.#clock.wallNow();
+    // compat(level 4): without a saved confirmed timestamp, a clock that is behind looks like a lead.
+    const hasConfirmed = this.#confirmedMs > 0;
+    const leadMs = this.#boundMs - (hasConfirmed ? this.#confirmedMs : wallMs);
+    if (hasConfirmed && this.#confirmedMs <= wallMs + 2 * this.#clockSkewMsMax) {
+      if (leadMs > leadMsMin) this.#futureBoundMs = this.#boundMs;
+      return;
+    }
+    const delayMs = Math.min(this.#boundMs - wallMs, leadMs / futureRate, boundWaitMsMax);
+    if (Math.min(leadMs, delayMs) <= 2 * leadMsMin || leadMs > boundWaitMsMax) return;
+    const message =
+      `this node starts in ${Math.ceil(delayMs / 1_000)} s, because its saved clock bound is ahead of this machine's clock; ` +
+      'see docs/operations/troubleshooting.md, "Clocks"';
+    this.#observer?.log('warn', 'clock.start-delayed', message);
+    await sleep(this.#clock, delayMs);
   }
 
   /**
@@ -312,7 +347,7 @@ export class NodeClock {
    * Returns undefined if most members would reject the timestamp (`CLOCK_AHEAD`).
    */
   mint(count = 1): HlcTime | undefined {
-    if (this.#isAwaitingBound) return undefined;
+    if (this.isAwaitingBound) return undefined;
     const wallMs = this.wallNow;
     return this.#hybridClock.issue(wallMs, this.#timestampMsMax(wallMs), count);
   }
@@ -368,7 +403,7 @@ export class NodeClock {
 
   /** True if this node's clock is too far ahead of the other members, so `mint` would fail. */
   get isAheadOfMembers(): boolean {
-    return this.#isAwaitingBound || this.isTooFarAhead({ wallMs: this.#hybridClock.lastMs });
+    return this.isAwaitingBound || this.isTooFarAhead({ wallMs: this.#hybridClock.lastMs });
   }
 
   /** True if a peer's clock lags too far, judged by `timestamp`: a timestamp that the peer minted at most `ageMsMax` ago. */
@@ -417,7 +452,7 @@ export class NodeClock {
   /** The highest timestamp that most members currently accept. */
   #timestampMsMax(wallMs: number): number {
     // No clock has shown the awaited bound, so it must not second a peer's wrong clock.
-    const lastMs = this.#isAwaitingBound ? 0 : this.#hybridClock.lastMs;
+    const lastMs = this.isAwaitingBound ? 0 : this.#hybridClock.lastMs;
     const acceptedFutureMs = Math.max(
       this.#memberClocks.acceptedFutureMs(Math.max(lastMs, this.#reportedWallMs), lastMs),
       this.#confirmedMs,
@@ -443,7 +478,7 @@ export class NodeClock {
     do {
       const startedAtMs = this.monotonicNow;
       // The leads of successive crashes must not add up.
-      const boundMs = nextMs() + (this.#isAwaitingBound ? leadMsMin : this.#leadMs);
+      const boundMs = nextMs() + (this.isAwaitingBound ? leadMsMin : this.#leadMs);
       const promisedUntilMs = this.#hasPromisedSinceSave ? boundMs : this.#promisedUntilMs;
       this.#hasPromisedSinceSave = false;
       await this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave());

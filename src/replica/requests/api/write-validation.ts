@@ -93,8 +93,10 @@ export function validateUpdateHome(home: Home | undefined): Refusal | undefined 
   return { code: 'NO_HOME', message };
 }
 
-/** The refusal from a node that can't issue a timestamp, because it issued earlier timestamps while its clock was far ahead. */
-export function createClockAheadRefusal(nodeId: NodeId): Refusal {
+/** The refusal from a node that can't issue a timestamp, because its earlier timestamps or its saved bound are far ahead. */
+export function createClockAheadRefusal(nodeId: NodeId, boundWaitReason: string | undefined): Refusal {
+  if (boundWaitReason !== undefined)
+    return { code: 'CLOCK_AHEAD', message: `${nodeId} ${boundWaitReason}. Wait, or use another node.` };
   const message =
     `${nodeId} has issued timestamps far ahead of the clocks of the other members, and cannot issue a timestamp ` +
     'that they would accept. Write through another node, and check the clocks (NTP).';

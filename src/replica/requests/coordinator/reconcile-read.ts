@@ -21,6 +21,7 @@ import type { ReplicaRecords } from '../../../protocol/messages.ts';
 import { sleep, type CancelTimer } from '../../../ports/clock.ts';
 import { sendRecords, type NodeContext } from '../../node-context.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
+import { createClockAheadRefusal } from '../api/write-validation.ts';
 import { ReadFanOut } from './read-fan-out.ts';
 import { ReadTally } from './read-tally.ts';
 import type { ReadRepair } from '../../repair/read-repair.ts';
@@ -48,7 +49,7 @@ export async function reconcileRead(
   readRepair: ReadRepair,
   request: ReconcileRequest,
 ): Promise<ReadOutcome> {
-  const { clock, consensus } = nodeContext;
+  const { clock, config, consensus, nodeClock } = nodeContext;
   for (;;) {
     const outcome = await new ReconciledRead(nodeContext, readRepair, request).run();
     if (outcome === 'retry') {
@@ -61,7 +62,14 @@ export async function reconcileRead(
     // (P5).
     const remainingMs = request.deadlineMs - clock.monotonicNow();
     if (remainingMs <= 0 || !(await consensus.settle(request.key, remainingMs))) {
-      return createUnavailableOutcome({ answered: 0, required: request.r, timeoutMs: request.timeoutMs });
+      const failure = createUnavailableOutcome({
+        answered: 0,
+        required: request.r,
+        timeoutMs: request.timeoutMs,
+      });
+      if (!nodeClock.isAwaitingBound) return failure;
+      const { message } = createClockAheadRefusal(config.id, nodeClock.boundWaitReason);
+      return { ...failure, message: `this read needs a Paxos round, but ${message}` };
     }
   }
 }
@@ -281,7 +289,7 @@ export function createUnavailableOutcome(options: {
   readonly required: number;
   /** The timeout that expired; undefined if the read failed earlier because no node was left to query. */
   readonly timeoutMs: number | undefined;
-}): ReadOutcome {
+}): Extract<ReadOutcome, { kind: 'unavailable' }> {
   const { answered, required, timeoutMs } = options;
   const timeoutText = timeoutMs === undefined ? '' : ` within ${formatTimeout(timeoutMs)}`;
   const detail =

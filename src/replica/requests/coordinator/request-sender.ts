@@ -422,7 +422,8 @@ export class RequestSender {
       return { wallMs: arrival.first.wallMs, counter, actor: this.#actor };
     }
     const time = nodeClock.mint(writes.length);
-    if (time === undefined) return { kind: 'refused', ...createClockAheadRefusal(config.id) };
+    if (time === undefined)
+      return { kind: 'refused', ...createClockAheadRefusal(config.id, nodeClock.boundWaitReason) };
     return { wallMs: time.wallMs, counter: time.counter, actor: this.#actor };
   }
 }
