@@ -98,7 +98,6 @@ export class PromiseSweep {
    */
   async #sweepForeignPartitions(signal: AbortSignal): Promise<void> {
     if (this.#hasSweptForeignPartitions) return;
-    this.#hasSweptForeignPartitions = true;
     const { clock, replica } = this.#nodeContext;
     let first: Token | undefined = allTokens.first;
     while (first !== undefined && !signal.aborted) {
@@ -112,6 +111,7 @@ export class PromiseSweep {
       first = last && nextToken(last.token);
       await yieldToEventLoop(clock);
     }
+    this.#hasSweptForeignPartitions = true;
   }
 
   /**
