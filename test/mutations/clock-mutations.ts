@@ -99,7 +99,7 @@ export const clockMutations: readonly Mutation[] = [
     guarantee:
       'a new member issues timestamps above stored versions, even if the one peer that knows them has restarted',
     file: 'src/replica/peers/clock/node-clock.ts',
-    find: 'return this.#sharesConfirmedTimestamp ? confirmedMs : 0;',
+    find: 'return this.#savesConfirmedTimestamp ? confirmedMs : 0;',
     replace: 'return 0;',
     tests: ofSetBack,
   },

@@ -79,6 +79,14 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests: boundTests,
   },
   {
+    name: 'hung-disk-bound-saved-often',
+    guarantee: 'a restart from a long lead notices that the clocks were set back',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'this.#leadMs - leadMsMin / 2',
+    replace: 'this.#leadMs / 2',
+    tests: boundTests,
+  },
+  {
     name: 'hung-disk-bound-in-regions',
     guarantee: 'a region of one node does not mint ahead of the other regions',
     file: 'src/replica/peers/clock/node-clock.ts',

@@ -59,8 +59,9 @@ for (const crashCount of [1, 3]) {
 
 for (const [foundingLevel, setBackMs] of [
   [firstLevel, 0],
-  [4, 0],
-  [4, 3_000],
+  [firstLevel, 3_000],
+  [2, 0],
+  [4, 3_600_000],
   [latestLevel, 0],
   [latestLevel, 3_000],
   [latestLevel, 20_000],
@@ -87,8 +88,9 @@ for (const [foundingLevel, setBackMs] of [
 }
 
 for (const [foundingLevel, setBackMs, delayMsMax] of [
-  [4, 20_000, 20_000],
-  [4, 3_600_000, 0],
+  [firstLevel, 20_000, 20_000],
+  [firstLevel, 3_600_000, 0],
+  [2, 20_000, 0],
   [latestLevel, 20_000, 0],
 ] as const) {
   test(`at level ${foundingLevel}, clocks set back by ${setBackMs} ms delay a clean restart by at most ${delayMsMax} ms [slow]`, () =>
@@ -100,6 +102,23 @@ for (const [foundingLevel, setBackMs, delayMsMax] of [
       assert.ok(tookMs < delayMsMax + 500, `${tookMs} ms`);
       await world.sleep(2 * second);
       assert.equal((await node(1).put(write)).kind, 'stored');
+    }));
+}
+
+for (const seconds of [5, 11, 17]) {
+  test(`a write from ${seconds} s after the hang loses to a later one, if the clocks are set back during the crash [slow]`, () =>
+    withSimCluster({}, async ({ machine, node, nodes, world }) => {
+      const hung = [machine(1), machine(2)];
+      await lengthenLead(world, hung);
+      await machine(3).stop();
+      await world.sleep(seconds * second);
+      assert.equal((await node(1).put(write)).kind, 'stored');
+      for (const { hardware } of nodes) hardware.setOffset(-5_000);
+      await Promise.all([crashAndRestart(hung), machine(3).start()]);
+      await world.sleep(2 * second);
+      assert.equal((await node(3).put({ key, value: bytes('later'), w: 1 })).kind, 'stored');
+      await world.sleep(40 * second);
+      assert.equal(readText(await node(1).get({ key, r: 3 })), 'later');
     }));
 }
 

@@ -25,6 +25,8 @@ export const featureLevels = {
   groups: 2,
   /** The cluster record has settings that all nodes share. */
   sharedSettings: 2,
+  /** Every release ignores unknown fields of the node state, so the confirmed timestamp can be saved there. */
+  optionalNodeState: 2,
   /** Multi-key transactions, with write intents and transaction records. */
   transactions: 3,
   /** The cluster record lists other regions. */
@@ -44,10 +46,7 @@ export const featureLevels = {
   lateWrites: 5,
   /** The cluster record has a random id, which nodes compare first when they connect. */
   clusterIds: 5,
-  /**
-   * Each node persists the latest timestamp that it has validated against a majority of the members' clocks. Heartbeats carry this
-   * timestamp as long as it lies in the future.
-   */
+  /** Heartbeats carry the latest timestamp that was validated against a majority of the clocks, as long as it lies in the future. */
   confirmedTimestamps: 5,
   /** Heartbeats carry the id of the node that is reported to Redis Sentinel clients as the master. */
   masterGossip: 5,

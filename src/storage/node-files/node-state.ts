@@ -39,7 +39,7 @@ export interface NodeState {
   readonly clockBoundWallMs: number;
   /** An upper bound on the Paxos ballots that were promised only in memory (see `Store.promiseInMemory`); 0 if there were none. */
   readonly promisedUntilWallMs: number;
-  /** The latest time that has been confirmed by the clocks of a majority of nodes; absent before compatibility level 5. */
+  /** The latest time that has been confirmed by the clocks of a majority of nodes; may be absent before compatibility level 5. */
   readonly confirmedWallMs?: number;
 }
 

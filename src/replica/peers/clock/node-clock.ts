@@ -2,7 +2,7 @@
  * The node's hybrid logical clock. It follows the cluster time (member-clocks.ts), and stays monotonic across restarts.
  *
  * Every timestamp is below an upper bound that is persisted on disk, and a restart continues from that bound. The bound is set one second
- * ahead, and is extended in the background when half a second is left. So minting a timestamp rarely waits for the disk. On a slow disk the
+ * ahead, and is extended in the background after half a second. So minting a timestamp rarely waits for the disk. On a slow disk the
  * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them. After a crash, a
  * member waits out that lead (`start`).
  *
@@ -35,14 +35,14 @@ import { heartbeatsPerRotation } from '../liveness/probe-schedule.ts';
 
 /** The minimum lead of the persisted bound over the clock. A restart after a crash may have to wait this long. */
 const leadMsMin = 1_000;
-/** The bound's lead, as a multiple of the duration of the last save. The next save starts when half of the lead is left. */
+/** The bound's lead, as a multiple of the duration of the last save. */
 const leadPerSaveFactor = 4;
 /** The maximum lead of the persisted bound over the clock. */
 const leadMsMax = 30_000;
 /** Twice the lead, since each restart during the wait can add `leadMsMin`. A bound beyond this means that the clocks were set back. */
 export const boundWaitMsMax = 2 * leadMsMax;
-/** Each save keeps at least this fraction of the previous lead, so that the lead shrinks only gradually after a slow save. */
-const leadDecayFactor = 0.8;
+/** After a slow save, the lead shrinks by this fraction of the elapsed time. It is below `futureRate`, so the bound still advances. */
+const leadDecayRate = 1 / 3;
 /**
  * How far members' timestamps may differ while they are in the future. They can differ because each member persists its own bound, and
  * because a member may have been cut off from the others for a while.
@@ -100,14 +100,17 @@ export class NodeClock {
   #futureBoundMs: number | undefined;
   #boundMs: number;
   #leadMs = leadMsMin;
+  /** When `#leadMs` was last computed, in monotonic time. */
+  #leadSetAtMs = 0;
   /**
    * The reference point from which the clock advances while it is in the future: a timestamp, and the monotonic time at which the clock had
    * that value.
    */
   #anchor = { readingMs: 0, sinceMs: 0 };
   #confirmedMs: number;
-  /** Whether the compatibility level allows saving and sending `#confirmedMs`. */
+  /** Whether the compatibility level allows sending `#confirmedMs`. */
   #sharesConfirmedTimestamp = false;
+  #savesConfirmedTimestamp = false;
   #isConfigured = false;
   #promisedUntilMs: number;
   /** True if a ballot has been promised in memory since the bound was last extended. */
@@ -157,6 +160,7 @@ export class NodeClock {
       this.monotonicNow,
     );
     this.#sharesConfirmedTimestamp = placement.level >= featureLevels.confirmedTimestamps;
+    this.#savesConfirmedTimestamp = placement.level >= featureLevels.optionalNodeState;
   }
 
   /** True once the clocks of a majority of the members are known, including this node's. */
@@ -267,12 +271,12 @@ export class NodeClock {
   /**
    * Keeps a bound with a long lead from the peers until their timestamps have reached it.
    *
-   * If the confirmed timestamp is in the past, so are the stored versions. The node then serves, and only hides its bound. Otherwise the
-   * peers may need the bound to mint above those versions, so the node delays its start.
+   * If the confirmed timestamp is in the past, the clocks were not set back. The node then serves, and only hides its bound. Otherwise the
+   * peers may need the bound to mint above the stored versions, so the node delays its start.
    */
   async #awaitLongLead(): Promise<void> {
     const wallMs = this.#clock.wallNow();
-    // compat(level 4): without a saved confirmed timestamp, a clock that is behind looks like a lead.
+    // compat(level 1): without a saved confirmed timestamp, a clock that is behind looks like a lead.
     const hasConfirmed = this.#confirmedMs > 0;
     const leadMs = this.#boundMs - (hasConfirmed ? this.#confirmedMs : wallMs);
     if (hasConfirmed && this.#confirmedMs <= wallMs + 2 * this.#clockSkewMsMax) {
@@ -298,7 +302,8 @@ export class NodeClock {
     this.#hasEverPromised ||= forPromises;
     const untilMs = forPromises ? Math.min(this.#boundMs, this.#promisedUntilMs) : this.#boundMs;
     const remainingMs = untilMs - Math.max(this.#hybridClock.lastMs, this.wallNow);
-    if (remainingMs > this.#leadMs / 2) return undefined;
+    // Save as often with a long lead, because a restart judges by the saved confirmed timestamp whether the clocks were set back.
+    if (remainingMs > this.#leadMs - leadMsMin / 2) return undefined;
     const extension = this.#extendBound();
     if (remainingMs <= 1) return this.#awaitSave?.(extension) ?? extension;
     // Ignore a failure for now: a later call reports it, once the clock reaches the bound.
@@ -442,7 +447,7 @@ export class NodeClock {
    */
   #confirmedMsToSave(): number {
     const confirmedMs = Math.max(this.#confirmTimestamp(), this.#memberClocks.hasMajority ? this.wallNow : 0);
-    return this.#sharesConfirmedTimestamp ? confirmedMs : 0;
+    return this.#savesConfirmedTimestamp ? confirmedMs : 0;
   }
 
   #exceedsSkew(readingMs: number, wallMs: number): boolean {
@@ -486,10 +491,11 @@ export class NodeClock {
       this.#promisedUntilMs = promisedUntilMs;
       const targetLeadMs = Math.max(
         leadPerSaveFactor * (this.monotonicNow - startedAtMs),
-        leadDecayFactor * this.#leadMs,
+        this.#leadMs - leadDecayRate * (this.monotonicNow - this.#leadSetAtMs),
         leadMsMin,
       );
       this.#leadMs = Math.min(Math.ceil(targetLeadMs), leadMsMax);
+      this.#leadSetAtMs = this.monotonicNow;
     } while (this.#boundMs <= nextMs());
   }
 
