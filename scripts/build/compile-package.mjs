@@ -36,7 +36,7 @@ const common = {
   // Names and short lines keep stack traces readable.
   minifySyntax: true,
   minifyWhitespace: true,
-  lineLimit: 200,
+  lineLimit: 300,
   platform: 'node',
   target: `node${oldestPackageNode}`,
   external: ['@opentelemetry/*'],
