@@ -104,6 +104,14 @@ export const clockMutations: readonly Mutation[] = [
     tests: ofSetBack,
   },
   {
+    name: 'confirmed-timestamp-needs-level-5',
+    guarantee: 'a node does not mint from a saved timestamp that its peers cannot learn',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'this.#isConfigured && !this.#sharesConfirmedTimestamp',
+    replace: 'false',
+    tests: ofSetBack,
+  },
+  {
     name: 'lone-timestamp-is-not-confirmed',
     guarantee: 'one wrong clock does not take the cluster ahead',
     file: 'src/replica/peers/clock/node-clock.ts',

@@ -87,6 +87,14 @@ export const hungDiskMutations: readonly Mutation[] = [
     tests: boundTests,
   },
   {
+    name: 'hung-disk-bound-small-set-back',
+    guarantee: 'a small step of the clocks during a crash does not reorder writes',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'if (behindMs > 0) await sleep(this.#clock, behindMs);',
+    replace: '',
+    tests: boundTests,
+  },
+  {
     name: 'hung-disk-bound-in-regions',
     guarantee: 'a region of one node does not mint ahead of the other regions',
     file: 'src/replica/peers/clock/node-clock.ts',

@@ -105,17 +105,22 @@ for (const [foundingLevel, setBackMs, delayMsMax] of [
     }));
 }
 
-for (const seconds of [5, 11, 17]) {
-  test(`a write from ${seconds} s after the hang loses to a later one, if the clocks are set back during the crash [slow]`, () =>
+for (const [seconds, setBackMs] of [
+  [5, 5_000],
+  [11, 5_000],
+  [17, 5_000],
+  [5, 900],
+] as const) {
+  test(`a write from ${seconds} s after the hang loses to a later one, if the clocks go back ${setBackMs} ms during the crash [slow]`, () =>
     withSimCluster({}, async ({ machine, node, nodes, world }) => {
       const hung = [machine(1), machine(2)];
       await lengthenLead(world, hung);
       await machine(3).stop();
       await world.sleep(seconds * second);
       assert.equal((await node(1).put(write)).kind, 'stored');
-      for (const { hardware } of nodes) hardware.setOffset(-5_000);
+      for (const { hardware } of nodes) hardware.setOffset(-setBackMs);
       await Promise.all([crashAndRestart(hung), machine(3).start()]);
-      await world.sleep(2 * second);
+      await world.sleep(second / 2);
       assert.equal((await node(3).put({ key, value: bytes('later'), w: 1 })).kind, 'stored');
       await world.sleep(40 * second);
       assert.equal(readText(await node(1).get({ key, r: 3 })), 'later');

@@ -109,7 +109,7 @@ test('a future time that no clock shows any more blocks a lone member, and none 
 for (const peerOffsetMs of [0, 2_000]) {
   test(`a member mints nothing before real time reaches its bound, beside a clock that is ${peerOffsetMs} ms ahead`, async () => {
     const clock = new ManualClock(10_000_000);
-    const { node } = nodeClock(clock, 10_030_000, 3, 10_000_000);
+    const { node } = nodeClock(clock, 10_030_000, 3, 9_998_000);
     await node.start();
     while (clock.wallNow() < 10_030_000) {
       const wallMs = clock.wallNow();

@@ -265,14 +265,16 @@ export class NodeClock {
     const behindMs = this.#boundMs - this.#clock.wallNow();
     if (behindMs > 0 && behindMs <= 2 * leadMsMin) await sleep(this.#clock, behindMs);
     if (!this.#isSingleNode || this.#hasRegions) await this.#awaitLongLead();
+    // compat(level 4): peers cannot learn a confirmed timestamp, so they would refuse writes that rely on it.
+    if (this.#isConfigured && !this.#sharesConfirmedTimestamp) this.#confirmedMs = 0;
     if (this.#isSingleNode) await this.#extendBound();
   }
 
   /**
    * Keeps a bound with a long lead from the peers until their timestamps have reached it.
    *
-   * If the confirmed timestamp is in the past, the clocks were not set back. The node then serves, and only hides its bound. Otherwise the
-   * peers may need the bound to mint above the stored versions, so the node delays its start.
+   * If the confirmed timestamp shows no sign that the clocks were set back, the node serves, and only hides its bound. Otherwise the peers
+   * may need the bound to mint above the stored versions, so the node delays its start.
    */
   async #awaitLongLead(): Promise<void> {
     const wallMs = this.#clock.wallNow();
@@ -280,7 +282,11 @@ export class NodeClock {
     const hasConfirmed = this.#confirmedMs > 0;
     const leadMs = this.#boundMs - (hasConfirmed ? this.#confirmedMs : wallMs);
     if (hasConfirmed && this.#confirmedMs <= wallMs + 2 * this.#clockSkewMsMax) {
-      if (leadMs > leadMsMin) this.#futureBoundMs = this.#boundMs;
+      if (leadMs <= leadMsMin) return;
+      this.#futureBoundMs = this.#boundMs;
+      // Pass the timestamps from after the last save, in case the clocks were set back by too little to notice.
+      const behindMs = Math.min(this.#confirmedMs + 2 * leadMsMin, this.#boundMs) - wallMs;
+      if (behindMs > 0) await sleep(this.#clock, behindMs);
       return;
     }
     const delayMs = Math.min(this.#boundMs - wallMs, leadMs / futureRate, boundWaitMsMax);
