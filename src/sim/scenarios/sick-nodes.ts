@@ -90,7 +90,9 @@ export async function runTrouble(
 
   errors.push(...(await awaitQuiescence(context)));
   const { requests } = clients;
-  const stepDownMsMax = intermittent.names.includes(name) ? intermittent.stepDownMsMax : steadyStepDownMsMax;
+  // All heartbeats can fall between the pauses of a limping CPU. Only reads are late then, and a worker sends few of them.
+  const isIntermittent = intermittent.names.includes(name) || (name === 'limping-cpu' && plan.workers > 1);
+  const stepDownMsMax = isIntermittent ? intermittent.stepDownMsMax : steadyStepDownMsMax;
   const violations = checkSickNodeHurtsNoOne({
     ...{ stepDownMsMax, healedAtMs, requests, masters, before, during, after: await clients.readRouting() },
     isFlapping: name === 'flapping-link',
