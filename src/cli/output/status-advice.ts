@@ -358,6 +358,10 @@ function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
   if (healthCode === 'DISK_SLOW') return [formatSlowDiskRemedy(id)];
   if (healthCode.startsWith('DISK_'))
     return [`Check the disk of ${id}, which reports ${healthCode}. Its log has the error.`];
+  if (healthCode === 'CLOCK_AHEAD')
+    return [
+      `Correct the clock of ${id} (NTP). If ${id} has just restarted after a crash, wait 30 s instead.`,
+    ];
   if (healthCode.startsWith('CLOCK')) return [`Correct the clock of ${id} (NTP).`];
   return [`See the log of ${id} for the cause of ${healthCode}.`];
 }

@@ -27,7 +27,8 @@ import { prepareLog } from './node-log.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
-export const defaultStartWaitMs = 60_000;
+/** A node may delay its start by a minute, to wait for its clock bound. */
+export const defaultStartWaitMs = 90_000;
 const groupsWaitMs = 10_000;
 
 export interface BringUpResult {
