@@ -127,6 +127,16 @@ for (const [seconds, setBackMs] of [
     }));
 }
 
+test('at level 4, a waiting node that is restarted without having heard a peer starts at once [slow]', () =>
+  withSimCluster({ foundingLevel: 4, upgrade: 'manual' }, async ({ machine, nodes, timeMs, world }) => {
+    await lengthenLead(world, [machine(1)]);
+    for (const node of nodes) kill(node);
+    await machine(1).start();
+    await machine(1).stop();
+    const tookMs = await timeMs(() => machine(1).start());
+    assert.ok(tookMs < 500, `${tookMs} ms`);
+  }));
+
 test('siblings that are switched on through a waiting node can be written at once [slow]', () =>
   withSimCluster({}, async ({ machine, node, world }) => {
     await lengthenLead(world, [machine(1)]);

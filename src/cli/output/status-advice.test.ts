@@ -104,6 +104,7 @@ test('each cause that blocks the tombstone floor, a restart or writes gets its o
     [{ healthCode: 'DISK_FULL' }, /disk space on n1/],
     [{ healthCode: 'DISK_SLOW' }, /replace the disk/],
     [{ healthCode: 'CLOCK_BEHIND' }, /clock of n1/],
+    [{ healthCode: 'CLOCK_AHEAD' }, /clock of n1.*after a crash, wait/],
     [{ antiEntropy: rebuilding }, /mini-dynamo repair$/],
     [{ antiEntropy: { ...rebuilding, enabled: false } }, /^Anti-entropy is off at n1.*mini-dynamo repair$/],
     [

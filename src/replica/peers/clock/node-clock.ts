@@ -108,6 +108,7 @@ export class NodeClock {
    */
   #anchor = { readingMs: 0, sinceMs: 0 };
   #confirmedMs: number;
+  readonly #confirmedAtStartMs: number;
   /** Whether the compatibility level allows sending `#confirmedMs`. */
   #sharesConfirmedTimestamp = false;
   #savesConfirmedTimestamp = false;
@@ -129,7 +130,7 @@ export class NodeClock {
     this.#awaitSave = options.awaitSave;
     this.#boundMs = options.boundAtStartMs;
     this.#promisedUntilMs = options.promisedUntilMs ?? 0;
-    this.#confirmedMs = options.confirmedMs ?? 0;
+    this.#confirmedMs = this.#confirmedAtStartMs = options.confirmedMs ?? 0;
     this.#hybridClock = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });
     const { memberCount = 1 } = options;
     this.#isSingleNode = memberCount === 1;
@@ -452,7 +453,11 @@ export class NodeClock {
    * timestamps minted just after the save.
    */
   #confirmedMsToSave(): number {
-    const confirmedMs = Math.max(this.#confirmTimestamp(), this.#memberClocks.hasMajority ? this.wallNow : 0);
+    const confirmedMs = Math.max(
+      this.#confirmTimestamp(),
+      this.#confirmedAtStartMs,
+      this.#memberClocks.hasMajority ? this.wallNow : 0,
+    );
     return this.#savesConfirmedTimestamp ? confirmedMs : 0;
   }
 
