@@ -9,6 +9,14 @@ const coreTests = ['src/core/siblings/siblings.test.ts'];
 
 export const siblingMutations: readonly Mutation[] = [
   {
+    name: 'joined-etag-covers-no-plain-value',
+    guarantee: 'the ETag of a joined record replaces no value that its client has not read',
+    file: 'src/replica/siblings/sibling-requests.ts',
+    find: 'return contextForTime(dot);',
+    replace: 'return contextForDot(dot);',
+    tests: ['src/replica/siblings/sibling-requests.test.ts'],
+  },
+  {
     name: 'siblings-of-one-key-form-a-line',
     guarantee: 'no two merges use the same record as their base',
     file: merger,

@@ -51,6 +51,15 @@ export function contextForDot({ wallMs, counter, actor }: Dot, after?: HlcTime):
   return new Map([[actor, [{ after: after ?? previousTime(to), to }]]]);
 }
 
+/**
+ * Returns a context that covers no version, and only orders a write after `time`. Use it for the dot of a joined record, whose actor starts
+ * with `lwwPrefix` and so would cover LWW versions.
+ */
+export function contextForTime(time: HlcTime): CausalContext {
+  // The actor of every node contains a full stop.
+  return contextForDot({ ...time, actor: 'none' });
+}
+
 /** Returns a context that covers one LWW version and all earlier LWW versions. */
 export function contextForLww(dot: Dot): CausalContext {
   const { wallMs, counter, actor } = dot;

@@ -17,6 +17,11 @@ async function write(harness: SimHarness, bytes: number): Promise<SiblingWriteOu
   return outcome;
 }
 
+async function readSizes(harness: SimHarness): Promise<number[]> {
+  const outcome = await harness.node(1).siblings.read({ key });
+  return outcome.kind === 'found' ? outcome.siblings.map(({ value }) => value.length) : [];
+}
+
 test('a write that makes the siblings of a key too large is refused with the reason', async () => {
   await withSimCluster({ siblings }, async (harness) => {
     assert.equal((await write(harness, 20_000)).kind, 'stored');
@@ -41,10 +46,6 @@ test('if a replica may still get an oversized sibling write, its outcome is unkn
 test('the ETag of a single-value read of siblings deletes nothing silently, and replaces no sibling', async () => {
   await withSimCluster({ siblings }, async (harness) => {
     const node = harness.node(1);
-    const readSizes = async (): Promise<number[]> => {
-      const outcome = await node.siblings.read({ key });
-      return outcome.kind === 'found' ? outcome.siblings.map(({ value }) => value.length) : [];
-    };
     for (const bytes of [1, 2]) await write(harness, bytes);
     // A node reads like this until it has learned that siblings are enabled.
     const read = await node.get({ key });
@@ -55,6 +56,25 @@ test('the ETag of a single-value read of siblings deletes nothing silently, and 
     assert.ok(refused.kind === 'refused');
     assert.match(refused.message, /names none of the siblings of this key.*read the key again/);
     assert.equal((await node.siblings.write({ key, context, value: new Uint8Array(3) })).kind, 'stored');
-    assert.deepEqual(await readSizes(), [1, 2, 3]);
+    assert.deepEqual(await readSizes(harness), [1, 2, 3]);
   });
 });
+
+test('a write with such an ETag replaces no value from before siblings were last enabled', () =>
+  withSimCluster({}, async (harness) => {
+    const node = harness.node(1);
+    const setSiblings = async (isEnabled: boolean): Promise<void> => {
+      await node.members.set({ siblings: isEnabled ? siblings : [] });
+      await harness.world.sleep(2_000_000);
+    };
+    assert.equal((await node.put({ key, value: new Uint8Array(1) })).kind, 'stored');
+    await setSiblings(true);
+    for (const bytes of [2, 3]) await write(harness, bytes);
+    const read = await node.get({ key });
+    assert.ok(read.kind === 'found');
+    await node.siblings.write({ key, context: formatDot(read.version.dot), value: new Uint8Array(4) });
+    assert.deepEqual(await readSizes(harness), [1, 2, 3, 4]);
+    for (const isEnabled of [false, true]) await setSiblings(isEnabled);
+    await write(harness, 5);
+    assert.deepEqual(await readSizes(harness), [1, 2, 3, 4, 5]);
+  }));

@@ -17,6 +17,7 @@ import {
   emptyContext,
   contextForDot,
   contextForLww,
+  contextForTime,
   type CausalContext,
 } from '../../core/siblings/causal-context.ts';
 import {
@@ -152,9 +153,11 @@ export class SiblingRequests implements SiblingsApi {
    */
   #contextForEtags(key: Uint8Array, etags: string): CausalContext | undefined {
     const sinceMs = this.keys.sinceMs(keyBytes(key));
-    const contexts = parseEtags(etags).map(
-      (dot) => dot && (dot.wallMs < sinceMs ? contextForLww(dot) : contextForDot(dot)),
-    );
+    const contexts = parseEtags(etags).map((dot) => {
+      if (dot === undefined) return undefined;
+      if (this.#namesNoSibling(key, dot)) return contextForTime(dot);
+      return dot.wallMs < sinceMs ? contextForLww(dot) : contextForDot(dot);
+    });
     return contexts.reduce((joined, next) => joined && next && joinContexts(joined, next));
   }
 
