@@ -6,6 +6,14 @@ const twoRegions = ['src/replica/regions/regions.test.ts'];
 
 export const regionMutations: readonly Mutation[] = [
   {
+    name: 'held-write-follows-failover',
+    guarantee: 'a write that the new home region acknowledges is stamped after the failover',
+    file: 'src/replica/requests/coordinator/timestamp-queue.ts',
+    find: ' || haveRegionsChanged',
+    replace: '',
+    tests: ['src/replica/regions/partial-failover.test.ts'],
+  },
+  {
     name: 'adopted-collection-keeps-its-tree',
     guarantee: 'a partial failover applies a collection of any size',
     file: 'src/replica/consensus/key-state.ts',

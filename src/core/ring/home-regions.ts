@@ -112,6 +112,11 @@ export class HomeRegions {
     this.#needsFetch = canFetch && (incomingEntries.length > 0 || this.isReconciling);
   }
 
+  /** The configuration that was last applied. It is replaced, never modified. */
+  get regions(): Regions | undefined {
+    return this.#regions;
+  }
+
   /** Returns the home region of a stored record. A key group is stored as one record, so all its keys share a home region. */
   getHome(key: KeyBytes): Home {
     const regions = this.#regions;

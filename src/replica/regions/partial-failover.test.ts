@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 
-import { bytes, kill } from '../../../test/support/replica/sim-harness.ts';
+import { apiOf, bytes, kill } from '../../../test/support/replica/sim-harness.ts';
 import { linked, reconcile, takeOver, type Ask } from '../../../test/support/sim/partial-failover.ts';
 import {
   areInSync,
@@ -43,6 +43,34 @@ for (const nodes of sweep([3, 5])) {
       assert.equal(await ask(us.nodes[0], 'LLEN order:log'), run.acknowledged);
     }));
 }
+
+test('a write that is held while the failover takes effect wins over the former home [slow]', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, world } = regions;
+    const ask = await linked(regions);
+    regions.partition();
+    const node = us.nodes[0] ?? assert.fail();
+    const isOpen = (): boolean => node.api?.members.record.regions?.homes?.[0]?.state === 'open';
+    const failover = takeOver(regions, 'order:');
+    await regions.until(() => first(us).members.record.regions?.homes?.length === 1);
+    const writes: Promise<readonly string[]>[] = [];
+    while (!isOpen()) {
+      // After a pause, the node holds its writes for a moment.
+      node.scope?.pause();
+      await world.sleep(second / 2);
+      node.scope?.resume();
+      const key = `order:${writes.length}`;
+      const write = apiOf(node).put({ key: bytes(key), value: bytes('new home') });
+      writes.push(write.then(({ kind }) => (kind === 'stored' ? [key] : [])));
+      await world.sleep(second / 10);
+    }
+    await failover;
+    const keys = (await Promise.all(writes)).flat();
+    assert.notDeepEqual(keys, []);
+    for (const key of keys) assert.equal(await ask(eu.nodes[0], `SET ${key} former`), 'OK');
+    await reconcile(regions);
+    for (const key of keys) assert.equal(await ask(node, `GET ${key}`), 'new home');
+  }));
 
 /** A write from before the failover is merged as it is. Only one from after it has to be adopted by a Paxos round. */
 const unreplicatedWrites = sweep([3, 5]).flatMap((nodes) =>

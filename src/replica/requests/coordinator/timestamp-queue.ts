@@ -6,6 +6,8 @@
  *
  * Repair and the tombstone floor rely on a timestamp being sent within the write's timeout. If a pause of the process outlasts that, a write
  * whose client still waits is restamped, as if it had spent the pause in the socket buffer. So are the writes behind it, to keep their order.
+ *
+ * Writes are also restamped if the regions change meanwhile. A timestamp from before a failover would lose to the former home's writes.
  */
 
 import { stalledDiskRefusal } from '../../master/disk-watchdog.ts';
@@ -44,14 +46,16 @@ const heldTooLongRefusal: Refusal = {
 
 export class TimestampQueue {
   readonly #nodeContext: Pick<NodeContext, 'clock' | 'config' | 'nodeClock'>;
+  readonly #homes: NodeContext['homes'];
   readonly #stallDetector: StallDetector;
   /** Resolves once all held writes have left. */
   #tail: Promise<void> | undefined;
   /** How many batches have been sent with new timestamps. */
   #restampCount = 0;
 
-  constructor({ clock, config, nodeClock }: NodeContext, stallDetector: StallDetector) {
+  constructor({ clock, config, nodeClock, homes }: NodeContext, stallDetector: StallDetector) {
     this.#nodeContext = { clock, config, nodeClock };
+    this.#homes = homes;
     this.#stallDetector = stallDetector;
   }
 
@@ -79,6 +83,7 @@ export class TimestampQueue {
     const { clock, config, nodeClock } = this.#nodeContext;
     const { stampedAtMs, stallCount } = held;
     const restampCount = this.#restampCount;
+    const regions = this.#homes?.regions;
     let { writes, waitedMs } = held;
     let save = reservation;
     do {
@@ -95,7 +100,8 @@ export class TimestampQueue {
         writes,
         (write) => isFresh(write) || (hasPaused && write.client?.isDisconnected !== true),
       );
-      const isOvertaken = restampCount !== this.#restampCount && writes.length > 0;
+      const haveRegionsChanged = regions !== this.#homes?.regions;
+      const isOvertaken = (restampCount !== this.#restampCount || haveRegionsChanged) && writes.length > 0;
       if (!isOvertaken && writes.every(isFresh)) return held.send(writes, waitedMs, 'arrival');
       save = nodeClock.reserve();
     } while (save !== undefined);
