@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { defaultTiming } from '../../../core/config.ts';
@@ -31,3 +32,31 @@ test('a write is restamped if the process pauses while its timestamp is minted',
   }
   assert.deepEqual(events, ['sent 1: new']);
 });
+
+for (const [heldMs, isDisconnected, expected] of [
+  [500, false, 'new'],
+  [10, true, 'new'],
+  [500, true, 'refused'],
+] as const) {
+  test(`if the regions change while a write is held for ${heldMs} ms (client left: ${isDisconnected}): ${expected}`, async () => {
+    const clock = new ManualClock();
+    const homes = { regions: {} };
+    const context = {
+      clock,
+      homes,
+      config: { timing: defaultTiming },
+      nodeClock: { reserve: () => undefined },
+    };
+    const stallDetector = new StallDetector({ clock, observer: silentObserver });
+    const queue = new TimestampQueue(context as unknown as NodeContext, stallDetector);
+    const events: string[] = [];
+    const send: SendHeldWrites = (writes, _waitedMs, timestamps) =>
+      events.push(...writes.map(() => timestamps));
+    const writes = [{ client: { isDisconnected } } as WriteRequest];
+    queue.hold({ writes, waitedMs: 0, stamp: () => send, refuse: () => events.push('refused') }, undefined);
+    homes.regions = {};
+    for (let elapsedMs = 0; elapsedMs < heldMs; elapsedMs += 10) clock.advance(10);
+    await setImmediate();
+    assert.deepEqual(events, [expected]);
+  });
+}

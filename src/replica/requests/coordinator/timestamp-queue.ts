@@ -12,7 +12,7 @@
 
 import { stalledDiskRefusal } from '../../master/disk-watchdog.ts';
 import type { NodeContext } from '../../node-context.ts';
-import type { StallDetector } from '../admission/stall-detector.ts';
+import { stallMsMin, type StallDetector } from '../admission/stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
 import { clientGoneRefusal, toRefusal, type Refusal } from '../api/write-validation.ts';
 
@@ -101,6 +101,9 @@ export class TimestampQueue {
         (write) => isFresh(write) || (hasPaused && write.client?.isDisconnected !== true),
       );
       const haveRegionsChanged = regions !== this.#homes?.regions;
+      // With a new timestamp, the write of a client that left during a stall could replace what that client wrote next.
+      if (haveRegionsChanged && ageMs >= stallMsMin)
+        writes = this.#keepSendable(held, writes, ({ client }) => client?.isDisconnected !== true);
       const isOvertaken = (restampCount !== this.#restampCount || haveRegionsChanged) && writes.length > 0;
       if (!isOvertaken && writes.every(isFresh)) return held.send(writes, waitedMs, 'arrival');
       save = nodeClock.reserve();
