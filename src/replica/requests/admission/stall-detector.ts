@@ -20,7 +20,7 @@ import { findDropCause, recordDrop, type Stall, type WaitingClient } from './dep
 /** The interval at which the clock is read to detect stalls while the process is idle. */
 const checkIntervalMs = 100;
 /** The shortest gap between two clock readings that counts as a stall. A shorter gap may be caused by a burst of load or a late timer. */
-export const stallMsMin = 250;
+const stallMsMin = 250;
 /** The minimum wait after a stall. If the whole machine was paused, an EOF may arrive slightly later than the request that precedes it. */
 const eofWaitMs = 50;
 /** The number of event-loop ticks between reading a request and reading the EOF that follows it, plus one as a margin. */
@@ -85,6 +85,14 @@ export class StallDetector {
     const cause = findDropCause(client, this.#recentStall);
     if (cause !== undefined) recordDrop(this.#observer, client, cause);
     return cause !== undefined;
+  }
+
+  /** Like `dropIfAbandoned` for the stalls after `stallCount`, but does not spare a client that closed right after sending. */
+  dropIfDisconnected(client: WaitingClient | undefined, stallCount: number): boolean {
+    const stall = this.#latestStall;
+    if (client?.isDisconnected !== true || stall === undefined || stall.count <= stallCount) return false;
+    recordDrop(this.#observer, client, stall.cause);
+    return true;
   }
 
   /** See `AdmissionApi.hasPausedSince`. */

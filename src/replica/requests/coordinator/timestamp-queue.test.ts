@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { defaultTiming } from '../../../core/config.ts';
+import { sleep } from '../../../ports/clock.ts';
 import { silentObserver } from '../../../ports/observer.ts';
 import type { NodeContext } from '../../node-context.ts';
 import { StallDetector } from '../admission/stall-detector.ts';
@@ -36,9 +37,9 @@ test('a write is restamped if the process pauses while its timestamp is minted',
 for (const [heldMs, isDisconnected, expected] of [
   [500, false, 'new'],
   [10, true, 'new'],
-  [500, true, 'refused'],
+  [500, true, 'dropped, refused'],
 ] as const) {
-  test(`if the regions change while a write is held for ${heldMs} ms (client left: ${isDisconnected}): ${expected}`, async () => {
+  test(`if the regions change while a write waits for the disk for ${heldMs} ms (client left: ${isDisconnected}): ${expected}`, async () => {
     const clock = new ManualClock();
     const homes = { regions: {} };
     const context = {
@@ -52,11 +53,17 @@ for (const [heldMs, isDisconnected, expected] of [
     const events: string[] = [];
     const send: SendHeldWrites = (writes, _waitedMs, timestamps) =>
       events.push(...writes.map(() => timestamps));
-    const writes = [{ client: { isDisconnected } } as WriteRequest];
-    queue.hold({ writes, waitedMs: 0, stamp: () => send, refuse: () => events.push('refused') }, undefined);
+    const presence = { hasLeftAtOnce: isDisconnected, onDrop: () => void events.push('dropped') };
+    const writes = [{ client: { isDisconnected, presence } } as WriteRequest];
+    queue.hold(
+      { writes, waitedMs: 0, stamp: () => send, refuse: () => events.push('refused') },
+      sleep(clock, heldMs),
+    );
     homes.regions = {};
-    for (let elapsedMs = 0; elapsedMs < heldMs; elapsedMs += 10) clock.advance(10);
-    await setImmediate();
-    assert.deepEqual(events, [expected]);
+    for (let elapsedMs = 0; elapsedMs < heldMs + 200; elapsedMs += 10) {
+      clock.advance(10);
+      await setImmediate();
+    }
+    assert.equal(events.join(', '), expected);
   });
 }

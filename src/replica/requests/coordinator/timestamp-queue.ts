@@ -12,7 +12,7 @@
 
 import { stalledDiskRefusal } from '../../master/disk-watchdog.ts';
 import type { NodeContext } from '../../node-context.ts';
-import { stallMsMin, type StallDetector } from '../admission/stall-detector.ts';
+import type { StallDetector } from '../admission/stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
 import { clientGoneRefusal, toRefusal, type Refusal } from '../api/write-validation.ts';
 
@@ -101,9 +101,7 @@ export class TimestampQueue {
         (write) => isFresh(write) || (hasPaused && write.client?.isDisconnected !== true),
       );
       const haveRegionsChanged = regions !== this.#homes?.regions;
-      // With a new timestamp, the write of a client that left during a stall could replace what that client wrote next.
-      if (haveRegionsChanged && ageMs >= stallMsMin)
-        writes = this.#keepSendable(held, writes, ({ client }) => client?.isDisconnected !== true);
+      if (haveRegionsChanged) writes = this.#keepRestampable(held, writes);
       const isOvertaken = (restampCount !== this.#restampCount || haveRegionsChanged) && writes.length > 0;
       if (!isOvertaken && writes.every(isFresh)) return held.send(writes, waitedMs, 'arrival');
       save = nodeClock.reserve();
@@ -125,6 +123,18 @@ export class TimestampQueue {
       else refuse(write, heldTooLongRefusal);
     }
     return kept;
+  }
+
+  /** Drops the writes of clients that left during a stall. With new timestamps, they could replace what those clients wrote next. */
+  #keepRestampable(
+    { refuse, stallCount }: StampedWrites,
+    writes: readonly WriteRequest[],
+  ): readonly WriteRequest[] {
+    return writes.filter((write) => {
+      const isDropped = this.#stallDetector.dropIfDisconnected(write.client, stallCount);
+      if (isDropped) refuse(write, clientGoneRefusal);
+      return !isDropped;
+    });
   }
 
   /** Resolves to the writes that have not been refused meanwhile. */
