@@ -67,3 +67,23 @@ for (const [heldMs, isDisconnected, expected] of [
     assert.equal(events.join(', '), expected);
   });
 }
+
+test('the write of a client that left during a pause is not restamped behind another write', async () => {
+  const clock = new ManualClock();
+  const context = { clock, config: { timing: defaultTiming }, nodeClock: { reserve: () => undefined } };
+  const stallDetector = new StallDetector({ clock, observer: silentObserver });
+  stallDetector.stop();
+  const queue = new TimestampQueue(context as unknown as NodeContext, stallDetector);
+  const events: string[] = [];
+  const send: SendHeldWrites = (writes, _waitedMs, timestamps) =>
+    events.push(...writes.map(() => timestamps));
+  const client = { isDisconnected: true, presence: { hasLeftAtOnce: true, onDrop: (): void => undefined } };
+  for (const write of [{}, { client, options: { timeoutMs: 60_000 } }] as WriteRequest[])
+    queue.hold(
+      { writes: [write], waitedMs: 0, stamp: () => send, refuse: () => events.push('refused') },
+      undefined,
+    );
+  clock.advance(2 * defaultTiming.requestTimeoutMs);
+  await setImmediate();
+  assert.deepEqual(events, ['new', 'refused']);
+});

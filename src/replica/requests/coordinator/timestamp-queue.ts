@@ -101,12 +101,11 @@ export class TimestampQueue {
         (write) => isFresh(write) || (hasPaused && write.client?.isDisconnected !== true),
       );
       const haveRegionsChanged = regions !== this.#homes?.regions;
-      if (haveRegionsChanged) writes = this.#keepRestampable(held, writes);
       const isOvertaken = (restampCount !== this.#restampCount || haveRegionsChanged) && writes.length > 0;
       if (!isOvertaken && writes.every(isFresh)) return held.send(writes, waitedMs, 'arrival');
       save = nodeClock.reserve();
     } while (save !== undefined);
-    held.send(writes, waitedMs, 'new');
+    held.send(this.#keepRestampable(held, writes), waitedMs, 'new');
     this.#restampCount++;
   }
 
