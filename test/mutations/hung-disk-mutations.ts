@@ -170,9 +170,9 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'departed-restamp-needs-client',
     guarantee: 'a write whose client has left is not restamped after its timeout',
     file: 'src/replica/requests/coordinator/timestamp-queue.ts',
-    find: ' && write.client?.isDisconnected !== true',
-    replace: '',
-    tests: ['test/simulation/departed-clients.test.ts'],
+    find: 'this.#keepRestampable(held, writes)',
+    replace: 'writes',
+    tests: ['src/replica/requests/coordinator/timestamp-queue.test.ts'],
   },
   {
     name: 'departed-restamp-needs-pause',

@@ -136,3 +136,16 @@ test('a disk stall and each write that it drops are counted and logged, and the 
     'warn write.dropped {"code":"earlier-drop"}',
   ]);
 });
+
+test('a disconnected client that has sent input since the stall is spared', () => {
+  const clock = new ManualClock();
+  const detector = new StallDetector({ clock, observer: silentObserver });
+  detector.stop();
+  clock.advance(1_000);
+  assert.equal(detector.pollStallCount(), 1);
+  const drops = [0, 1].map((stallCountAtSend) => {
+    const presence = { stallCountAtSend, onDrop: (): void => undefined };
+    return detector.dropIfDisconnected({ isDisconnected: true, presence } as WaitingClient, 0);
+  });
+  assert.deepEqual(drops, [true, false]);
+});

@@ -91,6 +91,7 @@ export class StallDetector {
   dropIfDisconnected(client: WaitingClient | undefined, stallCount: number): boolean {
     const stall = this.#latestStall;
     if (client?.isDisconnected !== true || stall === undefined || stall.count <= stallCount) return false;
+    if (client.presence?.stallCountAtSend === stall.count) return false;
     recordDrop(this.#observer, client, stall.cause);
     return true;
   }
