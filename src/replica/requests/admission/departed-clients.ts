@@ -73,8 +73,13 @@ export function findDropCause(
   const { presence } = client;
   if (presence?.hasLeftAtOnce === true) return undefined;
   if (delay === 'overload') return delay;
-  if (delay !== undefined && delay.count !== presence?.stallCountAtSend) return delay.cause;
+  if (delay !== undefined && mayHaveSentBefore(client, delay)) return delay.cause;
   return presence?.hasDroppedWrite === true ? 'earlier-drop' : undefined;
+}
+
+/** Whether the client may have sent its latest request before `stall` ended. */
+export function mayHaveSentBefore({ presence }: WaitingClient, stall: Stall): boolean {
+  return stall.count !== presence?.stallCountAtSend;
 }
 
 /** Counts and logs a dropped write, and stops the later commands of its connection. */

@@ -15,7 +15,13 @@
 
 import { yieldToEventLoop, sleep, type CancelTimer, type Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
-import { findDropCause, recordDrop, type Stall, type WaitingClient } from './departed-clients.ts';
+import {
+  findDropCause,
+  mayHaveSentBefore,
+  recordDrop,
+  type Stall,
+  type WaitingClient,
+} from './departed-clients.ts';
 
 /** The interval at which the clock is read to detect stalls while the process is idle. */
 const checkIntervalMs = 100;
@@ -91,7 +97,7 @@ export class StallDetector {
   dropIfDisconnected(client: WaitingClient | undefined, stallCount: number): boolean {
     const stall = this.#latestStall;
     if (client?.isDisconnected !== true || stall === undefined || stall.count <= stallCount) return false;
-    if (client.presence?.stallCountAtSend === stall.count) return false;
+    if (!mayHaveSentBefore(client, stall)) return false;
     recordDrop(this.#observer, client, stall.cause);
     return true;
   }

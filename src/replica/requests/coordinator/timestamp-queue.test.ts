@@ -11,79 +11,78 @@ import { StallDetector } from '../admission/stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
 import { TimestampQueue, type SendHeldWrites } from './timestamp-queue.ts';
 
-test('a write is restamped if the process pauses while its timestamp is minted', async () => {
-  const clock = new ManualClock();
-  const context = { clock, config: { timing: defaultTiming }, nodeClock: { reserve: () => undefined } };
-  const stallDetector = new StallDetector({ clock, observer: silentObserver });
-  // No timer fires during a pause.
-  stallDetector.stop();
-  const queue = new TimestampQueue(context as unknown as NodeContext, stallDetector);
-  const events: string[] = [];
-  const stamp = (): SendHeldWrites => {
-    clock.advance(2 * defaultTiming.requestTimeoutMs);
-    return (writes, _waitedMs, timestamps) => events.push(`sent ${writes.length}: ${timestamps}`);
-  };
-  queue.hold(
-    { writes: [{} as WriteRequest], waitedMs: 0, stamp, refuse: () => events.push('refused') },
-    undefined,
+class QueueFixture {
+  readonly clock = new ManualClock();
+  readonly homes = { regions: {} };
+  /** The timestamps with which each write was sent, or what happened to it instead. */
+  readonly events: string[] = [];
+  readonly #stallDetector = new StallDetector({ clock: this.clock, observer: silentObserver });
+  readonly #queue = new TimestampQueue(
+    {
+      clock: this.clock,
+      homes: this.homes,
+      config: { timing: defaultTiming },
+      nodeClock: { reserve: () => undefined },
+    } as unknown as NodeContext,
+    this.#stallDetector,
   );
-  for (let step = 0; step < 100; step++) {
-    clock.advance(10);
-    await Promise.resolve();
+
+  hold(write: object, { save, onStamp }: { save?: Promise<void>; onStamp?: () => void } = {}): void {
+    const stamp = (): SendHeldWrites => {
+      onStamp?.();
+      return (writes, _waitedMs, timestamps) => this.events.push(...writes.map(() => timestamps));
+    };
+    const refuse = (): void => void this.events.push('refused');
+    this.#queue.hold({ writes: [write as WriteRequest], waitedMs: 0, stamp, refuse }, save);
   }
-  assert.deepEqual(events, ['sent 1: new']);
+
+  /** A client that either waits, or has closed right after sending. */
+  createClient(hasLeft: boolean): object {
+    const presence = { hasLeftAtOnce: hasLeft, onDrop: () => void this.events.push('dropped') };
+    return { isDisconnected: hasLeft, presence };
+  }
+
+  /** Pauses the process for longer than the default timeout. */
+  pause(): void {
+    // No timer fires during a pause.
+    this.#stallDetector.stop();
+    this.clock.advance(2 * defaultTiming.requestTimeoutMs);
+  }
+
+  async runFor(durationMs: number): Promise<void> {
+    for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 10) {
+      this.clock.advance(10);
+      await setImmediate();
+    }
+  }
+}
+
+test('a write is restamped if the process pauses while its timestamp is minted', async () => {
+  const queue = new QueueFixture();
+  queue.hold({}, { onStamp: () => queue.pause() });
+  await queue.runFor(1000);
+  assert.deepEqual(queue.events, ['new']);
 });
 
-for (const [heldMs, isDisconnected, expected] of [
+for (const [heldMs, hasLeft, expected] of [
   [500, false, 'new'],
   [10, true, 'new'],
   [500, true, 'dropped, refused'],
 ] as const) {
-  test(`if the regions change while a write waits for the disk for ${heldMs} ms (client left: ${isDisconnected}): ${expected}`, async () => {
-    const clock = new ManualClock();
-    const homes = { regions: {} };
-    const context = {
-      clock,
-      homes,
-      config: { timing: defaultTiming },
-      nodeClock: { reserve: () => undefined },
-    };
-    const stallDetector = new StallDetector({ clock, observer: silentObserver });
-    const queue = new TimestampQueue(context as unknown as NodeContext, stallDetector);
-    const events: string[] = [];
-    const send: SendHeldWrites = (writes, _waitedMs, timestamps) =>
-      events.push(...writes.map(() => timestamps));
-    const presence = { hasLeftAtOnce: isDisconnected, onDrop: () => void events.push('dropped') };
-    const writes = [{ client: { isDisconnected, presence } } as WriteRequest];
-    queue.hold(
-      { writes, waitedMs: 0, stamp: () => send, refuse: () => events.push('refused') },
-      sleep(clock, heldMs),
-    );
-    homes.regions = {};
-    for (let elapsedMs = 0; elapsedMs < heldMs + 200; elapsedMs += 10) {
-      clock.advance(10);
-      await setImmediate();
-    }
-    assert.equal(events.join(', '), expected);
+  test(`if the regions change while a write waits for the disk for ${heldMs} ms (client left: ${hasLeft}): ${expected}`, async () => {
+    const queue = new QueueFixture();
+    queue.hold({ client: queue.createClient(hasLeft) }, { save: sleep(queue.clock, heldMs) });
+    queue.homes.regions = {};
+    await queue.runFor(heldMs + 200);
+    assert.equal(queue.events.join(', '), expected);
   });
 }
 
 test('the write of a client that left during a pause is not restamped behind another write', async () => {
-  const clock = new ManualClock();
-  const context = { clock, config: { timing: defaultTiming }, nodeClock: { reserve: () => undefined } };
-  const stallDetector = new StallDetector({ clock, observer: silentObserver });
-  stallDetector.stop();
-  const queue = new TimestampQueue(context as unknown as NodeContext, stallDetector);
-  const events: string[] = [];
-  const send: SendHeldWrites = (writes, _waitedMs, timestamps) =>
-    events.push(...writes.map(() => timestamps));
-  const client = { isDisconnected: true, presence: { hasLeftAtOnce: true, onDrop: (): void => undefined } };
-  for (const write of [{}, { client, options: { timeoutMs: 60_000 } }] as WriteRequest[])
-    queue.hold(
-      { writes: [write], waitedMs: 0, stamp: () => send, refuse: () => events.push('refused') },
-      undefined,
-    );
-  clock.advance(2 * defaultTiming.requestTimeoutMs);
+  const queue = new QueueFixture();
+  queue.hold({});
+  queue.hold({ client: queue.createClient(true), options: { timeoutMs: 60_000 } });
+  queue.pause();
   await setImmediate();
-  assert.deepEqual(events, ['new', 'refused']);
+  assert.deepEqual(queue.events, ['new', 'dropped', 'refused']);
 });
