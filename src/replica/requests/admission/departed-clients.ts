@@ -7,6 +7,7 @@
  *   the client                    the request                                          outcome
  *   is connected                                                                       runs
  *   has left                      is a large write, queued behind other clients' ones  dropped: large-writes
+ *   has left                      needs a new timestamp after a stall                  dropped: pause or disk (timestamp-queue.ts)
  *   has left at once                                                                   runs
  *   has left                      is queued for admission, or behind its large writes  dropped: overload
  *   has left                      may have been sent before a recent stall ended       dropped: pause or disk
