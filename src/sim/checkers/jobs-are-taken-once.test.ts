@@ -8,7 +8,14 @@ import {
   type StoredQueue,
 } from './jobs-are-taken-once.ts';
 
-const take: JobRequest = { kind: 'take', client: 'a', token: 'take-1', jobId: '1', error: undefined };
+const take: JobRequest = {
+  kind: 'take',
+  client: 'a',
+  connection: 'A',
+  token: 'take-1',
+  jobId: '1',
+  error: undefined,
+};
 const job = { id: '1', add: 'add-0', take: 'take-1', takeCount: 1 };
 const queue: StoredQueue = { lastId: 1, waiting: [], active: ['1'], jobs: [job] };
 const failWith = (error: string): JobRequest => ({ ...take, jobId: undefined, error });
@@ -29,8 +36,25 @@ test('a stored job must be whole, and agree with the replies', () => {
 });
 
 test('no request may fail, and each worker must get half of its fair share', () => {
-  const requests = [take, take, take, { ...take, client: 'b' }];
+  const requests = [take, take, take, { ...take, client: 'b', connection: 'B' }];
   assert.deepEqual(checkWorkersAreServed(requests), []);
   assert.match(JSON.stringify(checkWorkersAreServed([...requests, take])), /only 1 of 5/);
   assert.match(JSON.stringify(checkWorkersAreServed([failWith('TRYAGAIN')])), /failed/);
+});
+
+test('small turns excuse a small share, but missed turns and an unfair connection do not', () => {
+  const check = (clients: string): string =>
+    JSON.stringify(
+      checkWorkersAreServed(
+        Array.from(clients, (client, index) => ({
+          ...take,
+          client,
+          connection: client >= 'x' ? 'Z' : 'A',
+          jobId: String(index + 1),
+        })),
+      ),
+    );
+  assert.equal(check('abcdxabcdyabcdzabcd'), '[]');
+  assert.match(check('ababababz'), /z on Z took only 1 of 9/);
+  assert.match(check('abzbzbzbz'), /a on A took only 1 of 9/);
 });

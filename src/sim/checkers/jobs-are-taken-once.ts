@@ -8,6 +8,8 @@ import { groupBy, type Violation } from './violation.ts';
 export interface JobRequest {
   readonly kind: 'add' | 'take';
   readonly client: string;
+  /** Several clients may share one. */
+  readonly connection: string;
   /** Unique. The script stores it in the job. */
   readonly token: string;
   /** The reply; undefined after an error, or if no job was waiting. */
@@ -39,22 +41,52 @@ export function checkJobsAreTakenOnce(requests: readonly JobRequest[], queue: St
   ].map((message) => ({ guarantee: 'jobs-are-taken-once', key: undefined, message }));
 }
 
-/** Every worker must get at least half of its fair share of the jobs. */
+/**
+ * Every worker must get at least half of its fair share of the jobs. Turns differ in size, so if its connection gets half of its share of
+ * the turns, a share of that connection's jobs is enough.
+ */
 export function checkWorkersAreServed(requests: readonly JobRequest[]): Violation[] {
   const messages = requests.flatMap(({ token, error }) =>
     error === undefined ? [] : `${token} failed: ${error}`,
   );
-  const countJobs = (some: readonly JobRequest[]): number =>
-    some.filter(({ jobId }) => jobId !== undefined).length;
   const takes = requests.filter(({ kind }) => kind === 'take');
-  const byWorker = groupBy(takes, ({ client }) => client);
-  for (const [worker, own] of byWorker) {
-    if (countJobs(own) < countJobs(takes) / byWorker.size / 2)
-      messages.push(
-        `${worker}, one of ${byWorker.size}, took only ${countJobs(own)} of ${countJobs(takes)} jobs`,
-      );
+  const turns = listTurns(takes);
+  const byConnection = groupBy(takes, ({ connection }) => connection);
+  for (const [connection, own] of byConnection) {
+    const hasTurns =
+      turns.filter((each) => each === connection).length >= turns.length / byConnection.size / 2;
+    const fairShare = Math.min(countJobsPerWorker(takes), hasTurns ? countJobsPerWorker(own) : Infinity);
+    for (const [worker, jobs] of groupBy(own, ({ client }) => client)) {
+      if (countJobs(jobs) < fairShare / 2)
+        messages.push(`${worker} on ${connection} took only ${countJobs(jobs)} of ${countJobs(takes)} jobs`);
+    }
   }
   return messages.map((message) => ({ guarantee: 'workers-are-served', key: undefined, message }));
+}
+
+function countJobs(takes: readonly JobRequest[]): number {
+  return takes.filter(({ jobId }) => jobId !== undefined).length;
+}
+
+function countJobsPerWorker(takes: readonly JobRequest[]): number {
+  return countJobs(takes) / new Set(takes.map(({ client }) => client)).size;
+}
+
+/** Returns the connection of each turn. In a *turn*, a connection takes consecutive jobs, at most one for each of its clients. */
+function listTurns(takes: readonly JobRequest[]): string[] {
+  const turns: string[] = [];
+  const served = new Set<string>();
+  const inOrder = takes
+    .filter(({ jobId }) => jobId !== undefined)
+    .sort((one, other) => Number(one.jobId) - Number(other.jobId));
+  for (const { client, connection } of inOrder) {
+    if (connection !== turns.at(-1) || served.has(client)) {
+      turns.push(connection);
+      served.clear();
+    }
+    served.add(client);
+  }
+  return turns;
 }
 
 function checkJob(job: StoredJob, { lastId, waiting, active }: StoredQueue): string[] {

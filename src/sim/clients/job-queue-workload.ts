@@ -56,8 +56,8 @@ export class JobQueueWorkload {
     const connections = new Map<number, SimRedisClient | undefined>();
     const runClient = async (index: number): Promise<void> => {
       const node = nodes[index % nodes.length];
-      const client = `client ${index} of ${node?.id}`;
       const slot = sharesConnections ? index % nodes.length : index;
+      const sender = { client: `client ${index}`, connection: `connection ${slot} to ${node?.id}` };
       while (node !== undefined && remaining-- > 0) {
         redis.startAll(nodes);
         if (connections.get(slot)?.isClosed !== false) connections.set(slot, redis.connect(node));
@@ -75,7 +75,7 @@ export class JobQueueWorkload {
           token,
         ]);
         const error = findErrorText(reply);
-        this.requests.push({ kind, client, token, jobId: toText(reply) ?? undefined, error });
+        this.requests.push({ kind, ...sender, token, jobId: toText(reply) ?? undefined, error });
         if (error !== undefined) await world.sleep(reconnectMicros);
       }
       if (!sharesConnections) connections.get(slot)?.close();

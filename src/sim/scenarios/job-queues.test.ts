@@ -14,6 +14,7 @@ test('neither a lagging clock nor the reruns of other nodes starve a worker [slo
 for (const [firstSeed, cause] of [
   [1_104_268_585, 'a node that reuses its lease for joined rounds'],
   [1_104_269_237, 'a lease holder that awaits a transaction record which has come and gone'],
+  [2_290_001_936, 'a shared connection that runs eight scripts per turn'],
 ] as const) {
   test(`no worker is starved by ${cause} [slow]`, async () => {
     await coverRarePaths(derivePlan(firstSeed), { paths: [], firstSeed });
