@@ -113,6 +113,22 @@ export const joinedKeyMutations: readonly Mutation[] = [
     tests: joined,
   },
   {
+    name: 'turns-end-with-joined-rounds',
+    guarantee: 'a node does not reuse a lease after other keys have joined its round',
+    file: batchRounds,
+    find: 'if (this.#batch.isMultiRecord) return false;',
+    replace: '',
+    tests: ['src/replica/consensus/batch-rounds.test.ts'],
+  },
+  {
+    name: 'turns-end-without-removed-records',
+    guarantee: 'a lease holder does not wait for a transaction record that has been removed',
+    file: 'src/replica/transactions/transaction-ledgers.ts',
+    find: 'replica.promises.consensusDot(intent.token) ?? dot',
+    replace: 'dot',
+    tests: ['src/replica/transactions/write-intents.test.ts'],
+  },
+  {
     name: 'reruns-give-way',
     guarantee: 'reruns do not starve a waiting transaction',
     file: 'src/replica/consensus/key-queues.ts',

@@ -1,19 +1,26 @@
 /** What a batch does between its rounds. The test ends each round itself. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 
 import { bytes } from '../../../test/support/replica/sim-harness.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { BatchRounds } from './batch-rounds.ts';
-import { KeyQueues } from './key-queues.ts';
+import { KeyQueues, type Batch } from './key-queues.ts';
 import { PendingUpdate, type UpdateContext } from './pending-update.ts';
-import type { RoundOptions } from './round-types.ts';
+import type { RoundOptions, RoundResult } from './round-types.ts';
 import { Round } from './round.ts';
 
-test('a rerun waits for no further lease or queue', async ({ mock }) => {
+interface ContendedQueues {
+  readonly batches: readonly Batch<PendingUpdate>[];
+  readonly add: (name: string) => PendingUpdate;
+  readonly endRound: (index: number, result: RoundResult) => void;
+  readonly countAfterTick: () => Promise<{ rounds: number; leases: number }>;
+}
+
+function createContendedQueues({ mock }: TestContext): ContendedQueues {
   const clock = new ManualClock();
   const rounds = mock.method(Round.prototype, 'start', () => Promise.resolve()).mock;
   const acquire = mock.fn(() => Promise.resolve());
@@ -23,7 +30,11 @@ test('a rerun waits for no further lease or queue', async ({ mock }) => {
     }),
     leases: { isContended: () => true, markContended: () => undefined, acquire },
   } as unknown as RoundOptions;
-  const queues = new KeyQueues<PendingUpdate>(clock, (batch) => new BatchRounds(batch, options).start());
+  const batches: Batch<PendingUpdate>[] = [];
+  const queues = new KeyQueues<PendingUpdate>(clock, (batch) => {
+    batches.push(batch);
+    new BatchRounds(batch, options).start();
+  });
   const add = (name: string): PendingUpdate => {
     const request = { key: bytes(name), decide: () => assert.fail(), client: undefined };
     const update = new PendingUpdate(
@@ -38,7 +49,12 @@ test('a rerun waits for no further lease or queue', async ({ mock }) => {
     await setImmediate();
     return { rounds: rounds.callCount(), leases: acquire.mock.callCount() };
   };
+  const endRound = (index: number, result: RoundResult): void => rounds.calls[index]?.arguments[0]?.(result);
+  return { batches, add, endRound, countAfterTick };
+}
 
+test('a rerun waits for no further lease or queue', async (context) => {
+  const { add, endRound, countAfterTick } = createContendedQueues(context);
   const script = add('list');
   add('job');
   assert.deepEqual(await countAfterTick(), { rounds: 2, leases: 2 });
@@ -46,10 +62,23 @@ test('a rerun waits for no further lease or queue', async ({ mock }) => {
   // The script discovers a contended key, whose queue the other batch has locked.
   script.findOrRequestRecord(bytes('job'));
   script.addMissingKeys();
-  rounds.calls[0]?.arguments[0]?.('done');
+  endRound(0, 'done');
   assert.deepEqual(await countAfterTick(), { rounds: 3, leases: 2 });
 
   // A slow rerun returns to the queues, instead of asking for more leases.
-  rounds.calls[2]?.arguments[0]?.('unfinished');
+  endRound(2, 'unfinished');
   assert.deepEqual(await countAfterTick(), { rounds: 3, leases: 2 });
 });
+
+for (const hasJoinedKey of [false, true]) {
+  test(`a lease is ${hasJoinedKey ? 'not reused once another key has joined its round' : 'reused for the next update'}`, async (context) => {
+    const { batches, add, endRound, countAfterTick } = createContendedQueues(context);
+    const first = add('list');
+    assert.deepEqual(await countAfterTick(), { rounds: 1, leases: 1 });
+    if (hasJoinedKey) assert.ok(batches[0]?.tryLock('job'));
+    add('list');
+    first.isSettled = true;
+    endRound(0, 'done');
+    assert.deepEqual(await countAfterTick(), { rounds: 2, leases: hasJoinedKey ? 2 : 1 });
+  });
+}

@@ -14,6 +14,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
+import { replicaLimits } from '../replica-limits.ts';
 
 const keys = [keyOf(1), keyOf(2)] as const;
 const ledger = ledgerKey('n9', 0);
@@ -112,3 +113,25 @@ for (const isAborted of [false, true])
       assert.ok(closing !== undefined);
     });
   });
+
+test('an update stops waiting for a transaction record once the key has a later version', () =>
+  withSimCluster({}, async (harness) => {
+    const { node, nodes, world } = harness;
+    const [key] = keys;
+    const transaction = await leaveTransaction(harness, false);
+    const quarterOfGrace = (replicaLimits.transactionGraceMs * 1000) / 4;
+    const countEndedWaits = (): number => node(3).counters()['steps.ended'] ?? 0;
+    const update = node(3).update({
+      key,
+      decide: () => ({ mutation: { kind: 'put', value: bytes('newest') }, result: undefined }),
+    });
+    await world.sleep(quarterOfGrace);
+    assert.equal(countEndedWaits(), 0);
+    const history = { ancestors: [], isComplete: false, isRewrite: false };
+    const dot = { ...transaction, wallMs: node(3).wallNow() };
+    const later = encodeRecord({ key, dot, value: bytes('newer'), history }, crc32, murmur3);
+    for (const { store } of nodes) await store?.merge(later);
+    await world.sleep(quarterOfGrace);
+    assert.equal(countEndedWaits(), 1);
+    assert.equal((await update).kind, 'done');
+  }));

@@ -11,15 +11,10 @@ test('neither a lagging clock nor the reruns of other nodes starve a worker [slo
     await coverRarePaths(derivePlan(firstSeed, healthyJobQueues.name), { paths: [], firstSeed });
 });
 
-for (const [firstSeed, cause] of [
-  [1_104_268_585, 'a node that reuses its lease for joined rounds'],
-  [1_104_269_237, 'a lease holder that awaits a transaction record which has come and gone'],
-  [2_290_001_936, 'a shared connection that runs eight scripts per turn'],
-] as const) {
-  test(`no worker is starved by ${cause} [slow]`, async () => {
-    await coverRarePaths(derivePlan(firstSeed), { paths: [], firstSeed });
-  });
-}
+test('no worker is starved by a shared connection that runs eight scripts per turn [slow]', async () => {
+  const firstSeed = 2_290_001_936;
+  await coverRarePaths(derivePlan(firstSeed), { paths: [], firstSeed });
+});
 
 for (const nodes of [3, 5]) {
   test(`on ${nodes} healthy nodes, no request of a job queue fails, and no worker starves [slow]`, async () => {
