@@ -100,7 +100,8 @@ test('the nodes of dev fail over, come back, and end with it on down [slow]', op
   const restarted = connect(urls[1] ?? '', { timeoutMs: waitTimeoutMs });
   assert.equal((await restarted.get('greeting'))?.value, 'hello');
   assert.match((await run('restart', 'n3')).stdout, /^n3 restarted/);
-  await run('start', 'n4', '--join');
+  const { stdout: joined } = await run('start', 'n4', '--join');
+  assert.ok(Number(/127\.0\.0\.1:(\d+)/.exec(joined)?.[1]) < 32_768, `an ephemeral port: ${joined}`);
   assert.match((await run('logs', 'n4', '--json')).stdout, /^(\{"id":"n4",.*\}\n)+$/);
   assert.equal((await run('down', 'n1')).stdout, 'n1 stopped\n');
 

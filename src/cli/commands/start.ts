@@ -41,7 +41,7 @@ export const startCommand = withExamples(
   addUserOption(clusterCommand('start'))
     .description('start nodes in the background and wait until they respond')
     .argument('<ids...>', 'the nodes to start')
-    .option('--join', 'add new nodes to the running cluster, each at the next free port')
+    .option('--join', 'add new nodes to the running cluster, each at a free port')
     .option('--zone <name>', 'with --join: their failure domain')
     .option(
       '--weight <number>',
@@ -60,7 +60,8 @@ async function start(ids: readonly string[], options: StartOptions, command: Com
   const dev = await chooseDev(command);
   const open = (): Promise<ChosenCluster> => openCluster(dev, options);
   const createdFolders = await recreateFolders(ids, await open());
-  const joinedIds = options.join === true ? await joinAll(ids, open, options) : [];
+  const joinedIds =
+    options.join === true ? await joinAll(ids, open, { ...options, isDev: dev !== undefined }) : [];
   const cluster = withRemovedMembers(await open(), ids);
   cluster.settings.warnings.forEach(printDiagnostic);
   if (joinedIds.length === 0 && cluster.driftWarning !== undefined) printDiagnostic(cluster.driftWarning);

@@ -1,4 +1,4 @@
-/** Adds new nodes to the cluster that is running on this machine. A node that is not in the nodes file gets the next free port. */
+/** Adds new nodes to the cluster that is running on this machine. A node that is not in the nodes file gets a free port. */
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
@@ -10,7 +10,7 @@ import {
   listWorkers,
 } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
-import { findFirstFreePort } from './free-ports.ts';
+import { findFirstFreePort, findFreePorts } from './free-ports.ts';
 import { dataDirectoryOf, type LocalCluster } from './local-cluster.ts';
 import { checkHealth } from '../../program/api-client/health-check.ts';
 
@@ -19,6 +19,8 @@ const portMax = 65_535;
 export interface JoinOptions {
   readonly zone?: string;
   readonly weight?: number;
+  /** The links of `dev` have ephemeral ports, and an outgoing connection could take the next one. So its new nodes get random ports. */
+  readonly isDev?: boolean;
 }
 
 /** Adds a node to the cluster's membership, without starting it. Throws `CommandFailure` or `UsageFailure`. */
@@ -44,11 +46,11 @@ export async function joinLocalNode(cluster: LocalCluster, id: string, options: 
   });
 }
 
-/** The workers of the new node: from its entry in the nodes file if it has one, or else a single process on the next free port. */
+/** The workers of the new node: from its entry in the nodes file if it has one, or else a single process on a free port. */
 async function planNewNode(
   { fileSettings, settings }: LocalCluster,
   id: NodeId,
-  { weight = 1 }: JoinOptions,
+  { weight = 1, isDev = false }: JoinOptions,
 ): Promise<readonly ClusterNode[]> {
   const listedNode = fileSettings.nodes.find((node) => node.id === id);
   if (listedNode !== undefined) return listWorkers(fileSettings, listedNode);
@@ -57,7 +59,9 @@ async function planNewNode(
     clientAddressOf(node).port,
     node.peerAddress?.port ?? 0,
   ]);
-  const port = await findFirstFreePort(Math.max(...usedPorts) + 1, portMax);
+  const port = isDev
+    ? (await findFreePorts(usedPorts.length + 1)).find((free) => !usedPorts.includes(free))
+    : await findFirstFreePort(Math.max(...usedPorts) + 1, portMax);
   if (port === undefined)
     throw new CommandFailure(`No port above ${Math.max(...usedPorts)} is free for ${id}.`);
   return [
