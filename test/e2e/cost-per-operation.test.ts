@@ -1,6 +1,6 @@
 /**
  * The cost of an operation, counted instead of timed, so that a change that makes the store slower fails a build on
- * whatever machine: system calls, bytes allocated, and fsyncs, for each operation and over all nodes.
+ * whatever machine: system calls and fsyncs, for each operation and over all nodes. `work-per-request.test.ts` counts the JavaScript.
  *
  * The budgets are in costs/cost-budgets.ts. Counting needs Linux' /proc; fsyncs are counted by `strace`. Where these
  * are missing or forbidden the tests say so and are skipped.
@@ -9,17 +9,14 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { after, before, describe, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { getHeapStatistics } from 'node:v8';
 import { unsupported, withoutProgram } from '../support/skips.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
+import { findProcesses } from '../../src/server/local-cluster/local-cluster.ts';
 import { budgets, syncsPerPut, type CostBudget } from './costs/cost-budgets.ts';
 import { CountedClient } from './costs/counted-client.ts';
-import { CountedNode, sumCounts, type Counts } from './costs/counted-node.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 /** Operations before counting, until code is compiled and keys are there, and those that are counted. */
 const warmUpOperations = 512;
@@ -30,32 +27,33 @@ const syncedPuts = 100;
 const idleWindows = 5;
 const idleWindowMs = 600;
 
+interface Counts {
+  readonly reads: number;
+  readonly writes: number;
+}
+
 const skip = !existsSync('/proc/self/io') && unsupported('calls are counted from /proc/self/io');
 
 describe('the cost of an operation on three nodes', { skip }, () => {
   let cluster: TemporaryCluster;
-  let nodes: CountedNode[] = [];
+  let pids: number[] = [];
   /** What heartbeats and background loops cost in a second. */
-  let idle: Counts = { reads: 0, writes: 0, heapBytes: 0 };
+  let idle: Counts = { reads: 0, writes: 0 };
   before(async () => {
     cluster = await TemporaryCluster.create({ nodes: 3 });
-    nodes = cluster.ids.map((id) => new CountedNode(cluster, id));
-    const answers = async (id: string): Promise<boolean> =>
-      (await cluster.client(id).get('any')).kind === 'answered';
-    for (const id of cluster.ids) await waitUntil(() => answers(id), { timeoutMs: waitTimeoutMs });
-    await cluster.waitForPeers();
-    idle = await idleRate(nodes);
+    await cluster.start();
+    const processes = await Promise.all(cluster.nodes.map((node) => findProcesses(cluster.local, node)));
+    pids = processes.flat().map(({ pid }) => pid);
+    assert.equal(pids.length, 3);
+    idle = await idleRate(pids);
   });
-  after(async () => {
-    await Promise.all(nodes.map((node) => node.stop()));
-    await cluster.remove();
-  });
+  after(() => cluster.remove());
 
   async function withClient(
     budget: CostBudget,
     body: (client: CountedClient) => Promise<void>,
   ): Promise<void> {
-    const client = await CountedClient.connect(cluster.node('n1').address.port, budget);
+    const client = await CountedClient.connect(cluster.node('n1').address.port, budget.load);
     try {
       await body(client);
     } finally {
@@ -64,13 +62,13 @@ describe('the cost of an operation on three nodes', { skip }, () => {
   }
 
   async function costOf(budget: CostBudget, warmUp: number): Promise<Counts> {
-    let cost: Counts = { reads: Number.NaN, writes: Number.NaN, heapBytes: Number.NaN };
+    let cost: Counts = { reads: Number.NaN, writes: Number.NaN };
     await withClient(budget, async (client) => {
-      await client.send(warmUp / budget.pipeline);
+      await client.send(warmUp / budget.load.pipeline);
       const startedMs = performance.now();
-      const first = await sumCounts(nodes);
-      await client.send(countedOperations / budget.pipeline);
-      const last = await sumCounts(nodes);
+      const first = countSystemCalls(pids);
+      await client.send(countedOperations / budget.load.pipeline);
+      const last = countSystemCalls(pids);
       const seconds = (performance.now() - startedMs) / 1_000;
       const ofAll = costBetween(first, last, countedOperations);
       // On a slow machine, more background work is attributed to each operation.
@@ -78,7 +76,6 @@ describe('the cost of an operation on three nodes', { skip }, () => {
       cost = {
         reads: ofAll.reads - idle.reads * share,
         writes: ofAll.writes - idle.writes * share,
-        heapBytes: ofAll.heapBytes - idle.heapBytes * share,
       };
     });
     return cost;
@@ -92,28 +89,17 @@ describe('the cost of an operation on three nodes', { skip }, () => {
       least = {
         reads: Math.min(least.reads, next.reads),
         writes: Math.min(least.writes, next.writes),
-        heapBytes: Math.min(least.heapBytes, next.heapBytes),
       };
     }
     return least;
   }
 
   for (const budget of budgets) {
-    test(`${budget.title} keeps to its budget`, async (context) => {
-      const { reads, writes, heapBytes } = await leastCostOf(budget);
-      context.diagnostic(
-        `${reads.toFixed(2)} reads, ${writes.toFixed(2)} writes, ${Math.round(heapBytes)} bytes of heap`,
-      );
+    test(`${budget.load.title} keeps to its budget`, async (context) => {
+      const { reads, writes } = await leastCostOf(budget);
+      context.diagnostic(`${reads.toFixed(2)} reads, ${writes.toFixed(2)} writes`);
       assert.ok(reads <= budget.readsMax, `${reads} reads; at most ${budget.readsMax} are allowed`);
       assert.ok(writes <= budget.writesMax, `${writes} writes; at most ${budget.writesMax} are allowed`);
-      if (!('total_allocated_bytes' in getHeapStatistics())) {
-        context.diagnostic('this Node does not tell what was allocated: only calls were counted');
-        return;
-      }
-      assert.ok(
-        heapBytes <= budget.heapBytesMax,
-        `${heapBytes} bytes of heap; at most ${budget.heapBytesMax} are allowed`,
-      );
     });
   }
 
@@ -121,7 +107,7 @@ describe('the cost of an operation on three nodes', { skip }, () => {
     const [budget] = budgets;
     assert.ok(budget !== undefined);
     await withClient(budget, async (client) => {
-      const strace = await countingSyncs(context, nodes);
+      const strace = await countingSyncs(context, pids);
       if (strace === undefined) return;
       await client.send(syncedPuts);
       const syncs = (await strace.end()) / syncedPuts;
@@ -132,34 +118,40 @@ describe('the cost of an operation on three nodes', { skip }, () => {
   });
 });
 
+/** Every read and write system call of these processes so far, on any kind of descriptor. */
+function countSystemCalls(pids: readonly number[]): Counts {
+  const files = pids.map((pid) => readFileSync(`/proc/${pid}/io`, 'utf8'));
+  const sum = (field: RegExp): number => files.reduce((total, io) => total + Number(field.exec(io)?.[1]), 0);
+  return { reads: sum(/^syscr: (\d+)$/m), writes: sum(/^syscw: (\d+)$/m) };
+}
+
 /** The cost of one second on idle nodes. */
-async function idleRate(nodes: readonly CountedNode[]): Promise<Counts> {
+async function idleRate(pids: readonly number[]): Promise<Counts> {
   const rates: Counts[] = [];
   for (let window = 0; window < idleWindows; window++) {
     const startedMs = performance.now();
-    const first = await sumCounts(nodes);
+    const first = countSystemCalls(pids);
     await sleep(idleWindowMs);
-    const last = await sumCounts(nodes);
+    const last = countSystemCalls(pids);
     rates.push(costBetween(first, last, (performance.now() - startedMs) / 1_000));
   }
   const least = (field: keyof Counts): number => Math.min(...rates.map((rate) => rate[field]));
-  return { reads: least('reads'), writes: least('writes'), heapBytes: least('heapBytes') };
+  return { reads: least('reads'), writes: least('writes') };
 }
 
 function costBetween(first: Counts, last: Counts, share: number): Counts {
   return {
     reads: (last.reads - first.reads) / share,
     writes: (last.writes - first.writes) / share,
-    heapBytes: (last.heapBytes - first.heapBytes) / share,
   };
 }
 
 /** Counts calls of `fdatasync` from now on; undefined, and the test is skipped, where that is not allowed. */
 async function countingSyncs(
   context: TestContext,
-  nodes: readonly CountedNode[],
+  pids: readonly number[],
 ): Promise<{ readonly end: () => Promise<number> } | undefined> {
-  const processes = nodes.flatMap((node) => ['-p', String(node.pid)]);
+  const processes = pids.flatMap((pid) => ['-p', String(pid)]);
   const strace = spawn('strace', ['-f', '-e', 'trace=fdatasync', '-e', 'signal=none', ...processes], {
     stdio: ['ignore', 'ignore', 'pipe'],
   });
@@ -170,7 +162,7 @@ async function countingSyncs(
     .catch(() => undefined)
     .finally(() => (hasExited = true));
   const attachedTo = (): number => output.match(/^strace: Process \d+ attached/gm)?.length ?? 0;
-  while (!hasExited && attachedTo() < nodes.length) await sleep(20);
+  while (!hasExited && attachedTo() < pids.length) await sleep(20);
   if (hasExited) {
     context.skip(
       withoutProgram('strace') || unsupported(`strace cannot attach: ${output.trim().split('\n').at(-1)}`),
