@@ -234,4 +234,12 @@ export const repairMutations: readonly Mutation[] = [
     replace: 'fetchedCount > 0',
     tests: ['src/replica/repair/anti-entropy.test.ts'],
   },
+  {
+    name: 'shared-hash-follows-writes',
+    guarantee: "a heartbeat's Merkle hash covers the writes since the previous heartbeat",
+    file: 'src/replica/repair/anti-entropy.ts',
+    find: 'known?.revision === revision',
+    replace: 'known !== undefined',
+    tests: ['src/replica/repair/anti-entropy.test.ts'],
+  },
 ];

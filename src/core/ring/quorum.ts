@@ -68,7 +68,8 @@ export function voteWeight(
 
 /** Counts the owners that satisfy a predicate in each set, and returns the smaller count. */
 export function countJointly({ before, after }: ReplicaSet, predicate: (replica: NodeId) => boolean): number {
-  return Math.min(before.filter(predicate).length, after.filter(predicate).length);
+  const beforeCount = before.filter(predicate).length;
+  return after === before ? beforeCount : Math.min(beforeCount, after.filter(predicate).length);
 }
 
 /** Counts the replies to a batch of requests that are sent to the same owners. `index` is a request's position in the batch. */

@@ -37,10 +37,11 @@ export interface ReadinessOptions {
 }
 
 export function computeReadiness(options: ReadinessOptions): Readiness {
-  const { config, placement, isUp, isAuthoritative, isWritable, refusal, writeRefusal, unreachableHome } =
-    options;
+  const { config, placement, isAuthoritative, isWritable, refusal, writeRefusal, unreachableHome } = options;
   const memberIds = config.members.map((member) => member.id);
-  const liveMembers = memberIds.filter(isUp);
+  const liveMembers = memberIds.filter(options.isUp);
+  const liveIds = new Set(liveMembers);
+  const isUp = (node: NodeId): boolean => liveIds.has(node);
   const writableMembers = new Set(liveMembers.filter(isWritable));
   let [authoritativeCountMin, liveReplicasMin, writableReplicasMin] = [
     config.quorum.n,

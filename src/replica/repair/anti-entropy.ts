@@ -64,6 +64,8 @@ export class AntiEntropy {
   readonly #incarnationOf: (peer: NodeId) => number | undefined;
   readonly #throttle: AntiEntropyThrottle;
   readonly #syncStates = new Map<NodeId, PeerSyncState>();
+  /** Each heartbeat needs a shared hash several times, and a quiet store's does not change. */
+  readonly #sharedHashes = new Map<NodeId, { readonly revision: number; readonly hash: RangeHash }>();
   readonly #forcedSessions = new Map<NodeId, ForcedSession>();
   readonly #misplacedDataMover: MisplacedDataMover;
   readonly #corruptionRecovery: CorruptionRecovery;
@@ -154,9 +156,13 @@ export class AntiEntropy {
   sharedHash(peer: NodeId): RangeHash | undefined {
     const syncState = this.#syncStates.get(peer);
     if (syncState === undefined) return undefined;
+    const revision = this.#store.hashRevision;
+    const known = this.#sharedHashes.get(peer);
+    if (known?.revision === revision) return known.hash;
     let hash = emptyRangeHash;
     for (const partition of syncState.partitions)
       hash = addHashes(hash, this.#store.partitionHash(partition));
+    this.#sharedHashes.set(peer, { revision, hash });
     return hash;
   }
 

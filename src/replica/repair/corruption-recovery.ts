@@ -23,7 +23,7 @@ import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-cloc
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
-import { compareTokens, formatToken, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { allTokens, compareTokens, formatToken, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { equalHashes, RunningHash } from '../../core/merkle/range-hash.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
@@ -139,6 +139,7 @@ export class CorruptionRecovery {
 
   async #findCorrupt(): Promise<CorruptPartition[]> {
     const { store, nodeContext } = this.#options;
+    if ((await store.listCorrupt(allTokens, 1)).length === 0) return [];
     const { partitions: partitionCount } = nodeContext.placement;
     const corruptPartitions: CorruptPartition[] = [];
     for (const ownedPartition of this.#ownedPartitions) {

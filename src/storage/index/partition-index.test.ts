@@ -416,3 +416,27 @@ test('a loaded or recounted table has the range hash of its slots', () => {
     assert.deepEqual(each.hashUpTo(upToMs, Infinity)?.hash, ofSlots.snapshot());
   }
 });
+
+test('every change of the Merkle hash raises the counter, and a read does not', () => {
+  const hashChanges = { count: 0 };
+  const index = new PartitionIndex({ partitionBits: 0, hashChanges });
+  const token = { high: 1, low: 2 };
+  const changes = [
+    () => index.insert(entryFor(token)),
+    () => index.replace(index.find(token), entryFor(token, { counter: 8 })),
+    () => index.markCorrupt(index.find(token)),
+    () => index.replace(index.find(token), entryFor(token)),
+    () => index.removeAt(index.find(token)),
+    () => index.insert(entryFor(token)),
+    () => index.loadSorted(new Uint32Array(0), 0),
+  ];
+  for (const change of changes) {
+    const { count } = hashChanges;
+    const { hash } = index;
+    walk(index);
+    assert.equal(hashChanges.count, count);
+    change();
+    assert.notDeepEqual(index.hash, hash);
+    assert.ok(hashChanges.count > count, String(change));
+  }
+});

@@ -54,6 +54,11 @@ import {
 
 export type { SlotEntry } from './index-slot.ts';
 
+/** Shared by several tables. Each raises it whenever its Merkle hash may have changed. */
+export interface ChangeCounter {
+  count: number;
+}
+
 /** The load factor above which a table grows. In a fuller table, runs of occupied slots quickly get long, which slows down inserts. */
 const loadFactorMax = 0.85;
 /**
@@ -79,6 +84,7 @@ const scratchSlot = new Uint32Array(slotWords);
  * `markCorrupt` do not change them.
  */
 export class PartitionIndex {
+  readonly #hashChanges: ChangeCounter;
   readonly #partitionBits: number;
   readonly #listener: SlotListener | undefined;
   readonly #growthPhase: number;
@@ -102,11 +108,13 @@ export class PartitionIndex {
     readonly partitionBits: number;
     readonly phase?: number;
     readonly listener?: SlotListener | undefined;
+    readonly hashChanges?: ChangeCounter;
   }) {
     assert(options.partitionBits >= 0 && options.partitionBits <= 16, 'partitionBits must be 0 to 16');
     this.#partitionBits = options.partitionBits;
     this.#growthPhase = options.phase ?? 0;
     this.#listener = options.listener;
+    this.#hashChanges = options.hashChanges ?? { count: 0 };
   }
 
   get count(): number {
@@ -149,7 +157,8 @@ export class PartitionIndex {
 
   /** Like `find`, but takes the token from the encoded slot at `slots[sourceStart]`. */
   findWords(slots: Uint32Array, sourceStart: number): number {
-    const [high, low] = [slots[sourceStart] ?? outOfRange(), slots[sourceStart + 1] ?? outOfRange()];
+    const high = slots[sourceStart] ?? outOfRange();
+    const low = slots[sourceStart + 1] ?? outOfRange();
     const slotStart = this.#lowerBound(high, low);
     return this.#hasToken(slotStart, high, low) ? slotStart / slotWords : -1;
   }
@@ -180,7 +189,8 @@ export class PartitionIndex {
 
   /** Like `insert`, but takes the encoded slot at `slots[sourceStart]`. */
   insertWords(slots: Uint32Array, sourceStart: number): number {
-    const [high, low] = [slots[sourceStart] ?? outOfRange(), slots[sourceStart + 1] ?? outOfRange()];
+    const high = slots[sourceStart] ?? outOfRange();
+    const low = slots[sourceStart + 1] ?? outOfRange();
     let slotStart = this.#lowerBound(high, low);
     const isSkewed =
       slotStart - this.#homeOffset(high, low) > displacementMax * slotWords && this.#canEnlarge();
@@ -305,6 +315,7 @@ export class PartitionIndex {
   /** Recomputes the Merkle hash from all slots. Returns whether the previous hash was correct. */
   recomputeHash(): boolean {
     const previousHash = this.#hash.snapshot();
+    this.#hashChanges.count++;
     this.#hash.clear();
     this.#corruptCount = 0;
     for (let slotStart = 0; slotStart < this.#words.length; slotStart += slotWords) {
@@ -427,11 +438,13 @@ export class PartitionIndex {
   }
 
   #addToHash(slotStart: number): void {
+    this.#hashChanges.count++;
     if ((this.#word(slotStart + 7) & corruptFlag) === 0) this.#hash.addWords(this.#words, slotStart);
     else this.#corruptCount++;
   }
 
   #removeFromHash(slotStart: number): void {
+    this.#hashChanges.count++;
     if ((this.#word(slotStart + 7) & corruptFlag) === 0) this.#hash.subtractWords(this.#words, slotStart);
     else this.#corruptCount--;
   }
