@@ -6,6 +6,9 @@
  * timer fires or is cancelled, so the garbage collector can free the callback.
  */
 
+// The global `performance` is a getter, which would run at each reading of the clock.
+import { performance } from 'node:perf_hooks';
+
 /** The monotonic time and the timers of the runtime. Tests supply their own, to control when timers fire. */
 export interface TimeSource {
   now(): number;

@@ -41,8 +41,8 @@ export const doublewriteMutations: readonly Mutation[] = [
     name: 'copy-is-masked',
     guarantee: 'a copy is never replayed in place of the log',
     file: 'src/storage/log/doublewrite.ts',
-    find: 'const word = markWord[0] ?? 0;',
-    replace: 'const word = 0;',
+    find: 'return word[0] ?? 0;',
+    replace: 'return 0;',
     tests,
   },
   {

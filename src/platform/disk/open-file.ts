@@ -108,23 +108,16 @@ export class OpenFile implements DiskFile {
 
   write(chunks: readonly Uint8Array[], position: number): Promise<void> {
     const singleChunk = chunks.length === 1 ? chunks[0] : undefined;
-    const describe = (): string => `write at offset ${position} of ${this.#fullPath}`;
     const isSmall = singleChunk !== undefined && singleChunk.length <= networkLimits.synchronousWriteBytesMax;
-    if (!isSmall)
-      return this.#runOperation('write', () => writeFully(this.#writeSome, chunks, position), describe);
+    if (!isSmall) return this.#writeInThreadPool(chunks, position);
     // A small write into the page cache takes a few microseconds. Handing it to another thread would take longer.
     if (this.#closePromise !== undefined) return Promise.reject(closedFileError('write', this.#fullPath));
     try {
       const bytesWritten = writeSync(this.#descriptor, singleChunk, 0, singleChunk.length, position);
       if (bytesWritten === singleChunk.length) return done;
-      const rest = [singleChunk.subarray(bytesWritten)];
-      return this.#runOperation(
-        'write',
-        () => writeFully(this.#writeSome, rest, position + bytesWritten),
-        describe,
-      );
+      return this.#writeInThreadPool([singleChunk.subarray(bytesWritten)], position + bytesWritten);
     } catch (cause) {
-      return Promise.reject(diskError('write', describe(), cause));
+      return Promise.reject(diskError('write', this.#describeWrite(position), cause));
     }
   }
 
@@ -166,6 +159,11 @@ export class OpenFile implements DiskFile {
     }
   }
 
+  #writeInThreadPool(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    const body = (): Promise<void> => writeFully(this.#writeSome, chunks, position);
+    return this.#runOperation('write', body, () => this.#describeWrite(position));
+  }
+
   #fstat(): Promise<Stats> {
     const body = (): Promise<Stats> => fromCallback((done) => fstat(this.#descriptor, done));
     return this.#runOperation('read', body, () => `stat ${this.#fullPath}`);
@@ -191,6 +189,10 @@ export class OpenFile implements DiskFile {
   #onOperationDone(): void {
     this.#operationsInFlight--;
     if (this.#operationsInFlight === 0) this.#onIdle?.();
+  }
+
+  #describeWrite(position: number): string {
+    return `write at offset ${position} of ${this.#fullPath}`;
   }
 
   #describeRead(target: Uint8Array, position: number): string {

@@ -56,6 +56,7 @@ export class CacheCutoffs {
 
   /** The label of the longest known prefix that matches a key; empty if none matches. */
   cacheLabel(key: KeyBytes): string {
+    if (this.#caches.length === 0) return '';
     // Internal keys, such as the key that stores Redis function libraries, are never evicted.
     for (const { bytes, label } of this.#caches)
       if (startsWith(key, bytes)) return isInternalKey(key) ? '' : label;

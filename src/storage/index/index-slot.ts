@@ -217,7 +217,8 @@ export function isIntactAndOlder(
   other: Uint32Array,
   otherStart: number,
 ): boolean {
-  const [storedTime, time] = [stored[storedStart + 2] ?? outOfRange(), other[otherStart + 2] ?? outOfRange()];
+  const storedTime = stored[storedStart + 2] ?? outOfRange();
+  const time = other[otherStart + 2] ?? outOfRange();
   const isEarlier =
     storedTime < time ||
     (storedTime === time &&

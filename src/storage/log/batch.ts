@@ -176,7 +176,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
       }
     }
     const end = this.#usedBytes + paddingBytes;
-    buffer.fill(0, this.#usedBytes, end);
+    if (paddingBytes > 0) buffer.fill(0, this.#usedBytes, end);
     if (chunkStart < end) chunks.push(buffer.subarray(chunkStart, end));
     writeUint32(buffer, 20, this.#checksum(buffer, checksum, checksummedEnd, this.#usedBytes));
     return chunks;
@@ -191,7 +191,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
 
   settle(error: Error | undefined): void {
     this.failure = error;
-    for (const waiter of this.#waiters.splice(0)) waiter(error);
+    if (this.#waiters.length > 0) for (const waiter of this.#waiters.splice(0)) waiter(error);
   }
 
   #reserve(bytes: number): void {

@@ -87,12 +87,8 @@ export function encodeBuffer(
 ): Uint8Array {
   const { batchMark, sequence, slotBytes } = layout;
   const bytes = new Uint8Array(firstBatchOffset(slotBytes) - segmentHeaderBytes);
-  const content = new Uint8Array(contentBytesMax(slotBytes));
-  writeContentHeader(content, { batchMark, durableEnd, copyBytes: 0 }, checksum);
-  for (const slot of [0, 1]) {
-    const pages = bytes.subarray(slotOffset(slotBytes, slot) - segmentHeaderBytes);
-    encodePages({ content, pages }, layout, checksum);
-  }
+  const pages = new SlotEncoder(layout, checksum).encodeEmptySlot(durableEnd);
+  for (const slot of [0, 1]) bytes.set(pages, slotOffset(slotBytes, slot) - segmentHeaderBytes);
   const writeEmptyBatch = (offset: number, payloadBytes: number): void => {
     writeBatchHeader(bytes, offset, { batchMark, payloadBytes, entryCount: 0, sequence });
     writeUint32(bytes, offset + 20, batchChecksum(bytes, offset, payloadBytes, checksum));
@@ -115,7 +111,9 @@ export function decodeSlot(
   const content = new Uint8Array(contentBytesMax(slotBytes));
   for (let page = 0; page * pageBytes < slotBytes; page++)
     content.set(pages.subarray(page * pageBytes, page * pageBytes + partBytes), page * partBytes);
-  mask(content, batchMark);
+  const words = new Int32Array(content.buffer);
+  const mask = toMachineWord(batchMark);
+  words.set(words.map((word) => word ^ mask));
   const end = contentHeaderBytes + readUint32(content, 8);
   if (end > content.length || readUint32(content, 0) !== checksum(content, batchMark, 4, end))
     return undefined;
@@ -129,11 +127,9 @@ export function decodeSlot(
 /** Writes the slots of the segment that is being appended to. */
 export class DoublewriteBuffer {
   readonly #file: DiskFile;
-  readonly #layout: BufferLayout;
-  readonly #checksum: Checksum;
-  readonly #content: Uint8Array;
-  readonly #pages: Uint8Array;
-  /** The range of the file that was written since the last commit. `#content` holds its bytes, if they fit. */
+  readonly #slotBytes: number;
+  readonly #encoder: SlotEncoder;
+  /** The range of the file that was written since the last commit. The encoder holds its bytes, if they fit. */
   #start = 0;
   #end = 0;
   #nextSlot = 0;
@@ -142,18 +138,17 @@ export class DoublewriteBuffer {
 
   constructor(options: BufferLayout & { readonly file: DiskFile; readonly checksum: Checksum }) {
     this.#file = options.file;
-    this.#layout = options;
-    this.#checksum = options.checksum;
-    this.#content = new Uint8Array(contentBytesMax(options.slotBytes));
-    this.#pages = new Uint8Array(options.slotBytes);
+    this.#slotBytes = options.slotBytes;
+    this.#encoder = new SlotEncoder(options, options.checksum);
   }
 
   /** Notes that a batch has been written to the file at `position`. */
   stage(position: number, chunks: readonly Uint8Array[]): void {
     if (position !== this.#end) this.#start = this.#end = position;
+    const { copy } = this.#encoder;
     for (const chunk of chunks) {
-      const offset = contentHeaderBytes + this.#end - this.#start;
-      if (offset + chunk.length <= this.#content.length) this.#content.set(chunk, offset);
+      const offset = this.#end - this.#start;
+      if (offset + chunk.length <= copy.length) copy.set(chunk, offset);
       this.#end += chunk.length;
     }
   }
@@ -165,7 +160,7 @@ export class DoublewriteBuffer {
   async commit(durableEnd: number, fsync: () => Promise<void>): Promise<void> {
     const end = this.#end;
     const copyBytes = end - durableEnd;
-    const hasCopy = this.#start === durableEnd && contentHeaderBytes + copyBytes <= this.#content.length;
+    const hasCopy = this.#start === durableEnd && copyBytes <= this.#encoder.copy.length;
     this.#start = end;
     this.#lastSlot = this.#nextSlot;
     if (!hasCopy) await fsync();
@@ -180,56 +175,82 @@ export class DoublewriteBuffer {
     return this.#writeSlot({ durableEnd, copyBytes: 0 });
   }
 
-  #writeSlot({ durableEnd, copyBytes }: Omit<ContentHeader, 'batchMark'>): Promise<void> {
-    const { batchMark, slotBytes } = this.#layout;
-    writeContentHeader(this.#content, { batchMark, durableEnd, copyBytes }, this.#checksum);
-    const content = this.#content.subarray(0, contentHeaderBytes + copyBytes);
-    const pages = encodePages({ content, pages: this.#pages }, this.#layout, this.#checksum);
-    return this.#file.write([pages], slotOffset(slotBytes, this.#nextSlot));
+  #writeSlot(header: ContentHeader): Promise<void> {
+    return this.#file.write([this.#encoder.encode(header)], slotOffset(this.#slotBytes, this.#nextSlot));
   }
 }
 
 interface ContentHeader {
-  readonly batchMark: number;
   readonly durableEnd: number;
   readonly copyBytes: number;
 }
 
-function writeContentHeader(content: Uint8Array, header: ContentHeader, checksum: Checksum): void {
-  writeUint32(content, 4, header.durableEnd);
-  writeUint32(content, 8, header.copyBytes);
-  writeUint32(content, 0, checksum(content, header.batchMark, 4, contentHeaderBytes + header.copyBytes));
-}
+/** Encodes the slots of one segment. Each result is valid until the next call. */
+class SlotEncoder {
+  /** The caller puts the bytes that it copies from the segment here. */
+  readonly copy: Uint8Array;
+  readonly #batchMark: number;
+  readonly #checksum: Checksum;
+  readonly #content: Uint8Array;
+  readonly #contentWords: Int32Array;
+  readonly #pages: Uint8Array;
+  /** A `DataView` would take ten times as long for each word until it is optimized. */
+  readonly #pageWords: Int32Array;
+  readonly #pageView: DataView;
+  readonly #mask: number;
 
-/** Spreads `content` over whole pages at the start of `pages`, and returns those pages. */
-function encodePages(
-  { content, pages }: { readonly content: Uint8Array; readonly pages: Uint8Array },
-  { batchMark, slotBytes }: BufferLayout,
-  checksum: Checksum,
-): Uint8Array {
-  const pageBytes = pageBytesOf(slotBytes);
-  const partBytes = pageBytes - pageChecksumBytes;
-  const view = new DataView(pages.buffer, pages.byteOffset);
-  let offset = 0;
-  for (let start = 0; start < content.length; start += partBytes, offset += pageBytes) {
-    const part = content.subarray(start, start + partBytes);
-    pages.set(part, offset);
-    mask(pages.subarray(offset, offset + 4 * Math.ceil(part.length / 4)), batchMark);
-    view.setUint32(offset + partBytes, checksum(pages, 0, offset, offset + partBytes), true);
+  constructor({ batchMark, slotBytes }: BufferLayout, checksum: Checksum) {
+    this.#batchMark = batchMark;
+    this.#mask = toMachineWord(batchMark);
+    this.#checksum = checksum;
+    this.#content = new Uint8Array(contentBytesMax(slotBytes));
+    this.#contentWords = new Int32Array(this.#content.buffer);
+    this.copy = this.#content.subarray(contentHeaderBytes);
+    this.#pages = new Uint8Array(slotBytes);
+    this.#pageWords = new Int32Array(this.#pages.buffer);
+    this.#pageView = new DataView(this.#pages.buffer);
   }
-  return pages.subarray(0, offset);
+
+  /** Returns only the pages that the content needs. */
+  encode(header: ContentHeader): Uint8Array {
+    this.#writeHeader(header);
+    return this.#encodePages(contentHeaderBytes + header.copyBytes);
+  }
+
+  /** Returns all pages of a slot that has no copy. */
+  encodeEmptySlot(durableEnd: number): Uint8Array {
+    this.#writeHeader({ durableEnd, copyBytes: 0 });
+    return this.#encodePages(this.#content.length);
+  }
+
+  #writeHeader({ durableEnd, copyBytes }: ContentHeader): void {
+    const content = this.#content;
+    writeUint32(content, 4, durableEnd);
+    writeUint32(content, 8, copyBytes);
+    writeUint32(content, 0, this.#checksum(content, this.#batchMark, 4, contentHeaderBytes + copyBytes));
+  }
+
+  /** Masks the content, and spreads it over whole pages. */
+  #encodePages(contentBytes: number): Uint8Array {
+    const pageBytes = pageBytesOf(this.#pages.length);
+    const partBytes = pageBytes - pageChecksumBytes;
+    let offset = 0;
+    for (let start = 0; start < contentBytes; start += partBytes, offset += pageBytes) {
+      const endWord = (Math.min(start + partBytes, contentBytes) + 3) >> 2;
+      for (let from = start >> 2, to = offset >> 2; from < endWord; from++, to++)
+        this.#pageWords[to] = (this.#contentWords[from] ?? 0) ^ this.#mask;
+      const pageChecksum = this.#checksum(this.#pages, 0, offset, offset + partBytes);
+      this.#pageView.setUint32(offset + partBytes, pageChecksum, true);
+    }
+    return this.#pages.subarray(0, offset);
+  }
 }
 
 /** The batch mark as a word in the machine's byte order. */
-const markWord = new Int32Array(1);
-const markBytes = new Uint8Array(markWord.buffer);
-
-/** XORs each word of `bytes`, which must be aligned, with the batch mark. A `DataView` would take ten times as long until it is optimized. */
-function mask(bytes: Uint8Array, batchMark: number): void {
-  writeUint32(markBytes, 0, batchMark);
-  const word = markWord[0] ?? 0;
-  const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
-  for (let index = 0; index < words.length; index++) words[index] = (words[index] ?? 0) ^ word;
+function toMachineWord(batchMark: number): number {
+  const word = new Int32Array(1);
+  writeUint32(new Uint8Array(word.buffer), 0, batchMark);
+  return word[0] ?? 0;
 }
 
 function pageBytesOf(slotBytes: number): number {

@@ -113,7 +113,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     let startBytes = firstBatch.bytes;
     const nextBatch = (fullBatch: Batch<Entry, Rows>): Batch<Entry, Rows> => {
       this.#onAppended(fullBatch, startBytes);
-      const next = this.#insertBatch(this.#queue.length);
+      const next = this.#appendBatch();
       if (run.pages !== undefined) next.dependency = fullBatch;
       startBytes = next.bytes;
       return next;
@@ -181,15 +181,27 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     const bytesMax = Math.min(limits.batchBytesMax, this.#segmentCapacity);
     const previous = index === 0 ? undefined : this.#queue[index - 1];
     if (previous instanceof Batch && previous.canFit(length, bytesMax)) return previous;
-    return this.#insertBatch(index);
+    return index === this.#queue.length ? this.#appendBatch() : this.#insertBatch(index);
   }
 
-  #insertBatch(index: number): Batch<Entry, Rows> {
+  #createBatch(): Batch<Entry, Rows> {
     const batch = new Batch<Entry, Rows>({
       checksum: this.#options.checksum,
       buffer: this.#bufferPool.acquire(),
     });
     batch.predatesRelease = !this.#options.reserve.isInUse;
+    return batch;
+  }
+
+  #appendBatch(): Batch<Entry, Rows> {
+    const batch = this.#createBatch();
+    this.#queue.push(batch);
+    return batch;
+  }
+
+  /** Queues a batch that overtakes those from `index` on. */
+  #insertBatch(index: number): Batch<Entry, Rows> {
+    const batch = this.#createBatch();
     for (const queuedItem of this.#queue.slice(index))
       if (queuedItem instanceof Batch) queuedItem.overtakenCount++;
     this.#queue.splice(index, 0, batch);
@@ -220,20 +232,20 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
    * Processes the next item in the queue. This method and the methods it calls avoid `async`: a batch often holds only a few writes, so the
    * promises would cost more than the writes.
    */
-  #runNext(): void {
+  readonly #runNext = (): void => {
     const next = this.#queue.shift();
     if (next === undefined) {
       this.#isRunning = false;
-      for (const resolve of this.#drainWaiters.splice(0)) resolve();
+      if (this.#drainWaiters.length > 0) for (const resolve of this.#drainWaiters.splice(0)) resolve();
     } else if (next instanceof Batch) {
       this.#commit(next);
     } else {
       void next().then(() => this.#runNextLater());
     }
-  }
+  };
 
   #runNextLater(): void {
-    this.#options.clock.setImmediate(() => this.#runNext());
+    this.#options.clock.setImmediate(this.#runNext);
   }
 
   #commit(batch: Batch<Entry, Rows>): void {
@@ -275,7 +287,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     // Clients that just received a reply may write again in this tick. Waiting lets those writes share the next fsync.
     const isSlow = this.#options.syncsEachBatch && this.#meanWriteMs >= storageLimits.commitDelayWriteMsMin;
     if (isSlow && this.#hasConcurrentWriters(batch)) {
-      this.#options.clock.startTimer(storageLimits.commitDelayMs, () => this.#runNext());
+      this.#options.clock.startTimer(storageLimits.commitDelayMs, this.#runNext);
     } else {
       this.#runNextLater();
     }

@@ -152,8 +152,7 @@ export class LogWriter {
     try {
       await segment.file.write(chunks, offset);
       isWritten = true;
-      const lastChunk = chunks.pop();
-      if (lastChunk !== undefined) chunks.push(lastChunk.subarray(0, lastChunk.length - padding));
+      if (padding > 0) dropPadding(chunks, padding);
       this.#doublewriteOf(segment).stage(offset, chunks);
       if (this.#options.durability.mode === 'always') await this.#commit(segment, offset + batch.bytes);
       else this.#syncLater();
@@ -515,6 +514,11 @@ export class LogWriter {
     if (state === 'open') observer.log('info', 'log.writable', 'the disk accepts writes again');
     else observer.log('error', `log.${state}`, `writes are refused: ${reason}`);
   }
+}
+
+function dropPadding(chunks: Uint8Array[], paddingBytes: number): void {
+  const lastChunk = chunks.pop();
+  if (lastChunk !== undefined) chunks.push(lastChunk.subarray(0, lastChunk.length - paddingBytes));
 }
 
 /** The file offset of a segment's next batch. */
