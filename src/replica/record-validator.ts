@@ -159,8 +159,8 @@ export class RecordValidator {
    * that would drop all of the group's keys, so the write is refused until a Paxos round has chosen between the two versions.
    */
   #checkPreservesGroup(record: StoredRecord): void {
-    if (!this.#groupKeys.isGroupRecordKey(record) || !this.#replica.hasConsensusVersion(record.token)) return;
     if (this.#isAuthoritative(partitionOf(record.token, this.#placement.partitions))) return;
+    if (!this.#groupKeys.isGroupRecordKey(record) || !this.#replica.hasConsensusVersion(record.token)) return;
     throw new StoreError(
       'NOT_READY',
       `${this.#config.id} is being rebuilt, so it does not let a write replace a key group of the same name. The rebuild continues once the key's other replicas are up and have resolved the conflict`,

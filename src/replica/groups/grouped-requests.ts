@@ -49,12 +49,14 @@ export class GroupedRequests implements ClientRequests {
   }
 
   get(reads: readonly ReadRequest[]): void {
+    if (!this.#hasGroupedKey(reads)) return this.#options.nextLayer().get(reads);
     const { ungrouped, groupBatches } = this.#split(reads, ({ options }) => hasCustomOptions(options));
     if (ungrouped.length > 0) this.#options.nextLayer().get(ungrouped);
     for (const { requests } of groupBatches) void this.#serveReads(requests);
   }
 
   put(writes: readonly WriteRequest[]): void {
+    if (!this.#hasGroupedKey(writes)) return this.#options.nextLayer().put(writes);
     const { ungrouped, groupBatches } = this.#split(writes, () => false);
     if (ungrouped.length > 0) this.#options.nextLayer().put(ungrouped);
     for (const { groupKey, requests } of groupBatches) this.#options.writes.add(groupKey, requests);
@@ -64,12 +66,17 @@ export class GroupedRequests implements ClientRequests {
     this.#options.nextLayer().flushAfter(work);
   }
 
+  #hasGroupedKey(requests: readonly ClientRequest<never>[]): boolean {
+    return (
+      this.#options.keys.hasGroups && requests.some((request) => this.#options.groupOf(request) !== undefined)
+    );
+  }
+
   /** Splits requests into one batch per key group, and `ungrouped` for ungrouped keys. A request that matches `needsOwnBatch` gets its own batch. */
   #split<Request extends ClientRequest<never>>(
     requests: readonly Request[],
     needsOwnBatch: (request: Request) => boolean,
   ): { readonly ungrouped: readonly Request[]; readonly groupBatches: Iterable<GroupBatch<Request>> } {
-    if (!this.#options.keys.hasGroups) return { ungrouped: requests, groupBatches: [] };
     const groupBatches = new Map<string, GroupBatch<Request>>();
     const ungrouped = requests.filter((request, index) => {
       const groupKey = this.#options.groupOf(request);

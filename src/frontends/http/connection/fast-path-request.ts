@@ -65,13 +65,6 @@ const allowedHeaders: ReadonlySet<string> = new Set([
   'x-unless-newer-than',
 ]);
 
-const methodsByPrefix = [
-  ['GET /kv/', 'GET'],
-  ['PUT /kv/', 'PUT'],
-  ['DELETE /kv/', 'DELETE'],
-  ['POST /kv/', 'POST'],
-] as const;
-
 /** Parses fast-path requests. Each connection needs its own reader, because the reader caches the last header block. */
 export class FastPathRequestReader {
   #headerBlock = '';
@@ -125,6 +118,8 @@ export class FastPathRequestReader {
 }
 
 function parseMethod(head: string): FastPathRequest['method'] | undefined {
-  for (const [prefix, method] of methodsByPrefix) if (head.startsWith(prefix)) return method;
-  return undefined;
+  if (head.startsWith('GET /kv/')) return 'GET';
+  if (head.startsWith('PUT /kv/')) return 'PUT';
+  if (head.startsWith('DELETE /kv/')) return 'DELETE';
+  return head.startsWith('POST /kv/') ? 'POST' : undefined;
 }

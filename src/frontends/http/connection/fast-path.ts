@@ -56,6 +56,7 @@ export class FastPathConnection {
   #bodyBytes = 0;
   /** Whether the client has half-closed the connection, so that no further request will arrive. */
   #isHalfClosed = false;
+  #remoteAddress = '';
   #lastUsedMs = Date.now();
   readonly #keepAliveHeaders: string;
 
@@ -79,7 +80,7 @@ export class FastPathConnection {
   }
 
   get remoteAddress(): string {
-    return unmapIpv4(this.#socket.remoteAddress ?? '');
+    return (this.#remoteAddress ||= unmapIpv4(this.#socket.remoteAddress ?? ''));
   }
 
   get giveUpSignal(): AbortSignal {

@@ -158,7 +158,8 @@ export class StallDetector {
   }
 
   #checkForStall(): void {
-    const [nowMs, wallMs] = [this.#clock.monotonicNow(), this.#clock.wallNow()];
+    const nowMs = this.#clock.monotonicNow();
+    const wallMs = this.#clock.wallNow();
     const gapMs = Math.max(nowMs - this.#lastSeenMs, wallMs - this.#lastSeenWallMs);
     this.#lastSeenMs = nowMs;
     this.#lastSeenWallMs = wallMs;

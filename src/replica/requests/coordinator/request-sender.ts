@@ -287,11 +287,14 @@ export class RequestSender {
       if (originalDot === undefined) batch[0]?.options?.onDotAssigned?.(dot);
       const isLww = ({ contentType }: WriteRequest): boolean => contentType !== siblingsContentType;
       if (batch.some((write) => siblingKeys.has(write) && isLww(write))) siblingKeys.recordLwwWrite();
+      const { w, strict, timeoutMs } = this.#resolveSettings(batch[0]?.options, waitedMs);
       coordinateWrites(withSpan(nodeContext, batch[0]?.span), {
         run: encodeRun(isImported ? this.#withWriteTimes(batch) : batch, dot, checksum),
         writes: batch,
         replicaSet,
-        ...this.#resolveSettings(batch[0]?.options, waitedMs),
+        w,
+        strict,
+        timeoutMs,
         timestampAgeMs: isImported ? Math.max(0, nodeClock.wallNow - dot.wallMs) : ageMs,
         isRestarted: isImported || originalDot !== undefined,
         writeOrder: this.#writeOrder,
@@ -407,14 +410,13 @@ export class RequestSender {
   #allocateDot(writes: readonly WriteRequest[], arrival: ArrivalTimestamps | undefined): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
     const { originalVersion, context: replacedDot } = writes[0]?.options ?? {};
-    const nowMs = nodeClock.wallNow;
-    const isRewrite =
-      originalVersion !== undefined &&
-      replacedDot !== undefined &&
-      compareDots(originalVersion, replacedDot) === 0;
-    if (originalVersion !== undefined && (isRewrite || originalVersion.wallMs <= nowMs)) {
-      const beforeMs = nowMs - inFlightMsMax(config.timing);
-      return chooseImportedDot(originalVersion, { stored: replacedDot, beforeMs, actor: this.#actor });
+    if (originalVersion !== undefined) {
+      const nowMs = nodeClock.wallNow;
+      const isRewrite = replacedDot !== undefined && compareDots(originalVersion, replacedDot) === 0;
+      if (isRewrite || originalVersion.wallMs <= nowMs) {
+        const beforeMs = nowMs - inFlightMsMax(config.timing);
+        return chooseImportedDot(originalVersion, { stored: replacedDot, beforeMs, actor: this.#actor });
+      }
     }
     if (arrival !== undefined) {
       const counter = arrival.first.counter + arrival.usedCount;
