@@ -7,7 +7,7 @@ import type { Work } from './work.ts';
 
 export const idleTitle = 'an idle second';
 /** A multiple of the intervals of the frequent background tasks. */
-const idleSeconds = 20;
+const idleSeconds = 10;
 
 /** Returns the work of the sources in the folder `checkout`, by the title of the load. */
 export async function countWork(checkout: string): Promise<Map<string, Work>> {
@@ -32,7 +32,7 @@ async function countLoad(cluster: ProbedCluster, load: Load): Promise<Work> {
     }
   };
   try {
-    const [warmUpPackets, packets] = load.pipeline === 1 ? [2 * keyCount, keyCount] : [32, 8];
+    const [warmUpPackets, packets] = load.pipeline === 1 ? [2 * keyCount, keyCount] : [16, 4];
     await send(warmUpPackets);
     return await cluster.count(packets * load.pipeline, () => send(packets));
   } finally {

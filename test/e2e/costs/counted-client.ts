@@ -2,6 +2,7 @@
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import { waitTimeoutMs } from '../wait-timeout.ts';
 import type { Load } from './loads.ts';
 
 /** Requests go to this many keys in turn. */
@@ -19,6 +20,8 @@ export class CountedClient {
     this.#socket = socket;
     this.#load = load;
     socket.setNoDelay(true);
+    // On manual time, a request that waits for a timer is never answered.
+    socket.setTimeout(waitTimeoutMs, () => socket.destroy());
     socket.setEncoding('latin1').on('data', (text: string) => {
       this.#received += text;
       this.#onReceived();
@@ -47,7 +50,7 @@ export class CountedClient {
       this.#socket.write(text, 'latin1');
       while ((this.#received.match(reply)?.length ?? 0) < pipeline) {
         if (/^(-|\$-1|:0|HTTP\S+ [3-5])/m.test(this.#received)) throw new Error(this.#received);
-        if (this.#isClosed) throw new Error('the node has closed the connection');
+        if (this.#isClosed) throw new Error(`no reply to ${this.#load.title}`);
         await new Promise<void>((resolve) => (this.#onReceived = resolve));
       }
       this.#received = '';

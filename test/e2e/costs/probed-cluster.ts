@@ -60,7 +60,7 @@ export class ProbedCluster {
     const settings = { groups: ['{}', 'bull:'] };
     const cluster = new ProbedCluster(await TemporaryCluster.create({ nodes: 3, settings }), checkout);
     try {
-      await cluster.passTimeUntil(cluster.#waitUntilServing());
+      await cluster.#passTimeUntil(cluster.#waitUntilServing());
       await cluster.passTime(startupMs);
       return cluster;
     } catch (error) {
@@ -81,7 +81,7 @@ export class ProbedCluster {
   }
 
   /** Lets time pass, no faster than real time, for something that may wait for a timer. */
-  async passTimeUntil(pending: Promise<void>): Promise<void> {
+  async #passTimeUntil(pending: Promise<void>): Promise<void> {
     while (await Promise.race([pending, sleep(timeStepMs, true)])) await this.passTime(timeStepMs);
   }
 
