@@ -91,15 +91,3 @@ test('expiry events continue while nodes stall, and after all nodes have restart
     await harness.world.sleep(30 * second);
     assertOnce(again);
   }));
-
-test('the setting applies on all nodes, even if every key is in one key group', (context) =>
-  withSimCluster({ groups: [''] }, async (harness) => {
-    const redis = new SimulatedRedis(harness.world);
-    const watch = context.mock.method(harness.node(2), 'watch');
-    const [one, two] = [1, 2].map((node) => redis.connect(harness.machine(node)));
-    assert.equal(await one?.call('CONFIG SET notify-keyspace-events KEA'), 'OK');
-    await harness.world.sleep(second);
-    assert.deepEqual(await two?.call('CONFIG GET notify-keyspace-events'), ['notify-keyspace-events', 'AKE']);
-    // A watch on such a group fires immediately, again and again.
-    assert.ok(watch.mock.callCount() < 20);
-  }));

@@ -4,10 +4,14 @@
  *
  * A notification is sent once the write has taken effect. Like any pub/sub message, it may be lost. The setting `notify-keyspace-events` is
  * stored in an internal key, so it applies on all nodes and survives restarts.
+ *
+ * Each node watches that key, unless it is in the catch-all key group, where every write of the cluster would fire the watch. There, a
+ * change is announced on an internal channel, and the nodes also poll, since a message may be lost and earlier releases send none.
  */
 
 import { limits } from '../../../core/limits.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
+import { InternalChannel } from '../../../replica/pubsub/internal-channel.ts';
 import { newestVersionOf, type WriteOutcome } from '../../../replica/requests/api/request-outcomes.ts';
 import { internalPrefix } from '../databases/database.ts';
 
@@ -31,12 +35,10 @@ function classifyEvent(event: string): string {
 }
 
 const settingKey = Buffer.concat([internalPrefix, Buffer.from('notify-keyspace-events')]);
-/** The delay before retrying a read of the setting when no quorum is available. */
-const retryMs = 1_000;
-/**
- * How long to wait before rereading the setting after the watch on its key fires. The delay limits the read rate when the key is stored in
- * one record with other keys (a key group). In that case the watch may fire immediately, and also fires when any of those keys changes.
- */
+const changeChannel = new InternalChannel<null>('event-setting');
+/** The time between reads of the setting while it cannot be watched: no quorum is available, or its key is in a key group. */
+const pollMs = 1_000;
+/** How long to wait before rereading the setting after the watch on its key fires, so that the write can reach a quorum. */
 const reloadDelayMs = 100;
 
 interface Server {
@@ -52,6 +54,9 @@ export class KeyspaceEvents {
   /** Whether any events are enabled. */
   isEnabled = false;
   #unwatch = (): void => {};
+  #unsubscribe = (): void => {};
+  /** Rises whenever the result of a read in flight must no longer be used. */
+  #generation = 0;
 
   constructor(server: Server, onFlagsSet: () => void) {
     this.#server = server;
@@ -59,19 +64,27 @@ export class KeyspaceEvents {
   }
 
   /** Loads the stored setting, and reloads it whenever a client changes it on any node. */
-  async watchSetting(): Promise<void> {
+  watchSetting(): Promise<void> {
+    this.#unsubscribe = changeChannel.subscribe(this.#server.node.messages, () => void this.#reload());
+    return this.#reload();
+  }
+
+  async #reload(): Promise<void> {
     const { node, after } = this.#server;
+    const generation = ++this.#generation;
     // Don't read without a quorum: the failure would be counted as a failed client request.
     const read = node.readiness().read ? await node.get({ key: settingKey }) : undefined;
+    if (generation !== this.#generation) return;
     this.#unwatch();
-    if (read === undefined || read.kind === 'unavailable') {
-      this.#unwatch = after(retryMs, () => void this.watchSetting());
+    const isRead = read !== undefined && read.kind !== 'unavailable';
+    if (isRead) this.flags = read.kind === 'found' ? Buffer.from(read.version.value).toString('latin1') : '';
+    if (!isRead || node.groupOf(settingKey) !== undefined) {
+      this.#unwatch = after(pollMs, () => void this.#reload());
       return;
     }
-    this.flags = read.kind === 'found' ? Buffer.from(read.version.value).toString('latin1') : '';
     let cancelTimer: (() => void) | undefined;
     const unwatch = node.watch(settingKey, newestVersionOf(read), () => {
-      cancelTimer ??= after(reloadDelayMs, () => void this.watchSetting());
+      cancelTimer ??= after(reloadDelayMs, () => void this.#reload());
     });
     this.#unwatch = () => {
       unwatch();
@@ -81,16 +94,20 @@ export class KeyspaceEvents {
 
   /** Stores the setting for all nodes. On this node it takes effect immediately. */
   async storeFlags(flags: string): Promise<WriteOutcome> {
-    const outcome = await this.#server.node.put({
+    const { node } = this.#server;
+    const outcome = await node.put({
       key: settingKey,
       value: Buffer.from(flags),
       client: undefined,
     });
     if (outcome.kind === 'stored') this.flags = flags;
+    if (node.groupOf(settingKey) !== undefined) void changeChannel.publish(node.messages, null);
     return outcome;
   }
 
   stop(): void {
+    this.#generation++;
+    this.#unsubscribe();
     this.#unwatch();
   }
 
