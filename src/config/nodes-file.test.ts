@@ -74,6 +74,7 @@ test('every optional field is read', () => {
       scrubDays: 1.5,
       redisFlush: true,
       redisTransactions: 'one-key',
+      redisUnordered: ['rl:', 'cache:'],
       upgrade: 'manual',
       engine: 'classic-level',
       durability: 'interval:25',
@@ -101,6 +102,7 @@ test('every optional field is read', () => {
   assert.deepEqual(settings.nodes[0]?.peerAddress, { host: '::1', port: 9101 });
   assert.equal(settings.redisFlush, true);
   assert.equal(settings.redisTransactions, 'one-key');
+  assert.deepEqual(settings.redisUnordered, ['rl:', 'cache:']);
   assert.match(settings.warnings.join(), /the log is now the only storage engine/);
   assert.deepEqual(settings.durability, { mode: 'interval', intervalMs: 25 });
 });
@@ -135,6 +137,18 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
     /__proto__ is not a known setting/,
   ],
   ['a field with a line break', { 'a\nb': 1 }, /\["a\\nb"\] is not a known setting/],
+  [
+    'an empty unordered prefix',
+    { redisUnordered: ['rl:', ''] },
+    /redisUnordered\[1\] is "", but must not be empty.* never for locks or queues/,
+  ],
+  [
+    'an unordered pattern',
+    { redisUnordered: ['rl:*'] },
+    /is "rl:\*", but must be a key prefix, not a pattern/,
+  ],
+  ['an unordered prefix of one database', { redisUnordered: ['@db1/rl:'] }, /must not name a database/],
+  ['unordered prefixes as text', { redisUnordered: 'rl:' }, /redisUnordered is "rl:", but must be a list/],
   ['a path as id', withNode({ id: '../x' }), /nodes\[1\]\.id is "\.\.\/x", but must be 1 to 64 letters/],
   ['an empty id', withNode({ id: '' }), /nodes\[1\]\.id is "", but must be 1 to 64 letters/],
   ['an id that is a number', withNode({ id: 2 }), /nodes\[1\]\.id is 2, but must be 1 to 64 letters/],

@@ -4,6 +4,7 @@ import type { Mutation } from './mutation.ts';
 
 const rules = 'src/frontends/redis/pipeline/order-rules.ts';
 const scheduler = 'src/frontends/redis/pipeline/scheduler.ts';
+const classification = 'src/frontends/redis/pipeline/classify-call.ts';
 const connections = ['src/frontends/redis/connection/redis-connection.test.ts'];
 const wakeOrder = ['src/frontends/redis/connection/wake-order.test.ts'];
 const scheduling = ['src/frontends/redis/pipeline/scheduler.test.ts'];
@@ -141,7 +142,7 @@ export const pipelineMutations: readonly Mutation[] = [
   {
     name: 'simulator-finds-early-scripts',
     guarantee: 'the simulator sees a script overtake an earlier write of its connection',
-    file: 'src/frontends/redis/pipeline/classify-call.ts',
+    file: classification,
     find: 'return requestKinds.orderedWrite;',
     replace: 'return script === undefined ? requestKinds.orderedWrite : requestKinds.update;',
     tests: ['src/sim/scenarios/pipelines.test.ts'],
@@ -161,5 +162,45 @@ export const pipelineMutations: readonly Mutation[] = [
     find: "return later.kind === read ? 'none' : 'start';",
     replace: "return 'none';",
     tests: ['src/frontends/redis/pipeline/scheduler.test.ts'],
+  },
+  {
+    name: 'unordered-only-listed-keys',
+    guarantee: 'the simulator sees a key without a listed prefix leave the order',
+    file: classification,
+    find: 'startsWith(keyBytes(key), prefix)',
+    replace: 'true',
+    tests: ['src/sim/scenarios/pipelines.test.ts'],
+  },
+  {
+    name: 'unordered-writes-hold-scripts',
+    guarantee: 'every other script waits for an unordered write',
+    file: rules,
+    find: 'unorderedWrite: { isWrite: true',
+    replace: 'unorderedWrite: { isWrite: false',
+    tests: scheduling,
+  },
+  {
+    name: 'unordered-transaction-has-one-key',
+    guarantee: 'a transaction on several unordered keys keeps the order of each',
+    file: classification,
+    find: 'token.low !== first.low || token.high !== first.high',
+    replace: 'false',
+    tests: wakeOrder,
+  },
+  {
+    name: 'unordered-mget-follows-writes',
+    guarantee: 'an unordered MGET sees the earlier writes of its keys',
+    file: rules,
+    find: 'includesToken(later.tokens, earlier.token)',
+    replace: 'false',
+    tests: wakeOrder,
+  },
+  {
+    name: 'unordered-mget-holds-writes',
+    guarantee: 'an unordered MGET sees no later write of its keys',
+    file: rules,
+    find: 'includesToken(earlier.tokens, later.token)',
+    replace: 'false',
+    tests: wakeOrder,
   },
 ];

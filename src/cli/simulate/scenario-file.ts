@@ -98,6 +98,7 @@ const planSchema = object({
   // In files without this field, hinted handoff is on.
   hintedHandoff: z.boolean({ error: 'must be true or false' }).default(true),
   hintBytesMax: integer(1, 1 << 30).optional(),
+  hasUnorderedKeys: z.boolean({ error: 'must be true or false' }).optional(),
   isMemoryScarce: z.boolean({ error: 'must be true or false' }).optional(),
   workload: object({
     clients: positiveCount,

@@ -27,7 +27,7 @@ const cycle = /no order explains/;
 
 function check(requests: readonly Request[], logs: Record<string, number[]> = {}): string {
   const writeOrders = new Map(Object.entries(logs).map(([key, ids]) => [key, { ids, isComplete: true }]));
-  return checkConnectionOrder({ requests: buildRequests(requests), writeOrders })
+  return checkConnectionOrder({ requests: buildRequests(requests), writeOrders, unorderedPrefixes: ['rl:'] })
     .map(({ message }) => message)
     .join('\n');
 }
@@ -55,6 +55,33 @@ for (const [earlier, later, mayOvertake] of [
     assert.equal(check([...pipeline, other(10, read('a', absent)), other(20, read('b', 2))]), '');
   });
 }
+
+test('only a request on one unordered key may overtake a write of another key, in any database', () => {
+  const overtakes = (kind: RequestKind, key: string, ...more: KeyAccess[]): string =>
+    check([command(write('a')), send(kind, write(key), ...more), other(10, read(key, 2), read('a', absent))]);
+  for (const kind of ['one-key script', 'waking write', 'transaction'] as const)
+    for (const key of ['rl:b', '@db1/rl:b']) assert.equal(overtakes(kind, key), '');
+  for (const kind of ['function', 'multi-key script'] as const) assert.match(overtakes(kind, 'rl:b'), cycle);
+  for (const kind of ['transaction', 'multi-key command'] as const)
+    assert.match(overtakes(kind, 'rl:b', write('rl:c')), cycle);
+});
+
+test('an unordered key keeps its own order, and other scripts wait for it', () => {
+  const limit = send('transaction', write('rl:a'));
+  assert.match(check([limit, limit], { 'rl:a': [2, 1] }), cycle);
+  const seen = other(10, read('b', 2), read('rl:a', absent));
+  assert.match(check([limit, send('one-key script', write('b')), seen]), cycle);
+  assert.equal(check([limit, command(write('b')), seen]), '');
+});
+
+test('an MGET of unordered keys is ordered only against the writes of those keys', () => {
+  const mget = (key: string): Request => send('multi-key command', read('rl:a', absent), read(key, absent));
+  const overtakes = (key: string): string =>
+    check([command(write('c')), mget(key), other(10, write('rl:a')), other(20, read('c', absent))]);
+  assert.equal(overtakes('rl:b'), '');
+  assert.match(overtakes('b'), cycle);
+  assert.match(check([command(write('rl:b')), mget('rl:b')]), /was not current/);
+});
 
 test('a barrier orders the commands around it', () => {
   assert.match(

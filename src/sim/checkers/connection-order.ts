@@ -35,8 +35,15 @@ type Graph = PrecedenceGraph<Effect | number>;
 
 const guarantee = 'connections-keep-their-order';
 
-export function checkConnectionOrder({ requests, writeOrders }: PipelineHistory): Violation[] {
-  const effects = requests.filter(({ outcome }) => outcome !== 'refused').flatMap(splitIntoEffects);
+export function checkConnectionOrder({
+  requests,
+  writeOrders,
+  unorderedPrefixes,
+}: PipelineHistory): Violation[] {
+  const effects = requests
+    .filter(({ outcome }) => outcome !== 'refused')
+    .flatMap((request) => relaxOrder(request, unorderedPrefixes))
+    .flatMap(splitIntoEffects);
   const accessesByKey = groupByKey(
     effects.flatMap((effect) =>
       effect.accesses.map((access) => ({ ...access, effect, request: effect.request })),
@@ -72,7 +79,27 @@ function mustFollow(earlier: PipelinedRequest, later: PipelinedRequest): boolean
   if (earlier.kind === 'publish') return false;
   if (earlier.kind === 'barrier' || later.kind === 'barrier' || later.kind === 'publish') return true;
   if (spansKeys(earlier) || spansKeys(later)) return isWrite(earlier) || isWrite(later);
-  return isWrite(earlier) && (later.kind === 'one-key script' || later.kind === 'waking write');
+  return (
+    isWrite(earlier) &&
+    (later.kind === 'one-key script' || later.kind === 'function' || later.kind === 'waking write')
+  );
+}
+
+/** The rules of `redisUnordered`: returns the single-key commands as which a request on unordered keys counts, or else the request. */
+function relaxOrder(request: PipelinedRequest, prefixes: readonly string[]): PipelinedRequest[] {
+  const { kind, accesses } = request;
+  const isUnordered = ({ key }: KeyAccess): boolean =>
+    prefixes.some((prefix) => key.replace(/^@db\d+\//, '').startsWith(prefix));
+  const [first, ...others] = accesses;
+  if (first === undefined || !isUnordered(first)) return [request];
+  if (kind === 'multi-key command' && !isWrite(request) && others.every(isUnordered))
+    return accesses.map((access) => ({ ...request, kind: 'command', accesses: [access] }));
+  if (kind === 'waking write' || (kind === 'transaction' && others.every(({ key }) => key === first.key)))
+    return [{ ...request, kind: 'command' }];
+  if (kind !== 'one-key script') return [request];
+  // A script's first access is to its declared key. Its messages lose their order too.
+  const undeclared = others.map((access) => ({ ...access, isUndeclared: true }));
+  return [{ ...request, kind: 'command', accesses: [first, ...undeclared] }];
 }
 
 function isConflict(first: KeyAccess, second: KeyAccess): boolean {

@@ -20,6 +20,8 @@ export interface SimRedisOptions {
   readonly storeErrors?: StoreErrorInjector | undefined;
   /** Whether requests often have to wait for memory. */
   readonly isMemoryScarce?: boolean | undefined;
+  /** The setting `redisUnordered`. */
+  readonly unorderedPrefixes?: readonly string[];
 }
 
 export class SimRedis {
@@ -57,7 +59,7 @@ export class SimRedis {
 
   #createFrontend(node: NodeApi, clock: Clock): RedisFrontend {
     const { coverage, scheduler } = this.#world;
-    const { storeErrors, isMemoryScarce = false } = this.#options;
+    const { storeErrors, isMemoryScarce = false, unorderedPrefixes = [] } = this.#options;
     const random = this.#world.random.fork(`redis ${node.id} ${scheduler.nowMicros}`);
     const eventLoop = createEventLoop(clock);
     return createRedisFrontend({
@@ -68,6 +70,7 @@ export class SimRedis {
       config: {
         version: '',
         valueBytesMax: 1 << 20,
+        unorderedPrefixes,
         replyBudget: isMemoryScarce
           ? new ScarceReplyBudget(budgetLimits, { eventLoop, coverage, random: random.fork('memory') })
           : new ReplyBudget(budgetLimits, eventLoop),

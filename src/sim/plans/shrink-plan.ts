@@ -110,6 +110,7 @@ function addSizeReductions(plan: SwarmPlan, add: AddReduction): void {
   }
   for (const mixedKeys of [0, 6, 18])
     if (mixedKeys < plan.mixedKeys) add(`mixedKeys ${mixedKeys}`, { mixedKeys });
+  if (plan.hasUnorderedKeys === true) add('no unordered keys', { hasUnorderedKeys: undefined });
   if (plan.isMemoryScarce === true) add('enough memory', { isMemoryScarce: undefined });
   if (plan.hintBytesMax !== undefined) add('no small limit on hints', { hintBytesMax: undefined });
   if (plan.transactionBursts > 0) add('no marking transactions', { transactionBursts: 0 });

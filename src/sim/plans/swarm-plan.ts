@@ -53,6 +53,8 @@ export interface SwarmPlan {
   readonly hintBytesMax?: number | undefined;
   /** Whether the Redis commands of the mixed workload often have to wait for memory (`memory-pressure.ts`). */
   readonly isMemoryScarce?: boolean | undefined;
+  /** Whether about half of the keys of the pipeline scenarios have a prefix in `redisUnordered`. */
+  readonly hasUnorderedKeys?: boolean | undefined;
   readonly workload: Workload;
   /** The number of keys for the mixed workload (`mixed-load.ts`), which runs alongside the scenario's own workload: 0, or at least 2. */
   readonly mixedKeys: number;

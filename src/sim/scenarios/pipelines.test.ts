@@ -45,3 +45,15 @@ test('pipelines keep their order through crashes, network partitions, store erro
     firstSeed: 1,
   });
 });
+
+test('with unordered keys, workers and waits for memory, pipelines keep the rest of their order [slow]', async () => {
+  const plan = healthyPlan({ nodes: 6, workers: 2, valueBytesMax: 400 });
+  await coverRarePaths(
+    { ...plan, scenario: pipelines.name, hasUnorderedKeys: true, isMemoryScarce: true },
+    {
+      paths: [...healthyPipelines.coveragePoints, 'workers.forwarded', 'fault.memoryWaits'],
+      firstSeed: 1,
+      seedsMin: 3,
+    },
+  );
+});

@@ -74,6 +74,7 @@ function adaptPlan(basePlan: SwarmPlan, random = new SimRandom(0)): SwarmPlan {
     quorum: { n: 3, r: 2, w: 2 },
     quorumMode: 'strict',
     mixedKeys: 0,
+    ...(random.fork('unordered keys').below(3) === 0 ? { hasUnorderedKeys: true } : {}),
     workload: {
       ...basePlan.workload,
       clients: random.between(2, 4),
@@ -95,8 +96,20 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
   const random = world.random.fork('bursts');
   const storeErrors = new StoreErrorInjector(world);
   const drawDelayMicros = (): number => random.between(1, latencyMicrosMax);
-  const redis = new SimRedis(world, { storeErrors, isMemoryScarce: plan.isMemoryScarce, drawDelayMicros });
-  const workload = new PipelineWorkload({ world, cluster, redis, workload: plan.workload });
+  const unorderedPrefixes = plan.hasUnorderedKeys === true ? ['rl:', 'list', '{shared}list'] : [];
+  const redis = new SimRedis(world, {
+    storeErrors,
+    isMemoryScarce: plan.isMemoryScarce,
+    drawDelayMicros,
+    unorderedPrefixes,
+  });
+  const workload = new PipelineWorkload({
+    world,
+    cluster,
+    redis,
+    workload: plan.workload,
+    unorderedPrefixes,
+  });
   const errors = (await startCluster(context)) ? [] : ['the cluster did not become ready'];
   if (!(await retryWithoutLoss(cluster, () => workload.loadFunctions())))
     errors.push('the function library could not be loaded');

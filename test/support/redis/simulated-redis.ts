@@ -3,7 +3,7 @@
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
 import type { Session } from '../../../src/frontends/redis/session.ts';
 import type { SimRedisClient } from '../../../src/sim/clients/sim-redis-client.ts';
-import { SimRedis } from '../../../src/sim/clients/sim-redis.ts';
+import { SimRedis, type SimRedisOptions } from '../../../src/sim/clients/sim-redis.ts';
 import type { World } from '../../../src/sim/kernel/simulation.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { parseReply, splitArgs } from './command-keys.ts';
@@ -16,8 +16,8 @@ export const lost = Symbol('the connection was lost');
 export class SimulatedRedis {
   readonly #redis: SimRedis;
 
-  constructor(world: World) {
-    this.#redis = new SimRedis(world);
+  constructor(world: World, options?: SimRedisOptions) {
+    this.#redis = new SimRedis(world, options);
   }
 
   /** Connects to a node. Returns undefined if the node is not serving. */

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 
+import type { SimRedisOptions } from '../../../src/sim/clients/sim-redis.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { withSimCluster, type SimHarness, type SimHarnessOptions } from '../replica/sim-harness.ts';
 import { SimulatedRedis, type SimulatedRedisClient } from './simulated-redis.ts';
@@ -16,11 +17,11 @@ export interface Workers extends SimHarness {
 
 export function withWorkers(
   workers: number,
-  options: SimHarnessOptions,
+  { unorderedPrefixes = [], ...options }: SimHarnessOptions & Pick<SimRedisOptions, 'unorderedPrefixes'>,
   body: (harness: Workers) => Promise<void>,
 ): Promise<void> {
   return withSimCluster({ nodes: 3 * workers, workers, groups: ['{}'], ...options }, async (harness) => {
-    const redis = new SimulatedRedis(harness.world);
+    const redis = new SimulatedRedis(harness.world, { unorderedPrefixes });
     const connect = (worker: SimNode): SimulatedRedisClient =>
       redis.connect(worker) ?? assert.fail('the worker is down');
     const own = harness.nodes.slice(0, workers);

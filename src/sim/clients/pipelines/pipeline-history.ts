@@ -9,6 +9,8 @@ export type RequestKind =
   /** A write that can wake a blocked client, such as `RPUSH`. */
   | 'waking write'
   | 'one-key script'
+  /** An `FCALL` with one key. */
+  | 'function'
   /** A script that declares several keys, or a key of a key group. */
   | 'multi-key script'
   /** All commands from `MULTI` to `EXEC`. */
@@ -62,6 +64,8 @@ export interface PipelineHistory {
   readonly requests: readonly PipelinedRequest[];
   /** By key. A key that is not listed is written by only one connection, so its writes must take effect as they were sent. */
   readonly writeOrders: ReadonlyMap<string, WriteOrder>;
+  /** The nodes' setting `redisUnordered`. */
+  readonly unorderedPrefixes: readonly string[];
 }
 
 export function describeRequest({

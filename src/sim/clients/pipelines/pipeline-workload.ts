@@ -49,11 +49,14 @@ interface PipelineContext {
   readonly cluster: SimCluster;
   readonly redis: SimRedis;
   readonly workload: Workload;
+  /** The first prefix is given to some of each writer's own keys. The others may cover shared keys, but no lock. */
+  readonly unorderedPrefixes: readonly string[];
 }
 
 export class PipelineWorkload implements PipelineHistory {
   readonly requests: PipelinedRequest[] = [];
   readonly writeOrders = new Map<string, { readonly ids: number[]; readonly isComplete: boolean }>();
+  readonly unorderedPrefixes: readonly string[];
   readonly #context: PipelineContext;
   readonly #random: SimRandom;
   readonly #writers: (RandomPipelines | undefined)[] = [];
@@ -62,6 +65,7 @@ export class PipelineWorkload implements PipelineHistory {
   #connectionCount = 0;
 
   constructor(context: PipelineContext) {
+    this.unorderedPrefixes = context.unorderedPrefixes;
     this.#context = context;
     this.#random = context.world.random.fork('pipelines');
   }
@@ -242,6 +246,7 @@ export class PipelineWorkload implements PipelineHistory {
       connection,
       this.#random.fork(connection.name),
       this.#context.workload.valueBytesMax,
+      this.unorderedPrefixes[0],
     );
     for (const key of writer.keys) if (!this.#keys.has(qualifyKey(key))) this.#keys.set(qualifyKey(key), key);
     return writer;

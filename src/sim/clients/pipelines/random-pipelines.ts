@@ -42,13 +42,18 @@ export class RandomPipelines {
   /** The keys of the current pipeline. */
   #keys: readonly KeyName[] = [];
 
-  constructor(connection: RecordingConnection, random: SimRandom, valueBytesMax: number) {
+  constructor(
+    connection: RecordingConnection,
+    random: SimRandom,
+    valueBytesMax: number,
+    unorderedPrefix = '',
+  ) {
     this.connection = connection;
     this.#random = random;
     this.#valueBytesMax = valueBytesMax;
     const { name } = connection;
     this.#ownKeys = ownKeyTypes.map((type, index) => ({
-      name: `${random.below(5) === 0 ? `{${name}}` : name}:${type}${index}`,
+      name: `${index % 2 === 0 ? unorderedPrefix : ''}${random.below(5) === 0 ? `{${name}}` : name}:${type}${index}`,
       type,
     }));
   }
@@ -90,6 +95,8 @@ export class RandomPipelines {
         this.#drawCommands(2).map((part, index) => (index === 0 ? part : wrapInFunction(part))),
       ),
     () => this.connection.sendTransaction(this.#drawCommands(this.#random.between(1, 3))),
+    () => this.connection.sendOneKeyTransaction(this.#drawCommand(this.#drawKey())),
+    () => this.connection.sendMultiKey('MGET', this.#drawStrings().map(createRead)),
     () => this.connection.sendTransaction(this.#drawKeys(4).map(createRead)),
     () => this.#sendWatchedTransaction(),
     () =>

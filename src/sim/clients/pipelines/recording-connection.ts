@@ -19,7 +19,7 @@ return replies`;
 const kindsByCommand: Readonly<Record<string, RequestKind>> = {
   RPUSH: 'waking write',
   PUBLISH: 'publish',
-  FCALL: 'one-key script',
+  FCALL: 'function',
 };
 
 interface Request {
@@ -80,13 +80,23 @@ export class RecordingConnection {
     return this.send({ kind: 'transaction', commands, parts, refusal: null });
   }
 
+  /** Adds a second command on the same key, since a transaction of one command runs as that command. */
+  sendOneKeyTransaction(part: KeyCommand): void {
+    const [, key = ''] = part.command;
+    this.send({
+      kind: 'transaction',
+      commands: [['MULTI'], part.command, ['TYPE', key], ['EXEC']],
+      parts: [part],
+    });
+  }
+
   sendScript(parts: readonly KeyCommand[]): void {
     const keys = parts.flatMap(({ command: [name, key = ''], access }) =>
       name === 'PUBLISH' || access.isUndeclared === true ? [] : [key],
     );
     const args = parts.flatMap(({ command }) => [String(command.length), ...command]);
     const kind =
-      keys.length > 1 || keys.some((key) => key.startsWith('{')) ? 'multi-key script' : 'one-key script';
+      keys.length > 1 || keys.some((key) => key.includes('{')) ? 'multi-key script' : 'one-key script';
     this.send({ kind, commands: [['EVAL', commandsScript, String(keys.length), ...keys, ...args]], parts });
   }
 
