@@ -7,6 +7,7 @@
 
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Redis } from 'ioredis';
 
@@ -16,12 +17,27 @@ import type { RunningContestant } from '../contestants.ts';
 import { measureLibrary } from '../measure-library.ts';
 import type { Run, Section } from '../results.ts';
 
+export interface WebLoad {
+  readonly round: number;
+  readonly durationMs: number;
+  /** Ends a closed loop early. */
+  readonly requestsMax?: number;
+  /** If set, requests arrive as a Poisson process, however many are unfinished. The default is a closed loop. */
+  readonly arrivalsPerSecond?: number;
+  /** How the rate limiter counts; by a script by default. */
+  readonly limiter?: 'script' | 'MULTI';
+}
+
+/** Serves one request. Its latency counts from `dueMs`. */
+type Serve = (dueMs: number) => Promise<void>;
+
 const requestsAtOnce = 32;
 const userCount = 2_000;
 const pageCount = 2_000;
 const page = 'p'.repeat(1_500);
 const session = 's'.repeat(200);
 const sessionSeconds = 86_400;
+const windowMs = 60_000;
 const limiterScript = `local hits = redis.call('INCR', KEYS[1])
   if hits == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
   return { hits, redis.call('PTTL', KEYS[1]) }`;
@@ -46,36 +62,68 @@ export async function measureWeb(bench: Bench): Promise<Pick<Section, 'settings'
   };
 }
 
-/** Serves web requests in a closed loop. Rejects if a command fails. */
+/** Serves web requests. Rejects if a command fails. */
 export async function measureWebRequests(
   { server }: Pick<RunningContestant, 'server'>,
-  { durationMs, round }: Readonly<Record<'durationMs' | 'round', number>>,
+  load: WebLoad,
 ): Promise<Run> {
   const { hostname, port } = server.urls[0] ?? assert.fail();
   const redis = new Redis(Number(port), hostname);
   try {
     const limiterSha = String(await redis.script('LOAD', limiterScript));
     const latencies = createLatencyHistogram();
-    const endMs = performance.now() + durationMs;
-    let count = 0;
-    const serveUntilEnd = async (): Promise<void> => {
-      do {
-        const startMs = performance.now();
-        await serveRequest(redis, limiterSha);
-        recordLatency(latencies, performance.now() - startMs);
-        count++;
-      } while (performance.now() < endMs);
+    const serve: Serve = async (dueMs) => {
+      const key = `rl:${randomInt(userCount)}`;
+      await (load.limiter === 'MULTI'
+        ? limitByMulti(redis, key)
+        : redis.evalsha(limiterSha, 1, key, windowMs));
+      await servePage(redis);
+      recordLatency(latencies, performance.now() - dueMs);
     };
+    const { round, durationMs, arrivalsPerSecond } = load;
     const run = (): Promise<number> =>
-      Promise.all(Array.from({ length: requestsAtOnce }, serveUntilEnd)).then(() => count);
+      arrivalsPerSecond === undefined
+        ? runClosedLoop(serve, load)
+        : runArrivals(serve, { durationMs, arrivalsPerSecond });
     return await measureLibrary(server, { round, latencies, run });
   } finally {
     redis.disconnect();
   }
 }
 
-async function serveRequest(redis: Redis, limiterSha: string): Promise<void> {
-  await redis.evalsha(limiterSha, 1, `rl:${randomInt(userCount)}`, 60_000);
+async function runClosedLoop(serve: Serve, { durationMs, requestsMax = Infinity }: WebLoad): Promise<number> {
+  const endMs = performance.now() + durationMs;
+  let count = 0;
+  const serveUntilEnd = async (): Promise<void> => {
+    do {
+      count++;
+      await serve(performance.now());
+    } while (performance.now() < endMs && count < requestsMax);
+  };
+  await Promise.all(Array.from({ length: requestsAtOnce }, serveUntilEnd));
+  return count;
+}
+
+async function runArrivals(
+  serve: Serve,
+  { durationMs, arrivalsPerSecond }: Readonly<Record<'durationMs' | 'arrivalsPerSecond', number>>,
+): Promise<number> {
+  const startMs = performance.now();
+  const requests: Promise<void>[] = [];
+  for (let atMs = 0; atMs < durationMs; atMs -= (Math.log(Math.random()) * 1_000) / arrivalsPerSecond) {
+    const dueMs = startMs + atMs;
+    // A timer may fire slightly early.
+    requests.push(sleep(atMs).then(() => serve(Math.min(dueMs, performance.now()))));
+  }
+  return (await Promise.all(requests)).length;
+}
+
+async function limitByMulti(redis: Redis, key: string): Promise<void> {
+  for (const [error] of (await redis.multi().incr(key).pexpire(key, windowMs).exec()) ?? [])
+    assert.ifError(error);
+}
+
+async function servePage(redis: Redis): Promise<void> {
   const [sessionKey, pageKey] = [`sess:${randomInt(userCount)}`, `cache:${randomInt(pageCount)}`];
   const isNew = (await redis.get(sessionKey)) === null;
   await redis.get(pageKey);
