@@ -26,7 +26,9 @@ async function ship({ data: { id, cart } }) {
 await subscriber.on('message', (_channel, id) => console.log(`shipped ${id}`)).subscribe('shipped');
 
 const app = express();
-const limits = new LimitStore({ sendCommand: (...args) => redis.call(...args) });
+// The cluster lists rl: and cache: in "redisUnordered", so the limiter does not wait for the connection's other writes.
+// That setting is never for locks or queues, such as shop:.
+const limits = new LimitStore({ prefix: 'rl:', sendCommand: (...args) => redis.call(...args) });
 app.use(rateLimit({ store: limits, windowMs: 60_000, limit: 10_000 }));
 const sessions = new SessionStore({ client: nodeRedis });
 app.use(

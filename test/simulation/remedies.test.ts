@@ -28,6 +28,8 @@ interface Trial {
   readonly run: (stage: Stage) => Promise<number>;
   /** The cluster without the remedy, and with it. By default, both have three nodes without workers. */
   readonly sizes?: readonly [Size, Size];
+  /** The setting `redisUnordered` of the cluster with the remedy. */
+  readonly unorderedPrefixes?: readonly string[];
 }
 
 interface Size {
@@ -219,6 +221,23 @@ const trials: Readonly<Record<keyof typeof remedies, Trial | readonly Trial[]>> 
       return rounds;
     },
   },
+  unorderKeys: {
+    unit: 'round trips in sequence',
+    unorderedPrefixes: ['rl:'],
+    async run({ open, slowDown, world }) {
+      const [client, startMicros] = [open(), world.scheduler.nowMicros];
+      slowDown(1, 20);
+      const requests = range(10).flatMap((user) => [
+        'MULTI',
+        `INCR rl:${user}`,
+        `EXPIRE rl:${user} 60`,
+        'EXEC',
+        `GET sess:${user}`,
+      ]);
+      await Promise.all(requests.map((request) => client.call(request)));
+      return Math.round((world.scheduler.nowMicros - startMicros) / 40_000);
+    },
+  },
   limitConcurrency: { unit: 'requests', run: (stage) => flood(stage, stage.isApplied ? 30 : 1_200) },
   addCapacity: [
     addCapacity('records per node', { nodes: 6 }),
@@ -243,12 +262,13 @@ const hintTrials: readonly (readonly [hint: string, trial: Trial])[] = [
 
 /** Runs a trial on a new cluster. `advice` is that of the findings and of the console's Slow tab. */
 async function measure(
-  { run, sizes }: Omit<Trial, 'unit'>,
+  { run, sizes, unorderedPrefixes = [] }: Omit<Trial, 'unit'>,
   { isApplied = false } = {},
 ): Promise<{ work: number; advice: string }> {
   const { nodes = 3, workers = 1 } = sizes?.[Number(isApplied)] ?? {};
   const result = { work: 0, advice: '' };
-  await withWorkers(workers, { nodes, valueBytesMax: 1 << 20 }, async (harness) => {
+  const options = { nodes, valueBytesMax: 1 << 20, unorderedPrefixes: isApplied ? unorderedPrefixes : [] };
+  await withWorkers(workers, options, async (harness) => {
     let sentBytes = 0;
     harness.cluster.network.beforeSend = (_, frame) => void (sentBytes += frame.length);
     const countGrowth =

@@ -16,6 +16,7 @@ import {
 } from '../init/cluster-folder.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { withExamples } from '../options/command-options.ts';
+import { parseList } from '../options/prefix-list.ts';
 import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
 import { formatTable, printDiagnostic, printLine } from '../../program/terminal.ts';
 
@@ -25,6 +26,7 @@ interface InitOptions {
   readonly newCa?: boolean;
   readonly name?: string;
   readonly san: readonly string[];
+  readonly redisUnordered?: readonly unknown[];
 }
 
 /** The name of the npm tarball that is copied to each machine. It matches docs/operations/production.md. */
@@ -62,6 +64,14 @@ export const initCommand = withExamples(
       (host: string, previous: readonly string[]) => [...previous, host],
       [],
     )
+    .addOption(
+      new Option(
+        '--redis-unordered <list>',
+        'key prefixes, such as rl:,cache:, that may leave the order of a Redis connection; for rate limiters and caches, never for locks or queues',
+      )
+        .argParser(addUnorderedPrefixes)
+        .conflicts(['add', 'renew', 'newCa']),
+    )
     .action(init),
   [
     ['init shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3', 'a new cluster'],
@@ -69,6 +79,14 @@ export const initCommand = withExamples(
     ['init shop --renew', 'renew the certificates for a year'],
   ],
 );
+
+function addUnorderedPrefixes(text: string, previous: readonly unknown[] = []): readonly unknown[] {
+  const prefixes = parseList(text);
+  if (prefixes.length > 0 && !prefixes.includes('')) return [...previous, ...prefixes];
+  throw new UsageFailure(
+    '--redis-unordered takes prefixes such as rl:,cache:. The empty prefix would cover all keys, and the option is never for locks or queues.',
+  );
+}
 
 async function init(folder: string, args: readonly string[], options: InitOptions): Promise<void> {
   const hosts = options.san.map(parseHost);
@@ -110,13 +128,13 @@ async function init(folder: string, args: readonly string[], options: InitOption
       printDiagnostic(`The address of ${name} is read as ${host}.`);
   }
   if (options.add === true) await add(folder, machines, hosts);
-  else await initCluster(folder, machines, { hosts, name: options.name });
+  else await initCluster(folder, machines, { ...options, hosts });
 }
 
 async function initCluster(
   folder: string,
   machines: readonly Machine[],
-  { hosts, name }: { readonly hosts: readonly string[]; readonly name: string | undefined },
+  { hosts, name, redisUnordered }: InitOptions & { readonly hosts: readonly string[] },
 ): Promise<void> {
   const clusterName = name ?? basename(resolve(folder));
   if (!/^[A-Za-z0-9._-]{1,64}$/.test(clusterName)) {
@@ -124,7 +142,7 @@ async function initCluster(
       `${JSON.stringify(clusterName)} is not a valid cluster name: give --name with 1 to 64 letters, digits, ".", "_" or "-".`,
     );
   }
-  await createCluster(folder, { clusterName, machines, hosts });
+  await createCluster(folder, { clusterName, machines, hosts, redisUnordered });
   printLine(
     `${folder} now contains a folder for each machine of the cluster ${clusterName}, and these secrets:\n`,
   );

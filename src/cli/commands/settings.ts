@@ -9,6 +9,7 @@ import { UsageFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { createAdminClient, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
+import { parseList, parsePrefix, splitList } from '../options/prefix-list.ts';
 import { printDiagnostic } from '../../program/terminal.ts';
 
 interface SettingsOptions extends InspectOptions, JsonOptions {
@@ -150,33 +151,4 @@ function parsePairs(text: string, formatError: (entry: string) => string): Reado
       throw new UsageFailure(formatError(entry));
     }),
   );
-}
-
-/** Splits a list at commas, semicolons and newlines, and trims the entries. A prefix that contains a separator must be given as JSON. */
-function splitList(text: string): readonly string[] {
-  return text
-    .split(/[,;\n]/)
-    .map((entry) => entry.trim())
-    .filter((entry) => entry !== '');
-}
-
-/** Extracts the key prefix from a list entry. A trailing `*` is dropped, so `cache:*` means `cache:`. */
-function parsePrefix(entry: string): string {
-  return entry.trim().replace(/\*$/, '');
-}
-
-/** Parses `cart/,notes/`, or a JSON array as in a nodes file. */
-function parseList(text: string): readonly unknown[] {
-  const trimmed = text.trim();
-  if (!trimmed.startsWith('[')) {
-    return splitList(trimmed).map(parsePrefix);
-  }
-  try {
-    // The cast is safe: valid JSON that starts with `[` is an array.
-    return JSON.parse(trimmed) as readonly unknown[];
-  } catch {
-    throw new UsageFailure(
-      `${text} is not a list: write cart/,notes/, or '["cart/","notes/"]' as in nodes.json.`,
-    );
-  }
 }

@@ -57,13 +57,16 @@ export async function createCluster(
     clusterName,
     machines,
     hosts,
+    redisUnordered = [],
   }: {
     readonly clusterName: string;
     readonly machines: readonly Machine[];
     readonly hosts: readonly string[];
+    /** Is validated as part of the nodes file. */
+    readonly redisUnordered?: readonly unknown[] | undefined;
   },
 ): Promise<void> {
-  const nodesText = formatNodesFile(clusterName, machines);
+  const nodesText = formatNodesFile(clusterName, machines, redisUnordered);
   parseNodesFile(nodesText, 'nodes.json');
   const ca = await createCa(clusterName);
   const [admin, app, monitor] = [generateToken(), generateToken(), generateToken()];
@@ -277,7 +280,11 @@ function collidesWithCa(name: string): boolean {
   return name.toLowerCase() === 'ca';
 }
 
-function formatNodesFile(clusterName: string, machines: readonly Machine[]): string {
+function formatNodesFile(
+  clusterName: string,
+  machines: readonly Machine[],
+  redisUnordered: readonly unknown[],
+): string {
   const { n, r, w } = defaultQuorumFor(machines.length);
   const partitions = Math.max(
     partitionsMin,
@@ -290,6 +297,7 @@ function formatNodesFile(clusterName: string, machines: readonly Machine[]): str
     `"partitions": ${partitions}, "partitioner": "redis-slots"`,
     `"n": ${n}, "r": ${r}, "w": ${w}`,
     '"groups": ["{}", "bull:"]',
+    ...(redisUnordered.length === 0 ? [] : [`"redisUnordered": ${formatInlineJson(redisUnordered)}`]),
     `"tls": ${tls}`,
     `"peerTls": ${tls}`,
     '"users": "users.json"',

@@ -17,13 +17,15 @@ export const remedies = {
   addGroup: 'Add a key group',
   declareKeys: 'Pass all keys of the script in KEYS.',
   ownConnection: 'Give urgent requests their own connection, unless they depend on earlier ones.',
+  unorderKeys:
+    'For the scripts, transactions and MGETs of rate limiters and caches, list their key prefixes under "redisUnordered" in nodes.json; never for locks or queues.',
   limitConcurrency: 'Send fewer concurrent requests.',
   addCapacity: 'If the load has many keys, add nodes, or workers on spare cores.',
 } as const;
 
 /** What to do about a request that spent most of its time in a phase. */
 export const remediesByReason: Readonly<Record<RequestPhase, string>> = {
-  pipeline: `Look for an earlier slow request of the connection. ${remedies.ownConnection}`,
+  pipeline: `Look for an earlier slow request of the connection. ${remedies.ownConnection} ${remedies.unorderKeys}`,
   memory: `Look for large replies. ${remedies.readInPages}`,
   overload: `${remedies.limitConcurrency} ${remedies.addCapacity}`,
   'key-queue': `Look for a slow update of the same keys. ${remedies.combineUpdates}`,
