@@ -53,10 +53,10 @@ async function settle(): Promise<number> {
   for (;;) {
     await nextTick();
     await nextTick();
-    if (internals._getActiveRequests().length > 0) await sleep(1);
+    if (internals['_getActiveRequests']().length > 0) await sleep(1);
     else if (!process.getActiveResourcesInfo().includes('Immediate')) break;
   }
-  const sockets = internals._getActiveHandles().filter((handle) => handle instanceof Socket);
+  const sockets = internals['_getActiveHandles']().filter((handle) => handle instanceof Socket);
   return sockets.reduce((sum, socket) => sum + socket.bytesWritten, 0);
 }
 
