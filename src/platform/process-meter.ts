@@ -7,11 +7,11 @@
  * The monitor also reveals a paused or CPU-throttled process: it misses samples, and the CPU time used does not account for them.
  */
 
-import { statfs } from 'node:fs/promises';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { LatencyHistogram } from '../core/latency/latency-histogram.ts';
 import type { ProcessStats } from '../frontends/http/monitoring/metric-table.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
+import { readDiskSpace } from './disk/disk-space.ts';
 
 /**
  * Sampling interval of the event loop monitor. The delays that it reports include this interval. A shorter interval would wake an idle node
@@ -114,12 +114,7 @@ export class ProcessMeter {
   }
 
   #readDiskStats(): Promise<DiskStats> {
-    this.#pendingStatfs ??= statfs(this.#directory)
-      .then(
-        ({ bsize, blocks, bavail }) => ({ sizeBytes: blocks * bsize, freeBytes: bavail * bsize }),
-        () => undefined,
-      )
-      .finally(() => (this.#pendingStatfs = undefined));
+    this.#pendingStatfs ??= readDiskSpace(this.#directory).finally(() => (this.#pendingStatfs = undefined));
     const pending = this.#pendingStatfs;
     return new Promise((resolve) => {
       const cancel = this.#clock.startTimer(statfsTimeoutMs, () => resolve(undefined));

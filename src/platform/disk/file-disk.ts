@@ -5,12 +5,13 @@
  */
 
 import { open } from 'node:fs';
-import { link, mkdir, readdir, statfs } from 'node:fs/promises';
+import { link, mkdir, readdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { Disk, DiskEntry, DiskFile, ReleaseLock } from '../../ports/disk.ts';
 import { checkDiskPath } from '../../ports/disk-path.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { diskError, errnoOf, type DiskOperation } from './disk-error.ts';
+import { readDiskSpace } from './disk-space.ts';
 import { removeGradually } from './gradual-removal.ts';
 import { OpenFile } from './open-file.ts';
 import { fromCallback } from './from-callback.ts';
@@ -97,15 +98,14 @@ export class FileDisk implements Disk {
   }
 
   async availableBytes(): Promise<number> {
-    const stats = await statfs(this.#root).catch(() => undefined);
+    const space = await readDiskSpace(this.#root);
     // Some FUSE file systems report zero for everything.
-    return stats === undefined || stats.blocks === 0 ? Infinity : stats.bavail * stats.bsize;
+    return space === undefined || space.sizeBytes === 0 ? Infinity : space.freeBytes;
   }
 
   /** The total size of the file system; undefined if it cannot be determined. */
   async sizeBytes(): Promise<number | undefined> {
-    const { bsize, blocks } = await statfs(this.#root).catch(() => ({ bsize: 0, blocks: 0 }));
-    return blocks * bsize || undefined;
+    return (await readDiskSpace(this.#root))?.sizeBytes || undefined;
   }
 
   /** Creates the data directory and any missing parents, and fsyncs the new directory entries. */
