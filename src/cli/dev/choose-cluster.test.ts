@@ -79,7 +79,7 @@ for (const [folder, fileName] of [
   });
 }
 
-for (const path of ['data/n1/log', 'data/n1/node.log', 'data/standalone/n1/log']) {
+for (const path of ['data/a/node-state.json', 'data/n1/node.log', 'data/standalone/n1/node-state.json']) {
   test(`a stopped node with ${path} keeps down from deleting the data of dev`, async (t) => {
     const { register, choose } = await setUp(t);
     const unregister = await register();
@@ -93,6 +93,16 @@ for (const path of ['data/n1/log', 'data/n1/node.log', 'data/standalone/n1/log']
     assert.match(await choose([], { endsDev: true }), /^dev/);
   });
 }
+
+test("another program's logs in ./data are no node, even beside a foreign nodes.json", async (t) => {
+  const { register, choose } = await setUp(t);
+  await register();
+  for (const path of ['data/postgres/log', 'data/n1/log', 'data/web']) await mkdir(path, { recursive: true });
+  await writeFile('data/web/node.log', 'listening\n');
+  assert.match(await choose([], { endsDev: true }), /^dev/);
+  await writeFile('nodes.json', '["web"]');
+  assert.match(await choose([], { endsDev: true }), /^dev/);
+});
 
 test('the nodes that dev keeps in ./data are its own', async (t) => {
   const { register, choose } = await setUp(t);

@@ -7,12 +7,12 @@
 
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 
 import type { Command } from 'commander';
 
 import type { ClusterNode } from '../../config/cluster-node.ts';
-import { defaultConfigPath, defaultDataRoot } from '../../config/default-nodes-file.ts';
+import { defaultConfigPath, defaultDataRoot, resolveNodesFilePath } from '../../config/default-nodes-file.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
 import { isLoopbackName } from '../../frontends/http/access/cross-origin-guard.ts';
 import { checkHealth } from '../../program/api-client/health-check.ts';
@@ -24,7 +24,9 @@ import {
   type ClusterLocation,
   type LocalCluster,
 } from '../../server/local-cluster/local-cluster.ts';
+import { logPathOf } from '../../server/local-cluster/node-log.ts';
 import { findRunningProcess, pidFileName, workersPidFileName } from '../../server/pid-file.ts';
+import { nodeStatePath } from '../../storage/node-files/node-state.ts';
 import { tieNodesToDev } from './dev-lifetime.ts';
 import { listRunningDevs, locateDevNode, type RunningDev } from './dev-registry.ts';
 
@@ -69,7 +71,7 @@ export async function chooseDev(
   let objection: string | undefined;
   if (devs.length > 1) objection = `${devs.length} dev clusters run in this folder`;
   else if (await hasOtherLocalNode(dev)) objection = `a node of ./${defaultDataRoot} is running`;
-  else if (endsDev && !dev.keepsData && (await listOtherFolders(dev)).some(isNodeFolder))
+  else if (endsDev && !dev.keepsData && (await hasNodeFolder(dev)))
     objection = `./${defaultDataRoot} holds a node`;
   else if (followsNodesFile && (await hasNodesElsewhere(dev))) objection = 'its nodes are elsewhere';
   if (objection === undefined) {
@@ -137,9 +139,18 @@ async function listOtherFolders(dev: RunningDev): Promise<readonly string[]> {
   return folders;
 }
 
-/** A node has a write-ahead log. One that `up` could not start has only its log file. */
-function isNodeFolder(folder: string): boolean {
-  return ['log', 'node.log'].some((name) => existsSync(join(folder, name)));
+/**
+ * Whether `./data` holds a node, which has a state file. One that `up` could not start has only `node.log`. Other programs use that name
+ * too, so it counts only in the folder of a listed node.
+ */
+async function hasNodeFolder(dev: RunningDev): Promise<boolean> {
+  const file = await readNodesFile(resolveNodesFilePath(defaultConfigPath)).catch(() => undefined);
+  const isListed = (folder: string): boolean =>
+    file?.nodes.some(({ id }) => id === basename(folder)) === true;
+  return (await listOtherFolders(dev)).some(
+    (folder) =>
+      existsSync(join(folder, nodeStatePath)) || (isListed(folder) && existsSync(logPathOf(folder))),
+  );
 }
 
 /** Whether `./nodes.json` lists a node on another machine, or one that runs on this machine without `dev`, as in a container. */
