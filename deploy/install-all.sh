@@ -20,6 +20,8 @@ folder=$(dirname "$(realpath -- "$0")")
 # install_machine NAME HOST
 install_machine() {
   echo "Installing $1 on $2."
+  cmp -s "$folder/users.json" "$folder/$1/users.json" ||
+    echo "Warning: $1/users.json differs from users.json. A new installation of $1 gets the users in $1/users.json." >&2
   case $2 in *:*) target="root@[$2]:" ;; *) target="root@$2:" ;; esac
   scp -r "$folder/$1" "$target" &&
     { [ -z "$package" ] || scp "$package" "${target}mini-dynamo.tgz"; } &&

@@ -38,6 +38,9 @@ export interface StoredUsers {
   readonly formatFile: (users: ReadonlyMap<string, StoredUser>) => string;
 }
 
+/** Returns the new users. It runs while their file is locked. */
+export type UsersEdit = (stored: StoredUsers) => ReadonlyMap<string, StoredUser>;
+
 /** Reads the users that a nodes file defines or refers to. The map is empty if there are none. Throws `CONFIG_INVALID`. */
 export async function readUsers(nodesPath: string): Promise<StoredUsers> {
   const text = await readJsonText(nodesPath, 'Users are stored in the nodes file. Specify its path with -c.');
@@ -65,14 +68,34 @@ export async function readUsers(nodesPath: string): Promise<StoredUsers> {
  */
 export async function updateUsers(
   nodesPath: string,
-  edit: (stored: StoredUsers) => ReadonlyMap<string, StoredUser>,
+  edit: UsersEdit,
 ): Promise<ReadonlyMap<string, StoredUser>> {
   const { path } = await readUsers(nodesPath);
+  return await rewriteUsers(path, { permissionsFrom: nodesPath, read: () => readUsers(nodesPath), edit });
+}
+
+/** Like `updateUsers`, but takes the path of an existing users file. */
+export async function updateUsersFile(path: string, edit: UsersEdit): Promise<void> {
+  await rewriteUsers(path, { permissionsFrom: path, read: () => readUsersFile(path), edit });
+}
+
+async function rewriteUsers(
+  path: string,
+  {
+    permissionsFrom,
+    read,
+    edit,
+  }: {
+    readonly permissionsFrom: string;
+    readonly read: () => Promise<StoredUsers>;
+    readonly edit: UsersEdit;
+  },
+): Promise<ReadonlyMap<string, StoredUser>> {
   let newUsers: ReadonlyMap<string, StoredUser> = new Map();
   await rewriteFile(path, {
-    permissionsFrom: nodesPath,
+    permissionsFrom,
     produceText: async () => {
-      const stored = await readUsers(nodesPath);
+      const stored = await read();
       newUsers = edit(stored);
       const text = stored.formatFile(newUsers);
       const byteCount = Buffer.byteLength(text);

@@ -12,11 +12,18 @@ import { hashPassword, generateToken, hashToken } from '../../frontends/access/p
 import { defaultUser } from '../../frontends/access/users.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
 import { defaultConfigPath } from '../../config/default-nodes-file.ts';
-import { updateUsers, readUsers, type StoredUser, type StoredUsers } from '../../config/users-edit.ts';
+import {
+  updateUsers,
+  readUsers,
+  type StoredUser,
+  type StoredUsers,
+  type UsersEdit,
+} from '../../config/users-edit.ts';
 import { resolvePermissions } from '../../config/users-schema.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { promptSecret } from '../../program/secret-input.ts';
+import { updateMachineUsers } from '../init/machine-users.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { formatTable, printDiagnostic, printLine } from '../../program/terminal.ts';
 import { withExamples } from '../options/command-options.ts';
@@ -121,6 +128,8 @@ async function addUser(rawName: string, options: AddOptions): Promise<void> {
   printDiagnostic(
     `${name} was saved to ${usersFile.path}. Copy the file to the other machines. Nodes reload it within seconds.`,
   );
+  const notes = await updateMachineUsers(usersFile.path, (copy) => new Map(copy.users).set(name, user));
+  notes.forEach(printDiagnostic);
   if (![...users.values()].some((other) => other.admin === true)) {
     const fileArgs = nodesFile === defaultConfigPath ? [] : ['--into', nodesFile];
     const command = formatCommandLine('user', 'add', 'ops', '--admin', ...fileArgs);
@@ -173,9 +182,11 @@ async function readPipedPassword(): Promise<string> {
 
 async function removeUser(rawName: string, { from: nodesFile }: { readonly from: string }): Promise<void> {
   const name = rawName.normalize('NFC');
-  await updateUsers(nodesFile, ({ users, path }) => {
-    const others = new Map(users);
-    if (!others.delete(name)) throw new CommandFailure(`${path} has no user ${name}.`);
+  const { path } = await readUsers(nodesFile);
+  const withoutUser: UsersEdit = ({ users }) => new Map([...users].filter(([other]) => other !== name));
+  await updateUsers(nodesFile, (stored) => {
+    if (!stored.users.has(name)) throw new CommandFailure(`${path} has no user ${name}.`);
+    const others = withoutUser(stored);
     if (others.size > 0) return others;
     throw new CommandFailure(
       `${name} is the last user, and removing it would disable authentication. ` +
@@ -185,6 +196,7 @@ async function removeUser(rawName: string, { from: nodesFile }: { readonly from:
   printDiagnostic(
     `${name} was removed. Copy the changed file to the other machines. Nodes reload it within seconds.`,
   );
+  (await updateMachineUsers(path, withoutUser)).forEach(printDiagnostic);
 }
 
 async function listUsers(options: JsonOptions & { readonly from: string }): Promise<void> {

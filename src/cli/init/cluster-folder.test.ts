@@ -228,6 +228,12 @@ test(
       'scp|~/a $b.tgz|root@[fd00::2]:mini-dynamo.tgz',
       'ssh|root@fd00::2|sh|b/install.sh|mini-dynamo.tgz',
     ]);
+    assert.equal(complete.stderr, '');
+    const editedPath = join(home, 'my: shop/b/users.json');
+    writeFileSync(editedPath, 'edited');
+    const warned = install([]);
+    assert.match(warned.stderr, /^Warning: b\/users\.json differs from users\.json\..*\n$/);
+    assert.deepEqual([warned.status, readFileSync(editedPath, 'utf8')], [0, 'edited']);
     const stopped = install([], 'root@fd00::2');
     assert.deepEqual([stopped.status, stopped.calls.at(-1)], [1, 'ssh|root@fd00::2|sh|b/install.sh']);
     assert.match(stopped.stderr, /stopped at b\./);
