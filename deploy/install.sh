@@ -6,7 +6,9 @@
 # On a machine that has the node already, it replaces the certificate and its key, and keeps all other files.
 set -eu
 umask 022
-PATH=$PATH:/usr/sbin:/sbin
+# Where systemd looks for programs.
+service_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+PATH=$PATH:$service_path
 config=/etc/mini-dynamo
 # init fills in the machine's IP address, unless it goes by a host name.
 host=
@@ -17,13 +19,31 @@ fail() {
   exit 1
 }
 
-# keep FILE FOLDER GROUP MODE
+# keep FILE FOLDER GROUP MODE [ADVICE]
 keep() {
   if [ ! -e "$2/$1" ]; then
     install -g "$3" -m "$4" "$1" "$2/$1"
   elif ! cmp -s "$1" "$2/$1"; then
-    echo "$2/$1 differs from $PWD/$1, and is kept."
+    echo "$2/$1 differs from $PWD/$1, and is kept.${5:+ $5}"
   fi
+}
+
+# service_finds PROGRAM
+service_finds() (
+  PATH=$service_path
+  command -v "$1" > /dev/null
+)
+
+# If Node was unpacked in a folder such as /opt/node, npm installs programs there, where systemd does not look.
+link_program() {
+  link=/usr/local/bin/mini-dynamo
+  if service_finds mini-dynamo; then
+    # The link of an earlier run may lead to the folder of an earlier Node, and so to the old package.
+    [ -n "$package" ] && readlink "$link" | grep -q '^/.*/bin/mini-dynamo$' || return 0
+  fi
+  program=$(npm prefix --global)/bin/mini-dynamo && [ -x "$program" ] && ! [ "$program" -ef "$link" ] || return 0
+  ln -sf "$program" "$link"
+  echo "Linked $link to $program."
 }
 
 # Whether the node has to listen on an IP address that this machine lacks.
@@ -45,13 +65,16 @@ if [ -e "$config/ca.crt" ]; then
 fi
 
 [ -z "$package" ] || npm install --global --no-audit --no-fund "$package"
+link_program
 command -v mini-dynamo > /dev/null || fail "mini-dynamo is not installed: run sh $0 mini-dynamo.tgz"
+service_finds node || grep -qrs PATH= /etc/systemd/system/mini-dynamo.service* mini-dynamo.service ||
+  echo 'Warning: systemd will not find node. Install Node outside /root and /home, and link node and npm into /usr/local/bin.' >&2
 id mini-dynamo > /dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin mini-dynamo
 
 mkdir -p "$config"
 install -g mini-dynamo -m 640 "$pair.key" "$pair.crt" "$config"
 keep nodes.json "$config" mini-dynamo 640
-keep users.json "$config" mini-dynamo 640
+keep users.json "$config" mini-dynamo 640 'The installed users stay: to change them, see docs/operations/runbooks.md#add-a-user'
 keep admin.env "$config" root 600
 keep ca.crt "$config" root 644
 keep mini-dynamo.service /etc/systemd/system root 644
