@@ -126,7 +126,9 @@ export class Access {
       this.#loggedRefusals.delete(oldest);
     }
     this.#loggedRefusals.set(logKey, { atMs: nowMs, count: 0 });
-    const userLabel = user === undefined ? 'an unauthenticated client' : JSON.stringify(user.slice(0, 64));
+    // An unknown name may be a password or a token in the wrong field.
+    const unknownLabel = user === undefined ? 'an unauthenticated client' : 'an unknown user';
+    const userLabel = knownUser === '' ? unknownLabel : JSON.stringify(knownUser);
     this.#observer.log('warn', 'access.refused', `${userLabel} was refused: ${reason}`, {
       address,
       ...(last === undefined || last.count === 0 ? {} : { unlogged: last.count }),
