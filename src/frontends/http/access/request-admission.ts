@@ -48,9 +48,7 @@ export function admitRequest(
 
   function authorize(user: User | undefined): void {
     if (user !== undefined && isAllowed(user, permission, keysOfPath(target))) return serve(user);
-    // These paths contain keys and values, so only their prefix is logged.
-    const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
-    const reason = `${method} ${routePermission === undefined ? '(unknown route)' : path} without permission`;
+    const reason = `${method} ${routePermission === undefined ? '(unknown route)' : redactPath(target.path)} without permission`;
     access.recordRefusal({ user: user?.name, address: remoteAddress, reason });
     // Send 401 rather than 403 to an unauthenticated client, since logging in may give it the permission.
     if (user === undefined || user === users.anonymous) return refuseNotApplied(exchange, loginRequiredError);
@@ -86,6 +84,12 @@ export function hasExplicitToken(
   target: RequestTarget,
 ): boolean {
   return hasBearer(requestHeaders) || (user !== undefined && queryAuthorization(target) !== undefined);
+}
+
+/** Shortens a path that contains a key, or the arguments of a command, to its prefix. */
+export function redactPath(path: string): string {
+  if (isKeyPath(path)) return '/kv/';
+  return isRedisPath(path) ? '/redis' : path;
 }
 
 function hasBearer({ authorization = '' }: IncomingHttpHeaders): boolean {

@@ -15,6 +15,7 @@ import {
 import type { RequestHistory } from '../../recent/request-history.ts';
 import { accountedKeysMax, type KeyUse, type RequestOutcome } from '../../recent/traffic.ts';
 import { parseKeyFields } from '../../values/json-key.ts';
+import { redactPath } from '../access/request-admission.ts';
 import { findProgramName, isFromConsole } from '../client-name.ts';
 import { isRedisPath, type ErrorReply } from '../connection/error-reply.ts';
 import { isKeyPath, tryParseKeyPath } from './key-path.ts';
@@ -176,8 +177,7 @@ function describe(request: RecordableRequest, reply: RecordedReply): FinishedReq
   const path = parsePath(url);
   const [, query = ''] = url.split('?', 2);
   const options = query.split('&').filter((part) => recordablePattern.test(part));
-  // The rest of a path under `/redis` holds the arguments of a command.
-  const subject = parseKeyFromUrl(url) ?? Buffer.from(isRedisPath(path) ? '/redis' : path);
+  const subject = parseKeyFromUrl(url) ?? Buffer.from(redactPath(path));
   const target = Buffer.concat([subject, Buffer.from(options.length === 0 ? '' : `?${options.join('&')}`)]);
   return {
     tookMs: reply.tookMs,

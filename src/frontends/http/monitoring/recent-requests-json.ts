@@ -4,6 +4,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
 import { toJsonFields } from '../../recent/explanation-fields.ts';
 import {
+  flushDisabledCode,
   recentWindowMs,
   redactSecrets,
   refusalCodes,
@@ -70,9 +71,16 @@ function requestJson(
     code,
     ...(acknowledged === undefined ? { result: outcome } : { result: outcome, acknowledged, required }),
     outcome: formatOutcome(failure),
-    cause,
+    cause: viewer?.mayReadAll === false && mayNameAnyKey(request) ? '(redacted)' : cause,
     ...(explanation && toJsonFields(explanation)),
   };
+}
+
+/** Whether the cause is the error message of a request whose keys are not recorded, such as `EXEC` or a listing. It may quote them. */
+function mayNameAnyKey({ keys, failure, cause }: RecordedRequest): boolean {
+  return (
+    keys.length === 0 && cause !== '' && cause === failure?.message && failure.code !== flushDisabledCode
+  );
 }
 
 const outcomeTexts: Readonly<Record<Failure['outcome'], string>> = {

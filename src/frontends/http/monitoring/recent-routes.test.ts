@@ -6,6 +6,7 @@ import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
+import { StoreError } from '../../../core/errors.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import { createRequestHistory } from '../../recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
@@ -21,6 +22,7 @@ async function startWithUsers(context: TestContext, { hasRedisUsers = false } = 
   const { access } = createAccess({
     ops: { isAdmin: true },
     watcher: { isMonitor: true, read: [''] },
+    metrics: { isMonitor: true },
     app: { write: [''] },
     alice: { channels: [''], read: ['shared/'], write: ['cart/'] },
   });
@@ -411,4 +413,35 @@ test('a count that stops at the size of a buffer says "at least"', async (contex
     recent.recordFailure({ code: 'BUSY', message: '', outcome: 'not-applied' }, () => request);
   assert.match(await warn(), /n1: 60 requests failed/);
   assert.match(await warn('alice'), /n1: at least 50 requests failed/);
+});
+
+test('the path of an invalid key is not recorded', async (context) => {
+  const { memory, http, read } = await startWithUsers(context);
+  memory.recent.slowerThanMs = -1;
+  for (const path of ['/kv/secret%zz', `/kv/secret${'x'.repeat(5_000)}`])
+    await http.request('GET', path, authAs('app'));
+  const { slow } = await read<RequestsPage>('/debug/requests', 'metrics');
+  assert.deepEqual(
+    slow.map(({ request }) => request),
+    ['GET /kv/', 'GET /kv/'],
+  );
+});
+
+test('the error of a listing or of EXEC may name a key, so only users who may read all keys see it', async (context) => {
+  const { node, http, redis, read } = await startWithUsers(context);
+  const admission = node.admission();
+  node.admission = () => ({ ...admission, queued: 0 });
+  node.peers = () => [];
+  context.mock.method(node, 'readRange', () =>
+    Promise.reject(new StoreError('QUORUM_NOT_MET', '"secret": a page is missing')),
+  );
+  node.updateKeys = async () => ({ kind: 'refused', code: 'OVERLOADED', message: 'the prefix is "secret"' });
+  await http.request('GET', '/keys?order=asc&prefix=%7Ba%7D', authAs('app'));
+  const client = await redis.connect();
+  client.send('MULTI\r\nINCR a\r\nINCR a\r\nEXEC\r\nFLUSHDB\r\n');
+  await client.replies(5);
+  const readCauses = async (name: string): Promise<string> =>
+    (await read<RequestsPage>('/debug/requests', name)).failed.map(({ cause }) => cause).join('\n');
+  assert.match(await readCauses('watcher'), /secret.*\n.*secret/);
+  assert.match(await readCauses('metrics'), /^FLUSHDB is disabled.*\n\(redacted\)\n\(redacted\)$/);
 });
