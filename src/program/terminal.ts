@@ -1,27 +1,36 @@
 /**
  * CLI output. Results go to standard output and diagnostics to standard error, so that `mini-dynamo get photo > photo.png` writes only the
  * photo.
+ *
+ * Text may quote a key, a client or another server, so its control characters are escaped here, in a form that is also valid in JSON. Line
+ * feeds and tabs pass, since they lay out a report: a caller escapes those in the text that it quotes.
  */
+
+import { escapeControls } from '../frontends/http/monitoring/quote-text.ts';
 
 /** Whether a progress line is on screen. It is erased before the next line is written. */
 let isProgressVisible = false;
 
 export function printLine(line: string): void {
   clearProgress();
-  process.stdout.write(`${line}\n`);
+  process.stdout.write(`${escapeExceptLayout(line)}\n`);
 }
 
 /** Writes a diagnostic line, such as a warning, to standard error. */
 export function printDiagnostic(line: string): void {
   clearProgress();
-  process.stderr.write(`${line}\n`);
+  process.stderr.write(`${escapeExceptLayout(line)}\n`);
 }
 
 /** Writes a progress line. In a terminal it replaces the previous one. */
 export function printProgress(line: string): void {
   if (!process.stderr.isTTY) return printDiagnostic(line);
-  process.stderr.write(`\r\u001b[K${line.slice(0, process.stderr.columns - 1)}`);
+  process.stderr.write(`\r\u001b[K${escapeControls(line).slice(0, process.stderr.columns - 1)}`);
   isProgressVisible = true;
+}
+
+function escapeExceptLayout(text: string): string {
+  return text.replaceAll(/[^\n\t]+/g, escapeControls);
 }
 
 function clearProgress(): void {
@@ -60,12 +69,13 @@ export function formatTable(
   rows: readonly (readonly string[])[],
   { numericColumns = [] }: { readonly numericColumns?: readonly string[] } = {},
 ): string {
+  const escapedRows = rows.map((row) => row.map(escapeControls));
   const header = rows[0] ?? [];
   const widths: number[] = [];
-  for (const row of rows) {
+  for (const row of escapedRows) {
     row.forEach((cell, column) => (widths[column] = Math.max(widths[column] ?? 0, cell.length)));
   }
-  return rows
+  return escapedRows
     .map((row) =>
       row
         .map((cell, column) => {

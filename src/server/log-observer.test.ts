@@ -4,7 +4,7 @@ import { test } from 'node:test';
 
 import { programLimits } from '../program/program-limits.ts';
 import type { LogLevel, Observer } from '../ports/observer.ts';
-import { createLogObserver, createLineWriter, type LogFormat } from './log-observer.ts';
+import { createLogObserver, createLineWriter, logFormats, type LogFormat } from './log-observer.ts';
 
 function createTestObserver(format: LogFormat, level: LogLevel): { observer: Observer; lines: string[] } {
   const lines: string[] = [];
@@ -89,4 +89,17 @@ test('only a limited number of lines is buffered for a stalled reader', () => {
   );
   assert.equal(lost, 2_000 - stream.writableLength / 1_024);
   assert.equal(bytes, 1_024);
+});
+
+test('no control character passes in a message or field, and JSON keeps its values', () => {
+  for (const code of [...Array(0xa0).keys(), 0x2028, 0x202e]) {
+    const text = `a\\${String.fromCharCode(code)}b`;
+    for (const format of logFormats) {
+      const { observer, lines } = createTestObserver(format, 'info');
+      observer.log('info', 'x', text, { client: text });
+      assert.match(lines.join(), /^[ -~]+\n$/);
+      if (format === 'json')
+        assert.partialDeepStrictEqual(JSON.parse(lines.join()), { message: text, client: text });
+    }
+  }
 });

@@ -10,6 +10,7 @@
 
 import type { Writable } from 'node:stream';
 
+import { escapeControls } from '../frontends/http/monitoring/quote-text.ts';
 import { programLimits } from '../program/program-limits.ts';
 import type { LogFields, LogLevel, Observer } from '../ports/observer.ts';
 
@@ -43,7 +44,9 @@ export function createLogObserver(options: LogObserverOptions): Observer {
   function write(line: Omit<LogLine, 'time'>, lineCount: number): void {
     const time = new Date(options.nowMs()).toISOString();
     const fields = { ...options.fields, ...line.fields };
-    options.write(`${format({ ...line, time, fields })}\n`, () => void (lostLineCount += lineCount));
+    // A message or field may quote untrusted input, which must not add lines or move the cursor. The escapes are valid in JSON too.
+    const text = escapeControls(format({ ...line, time, fields }));
+    options.write(`${text}\n`, () => void (lostLineCount += lineCount));
   }
   return {
     log(level, event, message, fields = {}) {
@@ -89,14 +92,11 @@ function formatText({ time, level, event, message, fields }: LogLine): string {
   const fieldTexts = Object.entries(fields)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `  ${name}=${typeof value === 'string' ? quoteIfNeeded(value) : String(value)}`);
-  return `${time} ${level.padEnd(5)} ${event}  ${escapeControlCharacters(message)}${fieldTexts.join('')}`;
+  // JSON's short escapes are easier to read, for example in a stack trace.
+  const messageText = message.replaceAll(/[\n\r\t]/g, (character) => JSON.stringify(character).slice(1, -1));
+  return `${time} ${level.padEnd(5)} ${event}  ${messageText}${fieldTexts.join('')}`;
 }
 
 function quoteIfNeeded(value: string): string {
   return /^[^\s"=]+$/.test(value) ? value : JSON.stringify(value);
-}
-
-/** Escapes control characters: a message may quote untrusted input, which must not add lines or move the cursor. */
-function escapeControlCharacters(text: string): string {
-  return text.replaceAll(/[\p{Cc}]/gu, (character) => JSON.stringify(character).slice(1, -1));
 }

@@ -10,6 +10,7 @@ import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 
 import { clientLimits } from '../../frontends/client-limits.ts';
+import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { keysSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
 import { formatErrorReply } from '../../program/api-client/reply-fields.ts';
@@ -202,7 +203,7 @@ async function listKeys(prefix: string, options: ClientOptions & JsonOptions): P
     const { keys, cursor, partial } = keysSchema.parse(JSON.parse(Buffer.from(reply.body).toString()));
     const entries = keys.map((fields) => {
       if (options.json !== true) return `${formatKey(fields)}\n`;
-      const entry = `${separator}\n${JSON.stringify(fields)}`;
+      const entry = `${separator}\n${escapeControls(JSON.stringify(fields))}`;
       separator = ',';
       return entry;
     });

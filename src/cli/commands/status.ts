@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 
 import { defaultDataRoot } from '../../config/default-nodes-file.ts';
+import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { formatAddress } from '../../program/address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { chooseDev } from '../dev/choose-cluster.ts';
@@ -134,7 +135,7 @@ async function status(given: InspectOptions & JsonOptions, command: Command): Pr
 }
 
 function formatList(title: string, lines: readonly string[]): readonly string[] {
-  return lines.length === 0 ? [] : [title, ...lines.map((line) => `  - ${line}`)];
+  return lines.length === 0 ? [] : [title, ...lines.map((line) => `  - ${escapeControls(line)}`)];
 }
 
 type Row = MemberReport & Survey['members'][number];

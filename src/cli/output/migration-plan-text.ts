@@ -1,5 +1,6 @@
 /** The report of `follow --plan`, as text and as JSON. */
 
+import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
 import { defaultGroups } from '../../tools/redis-migration/plan/queue-groups.ts';
@@ -14,9 +15,9 @@ export function isPlanClear({ unsupported, flushes, refusedCount, unread }: Migr
 export function formatMigrationPlan(plan: MigrationPlan): string {
   const unlistedCount = plan.refusedCount - plan.refused.size;
   const groups = [...defaultGroups, ...plan.groups];
-  const groupList = groups.every((name) => /^[^\s,;]+$/.test(name))
+  const groupList = groups.every((name) => /^[^\s,;]+$/.test(name) && escapeControls(name) === name)
     ? groups.join(',')
-    : JSON.stringify(groups);
+    : escapeControls(JSON.stringify(groups));
   return [
     ...formatSection(
       'Unsupported commands',
@@ -75,7 +76,9 @@ function formatSection(
   rows: readonly string[],
   ...notes: readonly string[]
 ): readonly string[] {
-  return rows.length === 0 ? [] : [`${title}:`, ...rows.map((row) => `  ${row}`), ...notes, ''];
+  return rows.length === 0
+    ? []
+    : [`${title}:`, ...rows.map((row) => `  ${escapeControls(row)}`), ...notes, ''];
 }
 
 function formatCalls({ command, calls }: UsedCommand): string {

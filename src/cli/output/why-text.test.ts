@@ -143,3 +143,7 @@ test('a key without copies is reported as such', () => {
   const grouped = summarizeWhy({ ...why({ newest: null, nodes }), group: '{shop}' });
   assert.match(grouped, /^The key is in the group \{shop\}, .*\nNo node holds anything/);
 });
+
+test('the name of a group cannot add a line', () => {
+  assert.match(formatWhy(why({ group: '{a\nb}' })), /in the group \{a\\u000ab\},/);
+});

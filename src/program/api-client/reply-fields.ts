@@ -4,6 +4,7 @@
 
 import type * as z from 'zod';
 
+import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { formatAddress, type Address } from '../address.ts';
 import { CommandFailure } from '../command-failure.ts';
 import { formatCredentialsHint } from './credentials.ts';
@@ -37,10 +38,12 @@ export function replyFields(body: Uint8Array): ReadonlyMap<string, unknown> {
   }
 }
 
-/** The `message` field of a reply, or the whole body if there is no such field. */
+/** The `message` field of a reply, or the whole body if there is no such field, as one printable line. */
 export function replyMessage(body: Uint8Array): string {
   const message = replyFields(body).get('message');
-  return typeof message === 'string' ? message : Buffer.from(body).toString('utf8').trim();
+  return escapeControls(
+    typeof message === 'string' ? message : Buffer.from(body).toString('utf8').trim().replaceAll(/\s+/g, ' '),
+  );
 }
 
 /** Formats an error reply, JSON or plain text, as a message for the user. */

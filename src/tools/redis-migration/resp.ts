@@ -7,11 +7,12 @@
  * Lines end with CR LF. https://redis.io/docs/latest/develop/reference/protocol-spec/
  */
 
+import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { TruncatedDumpError, type DumpReader } from '../../frontends/redis/keys/compact-encodings.ts';
 
 export type Arg = string | Uint8Array;
 
-/** An error reply from a server; its first word is the error code. */
+/** An error reply from a server; its first word is the error code. It may quote a key, so control characters are escaped. */
 export class RedisError extends Error {}
 
 export type RedisReply = string | number | Buffer | null | RedisError | readonly RedisReply[];
@@ -50,7 +51,7 @@ export function readReply(reader: DumpReader): RedisReply {
     case '+':
       return text;
     case '-':
-      return new RedisError(text);
+      return new RedisError(escapeControls(text));
     case ':':
       return Number(text);
     case '$': {

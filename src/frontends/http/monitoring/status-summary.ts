@@ -6,7 +6,7 @@
 import * as z from 'zod';
 
 import { formatDuration } from '../../../core/text/format-duration.ts';
-import { formatKey } from './quote-text.ts';
+import { formatKey, quoteText } from './quote-text.ts';
 
 export const antiEntropySchema = z.object({
   enabled: z.boolean(),
@@ -143,7 +143,7 @@ export function repairWarnings(
   }
   if (unreadable !== undefined && unreadable.count > 0) {
     const [first] = unreadable.keys;
-    const example = first?.key === undefined ? '' : `, such as ${JSON.stringify(first.key)}`;
+    const example = first?.key === undefined ? '' : `, such as ${quoteText(first.key)}`;
     const count = unreadable.count === 1 ? '1 key' : `${unreadable.count} keys`;
     warnings.push(
       `${nodeId}: ${count} cannot be read${example}: ${first?.reason ?? 'unknown'}. ` +

@@ -1,6 +1,7 @@
 /** Explains the result of `/debug/why` in sentences, for the `why` command and the console. */
 
 import { formatDuration } from '../../../core/text/format-duration.ts';
+import { escapeControls } from './quote-text.ts';
 
 interface CopyFields {
   /** Whether this copy is the newest version. */
@@ -36,7 +37,7 @@ export function summarizeWhy(report: WhyFields): string {
   const { group } = report;
   const summary = summarizeCopies(report);
   if (typeof group !== 'string') return summary;
-  return `The key is in the group ${group}, so this report describes the record of the whole group.\n${summary}`;
+  return `The key is in the group ${escapeControls(group)}, so this report describes the record of the whole group.\n${summary}`;
 }
 
 function summarizeCopies({ level: isInSync, newest, nodes, hints }: WhyFields): string {
