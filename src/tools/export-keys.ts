@@ -129,7 +129,7 @@ const attemptsMax = 5;
  * Exports a key as one line, or a large collection as several. Returns false if the key no longer exists. If a collection changes between
  * two parts, its export restarts with the new version. On import, the later lines replace the earlier ones.
  */
-async function exportKey(
+export async function exportKey(
   client: RetryingClient,
   key: Uint8Array,
   write: ExportOptions['write'],

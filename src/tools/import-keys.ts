@@ -6,9 +6,11 @@ import { kindByContentType } from '../frontends/values/collection-codec.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { parseLine } from './json-line.ts';
 import { BoundedNumberSet } from './bounded-number-set.ts';
+import { isEqualInCluster } from './denied-admin-key.ts';
 import type { LongTask } from './long-task.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from './retrying-client.ts';
 import {
+  AdminKeyDeniedError,
   concurrentModificationMessage,
   throwIfMostRefused,
   ElementsSkippedError,
@@ -88,6 +90,7 @@ export async function importKeys(options: ImportOptions): Promise<ImportResult> 
   await addEntries(run, options).catch(recordFailure);
   // If reading the input failed, the entries read so far are still written.
   await run.flush().catch(recordFailure);
+  await run.checkDeniedKeys();
   const [failure] = failures;
   if (failure !== undefined) return { counts: run.counts, next: run.nextEntryNumber, failure };
   return { counts: run.counts, next: options.task.isInterrupted ? run.nextEntryNumber : undefined };
@@ -113,6 +116,11 @@ interface ParsedEntry extends Pick<ImportEntry, 'number' | 'name'> {
   readonly write: KeyVersion | ExecutableEntry | StoreError;
 }
 
+interface DeniedKey extends Pick<ImportEntry, 'name'> {
+  readonly key: Uint8Array;
+  readonly parts: KeyVersion[];
+}
+
 class ImportRun {
   readonly counts: Record<ImportOutcome | 'refused', number> = { ...zeroCounts, refused: 0 };
   /** The number of the entry to resume from. All earlier entries have been processed. */
@@ -128,6 +136,8 @@ class ImportRun {
 
   /** For each collection, by key hash, the number of elements that were skipped as too large. */
   readonly #skippedCountByKey = new Map<number, number>();
+  /** The keys that need the admin permission, by key hash. They are compared with the cluster once all their parts have been read. */
+  readonly #deniedKeys = new Map<number, DeniedKey>();
 
   constructor(options: ImportOptions) {
     this.#options = options;
@@ -179,7 +189,9 @@ class ImportRun {
           finishedNumbers.add(number);
         } catch (error) {
           if (!(error instanceof KeyRefusedError)) throw error;
-          refuse(entry, error, 0);
+          if (!(error instanceof AdminKeyDeniedError) || 'run' in write) return refuse(entry, error, 0);
+          this.#addDeniedPart(entry, write);
+          finishedNumbers.add(number);
         }
       });
     } finally {
@@ -192,6 +204,22 @@ class ImportRun {
       progress(),
       () => `${this.counts.written} written, ${this.counts.newer} newer in the cluster`,
     );
+  }
+
+  /** Skips each denied key that is equal in the cluster, and reports the others. */
+  async checkDeniedKeys(): Promise<void> {
+    for (const { name, key, parts } of this.#deniedKeys.values()) {
+      const isEqual = await isEqualInCluster(this.#options.client, key, parts);
+      this.counts[isEqual ? 'newer' : 'refused']++;
+      if (!isEqual) this.#options.onError(name(), new AdminKeyDeniedError(key).message);
+    }
+  }
+
+  #addDeniedPart({ name }: ParsedEntry, part: KeyVersion): void {
+    const { key, firstIndex = 0 } = part;
+    const denied = firstIndex === 0 ? undefined : this.#deniedKeys.get(hashKey(key));
+    if (denied === undefined) this.#deniedKeys.set(hashKey(key), { name, key, parts: [part] });
+    else denied.parts.push(part);
   }
 
   async #write(write: KeyVersion | ExecutableEntry): Promise<void> {

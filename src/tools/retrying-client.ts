@@ -40,6 +40,8 @@ export interface RetryOptions {
   readonly retryTimeoutMs?: number;
   /** Set if the node was just found not to be ready. A failed request then throws `CommandFailure` at once. */
   readonly failsFast?: boolean;
+  /** Set if a 401 may concern only this request: an anonymous client gets that status instead of 403. */
+  readonly mayNeedLogin?: boolean;
 }
 
 export class RetryingClient implements Disposable {
@@ -59,7 +61,7 @@ export class RetryingClient implements Disposable {
    */
   async send(
     request: Omit<NodeRequest, 'timeoutMs' | 'agent'>,
-    { retryTimeoutMs = this.#retryTimeoutMs, failsFast = false }: RetryOptions = {},
+    { retryTimeoutMs = this.#retryTimeoutMs, failsFast = false, mayNeedLogin = false }: RetryOptions = {},
   ): Promise<HttpReply> {
     const deadlineMs = performance.now() + retryTimeoutMs;
     for (let backoffMs = backoffMsMin; ; backoffMs = Math.min(2 * backoffMs, backoffMsMax)) {
@@ -69,7 +71,8 @@ export class RetryingClient implements Disposable {
         agent: this.#agent,
       });
       // A 403 is not an authentication failure: the user may still have permission for other requests.
-      if (reply.kind === 'answered' && reply.status !== 403) throwIfAuthFailed(this.#address, reply);
+      if (reply.kind === 'answered' && reply.status !== 403 && !(mayNeedLogin && reply.status === 401))
+        throwIfAuthFailed(this.#address, reply);
       if (reply.kind === 'answered' && (reply.status < 500 || permanentStatuses.has(reply.status)))
         return reply;
       if (reply.kind === 'unreachable' && reply.isUntrusted === true)

@@ -4,6 +4,7 @@
  */
 
 import { decodeSiblings, siblingsContentType } from '../core/siblings/sibling-codec.ts';
+import { isAdminKey } from '../frontends/access/admin-keys.ts';
 import { decodeCollection, encodeCollection } from '../frontends/values/collection-codec.ts';
 import { splitIntoChunks, type CollectionChunk } from '../frontends/values/collection-chunks.ts';
 import { splitGroups } from '../frontends/values/streams/stream-content.ts';
@@ -76,6 +77,13 @@ export async function writeVersion(client: RetryingClient, write: KeyVersion): P
 
 /** The value exceeds the size limit of the cluster. */
 class ValueTooLargeError extends KeyRefusedError {}
+
+/** The key needs the admin permission, which the user lacks. See denied-admin-key.ts. */
+export class AdminKeyDeniedError extends KeyRefusedError {
+  constructor(key: Uint8Array) {
+    super(`changing ${new TextDecoder().decode(key)} needs the admin permission`);
+  }
+}
 
 /** Some elements are too large for the cluster; all other elements were written. */
 export class ElementsSkippedError extends KeyRefusedError {
@@ -162,7 +170,7 @@ async function appendPart(
   const { key, value = new Uint8Array(0), contentType = '', version } = write;
   const part = decodeCollection({ value, contentType });
   if (part === undefined) throw new KeyRefusedError('only a collection can be written in parts');
-  const reply = await client.send({
+  const reply = await sendWrite(client, key, {
     method: 'POST',
     path: keyPath(key),
     headers: {
@@ -191,7 +199,7 @@ async function writeInOneRequest(client: RetryingClient, write: KeyVersion): Pro
     }
     return outcomes.includes('written') ? 'written' : 'expired';
   }
-  const reply = await client.send({
+  const reply = await sendWrite(client, key, {
     method: value === undefined ? 'DELETE' : 'PUT',
     path: keyPath(key) + (expiresAtMs === 0 || value === undefined ? '' : `?expires_at=${expiresAtMs}`),
     headers: {
@@ -217,6 +225,17 @@ async function writeInOneRequest(client: RetryingClient, write: KeyVersion): Pro
     return etag === undefined || (version !== undefined && etag === `"${version}"`) ? 'newer' : 'written';
   }
   throw toRefusalError(reply);
+}
+
+async function sendWrite(
+  client: RetryingClient,
+  key: Uint8Array,
+  request: Parameters<RetryingClient['send']>[0],
+): Promise<HttpReply> {
+  const needsAdmin = isAdminKey(key);
+  const reply = await client.send(request, { mayNeedLogin: needsAdmin });
+  if (needsAdmin && (reply.status === 401 || reply.status === 403)) throw new AdminKeyDeniedError(key);
+  return reply;
 }
 
 function toRefusalError({ status, body }: HttpReply): KeyRefusedError {

@@ -24,6 +24,14 @@ export const accessMutations: readonly Mutation[] = [
     tests: [byRedis],
   },
   {
+    name: 'access-admin-keys',
+    guarantee: 'only an administrator changes the keys of the functions and of the event setting',
+    file: 'src/frontends/access/users.ts',
+    find: '(this.isAdmin || !isAdminKey(key))',
+    replace: 'true',
+    tests: ['src/frontends/access/admin-keys.test.ts'],
+  },
+  {
     name: 'access-without-a-key',
     guarantee: 'a script that declares no key needs write permission for some key',
     file: 'src/frontends/access/access.ts',

@@ -6,6 +6,7 @@
 
 import { equalRanges } from '../../core/bytes/bytes.ts';
 import { literalPrefix } from '../../core/keys/glob.ts';
+import { isAdminKey } from './admin-keys.ts';
 import type { PasswordHash } from './password-hash.ts';
 
 /** A user's entry in the users file. */
@@ -73,7 +74,7 @@ export class User {
   }
 
   mayWrite(key: Uint8Array): boolean {
-    return hasAnyPrefix(key, this.#writePrefixes);
+    return hasAnyPrefix(key, this.#writePrefixes) && (this.isAdmin || !isAdminKey(key));
   }
 
   /** Whether the user may publish to a channel and subscribe to it. */

@@ -16,10 +16,12 @@ import { openBackup, readCollectionParts } from './backup-folders.ts';
 import { KeySelection } from './key-selection.ts';
 import { MergeReport } from './merge-report.ts';
 import { predictOutcome, readStoredState, ReportReader } from './stored-state.ts';
+import { isEqualInCluster, type ValuePart } from '../denied-admin-key.ts';
 import type { LongTask } from '../long-task.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
 import {
+  AdminKeyDeniedError,
   throwIfMostRefused,
   zeroCounts,
   totalCount,
@@ -140,11 +142,19 @@ async function writeContent(
   const { key, originalVersion } = content;
   const { contentType, expiresAtMs, value } = content.version;
   const version = overwrite ? undefined : formatDot(originalVersion);
-  if (isDelete) return await writeVersion(client, { key, version, value: undefined });
-  const parts = readCollectionParts(content);
-  return parts === undefined
-    ? await writeVersion(client, { key, version, value, contentType, expiresAtMs })
-    : await writeParts(client, { key, version, expiresAtMs }, parts);
+  try {
+    if (isDelete) return await writeVersion(client, { key, version, value: undefined });
+    const parts = readCollectionParts(content);
+    return parts === undefined
+      ? await writeVersion(client, { key, version, value, contentType, expiresAtMs })
+      : await writeParts(client, { key, version, expiresAtMs }, parts);
+  } catch (error) {
+    if (!(error instanceof AdminKeyDeniedError)) throw error;
+    const parts: ValuePart[] = [];
+    for await (const part of readCollectionParts(content) ?? [{ value, contentType }]) parts.push(part);
+    if (await isEqualInCluster(client, key, isDelete ? [] : parts)) return 'newer';
+    throw error;
+  }
 }
 
 /** Groups the records into batches for concurrent writing. A batch may span several partitions, or only part of a partition. */
