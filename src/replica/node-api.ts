@@ -41,6 +41,7 @@ import type {
 } from './requests/api/update-request.ts';
 import type { ClientRequests, KeyRequest } from './requests/api/client-request.ts';
 import type {
+  BranchOptions,
   KeyEntry,
   ClientWrite,
   DeleteRequest,
@@ -334,9 +335,9 @@ export interface KeyValueApi {
   readRange(request: RangeRequest): Promise<RangePage>;
   /**
    * Lists the top-level key prefixes in the cluster, with estimated key counts. The counts come from in-memory indexes, except for keys in
-   * key groups, whose records are read from disk.
+   * key groups, whose records are read from disk. With `tagGroups: 'skip'`, the keys in hash-tag groups are left out.
    */
-  branches(): Promise<BranchList>;
+  branches(options?: BranchOptions): Promise<BranchList>;
 }
 
 /** Atomic updates and snapshot reads, and what the frontends must know to plan them. */

@@ -9,6 +9,7 @@ import { copyKey, keyBytes } from '../../core/record/key-bytes.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { withPages } from '../pages/tree-pages.ts';
+import type { BranchOptions } from '../requests/api/request-outcomes.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { mergeBranches } from '../requests/coordinator/coordinate-branches.ts';
 import type { GroupRead, GroupScanOptions } from './group-scan.ts';
@@ -23,10 +24,11 @@ const lookupsMax = 5_000;
 export async function listGroupBranches(
   { records, keys, readGroup }: GroupScanOptions,
   nowMs: number,
+  { tagGroups }: BranchOptions,
 ): Promise<BranchList> {
   const lists: BranchList[] = [];
   const groupKeys = [...keys.prefixGroupKeys];
-  if (keys.hasTags) {
+  if (keys.hasTags && tagGroups !== 'skip') {
     const filter = { prefixes: [], hasTags: true, tokens: [] };
     const page = await records.scan({ from: allTokens.first, limit: hashTagGroupsMax + 1, filter });
     const isUnlisted = (key: Uint8Array): boolean =>

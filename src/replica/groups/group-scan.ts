@@ -13,7 +13,7 @@ import { appendAll } from '../../core/append.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
 import { compareBytes, equalBytes } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import type { KeyFilter } from '../../core/keys/key-branch.ts';
+import { isHashTag, type KeyFilter } from '../../core/keys/key-branch.ts';
 import { limits } from '../../core/limits.ts';
 import { startsWith, keyBytes } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -57,6 +57,7 @@ interface EntryWithGroup {
   readonly group: GroupRead | undefined;
   /** The number of the group's keys that the scan asks for, including expired keys; undefined if part of the group is unavailable. */
   readonly keyCount?: number | undefined;
+  readonly prefixKeyCounts?: readonly number[] | undefined;
 }
 
 export class GroupScan {
@@ -71,7 +72,7 @@ export class GroupScan {
     const { records, keys, partitioner } = this.#options;
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
     const filter = this.#buildFilter({ ...request, prefix });
-    const page = await records.scan({ ...request, filter });
+    const page = selectRecords(await records.scan({ ...request, filter }), request, keys);
     // Groups may have been enabled during the scan above. If that changed the filter, scan again.
     if (page.kind !== 'page' || !keys.hasGroups) return page;
     if (!hasSameGroups(filter, this.#buildFilter({ ...request, prefix })))
@@ -79,7 +80,10 @@ export class GroupScan {
     const entries: KeyEntry[] = [];
     for (let index = 0; index < page.entries.length; index += replicaLimits.groupsPerBatch) {
       const batch = page.entries.slice(index, index + replicaLimits.groupsPerBatch);
-      for (const { entry, group, keyCount = 0 } of await this.#readGroups(batch, { ...request, prefix })) {
+      for (const { entry, group, keyCount = 0, prefixKeyCounts } of await this.#readGroups(batch, {
+        ...request,
+        prefix,
+      })) {
         const token = partitioner.tokenOf(entry.key);
         if (splitsGroups && entries.length >= limit) return { kind: 'page', entries, next: token };
         if (group === undefined) {
@@ -88,11 +92,17 @@ export class GroupScan {
         }
         if (group.kind !== 'read')
           return entries.length === 0 ? group : { kind: 'page', entries, next: token };
-        if (keyCount > summarizesGroupsAbove) {
-          entries.push({ key: entry.key, fingerprint: entry.fingerprint, groupKeyCount: keyCount });
+        const afterKey = compareTokens(from, token) === 0 ? from.afterKey : undefined;
+        // A summary of a group that is partly listed would count those keys twice.
+        if (keyCount > summarizesGroupsAbove && afterKey === undefined) {
+          entries.push({
+            key: entry.key,
+            fingerprint: entry.fingerprint,
+            groupKeyCount: keyCount,
+            ...(prefixKeyCounts && { prefixKeyCounts }),
+          });
           continue;
         }
-        const afterKey = compareTokens(from, token) === 0 ? from.afterKey : undefined;
         const start = afterKey ?? startInGroup?.(group.tree.length);
         const remaining = splitsGroups ? limit - entries.length : Infinity;
         const listing = await listKeys(group, { start, prefix }, remaining);
@@ -116,12 +126,17 @@ export class GroupScan {
     return { kind: 'page', entries, next: page.next };
   }
 
-  #buildFilter({ prefix, recordPrefixes, expiringFromMs }: ScanRequest): KeyFilter | undefined {
+  #buildFilter({ prefix, recordPrefixes, expiringFromMs, tagGroups }: ScanRequest): KeyFilter | undefined {
     const { keys, partitioner } = this.#options;
     if (expiringFromMs !== undefined) return keys.expiryFilter(expiringFromMs, partitioner);
-    if (recordPrefixes === undefined) return prefix && keys.prefixFilter(prefix, partitioner);
+    if (tagGroups === 'only') return { prefixes: [], hasTags: true, tokens: [] };
+    const hasTags = keys.hasTags && tagGroups !== 'skip';
+    if (recordPrefixes === undefined) {
+      const filter = prefix && keys.prefixFilter(prefix, partitioner);
+      return filter && { ...filter, hasTags: filter.hasTags && hasTags };
+    }
     const tokens = keys.prefixGroupKeys.map((key) => partitioner.tokenOf(key));
-    return { prefixes: recordPrefixes, hasTags: keys.hasTags, tokens };
+    return { prefixes: recordPrefixes, hasTags, tokens };
   }
 
   /** Opens each entry that is a key group, and drops the groups in which no key matches. */
@@ -139,8 +154,8 @@ export class GroupScan {
           ? await readGroup(groupKey, { client, timeline, timeoutMs })
           : this.#open(confirmedGroup);
       if (group.kind !== 'read') return [{ entry, group }];
-      const keyCount = (await withPages(group.pages, () => countKeys(group.tree, request)))?.result;
-      return keyCount === 0 ? [] : [{ entry, group, keyCount }];
+      const counts = (await withPages(group.pages, () => countKeys(group.tree, request)))?.result;
+      return counts?.keyCount === 0 ? [] : [{ entry, group, ...counts }];
     });
     return (await Promise.all(reads)).flat();
   }
@@ -153,9 +168,26 @@ export class GroupScan {
   }
 }
 
-function countKeys(tree: GroupTree, { prefix, uncountedPrefixes = [] }: ScanRequest): number {
+/** Applies `tagGroups`, since a filter may select extra records. A bare hash tag that is an ordinary key counts as a group of one key. */
+function selectRecords(page: ScanOutcome, { tagGroups }: ScanRequest, keys: GroupKeys): ScanOutcome {
+  if (page.kind !== 'page' || tagGroups === undefined) return page;
+  const { prefixGroupKeys } = keys;
+  const isTagGroup = (key: Uint8Array): boolean =>
+    isHashTag(keyBytes(key)) && !prefixGroupKeys.some((groupKey) => equalBytes(groupKey, key));
+  return { ...page, entries: page.entries.filter(({ key }) => isTagGroup(key) === (tagGroups === 'only')) };
+}
+
+function countKeys(
+  tree: GroupTree,
+  { prefix, uncountedPrefixes = [], countedPrefixes, summarizesGroupsAbove = Infinity }: ScanRequest,
+): Pick<EntryWithGroup, 'keyCount' | 'prefixKeyCounts'> {
   const total = prefix === undefined ? tree.length : countWithPrefix(tree, prefix);
-  return uncountedPrefixes.reduce((count, uncounted) => count - countWithPrefix(tree, uncounted), total);
+  const keyCount = uncountedPrefixes.reduce(
+    (count, uncounted) => count - countWithPrefix(tree, uncounted),
+    total,
+  );
+  if (keyCount <= summarizesGroupsAbove) return { keyCount };
+  return { keyCount, prefixKeyCounts: countedPrefixes?.map((counted) => countWithPrefix(tree, counted)) };
 }
 
 function countWithPrefix(tree: GroupTree, prefix: Uint8Array): number {

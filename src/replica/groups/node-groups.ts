@@ -16,6 +16,7 @@ import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi, SnapshotOutcome } from '../node-api.ts';
 import type { NodeContext } from '../node-context.ts';
 import { coordinateBranches } from '../requests/coordinator/coordinate-branches.ts';
+import type { BranchOptions } from '../requests/api/request-outcomes.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -141,8 +142,8 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /** See `NodeApi.branches`. */
-  async branches(nodeContext: NodeContext): Promise<BranchList> {
-    return await this.addGroupBranches(await coordinateBranches(nodeContext, this.#options.store));
+  async branches(nodeContext: NodeContext, options: BranchOptions = {}): Promise<BranchList> {
+    return await this.addGroupBranches(await coordinateBranches(nodeContext, this.#options.store), options);
   }
 
   /** Whether the cluster is new and has not yet enabled the groups that its nodes file defines. */

@@ -22,7 +22,11 @@ export const databases: readonly Database[] = Array.from({ length: databaseCount
 export const defaultDatabase: Database = { index: 0, prefix: Buffer.alloc(0) };
 /** The prefix of internal keys, which belong to no database. */
 export const internalPrefix = Buffer.from('@db0/');
-const reservedPrefixes = [internalPrefix, ...databases.slice(1).map(({ prefix }) => prefix)];
+/** The prefixes of the stored keys that are not in database 0. */
+export const reservedPrefixes: readonly Buffer[] = [
+  internalPrefix,
+  ...databases.slice(1).map(({ prefix }) => prefix),
+];
 
 /** Converts a key name in a database to the stored key, by adding the database's prefix. */
 export function toStoredKey({ prefix }: Database, name: Uint8Array): Buffer {

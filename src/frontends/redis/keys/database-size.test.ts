@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createAccess } from '../../../../test/support/access/known-users.ts';
+import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { second, withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
+import { GroupTree } from '../../../replica/groups/group-tree.ts';
+import type { ScanRequest } from '../../../replica/requests/api/request-outcomes.ts';
+import type { Session } from '../session.ts';
 import { estimateDatabaseSizes } from './database-size.ts';
+import type { KeyCounts } from './key-counts.ts';
+import { countTaggedKeys } from './tagged-key-counts.ts';
 
 const names = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, index) => `${prefix}${index}`);
@@ -88,9 +93,60 @@ test('the estimates of the databases include the keys in key groups, and a lone 
     for (const request of ['SET plain x', mset(names('{g}', 20)), 'SELECT 3', mset(names('{g}', 30))])
       await client.call(request);
     for (const request of ['SELECT 4', 'SET "" x']) await client.call(request);
-    const sizes = [...(await estimateDatabaseSizes(client.session))];
-    assert.deepEqual(
-      sizes.flatMap(([index, { keys }]) => (keys > 0 ? `db${index}=${keys}` : [])),
-      ['db0=21', 'db3=30', 'db4=1'],
-    );
+    assert.equal(formatSizes(await estimateDatabaseSizes(client.session)), 'db0=21 db3=30 db4=1');
   }));
+
+test('the estimates read each hash-tag group once, and count its keys in their own databases [slow]', (context) =>
+  withSimCluster({ groups: ['{}', 'bull:'] }, async (harness) => {
+    await harness.world.sleep(5 * second);
+    const client =
+      new SimulatedRedis(harness.world).connect(harness.machine(1)) ?? assert.fail('the node serves');
+    const tagged = names('cart:{', 1_002).map((name) => `${name}}`);
+    for (const request of [
+      ...[mset(tagged), mset(names('{large}', 600)), 'MSET plain x {open:1 x @home/1 x'],
+      ...['SELECT 2', mset(names('{large}', 700)), 'SELECT 3', 'SET cart:{7} x', 'SELECT 4', 'SET bull:1 x'],
+      ...['SELECT 5', 'SET {9}expired x PX 1'],
+    ])
+      await client.call(request);
+    await harness.world.sleep(second);
+    const opened = context.mock.method(GroupTree, 'open');
+    for (const [read, expected] of [
+      [[''], 'db0=1605 db2=700 db3=1 db4=1'],
+      [['@'], 'db0=1 db2=700 db3=1 db4=1'],
+      [['cart:', 'cart:{1', '@db2/{large}69', '@db4/', '@db6/none'], 'db0=1002 db2=11 db4=1'],
+    ] as const) {
+      client.session.server.access.users = createUsers({ default: { read } });
+      opened.mock.resetCalls();
+      assert.equal(formatSizes(await estimateDatabaseSizes(client.session)), expected);
+      assert.ok(opened.mock.callCount() < 1_100, `${opened.mock.callCount()} groups were opened`);
+    }
+  }));
+
+for (const { groupCount, keysPerGroup, pagesMax } of [
+  { groupCount: 1_000_000, keysPerGroup: 1, pagesMax: 2 },
+  { groupCount: 10_000, keysPerGroup: 500, pagesMax: 30 },
+]) {
+  test(`${groupCount} hash-tag groups of ${keysPerGroup} keys are counted in ${pagesMax} pages`, async () => {
+    const step = 2 ** 32 / groupCount;
+    const entry = { key: Buffer.from('a'), fingerprint: { tombstone: false, expiresAtMs: 0 } };
+    let pageCount = 0;
+    const scan = ({ from, limit, summarizesGroupsAbove = Infinity }: ScanRequest): unknown => {
+      assert.ok(++pageCount <= pagesMax);
+      const entries: object[] = [];
+      let group = Math.round(from.high / step);
+      for (; group < groupCount && entries.length < limit; group++) {
+        const groupToken = { high: group, low: 0 };
+        if (keysPerGroup > summarizesGroupsAbove) entries.push({ ...entry, prefixKeyCounts: [keysPerGroup] });
+        else entries.push(...Array.from({ length: keysPerGroup }, () => ({ ...entry, groupToken })));
+      }
+      return { kind: 'page', entries, next: group < groupCount ? { high: group * step, low: 0 } : undefined };
+    };
+    const session = { node: { scan }, server: { wallNow: () => 0, nextSlice: () => undefined } };
+    const sizes = await countTaggedKeys(session as unknown as Session, [Buffer.alloc(0)]);
+    assert.equal(formatSizes(sizes), `db0=${groupCount * keysPerGroup}`);
+  });
+}
+
+function formatSizes(sizes: ReadonlyMap<number, KeyCounts>): string {
+  return [...sizes].flatMap(([index, { keys }]) => (keys > 0 ? `db${index}=${keys}` : [])).join(' ');
+}

@@ -2,7 +2,18 @@
 
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
+import { clientLimits } from '../../client-limits.ts';
 import { findDatabase } from '../databases/database.ts';
+
+/** A sample of this many records has a standard error of about 2%. */
+const sampleRecords = 2_000;
+/** A sample ends the scan if it predicts more records than this. The margin is far beyond its error, so a small database is always counted. */
+const predictedRecordsMax = 1.25 * clientLimits.redisKeysCountedMax;
+
+/** Whether a scan that has found `recordCount` records in this share of all tokens should stop and extrapolate. */
+export function isLargeSample(recordCount: number, share: number): boolean {
+  return recordCount >= sampleRecords && recordCount / share > predictedRecordsMax;
+}
 
 /** The number of live keys, how many of them have an expiry, and their average TTL. */
 export class KeyCounts {
@@ -10,7 +21,7 @@ export class KeyCounts {
   expires = 0;
   #ttlSumMs = 0;
   /** Whether this is an estimate of the keys alone, without their expiries. */
-  readonly lacksExpiries: boolean;
+  lacksExpiries: boolean;
 
   constructor(estimatedKeys = 0) {
     this.keys = estimatedKeys;
@@ -31,6 +42,19 @@ export class KeyCounts {
     if (fingerprint.expiresAtMs === 0) return;
     this.expires += weight;
     this.#ttlSumMs += (fingerprint.expiresAtMs - nowMs) * weight;
+  }
+
+  /** Counts keys whose expiries are unknown. */
+  addUnlisted(keyCount: number): void {
+    this.keys += keyCount;
+    this.lacksExpiries = true;
+  }
+
+  merge(other: KeyCounts): void {
+    this.keys += other.keys;
+    this.expires += other.expires;
+    this.#ttlSumMs += other.#ttlSumMs;
+    this.lacksExpiries ||= other.lacksExpiries;
   }
 }
 

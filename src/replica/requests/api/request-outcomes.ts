@@ -153,6 +153,8 @@ export interface KeyEntry {
   readonly groupToken?: Token;
   /** The number of keys in the key group, including expired keys. Present only if the entry stands for a whole group. */
   readonly groupKeyCount?: number;
+  /** For such an entry, the number of keys with each of the scan's `countedPrefixes`. */
+  readonly prefixKeyCounts?: readonly number[];
   /** The record of a key group, if a majority of its replicas has reported this version. Only the key group layer sees this field. */
   readonly confirmedGroup?: StoredRecord;
 }
@@ -186,8 +188,17 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly summarizesGroupsAbove?: number;
   /** Keys with these prefixes do not count either. The prefixes must extend `prefix`, and not each other. */
   readonly uncountedPrefixes?: readonly Uint8Array[];
+  /** See `KeyEntry.prefixKeyCounts`. */
+  readonly countedPrefixes?: readonly Uint8Array[];
+  /** Whether to list only the keys in hash-tag groups, or only the other keys. By default both are listed. */
+  readonly tagGroups?: 'only' | 'skip' | undefined;
   /** Given the number of keys in a key group, returns the index of the key at which to start listing. The default is the first key. */
   readonly startInGroup?: (keyCount: number) => number;
+}
+
+/** See `NodeApi.branches`. */
+export interface BranchOptions {
+  readonly tagGroups?: 'skip';
 }
 
 /** One page of a scan over the whole cluster. */
