@@ -285,6 +285,8 @@ export interface ClockApi {
   timeBounds(): TimeBounds;
   /** The current time of the hybrid logical clock. It is later than `wallNow` if all clocks ran ahead and were then set back. */
   timestampNow(): number;
+  /** How far an import may backdate a write (core/record/imported-dot.ts). */
+  readonly importedAgeMsMax: number;
 }
 
 /** Reads, plain writes, watches and scans. */

@@ -40,6 +40,7 @@ import { scriptMutations } from './script-mutations.ts';
 import { siblingMutations } from './sibling-mutations.ts';
 import { spareFileMutations } from './spare-file-mutations.ts';
 import { doublewriteMutations } from './doublewrite-mutations.ts';
+import { flushMutations } from './flush-mutations.ts';
 import { fullDiskMutations } from './full-disk-mutations.ts';
 import { logBoundMutations } from './log-bound-mutations.ts';
 import { transactionMutations } from './transaction-mutations.ts';
@@ -88,6 +89,7 @@ export const mutations: readonly Mutation[] = [
   ...hostResolverMutations,
   ...accessMutations,
   ...redisMutations,
+  ...flushMutations,
   ...pipelineMutations,
   ...scriptMutations,
   ...streamMutations,

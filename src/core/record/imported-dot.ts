@@ -94,6 +94,11 @@ export function withWriteTime(dot: Dot, written: HlcTime): Dot {
   return { wallMs: written.wallMs, counter: written.counter, actor };
 }
 
+/** Whether an import chose this dot. The version was then stored up to `importedAgeMsMax` after its timestamp. */
+export function isBackdated(dot: Dot): boolean {
+  return isImported(dot) || dot.actor.startsWith(successorPrefix);
+}
+
 function isImported({ actor }: Dot): boolean {
   return actor.endsWith(importedSuffix);
 }

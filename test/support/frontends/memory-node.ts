@@ -167,6 +167,8 @@ export class MemoryNode implements NodeApi {
     return { ...exactTime(this.wallMs), latestMs: this.wallMs + this.majorityAheadMs };
   }
 
+  readonly importedAgeMsMax = 0;
+
   timestampNow(): number {
     return this.wallMs;
   }

@@ -1,5 +1,5 @@
 /**
- * `FLUSHALL` and `FLUSHDB`. They delete every key that exists when the command starts, page by page, using ordinary deletes.
+ * `FLUSHALL` and `FLUSHDB`. They delete every key that exists when the command starts (flush.ts).
  *
  * Even with `ASYNC`, the reply is sent only after every delete has reached a write quorum. So the flush cannot delete a write that is sent
  * after the reply. If a quorum is not reached, the error reports how many keys were deleted. Those keys stay deleted, and repeating the
@@ -7,22 +7,13 @@
  */
 
 import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
-import { clientLimits } from '../../client-limits.ts';
-import { readsAsDeleted } from '../../../core/record/record.ts';
-import type { KeyEntry } from '../../../replica/requests/api/request-outcomes.ts';
 import type { Call, Command } from '../command/command.ts';
 import { toKeyword, syntaxError } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
-import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
-import { internalPrefix } from '../databases/database.ts';
-import { getDefaultContext } from '../databases/database-contexts.ts';
-import type { KeyHandle } from '../engine/key-handle.ts';
+import { CommandError, type Reply } from '../protocol/reply.ts';
 import { recordRefusedFlush } from './flush-refusals.ts';
-import { scanKeyPages } from './key-pages.ts';
+import { Flush } from './flush.ts';
 import type { Session } from '../session.ts';
-import { mapInBatches } from '../engine/key-batches.ts';
-import { runOperation } from '../engine/operation.ts';
-import { errorToReply } from '../engine/store-replies.ts';
 
 export const flushCommands: readonly Command[] = [
   defineFlush('flushall', 'Deletes the keys of all databases. Requires `"redisFlush": true` in nodes.json.'),
@@ -71,33 +62,5 @@ async function flush(session: Session, call: Call, timeline: RequestTimeline | u
     address: session.host,
     action: `${name}, which deletes all keys${isFlushAll ? '' : ` of database ${database.index}`}`,
   });
-  let deletedCount = 0;
-  const server = isFlushAll ? getDefaultContext(session.server) : session.server;
-  const deleteKey = async ({ key, fingerprint }: KeyEntry): Promise<void> => {
-    const request = { keys: [Buffer.from(key)], options: { context: fingerprint.dot }, work: applyDelete };
-    const reply = await runOperation(server, [session], { mode: 'plain write', ...request });
-    if (reply.kind === 'error') throw new CommandError(reply.text);
-    deletedCount++;
-  };
-  try {
-    for await (const entries of scanKeyPages(session, { scope: isFlushAll ? 'all' : 'database', timeline })) {
-      const nowMs = session.server.wallNow();
-      const liveEntries = entries.filter(
-        ({ key, fingerprint }) =>
-          !readsAsDeleted(fingerprint, nowMs) &&
-          !(isFlushAll && Buffer.from(key.subarray(0, internalPrefix.length)).equals(internalPrefix)),
-      );
-      // Limit the concurrent deletes to the maximum depth of a client pipeline, so that other clients are still served.
-      await mapInBatches(liveEntries, deleteKey, () => clientLimits.clientPipelineMax);
-    }
-  } catch (error) {
-    const { text } = errorToReply(error);
-    throw new CommandError(`${text} (${deletedCount} keys were deleted; send ${name} again to continue)`);
-  }
-  return okReply;
-}
-
-function applyDelete(handle: KeyHandle): Reply {
-  handle.delete();
-  return okReply;
+  return await new Flush(session, isFlushAll ? 'all' : 'database').run(timeline);
 }

@@ -124,7 +124,7 @@ export async function* scanKeyPages(
       scope === 'all' ? session.isPermitted((user) => user.mayRead(key)) : session.mayRead(key);
     yield session.mayReadAll ? scopedEntries : scopedEntries.filter(({ key }) => mayRead(key));
     from = page.next;
-    if (from !== undefined) await nextSlice();
+    if (from !== undefined) await session.server.nextSlice();
   }
 }
 

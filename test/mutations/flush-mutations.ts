@@ -1,0 +1,50 @@
+/** Lines that keep a flush whose client has given up from deleting later writes. */
+
+import type { Mutation } from './mutation.ts';
+
+const flush = 'src/frontends/redis/keys/flush.ts';
+const deleteUnchanged = 'src/frontends/redis/keys/delete-unchanged.ts';
+const tests = ['src/frontends/redis/keys/flush.test.ts'];
+
+export const flushMutations: readonly Mutation[] = [
+  {
+    name: 'background-flush-compares-versions',
+    guarantee: 'a flush without a client spares a key that changes after it was listed',
+    file: deleteUnchanged,
+    find: 'current.isVersion(oldDot)',
+    replace: 'true',
+    tests,
+  },
+  {
+    name: 'background-flush-spares-imports',
+    guarantee: 'a flush without a client spares a later import',
+    file: deleteUnchanged,
+    find: '(isBackdated(dot) ? node.importedAgeMsMax : 0)',
+    replace: '0',
+    tests,
+  },
+  {
+    name: 'background-flush-spares-hints',
+    guarantee: 'a flush without a client spares a later write that only hints hold',
+    file: deleteUnchanged,
+    find: "{ kind: 'delete', written }",
+    replace: "{ kind: 'delete' }",
+    tests,
+  },
+  {
+    name: 'background-flush-starts-in-time',
+    guarantee: 'a flush that a paused node reads after its client has given up deletes nothing',
+    file: flush,
+    find: 'node.isAbandoned({ isDisconnected: true, presence })',
+    replace: 'false',
+    tests,
+  },
+  {
+    name: 'background-flush-drops-later-commands',
+    guarantee: 'a write that has waited behind a flush without a client does not replace a newer value',
+    file: flush,
+    find: '(isLong || !hasRun)',
+    replace: 'false',
+    tests,
+  },
+];
