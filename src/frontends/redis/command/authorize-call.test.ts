@@ -238,6 +238,15 @@ test('authentication and permission errors match those of Redis [slow]', async (
   assert.doesNotMatch(logged.join('\n'), /-token|nonsense/);
 });
 
+test('a key that a script may not use is not logged', async (context) => {
+  const { as, logged } = await openEndpoint(context);
+  const say = await as('alice');
+  for (const call of ["'GET','secret'", "'SET','shared/secret',1"])
+    assert.match(await say(`EVAL redis.call(${call}) 1 cart/1`), /No permissions to access a key/);
+  assert.match(logged.join('\n'), /"alice" was refused: access to a key without permission/);
+  assert.doesNotMatch(logged.join('\n'), /secret/);
+});
+
 test('every failed login as default gets the same hint about user names', async (context) => {
   const { access, connect } = await openEndpoint(context);
   const say = createTestClient(await connect());
