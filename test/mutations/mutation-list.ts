@@ -15,6 +15,7 @@ import { homeMutations } from './home-mutations.ts';
 import { hostResolverMutations } from './host-resolver-mutations.ts';
 import { hungDiskMutations } from './hung-disk-mutations.ts';
 import { limpingMutations } from './limping-mutations.ts';
+import { redactionMutations } from './redaction-mutations.ts';
 import { repairMutations } from './repair-mutations.ts';
 import { interactionMutations } from './interaction-mutations.ts';
 import { joinedKeyMutations } from './joined-key-mutations.ts';
@@ -88,6 +89,7 @@ export const mutations: readonly Mutation[] = [
   ...peerTlsMutations,
   ...hostResolverMutations,
   ...accessMutations,
+  ...redactionMutations,
   ...redisMutations,
   ...flushMutations,
   ...pipelineMutations,
