@@ -93,7 +93,9 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
 }
 
 async function isMigratingKeys(client: RetryingClient): Promise<boolean> {
-  const { status, body } = await client.send({ method: 'GET', path: '/cluster' });
+  const { status, body } = await client.send({ method: 'GET', path: '/cluster' }, { mayNeedLogin: true });
+  // An anonymous client gets 401 instead of 403. A listing tells that from wrong credentials, for which it throws.
+  if (status === 401) await client.send({ method: 'GET', path: '/keys?limit=1' });
   // A user with permission to read keys may lack permission to read the cluster settings.
   const settings = status === 200 ? parseReply(body, clusterSettingsSchema) : undefined;
   return settings !== undefined && settings.groups_taking_in.length > 0;

@@ -142,6 +142,15 @@ test('libraries that span several lines of an export are compared as a whole [sl
   assert.equal((await run(['import'], lines[0])).code, 1);
 });
 
+test('an anonymous user exports these keys, although it may not read the settings of the cluster [slow]', async (context) => {
+  const { run } = await startStore(context, ['a'], 'Ex');
+  const { code, stderr } = await run(['export']);
+  assert.deepEqual({ code, stderr }, { code: 0, stderr: '2 keys exported\n' });
+  const refused = await run(['export', '--user', 'app:wrong']);
+  assert.equal(refused.code, 1);
+  assert.doesNotMatch(refused.stderr, /exported|--from/);
+});
+
 async function backUp(context: TestContext, { redis }: Store): Promise<string> {
   const folder = await temporaryFolder(context);
   const node = await startStoredNode(context, { id: 'n1', folder });
