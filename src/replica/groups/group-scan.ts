@@ -68,7 +68,7 @@ export class GroupScan {
   }
 
   async scanPage(request: ScanRequest): Promise<ScanOutcome> {
-    const { from, limit, splitsGroups = false, summarizesGroupsAbove = Infinity, startInGroup } = request;
+    const { from, limit, splitsGroups = false, startInGroup } = request;
     const { records, keys, partitioner } = this.#options;
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
     const filter = this.#buildFilter({ ...request, prefix });
@@ -80,7 +80,7 @@ export class GroupScan {
     const entries: KeyEntry[] = [];
     for (let index = 0; index < page.entries.length; index += replicaLimits.groupsPerBatch) {
       const batch = page.entries.slice(index, index + replicaLimits.groupsPerBatch);
-      for (const { entry, group, keyCount = 0, prefixKeyCounts } of await this.#readGroups(batch, {
+      for (const { entry, group, keyCount, prefixKeyCounts } of await this.#readGroups(batch, {
         ...request,
         prefix,
       })) {
@@ -94,7 +94,7 @@ export class GroupScan {
           return entries.length === 0 ? group : { kind: 'page', entries, next: token };
         const afterKey = compareTokens(from, token) === 0 ? from.afterKey : undefined;
         // A summary of a group that is partly listed would count those keys twice.
-        if (keyCount > summarizesGroupsAbove && afterKey === undefined) {
+        if (keyCount !== undefined && isSummarized(keyCount, request) && afterKey === undefined) {
           entries.push({
             key: entry.key,
             fingerprint: entry.fingerprint,
@@ -139,7 +139,7 @@ export class GroupScan {
     return { prefixes: recordPrefixes, hasTags, tokens };
   }
 
-  /** Opens each entry that is a key group, and drops the groups in which no key matches. */
+  /** Opens each entry that is a key group, and drops the groups in which no key matches, except for `tagGroups: 'only'`. */
   async #readGroups(entries: readonly KeyEntry[], request: ScanRequest): Promise<readonly EntryWithGroup[]> {
     const { keys, readGroup } = this.#options;
     const { client, timeline, timeoutMs } = request;
@@ -155,7 +155,7 @@ export class GroupScan {
           : this.#open(confirmedGroup);
       if (group.kind !== 'read') return [{ entry, group }];
       const counts = (await withPages(group.pages, () => countKeys(group.tree, request)))?.result;
-      return counts?.keyCount === 0 ? [] : [{ entry, group, ...counts }];
+      return counts?.keyCount === 0 && request.tagGroups !== 'only' ? [] : [{ entry, group, ...counts }];
     });
     return (await Promise.all(reads)).flat();
   }
@@ -177,16 +177,21 @@ function selectRecords(page: ScanOutcome, { tagGroups }: ScanRequest, keys: Grou
   return { ...page, entries: page.entries.filter(({ key }) => isTagGroup(key) === (tagGroups === 'only')) };
 }
 
+function isSummarized(keyCount: number, { summarizesGroupsAbove = Infinity }: ScanRequest): boolean {
+  return keyCount === 0 || keyCount > summarizesGroupsAbove;
+}
+
 function countKeys(
   tree: GroupTree,
-  { prefix, uncountedPrefixes = [], countedPrefixes, summarizesGroupsAbove = Infinity }: ScanRequest,
+  request: ScanRequest,
 ): Pick<EntryWithGroup, 'keyCount' | 'prefixKeyCounts'> {
+  const { prefix, uncountedPrefixes = [], countedPrefixes } = request;
   const total = prefix === undefined ? tree.length : countWithPrefix(tree, prefix);
   const keyCount = uncountedPrefixes.reduce(
     (count, uncounted) => count - countWithPrefix(tree, uncounted),
     total,
   );
-  if (keyCount <= summarizesGroupsAbove) return { keyCount };
+  if (!isSummarized(keyCount, request)) return { keyCount };
   return { keyCount, prefixKeyCounts: countedPrefixes?.map((counted) => countWithPrefix(tree, counted)) };
 }
 

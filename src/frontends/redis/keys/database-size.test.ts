@@ -122,6 +122,24 @@ test('the estimates read each hash-tag group once, and count its keys in their o
     }
   }));
 
+test('hash-tag groups whose keys are gone count towards the limit of a pass, but not as keys [slow]', (context) =>
+  withSimCluster({ groups: ['{}'] }, async ({ world, machine, node }) => {
+    const client = new SimulatedRedis(world).connect(machine(1)) ?? assert.fail('the node serves');
+    for (const request of ['SET {a}1 x', 'DEL {a}1', 'SET {b}1 x PX 1']) await client.call(request);
+    await world.sleep(second);
+    const scan = node(1).scan.bind(node(1));
+    // Each page repeats the two groups, as if there were 100,000.
+    const { mock } = context.mock.method(node(1), 'scan', async (request: ScanRequest) => {
+      const page = await scan({ ...request, from: { high: 0, low: 0 } });
+      assert.ok(page.kind === 'page');
+      const high = request.from.high + 2 ** 32 / 100;
+      const entries = Array.from({ length: 500 }, () => page.entries).flat();
+      return { ...page, entries, next: high < 2 ** 32 ? { high, low: 0 } : undefined };
+    });
+    assert.equal(formatSizes(await countTaggedKeys(client.session, [Buffer.alloc(0)])), '');
+    assert.equal(mock.callCount(), 2);
+  }));
+
 for (const { groupCount, keysPerGroup, pagesMax } of [
   { groupCount: 1_000_000, keysPerGroup: 1, pagesMax: 2 },
   { groupCount: 10_000, keysPerGroup: 500, pagesMax: 30 },

@@ -190,7 +190,10 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly uncountedPrefixes?: readonly Uint8Array[];
   /** See `KeyEntry.prefixKeyCounts`. */
   readonly countedPrefixes?: readonly Uint8Array[];
-  /** Whether to list only the keys in hash-tag groups, or only the other keys. By default both are listed. */
+  /**
+   * Whether to list only the keys in hash-tag groups, or only the other keys. By default both are listed. With `only`, an empty group is
+   * summarised too, so that the caller can limit the number of groups that it reads.
+   */
   readonly tagGroups?: 'only' | 'skip' | undefined;
   /** Given the number of keys in a key group, returns the index of the key at which to start listing. The default is the first key. */
   readonly startInGroup?: (keyCount: number) => number;
