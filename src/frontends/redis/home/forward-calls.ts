@@ -123,6 +123,11 @@ function mayBlock({ calls: [call], watched }: ForwardedOperation): boolean {
   return watched === undefined && call?.command.isBlocking === true;
 }
 
+/** A flush must learn that its client has given up, so that it spares later writes (keys/flush.ts). */
+function hasFlush({ calls }: ForwardedOperation): boolean {
+  return calls.some(({ command }) => command.permissions.get('') === 'flush');
+}
+
 function sendOperations(
   session: Session,
   operations: readonly ForwardedOperation[],
@@ -150,7 +155,7 @@ async function sendBatch(
     service: callsService,
     key: node.groupOf(storedKey) ?? storedKey,
     content: encodeForwarded(encodeOperations(session, operations)),
-    signal,
+    signal: signal ?? (operations.some(hasFlush) ? session.watchGiveUp() : undefined),
     timeoutMs: signal === undefined ? undefined : blockTimeoutMsMax,
   });
   if (response.kind !== 'answered') return operations.map(() => toFailureReply(response));

@@ -65,9 +65,9 @@ class Stage {
     return ((await this.run(`SELECT ${database}`, 'KEYS *')) as string[]).toSorted().join(' ');
   }
 
-  /** Holds the first node's scans, before or after they list the keys, until the returned function is called. */
-  holdScans(point: 'before' | 'after' = 'before'): () => void {
-    const node = this.#nodes[0]?.api ?? assert.fail();
+  /** Holds a node's scans, before or after they list the keys, until the returned function is called. */
+  holdScans(point: 'before' | 'after' = 'before', number = 1): () => void {
+    const node = this.#nodes[number - 1]?.api ?? assert.fail();
     const scan = node.scan.bind(node);
     let release = (): void => {};
     const released = new Promise<void>((resolve) => (release = resolve));
@@ -235,17 +235,66 @@ for (const requests of [
       assert.deepEqual([await stage.run('DBSIZE'), await stage.run('GET k0')], [20, 'new']);
     }));
 
-  test(`the write of "${requests.join('; ')}" is dropped if the flush outlives its client for long [slow]`, () =>
-    withStage({}, async (stage, { world, slowDown }) => {
-      await stage.run('SET k0 old');
-      const release = stage.holdScans();
-      await stage.timeOut(requests);
-      await stage.run('SET k0 new');
-      slowDown(1, 300);
-      release();
-      await stage.waitForLog();
+  for (const [condition, expected] of [
+    ['healthy', 'stale'],
+    ['paused', null],
+    ['overloaded', null],
+  ] as const) {
+    test(`on a closed connection, the write of "${requests.join('; ')}" ${expected === null ? 'is dropped' : 'runs'} if the node was ${condition} [slow]`, (context) =>
+      withStage({}, async (stage, { machine, node, world, slowDown }) => {
+        await stage.run('SET k0 old');
+        const release = stage.holdScans();
+        await stage.timeOut(requests);
+        if (condition === 'paused') {
+          machine(1).scope?.pause();
+          await world.sleep(second / 2);
+          machine(1).scope?.resume();
+          // The node's own check for closed connections has forgotten the pause by then.
+          await world.sleep(6 * second);
+        }
+        const admission = { ...node(1).admission(), queued: 1 };
+        if (condition === 'overloaded') context.mock.method(node(1), 'admission', () => admission);
+        slowDown(1, 300);
+        release();
+        assert.deepEqual(await stage.waitForLog(), ['flush.finished deleted=1']);
+        await world.sleep(3 * second);
+        assert.equal(await stage.run('GET k0'), expected);
+      }));
+  }
+
+  test(`"${requests.join('; ')}" from another region spares what is written after its client has given up [slow]`, () =>
+    withTwoRegions({}, async (regions) => {
+      const { eu, us, world } = regions;
+      await regions.join();
+      const home = new Stage(world, eu.nodes);
+      await home.run('MSET a old b old');
+      const releases = eu.nodes.map((_, index) => {
+        home.connect(index + 1);
+        return home.holdScans('before', index + 1);
+      });
+      await new Stage(world, us.nodes).timeOut(requests);
       await world.sleep(second);
-      assert.equal(await stage.run('GET k0'), 'new');
+      await home.run('SET a new');
+      for (const release of releases) release();
+      assert.deepEqual(await home.waitForLog(), ['flush.finished deleted=1 changed=1']);
+      assert.deepEqual(await home.run('MGET a b'), ['new', null]);
+    }));
+}
+
+for (const offsetMs of [-200, 200]) {
+  test(`a flush on a node whose clock is off by ${offsetMs} ms tells old from new keys beyond that skew [slow]`, () =>
+    withStage({ groups: ['{}'] }, async (stage, { machine, world }) => {
+      machine(1).hardware.setOffset(offsetMs);
+      // A step of the clock looks like a pause.
+      await world.sleep(6 * second);
+      await stage.run(...oldWrites);
+      await world.sleep(second / 4);
+      const release = stage.holdScans();
+      await stage.timeOut(['FLUSHDB']);
+      await world.sleep(second / 8);
+      await stage.run(...laterWrites);
+      release();
+      assert.deepEqual(await stage.waitForLog(), ['flush.finished deleted=3 changed=5']);
     }));
 }
 

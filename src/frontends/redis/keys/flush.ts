@@ -27,9 +27,6 @@ import { deleteUnchanged, type DeleteOutcome } from './delete-unchanged.ts';
 import { FlushQueue } from './flush-queue.ts';
 import { scanKeyPages } from './key-pages.ts';
 
-/** A flush that runs this long in the background delays the commands behind it as much as a stall does, so they are dropped. */
-const backgroundMsMax = 250;
-
 /** Each node's queues, by `Flush.#label`. */
 const queuesByNode = new WeakMap<FrontendNodeApi, Map<string, FlushQueue>>();
 
@@ -47,7 +44,8 @@ export class Flush {
    * so the flush must not continue without it.
    */
   #mayBeLate: boolean;
-  #background: { readonly sinceMs: number; readonly mayRun: Promise<boolean> } | undefined;
+  /** Set once the flush is in the background. Resolves to false if a later flush supersedes it. */
+  #mayRun: Promise<boolean> | undefined;
 
   constructor(session: Session, scope: 'all' | 'database') {
     const { node, server, presence } = session;
@@ -58,10 +56,7 @@ export class Flush {
     this.#startMs = Math.floor(node.timestampNow());
     // This also notices a pause that has only just ended, which `isAbandoned` does not.
     node.hasPausedSince(presence.stallCountAtSend);
-    this.#mayBeLate =
-      this.#isPastDeadline ||
-      node.admission().queued > 0 ||
-      node.isAbandoned({ isDisconnected: true, presence });
+    this.#mayBeLate = this.#isPastDeadline || this.#isNodeDelayed();
   }
 
   /** Resolves to `OK` once every key is deleted. Otherwise throws a `CommandError` that says how far the flush got. */
@@ -79,7 +74,7 @@ export class Flush {
     }
     const { changed, unsupported } = this.#counts;
     const ending =
-      this.#background === undefined
+      this.#mayRun === undefined
         ? 'has finished'
         : `has finished after its client gave up. It skipped ${changed} keys that had changed since its start, and ${unsupported} that keep siblings or are active-active`;
     this.#log(unsupported === 0 ? 'info' : 'warn', 'flush.finished', ending);
@@ -112,14 +107,15 @@ export class Flush {
   }
 
   async #deleteInBackground(entries: readonly KeyEntry[]): Promise<void> {
-    const { node, database, wallNow } = this.#server;
+    const { node, database } = this.#server;
     if (this.#mayBeLate) {
       if (this.#isPastDeadline) throw new CommandError(deadlineReply.text);
       if (!node.dropIfAbandoned(this.#session)) this.#session.presence.onDrop();
       throw new CommandError(droppedReply.text);
     }
-    this.#background ??= { sinceMs: wallNow(), mayRun: this.#queue.acquire(this.#startMs) };
-    if (!(await this.#background.mayRun)) throw new SupersededError('ERR a later flush has taken over');
+    if (this.#isNodeDelayed()) this.#dropLaterCommands();
+    this.#mayRun ??= this.#queue.acquire(this.#startMs);
+    if (!(await this.#mayRun)) throw new SupersededError('ERR a later flush has taken over');
     const deleteKey = async (entry: KeyEntry): Promise<void> => {
       const key = toStoredKey(database, entry.key);
       this.#counts[await deleteUnchanged(node, { ...entry, key }, this.#startMs)]++;
@@ -143,12 +139,25 @@ export class Flush {
   }
 
   async #leaveBackground(): Promise<void> {
-    if (this.#background === undefined) return;
-    const { sinceMs, mayRun } = this.#background;
-    const hasRun = await mayRun;
+    if (this.#mayRun === undefined) return;
+    const { node, presence } = this.#session;
+    const hasRun = await this.#mayRun;
     if (hasRun) this.#queue.release();
-    const isLong = this.#server.wallNow() - sinceMs >= backgroundMsMax;
-    if (this.#session.isDisconnected && (isLong || !hasRun)) this.#session.presence.onDrop();
+    if (!hasRun || node.hasPausedSince(presence.stallCountAtSend)) this.#dropLaterCommands();
+  }
+
+  /** Whether the node is overloaded or has just stalled, so that it drops the writes of a client that has given up. */
+  #isNodeDelayed(): boolean {
+    const { node, presence } = this.#session;
+    return node.admission().queued > 0 || node.isAbandoned({ isDisconnected: true, presence });
+  }
+
+  /**
+   * Stops the commands behind the flush on a closed connection, as a dropped delete would. The flush's own duration is no reason to: a
+   * client that half-closes its connection expects them to run.
+   */
+  #dropLaterCommands(): void {
+    if (this.#session.isDisconnected) this.#session.presence.onDrop();
   }
 
   /** A client that has left at once, as `nc` does, counts as waiting until the node drops one of its writes. */

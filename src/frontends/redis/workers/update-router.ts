@@ -6,7 +6,6 @@
  * has updates in flight.
  */
 
-import { setMaxListeners } from 'node:events';
 import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { equalBytes } from '../../../core/bytes/bytes.ts';
 import type { NodeId } from '../../../core/config.ts';
@@ -91,12 +90,7 @@ class UpdateRouter {
   constructor(session: Session, workers: WorkersApi) {
     this.#session = session;
     this.#workers = workers;
-    const controller = new AbortController();
-    session.disconnectHook = () => {
-      if (!session.presence.hasLeftAtOnce) controller.abort();
-    };
-    // Each message in flight listens to the signal.
-    setMaxListeners(0, (this.#disconnectSignal = controller.signal));
+    this.#disconnectSignal = session.watchGiveUp();
   }
 
   run(recordKey: Uint8Array, update: RoutedUpdate): Promise<Reply> {
