@@ -122,10 +122,11 @@ test('the estimates read each hash-tag group once, and count its keys in their o
     }
   }));
 
-test('hash-tag groups whose keys are gone count towards the limit of a pass, but not as keys [slow]', (context) =>
+test('hash-tag groups whose keys have expired count towards the limit of a pass, but not as keys [slow]', (context) =>
   withSimCluster({ groups: ['{}'] }, async ({ world, machine, node }) => {
+    await world.sleep(5 * second);
     const client = new SimulatedRedis(world).connect(machine(1)) ?? assert.fail('the node serves');
-    for (const request of ['SET {a}1 x', 'DEL {a}1', 'SET {b}1 x PX 1']) await client.call(request);
+    for (const request of ['SET {a}1 x PX 1', 'SET {b}1 x PX 1']) await client.call(request);
     await world.sleep(second);
     const scan = node(1).scan.bind(node(1));
     // Each page repeats the two groups, as if there were 100,000.
