@@ -9,6 +9,7 @@ import { Session, type HeapProfiler } from 'node:inspector/promises';
 import { Socket } from 'node:net';
 import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
 import { advanceClocks, fireDueTimers, installManualTime } from './manual-time.ts';
+import { installUsualDraws } from './usual-draws.ts';
 import { addWork, type Work } from './work.ts';
 
 export type ProbeRequest =
@@ -27,6 +28,7 @@ session.connect();
 await session.post('Profiler.enable');
 await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: false });
 installManualTime();
+installUsualDraws();
 process.on(
   'message',
   (request: ProbeRequest) => void serve(request).then((result) => process.send?.({ result })),
