@@ -39,6 +39,7 @@ import {
   withPrivateFiles,
 } from '../options/command-options.ts';
 import { saveCompileCache } from '../../program/compile-cache.ts';
+import { trimHeapAfterBursts } from '../../program/heap-trimmer.ts';
 import type { RunningNode } from '../../server/compose-node.ts';
 import { describeMemberMismatch, describeSettingsMismatch } from '../../config/record-nodes.ts';
 import { findFirstFreePort, findFreePortRange } from '../../server/local-cluster/free-ports.ts';
@@ -169,6 +170,7 @@ async function serve(options: ServeOptions): Promise<void> {
 
 async function runServer(options: ServeOptions): Promise<void> {
   tuneHeap();
+  trimHeapAfterBursts();
   const isWorker = options.worker !== undefined;
   const logFile = new LogFile(logPathOf(options.dataDir ?? ''));
   const logFields: Record<string, string> = {};
