@@ -100,6 +100,37 @@ export function childIfUnstored(branch: Branch): TreePage | undefined {
   return isPageId(child) ? undefined : child;
 }
 
+export interface UnstoredContent {
+  /** The size of the keys and values. Storing the pages writes at least this much. */
+  bytes: number;
+  /** The number of new entries, and of entries that changed leaves have kept from their stored versions. */
+  newCount: number;
+  keptCount: number;
+}
+
+/** Adds up the entries of `page` and of all pages below it that have not been stored yet. Nested trees are not counted. */
+export function countUnstored(
+  page: TreePage,
+  total: UnstoredContent = { bytes: 0, newCount: 0, keptCount: 0 },
+): UnstoredContent {
+  if (page instanceof StoredLeaf) total.bytes += page.bytes.length;
+  else if (page.kind === 'inner') {
+    for (const branch of page.branches)
+      if (!(branch instanceof StoredBranch || isPageId(branch.below))) countUnstored(branch.below, total);
+  } else {
+    for (const entry of page.entries) {
+      if (entry instanceof StoredEntry) {
+        total.keptCount++;
+        total.bytes += entry.end - entry.start;
+      } else {
+        total.newCount++;
+        total.bytes += entry.key.length + (entry.value instanceof Uint8Array ? entry.value.length : 0);
+      }
+    }
+  }
+  return total;
+}
+
 /** A referenced page, and the number of pages in its subtree. */
 export interface PageRef {
   readonly name: PageId;

@@ -3,6 +3,8 @@
  * Both single-key and multi-key requests use this mapping.
  */
 
+import { pageLimits, type BTree } from '../../core/btree/btree.ts';
+import { countUnstored } from '../../core/btree/page.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import type { NodeConfig } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
@@ -17,7 +19,7 @@ import {
   type KeyMutation,
   type UpdateInput,
 } from '../requests/api/update-request.ts';
-import { validateMutation, type Refusal } from '../requests/api/write-validation.ts';
+import { validateMutation, validateWrittenBytes, type Refusal } from '../requests/api/write-validation.ts';
 import type { GroupTree } from './group-tree.ts';
 import { UnmigratedKeys, type KeyMigration } from './key-migration.ts';
 
@@ -26,6 +28,9 @@ export const groupsNotEnabledRefusal = {
   message:
     'this cluster is new, and keys in key groups are unavailable until a majority of its members has started; nothing was done',
 } as const;
+
+/** `absentKeys` only saves lookups. It needs a limit, because it keeps the keys of all runs of a request. */
+const absentKeysMax = 16_384;
 
 export interface GroupContext {
   readonly keys: GroupKeys;
@@ -144,6 +149,8 @@ export class KeyView {
   readonly #getRecordValue: UpdateInput;
   readonly #time: TimeBounds;
   #trees: Map<GroupAccess, GroupTree> | undefined;
+  /** The size of the pages that are copied between records, and of the large values that are copied into groups. */
+  #copiedBytes = 0;
 
   /** `getRecordValue` returns the value of a whole record, given the record's key. */
   constructor(request: RequestRecords, getRecordValue: UpdateInput, time: TimeBounds) {
@@ -167,8 +174,8 @@ export class KeyView {
     const tree = this.#getTree(access);
     access.unmigratedKeys.onRead(tree, key);
     const value = this.#unlessExpired(tree.get(key, this.#time.earliestMs));
-    if (value === undefined) access.absentKeys.add(key);
-    else access.absentKeys.delete(key);
+    if (value !== undefined) access.absentKeys.delete(key);
+    else if (access.absentKeys.size < absentKeysMax) access.absentKeys.add(key);
     return value;
   }
 
@@ -211,6 +218,9 @@ export class KeyView {
         mutationsByGroup.set(access, [keyMutation]);
       const problem = validateMutation(request.groupContext.config(), keyMutation.mutation);
       if (problem !== undefined) throw new StoreError(problem.code, problem.message);
+      const { mutation } = keyMutation;
+      if (access !== undefined && mutation.kind === 'put' && mutation.value.length > pageLimits.pageBytesMax)
+        this.#countCopy(mutation.value.length);
     }
     for (const [access, groupMutations] of mutationsByGroup) {
       const tree = this.#getTree(access);
@@ -233,7 +243,30 @@ export class KeyView {
   #relocatePages({ key, mutation }: KeyMutation, recordKey: Uint8Array): KeyMutation {
     if (mutation.kind !== 'put-trees') return { key, mutation };
     const [targetTree] = this.#getRecordValue(recordKey)?.trees ?? [];
-    return { key, mutation: { ...mutation, trees: mutation.trees.map((tree) => tree.within(targetTree)) } };
+    return {
+      key,
+      mutation: { ...mutation, trees: mutation.trees.map((tree) => this.#relocateTree(tree, targetTree)) },
+    };
+  }
+
+  #relocateTree(tree: BTree, targetTree: BTree | undefined): BTree {
+    const relocated = tree.within(targetTree);
+    if (relocated !== tree) this.#countCopy(countUnstored(relocated.root).bytes);
+    return relocated;
+  }
+
+  /** Refuses an update as soon as it is sure to exceed the write limit. The round checks that only once all copies are in memory. */
+  #countCopy(bytes: number): void {
+    const { groupContext, isMultiRecord } = this.#requestRecords;
+    const { valueBytesMax } = groupContext.config();
+    this.#copiedBytes += bytes;
+    // The limit does not count a root page, which may be as large as a value.
+    const problem = validateWrittenBytes(
+      this.#copiedBytes - valueBytesMax,
+      isMultiRecord ? 'transaction' : 'update of a collection',
+      valueBytesMax,
+    );
+    if (problem !== undefined) throw new StoreError(problem.code, problem.message);
   }
 
   #getTree(access: GroupAccess): GroupTree {

@@ -53,6 +53,20 @@ export function validateMutation(
   return validateValue(config, mutation.kind === 'put' ? mutation : { ...mutation, value: emptyValue });
 }
 
+/** A round writes at most this many times the maximum value size. */
+const valuesPerRound = 4;
+
+/** Validates the total size of what one round writes. */
+export function validateWrittenBytes(
+  bytes: number,
+  subject: 'transaction' | 'update of a collection',
+  valueBytesMax: number,
+): Refusal | undefined {
+  const bytesMax = valuesPerRound * valueBytesMax;
+  if (bytes <= bytesMax) return undefined;
+  return { code: 'VALUE_TOO_LARGE', message: `one ${subject} can't write more than ${bytesMax} bytes` };
+}
+
 const emptyValue = new Uint8Array(0);
 
 export const siblingsRefusal: Refusal = {
