@@ -56,6 +56,8 @@ export interface PreparedOperations {
   readonly commands: readonly (readonly Buffer[])[];
   /** Runs the operations, as a part of an `UpdateFunction`. */
   decide(current: UpdateInput, time: TimeBounds): OperationsResult | 'unfinished';
+  /** Releases the memory that `decide` has reserved. Must be called when the update has ended. */
+  close(): void;
 }
 
 export interface WaitRequest extends Pick<GatewayRequest, 'user' | 'address' | 'client'> {

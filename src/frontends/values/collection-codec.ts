@@ -89,7 +89,7 @@ export function createCollection(
 
 /** Encodes a collection as one value. Throws `VALUE_TOO_LARGE` if the result would exceed `bytesMax`. */
 export function encodeCollection(
-  { kind, size, inline }: Collection,
+  { kind, size, inline }: Pick<Collection, 'kind' | 'size' | 'inline'>,
   bytesMax: number = clientLimits.collectionBytesMax,
 ): StoredValue {
   const { text: entries, scores = [], format = formatVersion } = inline;

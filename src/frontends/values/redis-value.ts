@@ -63,7 +63,13 @@ export function toStored(value: RedisValue, treeThresholdBytes = Infinity): Stor
   if (value.kind === 'stream' && treeThresholdBytes === Infinity) throw streamsUnsupportedError();
   // Each element takes at least one byte, so skip encoding if the element count alone exceeds `treeThresholdBytes`.
   if (!value.isLarge && value.size <= treeThresholdBytes) {
-    const stored = encodeCollection(value, treeThresholdBytes === Infinity ? undefined : Infinity);
+    const { kind, size, inline } = value;
+    // The text is still a rope, which shares the elements. Encoding it would copy them all on the heap.
+    if (inline.text.length > treeThresholdBytes) return new LazyTrees(value);
+    const stored = encodeCollection(
+      { kind, size, inline },
+      treeThresholdBytes === Infinity ? undefined : Infinity,
+    );
     if (stored.value.length <= treeThresholdBytes) return stored;
   }
   return new LazyTrees(value);

@@ -270,7 +270,7 @@ async function runTransaction(
         reads = keys.map((key) => ({ key, value: current(key) }));
       return decision;
     },
-  });
+  }).finally(() => transaction.operations?.close());
   history.traffic.prefixes.recordTransaction(store.node, { startedAtMs, reads, listKeys: () => keys });
   if (outcome === undefined) return;
   if (outcome.kind === 'repeated') return exchange.send(204, ['ETag', formatEntityTag(outcome.attempt)]);

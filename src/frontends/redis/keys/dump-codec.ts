@@ -11,6 +11,7 @@
 import type { Sliced } from '../../../core/async/time-slicing.ts';
 import { mapInSlices } from '../../../core/async/sliced-arrays.ts';
 import { forEachInSlices, forEachBatch } from '../../../core/async/sliced-iteration.ts';
+import { elementBytes } from '../../values/collections/footprint.ts';
 import { List } from '../../values/collections/list.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { createCollection } from '../../values/collection-codec.ts';
@@ -114,7 +115,11 @@ function encodeTime(atMs: number): Buffer {
 }
 
 /** Decodes a `DUMP` payload. Throws `CommandError` unless it is complete, valid and of a supported type. */
-export function* decodeDump(dump: Buffer, bytesMax: number): Sliced<RedisValue> {
+export function* decodeDump(
+  dump: Buffer,
+  bytesMax: number,
+  charge?: DumpLimits['charge'],
+): Sliced<RedisValue> {
   const content = dump.subarray(0, -8);
   if (dump.length <= footerBytes || !computeCrc64(content).equals(dump.subarray(-8))) {
     throw new CommandError('ERR DUMP payload version or checksum are wrong');
@@ -122,7 +127,7 @@ export function* decodeDump(dump: Buffer, bytesMax: number): Sliced<RedisValue> 
   const reader = new DumpReader(content.subarray(0, -2));
   let reason = '';
   try {
-    const value = yield* readDumpValue(reader, reader.byte(), { bytesMax });
+    const value = yield* readDumpValue(reader, reader.byte(), { bytesMax, charge });
     if (value !== undefined && !isEmptyValue(value) && reader.isAtEnd) return value;
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
@@ -161,7 +166,10 @@ function* readElements(
   limits: DumpLimits,
 ): Generator<Element> {
   for (let remaining = encoding.hasChunkCount ? readLength(reader) : 1; remaining > 0; remaining--)
-    yield* encoding.readChunk(reader, limits);
+    for (const element of encoding.readChunk(reader, limits)) {
+      limits.charge?.(encoding.kind === 'list' ? elementBytes.item : elementBytes.entry);
+      yield element;
+    }
 }
 
 /** Whether clients can block on a value of this type: a list, a sorted set or a stream. */

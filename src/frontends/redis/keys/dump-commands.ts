@@ -3,7 +3,7 @@
 import { iterateBatches } from '../../values/collections/tree-editor.ts';
 import { itemsPerSlice } from '../../../core/async/sliced-iteration.ts';
 import type { Sliced } from '../../../core/async/time-slicing.ts';
-import { estimateStoredBytes } from '../../values/redis-value.ts';
+import { estimateStoredBytes, type RedisValue } from '../../values/redis-value.ts';
 import type { Command } from '../command/command.ts';
 import { parseExpiryMs, toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
@@ -63,7 +63,7 @@ function* restoreValue(handle: KeyHandle, args: Args): Sliced<Reply> {
   const ttl = parseInteger(args[2]);
   if (ttl < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
   if (!allowsReplace && handle.exists) throw new CommandError('BUSYKEY Target key name already exists.');
-  const value = yield* decodeDump(args[3] ?? Buffer.alloc(0), handle.valueBytesMax);
+  const value = yield* decodeWithinMemory(handle, args[3] ?? Buffer.alloc(0));
   if (value.kind === 'string' && value.bytes.length > handle.valueBytesMax)
     throw valueTooLargeError(value.bytes.length, handle.valueBytesMax);
   if (value.kind === 'hash' && value.hasExpiries) handle.requireFieldExpiry();
@@ -72,6 +72,19 @@ function* restoreValue(handle: KeyHandle, args: Args): Sliced<Reply> {
   handle.put(value);
   handle.expireAt(expiresAtMs);
   return okReply;
+}
+
+/** A payload can decode to hundreds of times its size, so the value is charged while it is built. */
+function* decodeWithinMemory({ held, valueBytesMax }: KeyHandle, payload: Buffer): Sliced<RedisValue> {
+  let chargedBytes = 0;
+  try {
+    return yield* decodeDump(payload, valueBytesMax, (bytes) => {
+      chargedBytes += bytes;
+      held?.charge(bytes);
+    });
+  } finally {
+    held?.charge(-chargedBytes);
+  }
 }
 
 /** Validates the argument of `IDLETIME` or `FREQ`. The argument is otherwise ignored. */

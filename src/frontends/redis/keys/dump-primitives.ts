@@ -8,10 +8,12 @@ import { formatExactSize } from '../../../core/text/format-size.ts';
 export interface DumpLimits {
   /** The maximum size of a decompressed string. */
   readonly bytesMax: number;
+  /** Is told of the memory that the decoded value takes, as it grows. It may throw. */
+  readonly charge?: ((bytes: number) => void) | undefined;
 }
 
 /** Reads a string, which may be stored as an integer or compressed. Throws `CommandError` for a compressed string over the limit. */
-export function readString(reader: DumpReader, { bytesMax }: DumpLimits): Buffer {
+export function readString(reader: DumpReader, { bytesMax, charge }: DumpLimits): Buffer {
   const code = reader.bytes[reader.offset] ?? 0;
   if (code < 0xc0) return reader.take(readLength(reader));
   reader.byte();
@@ -19,6 +21,7 @@ export function readString(reader: DumpReader, { bytesMax }: DumpLimits): Buffer
   if (code !== 0xc3) throw new RangeError('unknown string encoding');
   const [compressedBytes, length] = [readLength(reader), readLength(reader)];
   if (length > bytesMax) throw valueTooLargeError(length, bytesMax);
+  charge?.(length);
   return decompressLzf(reader.take(compressedBytes), length);
 }
 

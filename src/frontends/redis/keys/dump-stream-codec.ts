@@ -11,6 +11,7 @@
  */
 
 import type { Sliced } from '../../../core/async/time-slicing.ts';
+import { elementBytes } from '../../values/collections/footprint.ts';
 import type { ConsumerGroup } from '../../values/streams/consumer-group.ts';
 import { itemsPerSlice, splitIntoWindows } from '../../../core/async/sliced-iteration.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -119,7 +120,10 @@ export function* readStream(
 ): Sliced<Stream | undefined> {
   const entries: StreamEntry[] = [];
   for (let remaining = readLength(reader); remaining > 0; remaining--)
-    for (const entry of readStreamNode(reader, limits)) if (entries.push(entry) % itemsPerSlice === 0) yield;
+    for (const entry of readStreamNode(reader, limits)) {
+      limits.charge?.(entry.fields.reduce<number>((sum, { length }) => sum + length, elementBytes.entry));
+      if (entries.push(entry) % itemsPerSlice === 0) yield;
+    }
   const metadata = yield* readStreamMetadata(reader, type, { ...limits, entryCount: entries.length });
   return yield* buildStreamInSlices({ entries, ...metadata });
 }

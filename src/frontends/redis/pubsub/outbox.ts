@@ -5,6 +5,7 @@
 
 import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
+import { overheadBytes, type HeldMemory } from '../memory/held-memory.ts';
 import type { OperationMeter } from '../memory/operation-meter.ts';
 import { CommandError } from '../protocol/reply.ts';
 import { formatCall, type Monitors, type MonitoredServer } from '../admin/monitors.ts';
@@ -19,6 +20,7 @@ interface Publisher {
   /** The enclosing operation, whose fields describe the request that is running. */
   readonly operation?: {
     readonly returnedMessages: ChannelMessage[] | undefined;
+    readonly held: HeldMemory | undefined;
     readonly meter: Pick<OperationMeter, 'chargeReply'> | undefined;
   };
 }
@@ -47,7 +49,8 @@ export class Outbox {
     if (!this.#publisher.mayUseChannel(message.channel))
       throw new CommandError('NOPERM No permissions to access a channel');
     const receiverCount = this.#publisher.node.messages.countLocalReceivers(message);
-    const { returnedMessages, meter } = this.#publisher.operation ?? {};
+    const { returnedMessages, meter, held } = this.#publisher.operation ?? {};
+    held?.charge(overheadBytes.message + message.channel.length + message.content.length);
     if (returnedMessages === undefined) this.#messages.push(message);
     else {
       meter?.chargeReply(message.channel.length + message.content.length + messageOverheadBytes);

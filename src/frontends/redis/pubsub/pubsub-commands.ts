@@ -12,6 +12,7 @@ import { defineCommand, type RedisVersion } from '../command/define-command.ts';
 import {
   arrayReply,
   CommandError,
+  OperationAbortedError,
   integerReply,
   nullReply,
   textReply,
@@ -19,6 +20,7 @@ import {
 } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import { errorToReply } from '../engine/store-replies.ts';
+import { MemoryLimitError } from '../memory/held-memory.ts';
 import { defineSubcommands } from '../command/subcommands.ts';
 
 const emptyBuffer = Buffer.alloc(0);
@@ -83,6 +85,7 @@ function definePublish(
         try {
           return integerReply(outbox.add({ channel, content, isSharded }));
         } catch (error) {
+          if (error instanceof MemoryLimitError || error instanceof OperationAbortedError) throw error;
           return errorToReply(error);
         }
       },

@@ -148,6 +148,7 @@ export class ScriptRunner {
   }
 
   #releaseMachine(machine: ScriptMachine): void {
+    machine.clear();
     if (!machine.lua.hasGrown && this.idleMachines.length < idleMachinesMax) this.idleMachines.push(machine);
   }
 }

@@ -29,6 +29,7 @@ import { runOnHandle } from '../engine/run-call.ts';
 import { convertGrown } from '../engine/run-handler.ts';
 import { seedLimit } from '../engine/seeded-random.ts';
 import { TimeSlicedOperation } from '../engine/time-sliced-operation.ts';
+import { HeldMemory } from '../memory/held-memory.ts';
 import { OperationMeter } from '../memory/operation-meter.ts';
 import { CommandError, type Reply } from '../protocol/reply.ts';
 import type { DatabaseContext } from '../session.ts';
@@ -46,6 +47,7 @@ export class CommitOperations implements PreparedOperations {
   readonly #calls: readonly KeyedCall[];
   readonly #reservation: Reservation;
   readonly #seed: number;
+  readonly #held = new HeldMemory();
   readonly #slices = new TimeSlicedOperation<OperationsResult>();
   /** The first key of the running operation, for its error. */
   #runningKey: Buffer = noKey;
@@ -70,6 +72,10 @@ export class CommitOperations implements PreparedOperations {
       if (!(error instanceof CommandError)) throw error;
       return { kind: 'failed', key: this.#runningKey, error: error.message };
     }
+  }
+
+  close(): void {
+    this.#held.close();
   }
 
   *#run(current: KeyValues, time: TimeBounds): Sliced<OperationsResult> {
@@ -122,6 +128,7 @@ export class CommitOperations implements PreparedOperations {
       sessions: [],
       seed: this.#seed,
       listings: undefined,
+      held: this.#held,
     } as const;
     return new OperationHandles(state, getNamed, time);
   }

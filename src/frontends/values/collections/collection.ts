@@ -7,8 +7,9 @@
 
 import type { BTree } from '../../../core/btree/btree.ts';
 import type { BinaryText } from '../text-codec.ts';
+import type { Measurable } from './footprint.ts';
 
-export interface AnyCollection {
+export interface AnyCollection extends Measurable {
   readonly kind: string;
   /** The number of fields, members, items or entries. */
   readonly size: number;

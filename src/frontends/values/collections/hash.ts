@@ -29,7 +29,7 @@ import {
   type BinaryText,
 } from '../text-codec.ts';
 import type { Element, InlineEncoding, Indexable, ScanBatch } from './collection.ts';
-import { MapCollection, scanNames } from './map-collection.ts';
+import { MapCollection, scanNames, type ValueCodec } from './map-collection.ts';
 import { SortedSet } from './sorted-set.ts';
 import { UnexpiredFields, type Field } from './unexpired-fields.ts';
 
@@ -52,6 +52,7 @@ const expiredRatioMax = 4;
 const sortedScanFieldsMax = 4_096;
 /** The number of fields that an iteration reads at a time, and the least that a scan returns after sorting. */
 const fieldBatchSize = 256;
+const fieldCodec: ValueCodec<BinaryText> = { encode: toBytes, decode: toBinaryText };
 
 export class Hash extends MapCollection<BinaryText> {
   readonly kind = 'hash';
@@ -64,7 +65,7 @@ export class Hash extends MapCollection<BinaryText> {
   #newExpiryCount = 0;
 
   constructor(content: Map<BinaryText, BinaryText> | readonly BTree[] = new Map()) {
-    super(content, { encode: toBytes, decode: toBinaryText });
+    super(content, fieldCodec);
     if (content instanceof Map || content.length < 2) return;
     this.#fieldExpiries = new SortedSet(content.slice(1, 3));
     const recordExpiry = content[3]?.at(0)?.value;
@@ -131,8 +132,19 @@ export class Hash extends MapCollection<BinaryText> {
 
   /** Converts such expiries to B+trees, in parts. */
   *convertExpiries(): Sliced<void> {
-    if (this.#fieldExpiries !== undefined && this.hasSmallExpiries)
-      this.#fieldExpiries = new SortedSet(yield* this.#fieldExpiries.buildTrees());
+    if (this.#fieldExpiries === undefined || !this.hasSmallExpiries) return;
+    this.#fieldExpiries = new SortedSet(yield* this.#fieldExpiries.buildTrees());
+    this.footprint = undefined;
+  }
+
+  override get addedBytes(): number {
+    return super.addedBytes + (this.#fieldExpiries?.addedBytes ?? 0);
+  }
+
+  override measureMemory(treeThresholdBytes: number): number {
+    return (
+      super.measureMemory(treeThresholdBytes) + (this.#fieldExpiries?.measureMemory(treeThresholdBytes) ?? 0)
+    );
   }
 
   override get size(): number {

@@ -6,6 +6,7 @@ import { noPages, BTree } from '../../../core/btree/btree.ts';
 import type { Entry } from '../../../core/btree/page.ts';
 import { toBytes, toBinaryText, encodeWithLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { AnyCollection, Element, InlineEncoding, Indexable } from './collection.ts';
+import { elementBytes, measureTree, type Footprint } from './footprint.ts';
 import { iterateBatches, buildTreeInSlices, type TreeRange } from './tree-editor.ts';
 
 const noKey = new Uint8Array(0);
@@ -18,6 +19,8 @@ export class List implements AnyCollection, Iterable<BinaryText> {
   readonly kind = 'list';
   /** How often the small form has been copied whole, where editing a B+tree would have been cheaper. */
   copyCount = 0;
+  addedBytes = 0;
+  footprint: Footprint | undefined = undefined;
   #content: readonly BinaryText[] | BTree;
 
   constructor(content: readonly BinaryText[] | BTree = []) {
@@ -51,6 +54,14 @@ export class List implements AnyCollection, Iterable<BinaryText> {
     let text = '';
     for (const item of this) text += encodeWithLength(item);
     return { text };
+  }
+
+  measureMemory(treeThresholdBytes: number): number {
+    if (this.#content instanceof BTree) return measureTree(this.#content, elementBytes.item);
+    const { length: count } = this.#content;
+    let bytes = count;
+    for (const item of this.#content) bytes += item.length;
+    return bytes + count * (bytes > treeThresholdBytes ? elementBytes.item : elementBytes.inline);
   }
 
   slice(start: number, end: number): readonly BinaryText[] {
@@ -99,6 +110,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
       this.#content = this.#content.filter((_, position) => !removed.has(position));
       return;
     }
+    this.addedBytes += positions.length * elementBytes.edit;
     let tree = this.#content;
     let end: number | undefined;
     for (const [index, start] of positions.entries()) {
@@ -115,7 +127,9 @@ export class List implements AnyCollection, Iterable<BinaryText> {
 
   /** Replaces the items in a range of positions. */
   replace({ start, end }: TreeRange, newItems: readonly BinaryText[] = []): void {
+    for (const item of newItems) this.addedBytes += item.length + elementBytes.item;
     if (this.#content instanceof BTree) {
+      this.addedBytes += elementBytes.edit;
       const remainingTree = this.#content.removeRange(start, end);
       this.#content =
         newItems.length === 0 ? remainingTree : remainingTree.insertAt(start, newItems.map(toEntry));

@@ -11,6 +11,7 @@ import { decodeKeyHash, minKeyForHash, encodeNameKey } from '../../../core/btree
 import { compareBytes } from '../../../core/bytes/bytes.ts';
 import { toBytes, type BinaryText } from '../text-codec.ts';
 import type { AnyCollection, Element, InlineEncoding, Indexable, ScanBatch } from './collection.ts';
+import { elementBytes, type Footprint } from './footprint.ts';
 import { TreeEditor, iterateBatches, hashedMapping, buildTreeInSlices } from './tree-editor.ts';
 
 /** Converts an element's value to and from the bytes stored in the tree. */
@@ -39,6 +40,8 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   abstract readonly kind: string;
   /** How often the small form has been copied or sorted whole, where a B+tree would have read a few elements. */
   copyCount = 0;
+  footprint: Footprint | undefined = undefined;
+  #addedMapBytes = 0;
   readonly #codec: ValueCodec<Value>;
   /** The elements of a small collection; undefined for a large collection. */
   readonly #map: Map<BinaryText, Value> | undefined;
@@ -65,6 +68,19 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
 
   get size(): number {
     return this.#map?.size ?? this.#treeSize;
+  }
+
+  get addedBytes(): number {
+    return this.#treeEditor?.addedBytes ?? this.#addedMapBytes;
+  }
+
+  measureMemory(treeThresholdBytes: number): number {
+    const map = this.#map;
+    if (map === undefined) return this.#editor.measureMemory();
+    let bytes = map.size;
+    for (const name of map.keys()) bytes += name.length;
+    for (const value of map.values()) if (typeof value === 'string') bytes += value.length;
+    return bytes + map.size * (bytes > treeThresholdBytes ? elementBytes.entry : elementBytes.inline);
   }
 
   abstract get inline(): InlineEncoding;
@@ -115,8 +131,11 @@ export abstract class MapCollection<Value> implements AnyCollection, Iterable<Ma
   }
 
   set(name: BinaryText, value: Value): this {
-    if (this.#map !== undefined) this.#map.set(name, value);
-    else {
+    if (this.#map !== undefined) {
+      this.#map.set(name, value);
+      this.#addedMapBytes +=
+        elementBytes.entry + name.length + (typeof value === 'string' ? value.length : 0);
+    } else {
       if (!this.#editor.has(name)) this.#treeSize++;
       this.#editor.set(name, this.#codec.encode(value));
     }

@@ -4,15 +4,16 @@ import type { Sliced } from '../../../core/async/time-slicing.ts';
 import type { BTree } from '../../../core/btree/btree.ts';
 import { encodeWithLength, type BinaryText, type TextReader } from '../text-codec.ts';
 import type { InlineEncoding } from './collection.ts';
-import { MapCollection } from './map-collection.ts';
+import { MapCollection, type ValueCodec } from './map-collection.ts';
 
 const noValue = new Uint8Array(0);
+const memberCodec: ValueCodec<undefined> = { encode: () => noValue, decode: () => undefined };
 
 export class MemberSet extends MapCollection<undefined> {
   readonly kind = 'set';
 
   constructor(content: Map<BinaryText, undefined> | readonly BTree[] = new Map()) {
-    super(content, { encode: () => noValue, decode: () => undefined });
+    super(content, memberCodec);
   }
 
   static of(members: Iterable<BinaryText>): MemberSet {

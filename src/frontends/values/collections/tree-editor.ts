@@ -8,6 +8,7 @@ import { noPages, BTree, type KeyEdit } from '../../../core/btree/btree.ts';
 import { valueLength, type Entry } from '../../../core/btree/page.ts';
 import { hashBytes, encodeNameKey } from '../../../core/btree/tree-keys.ts';
 import { toBytes, toBinaryTextFrom, toBinaryText, type BinaryText } from '../text-codec.ts';
+import { elementBytes, measureTree } from './footprint.ts';
 
 /** A range of positions, from `start` (inclusive) to `end` (exclusive). */
 export interface TreeRange {
@@ -41,6 +42,8 @@ const batchEntriesMax = 1_024;
 const batchBytesMax = 512 * 1024;
 
 export class TreeEditor {
+  /** See `Measurable.addedBytes`. */
+  addedBytes = 0;
   #baseTree: BTree;
   readonly #mapping: KeyMapping;
   readonly #edits = new Map<BinaryText, KeyEdit>();
@@ -56,6 +59,17 @@ export class TreeEditor {
   get tree(): BTree {
     if (this.#edits.size > 0) this.#resetTo(this.#baseTree.edit([...this.#edits.values()]));
     return this.#baseTree;
+  }
+
+  /** The memory of the changed pages and the buffered edits, and of the stored pages that applying those edits will decode. */
+  measureMemory(): number {
+    let bytes = measureTree(this.#baseTree);
+    if (this.#edits.size === 0) return bytes;
+    for (const { key, entry } of this.#edits.values())
+      bytes += elementBytes.entry + 2 * key.length + (entry === undefined ? 0 : valueLength(entry));
+    return (
+      bytes + Math.min(this.#edits.size * elementBytes.edit, this.#baseTree.length * elementBytes.neighbour)
+    );
   }
 
   #resetTo(tree: BTree): void {
@@ -112,6 +126,7 @@ export class TreeEditor {
   set(name: BinaryText, value: BinaryText | Uint8Array): void {
     const key = this.#toKey(name);
     const bytes = typeof value === 'string' ? toBytes(value) : value;
+    this.addedBytes += elementBytes.edit + 2 * key.length + bytes.length;
     this.#edits.set(name, { key, entry: { key, value: bytes, expiresAtMs: 0 } });
   }
 
@@ -122,6 +137,7 @@ export class TreeEditor {
   }
 
   delete(name: BinaryText): void {
+    this.addedBytes += elementBytes.edit + 2 * name.length;
     this.#edits.set(name, { key: this.#toKey(name) });
   }
 
@@ -186,6 +202,7 @@ export class TreeEditor {
       if (survivors.length > 0) rebuilt = rebuilt.insertAt(rebuilt.length, survivors);
       if (tree.length > entriesPerPart) yield;
     }
+    this.addedBytes += measureTree(rebuilt);
     this.#resetTo(rebuilt);
   }
 }

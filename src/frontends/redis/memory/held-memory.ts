@@ -1,0 +1,88 @@
+/**
+ * Limits the memory that operations hold until they commit: their keys, pending values, keyspace events and pub/sub messages. The write
+ * limit cannot do this: it is checked only after a run, and a run may hold far more than it writes.
+ *
+ * A run that exceeds a limit is aborted before anything is proposed. It never waits for memory, because it holds its keys.
+ */
+
+import { StoreError } from '../../../core/errors.ts';
+import { formatExactSize } from '../../../core/text/format-size.ts';
+import { heapLimitBytes } from '../../memory/process-memory.ts';
+
+/** What each thing takes besides its content, including the copies that a commit makes. `benchmark/held-memory.ts` checks these costs. */
+export const overheadBytes = {
+  openedKey: 768,
+  changedKey: 512,
+  collection: 384,
+  event: 128,
+  message: 512,
+  /** A command of a transaction, and each of its arguments. */
+  argument: 112,
+} as const;
+
+const mebibyte = 2 ** 20;
+/** Memory is reserved in steps of this size. The first step is free, so a small operation is never refused. */
+const stepBytes = mebibyte / 4;
+/** All operations together may hold this many times the limit of one, so that a single one cannot shut out the others. */
+const totalFactor = 1.125;
+
+/** The limit of one operation: half of the first 256 MiB of the heap, in which the node itself lives, and three quarters of the rest. */
+export function computeHeldBytesMax(heapBytes: number): number {
+  return Math.floor(Math.max(heapBytes / 2, (3 / 4) * heapBytes - 64 * mebibyte) / mebibyte) * mebibyte;
+}
+
+/** The budget of this process, which all of its operations share. */
+export const heldBudget = { operationBytesMax: computeHeldBytesMax(heapLimitBytes()), reservedBytes: 0 };
+
+/** Aborts a whole run. It must not become the reply of one command, or the run's other commands would commit. */
+export class MemoryLimitError extends StoreError {}
+
+/** The memory of one operation. Its owner must `close` it. */
+export class HeldMemory {
+  #bytes = 0;
+  #reservedBytes = 0;
+  #isClosed = false;
+
+  /**
+   * Adds `bytes`, which may be negative. Throws `VALUE_TOO_LARGE` if no operation may hold that much, and `OVERLOADED` if other operations
+   * hold the memory.
+   */
+  charge(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes > this.#reservedBytes + stepBytes) this.#reserve();
+  }
+
+  #reserve(): void {
+    const { operationBytesMax, reservedBytes } = heldBudget;
+    if (this.#bytes > operationBytesMax) throw tooLargeError(operationBytesMax);
+    if (this.#isClosed) return;
+    const addedBytes = this.#bytes - this.#reservedBytes;
+    if (reservedBytes + addedBytes > totalFactor * operationBytesMax)
+      throw new MemoryLimitError(
+        'OVERLOADED',
+        'other large requests hold the memory of this node: try again later',
+      );
+    heldBudget.reservedBytes += addedBytes;
+    this.#reservedBytes = this.#bytes;
+  }
+
+  /** Drops the charges of a run that is discarded. */
+  reset(): void {
+    if (this.#reservedBytes > 0) heldBudget.reservedBytes -= this.#reservedBytes;
+    this.#bytes = this.#reservedBytes = 0;
+  }
+
+  /** Returns the memory for good. An operation that has timed out may still run, and nothing would release what it reserved then. */
+  close(): void {
+    this.#isClosed = true;
+    if (this.#reservedBytes > 0) this.reset();
+  }
+}
+
+function tooLargeError(bytesMax: number): MemoryLimitError {
+  return new MemoryLimitError(
+    'VALUE_TOO_LARGE',
+    `one command, script or transaction may hold at most ${formatExactSize(bytesMax)} of keys, values and messages in memory: ` +
+      "work in batches, or raise the node's heap limit",
+  );
+}
