@@ -73,7 +73,7 @@ jobs:
 
   memory:
     runs-on: ubuntu-24.04
-    timeout-minutes: 100
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
@@ -84,6 +84,8 @@ jobs:
       - run: npx node test/e2e/soak.ts --minutes 45
       - if: ${{ !cancelled() }}
         run: npx node benchmark/limits.ts
+      - if: ${{ !cancelled() }}
+        run: npx node benchmark/held-memory.ts
 
   regions:
     runs-on: ubuntu-24.04

@@ -1,5 +1,5 @@
 /**
- * Preloaded into the node that many-keys.ts or limits.ts measures. It counts disk reads and writes, and times the event loop. On SIGUSR2 it writes one
+ * Preloaded into the node that a benchmark measures. It counts disk reads and writes, and times the event loop. On SIGUSR2 it writes one
  * line of JSON to file descriptor 3.
  */
 

@@ -34,7 +34,9 @@ export class ProbedNode {
       },
     );
     this.#reports = createInterface(this.#child.stdio[3] as Readable)[Symbol.asyncIterator]();
-    process.once('exit', () => this.#child.kill('SIGKILL'));
+    const kill = (): boolean => this.#child.kill('SIGKILL');
+    process.once('exit', kill);
+    this.#child.once('exit', () => process.off('exit', kill));
   }
 
   async ready(): Promise<void> {
