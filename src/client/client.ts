@@ -31,7 +31,7 @@ import { listEntries, listPage, scanKeys, type ListEntry, type ListPage } from '
 import { chooseKeyDecoder, decodeKeyAsText, decodeOutcomeKey, type KeyDecoder } from './key-decoding.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
-import { mapSettled, type KeyOutcome } from './bulk.ts';
+import { listWrites, mapSettled, type KeyOutcome } from './bulk.ts';
 import { runOnce, retryWhileUnknown } from './once.ts';
 import {
   checkOptions,
@@ -326,9 +326,7 @@ export class Client<K extends Key = Key> {
     options: Omit<WriteOptions, 'after' | 'context' | 'ifVersion'> = {},
   ): Promise<WriteOutcome<K>[]> {
     checkOptions('putMany', options);
-    const items = Array.from(entries, ([key, value]) => ({ key: this.#decodeKey(key), value }));
-    const paths = new Set(items.map(({ key }) => encodeKey(key)));
-    if (paths.size < items.length) throw new TypeError('putMany was given the same key twice');
+    const items = listWrites(entries, this.#decodeKey);
     return await mapSettled(items, ({ key, value }) => this.put(key, value, options));
   }
 

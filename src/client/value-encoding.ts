@@ -1,7 +1,7 @@
 /** Encodes values as HTTP bodies: strings as `text/plain`, bytes unchanged, and everything else as JSON. */
 
 import { StoreError } from './store-error.ts';
-import { warnOfLostContent } from './warnings.ts';
+import { isNodeStream, warnOfLostContent } from './warnings.ts';
 
 export type Decoding = 'json' | 'text' | 'bytes';
 
@@ -34,7 +34,7 @@ export type Storable<Value> = true extends IsUnserializable<Value> ? never : Val
 
 /**
  * Encodes a value, and chooses its content type. Throws a `TypeError` for a value that JSON cannot represent, such as a function, a `Map`,
- * `NaN` or a `Promise`. Warns if such a value is nested.
+ * `NaN`, a stream or a `Promise`. Warns if such a value is nested.
  */
 export function encodeValue(value: unknown): EncodedValue {
   if (typeof value === 'string') return { body: value, contentType: 'text/plain; charset=utf-8' };
@@ -43,6 +43,8 @@ export function encodeValue(value: unknown): EncodedValue {
   if (ArrayBuffer.isView(value)) {
     return encodeValue(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
   }
+  if (isNodeStream(value))
+    throw new TypeError('a stream cannot be stored: read it into a string or bytes first');
   const text = JSON.stringify(value) as string | undefined;
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
   const isUnserializable = (text === 'null' && value !== null) || (text === '{}' && kind !== 'Object');

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import { test } from 'node:test';
 
 import { startClientHarness, collect } from '../../test/support/frontends/client-harness.ts';
@@ -16,6 +17,9 @@ test('a lost nested value or an ignored option causes one warning, and the call 
     [/Promise is stored as \{\}/, () => db.transact(['k'], (tx) => tx.set('k', [Promise.resolve()]))],
     [/NaN is stored as null/, () => db.put('k', { field: NaN })],
     [/Uint8Array is stored as a plain object/, () => db.put('k', { field: Uint8Array.of(1) })],
+    [/Buffer is stored as a plain object.*"id"/, () => db.put('k', { id: Buffer.from('x') })],
+    [/stream is stored without its content/, () => db.put('k', { file: Readable.from(['x']) })],
+    [/"expiration": use ttlMs/, () => db.put('k', 1, untyped({ expiration: 60 }))],
     [/lists all keys.*prefix/, () => collect(db.keys(untyped('session/')))],
     [/"nx": use ifAbsent/, () => db.put('k', 1, untyped({ nx: true }))],
     [/"ex": use ttlMs/, () => db.put('k', 1, untyped({ ex: 60 }))],
@@ -50,4 +54,13 @@ test('a lost nested value or an ignored option causes one warning, and the call 
     assert.match(String(mock.calls[index]?.arguments[0]), warning);
   }
   assert.equal((await db.get('k'))?.value, -8);
+});
+
+test('a call that would lose all its content is refused', async (t) => {
+  const { db } = await startClientHarness(t);
+  await assert.rejects(db.put('k', Readable.from(['x'])), /TypeError: a stream cannot be stored/);
+  for (const entries of [{ k: 1 }, ['key', 'value'], Promise.resolve([['k', 1]]), Readable.from([['k', 1]])])
+    await assert.rejects(db.putMany(entries as never), /TypeError: .*Object\.entries/);
+  assert.equal(await db.has('k'), false);
+  assert.deepEqual(await db.putMany(new Map()), []);
 });

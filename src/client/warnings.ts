@@ -20,7 +20,8 @@ export function forgetWarnings(): void {
 /** Lower-case names of options, separated by spaces, and what to do instead. */
 type IgnoredOptions = readonly [names: string, advice: string];
 
-const expiryNames = 'ex px exat pxat expirein expiresin expireat expiresat expiresatms expirationttl';
+const expiryNames =
+  'ex px exat pxat expirein expiresin expireat expiresat expiresatms expiration expirationttl';
 const expiries: IgnoredOptions = [expiryNames, 'use ttlMs, in milliseconds'];
 const conditionNames = 'nx xx ifversion ifabsent';
 const conditions: IgnoredOptions = [
@@ -70,7 +71,7 @@ export function warnOfIgnoredOptions(method: string, options: object): void {
 }
 
 /** What `JSON.stringify` makes of the values that it cannot represent. A text without any of these needs no inspection. */
-const lossPattern = /\{\}|null|\{"0":/;
+const lossPattern = /\{\}|null|\{"0":|\{"type":"Buffer"|"_readableState"/;
 
 /** Warns if `json`, the JSON text of `value`, has lost the content of a nested value. */
 export function warnOfLostContent(value: unknown, json: string): void {
@@ -89,8 +90,18 @@ export function warnOfLostContent(value: unknown, json: string): void {
   }
 }
 
+/** Whether JSON would hold a stream's internal fields instead of its content. */
+export function isNodeStream(value: unknown): boolean {
+  return (
+    isSerializedByFields(value) && typeof value['pipe'] === 'function' && typeof value['on'] === 'function'
+  );
+}
+
 function describeLoss(value: unknown): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : `${value} is stored as null`;
+  if (ArrayBuffer.isView(value) && value.constructor.name === 'Buffer')
+    return 'Buffer is stored as a plain object';
+  if (isNodeStream(value)) return 'stream is stored without its content';
   if (!isSerializedByFields(value)) return undefined;
   // `instanceof` would fail under Jest, where values may come from another JavaScript realm.
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
