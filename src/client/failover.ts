@@ -16,6 +16,7 @@
 import { onAbort } from './abort-listeners.ts';
 import { formatError, isNodeError, isUntrustedIssuer, rankError, wasNeverSent } from './fetch-errors.ts';
 import { sendOnceOptions, toUnresentForm } from './fetch-resends.ts';
+import { isRenderSignal, uncachedOptions } from './next-js.ts';
 import { parseNode } from './node-address.ts';
 import { NodeLiveness } from './node-liveness.ts';
 import { PublisherAffinity } from './publisher-affinity.ts';
@@ -253,6 +254,7 @@ export class ClientSession {
           void this.switchToReadyNode({ node });
         return response;
       }
+      if (isRenderSignal(response.error.cause)) throw response.error.cause;
       // Switch nodes even if this call will not retry, because the next call would hit the same failure.
       if (response.isRetryable || response.error.outcome === 'unknown') this.#switchFrom(node);
       const mayBeApplied =
@@ -513,6 +515,7 @@ export class ClientSession {
         },
         ...(body === undefined ? {} : { body }),
         ...(isWrite && this.#usesPlatformFetch && !mayBeResent ? sendOnceOptions(method, body) : {}),
+        ...uncachedOptions,
         signal: controller.signal,
       });
       this.#responseCount++;
