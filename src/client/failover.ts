@@ -14,6 +14,7 @@
  */
 
 import { onAbort } from './abort-listeners.ts';
+import { isNodeDown, isReadResult, parseFailure, type Failure } from './attempt-failure.ts';
 import { formatError, isNodeError, isUntrustedIssuer, rankError, wasNeverSent } from './fetch-errors.ts';
 import { sendOnceOptions, toUnresentForm } from './fetch-resends.ts';
 import { isRenderSignal, uncachedOptions } from './next-js.ts';
@@ -21,11 +22,11 @@ import { parseNode } from './node-address.ts';
 import { NodeLiveness } from './node-liveness.ts';
 import { PublisherAffinity } from './publisher-affinity.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
+import { RequestQueue } from './request-queue.ts';
 import { isolatesRequests, programHeaders, reportsConnectionRefused } from './runtime.ts';
 import { overdueMs, probeTimeoutMs, SlowNodes } from './slow-nodes.ts';
 import { StoreError, withKey, withUnknownOutcome, withOutcome } from './store-error.ts';
 import { UpdateQueues } from './update-queues.ts';
-import { parseKeyFields } from './value-encoding.ts';
 
 export interface ClientEnvironment {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
@@ -56,6 +57,8 @@ export interface ClientRequest {
   readonly finishesAttempt?: boolean;
   /** Whether the response is a stream, which stays open until its reader closes it. */
   readonly isStream?: boolean;
+  /** Whether the request is sent at once, however many are in flight (`request-queue.ts`). Streams and messages always are. */
+  readonly skipsQueue?: boolean | undefined;
   /** Whether the request publishes a pub/sub message, which must not overtake the client's earlier messages. */
   readonly isPublish?: boolean;
   /** Whether the request is read-only. Defaults to true for GET and HEAD. */
@@ -78,21 +81,6 @@ export interface ClientResponse {
   readonly stream?: ReadableStream<Uint8Array>;
   /** The node that sends `stream`. */
   readonly node?: Node;
-}
-
-export interface Failure {
-  /** The error. Its `outcome` describes only this attempt, not earlier ones. */
-  readonly error: StoreError;
-  /** Whether a retry, on another node or later, may succeed. */
-  readonly isRetryable: boolean;
-  /** The node's `X-Retry-Of` header: the ids of the attempts that may have been applied. */
-  readonly retryOf?: string | undefined;
-  /** The causal context to send with the retry, so that it replaces any sibling that this attempt has written. */
-  readonly context?: string | undefined;
-  /** Whether the node replied `not-applied`. If so, the earlier attempts listed in the request's `X-Retry-Of` were not applied either. */
-  readonly isConfirmedNotApplied?: boolean;
-  /** The URL that replied, if `fetch` followed a redirect. */
-  readonly redirectUrl?: string | undefined;
 }
 
 const defaultTimeoutMs = 10_000;
@@ -145,6 +133,7 @@ export class ClientSession {
   readonly #liveness: NodeLiveness;
   readonly #slowNodes: SlowNodes;
   readonly #publisher: PublisherAffinity;
+  readonly #queues = new Map<string, RequestQueue>();
   readonly #nodes: readonly Node[];
   readonly #routing: ReplicaRouting | undefined;
   readonly #environment: ClientEnvironment;
@@ -240,14 +229,8 @@ export class ClientSession {
       request.signal?.throwIfAborted();
       const replica = (failedNodes.length < this.#nodes.length ? replicas : lastResorts).shift();
       const node = replica ?? this.#chooseConfiguredNode(request, failedNodes);
-      const responseCountBefore = this.#responseCount;
-      const remainingMs = deadline - now();
-      const sending = this.#attempt(node, request, { remainingMs, round, retryOf, context });
-      const response = await sending.catch((reason: unknown) => {
-        // The caller aborted the call. If no node has responded since this attempt began, this node may be hung, so switch to the next one.
-        if (this.#responseCount === responseCountBefore) this.#switchFrom(node);
-        throw reason;
-      });
+      const attempt = { remainingMs: deadline - now(), round, retryOf, context };
+      const response = await this.#queueAndAttempt(node, request, attempt);
       if (!('error' in response)) {
         // A partitioned node accepts every message, so no failure would move the publisher.
         if (request.isPublish === true && response.headers.has('x-cut-off'))
@@ -358,7 +341,9 @@ export class ClientSession {
   /** Probes a node. A 4xx counts as a fast reply, since it may mean only that a proxy does not forward `/ready`. */
   async #canServe(node: Node): Promise<boolean> {
     const response = await this.#sendOnce(node, readinessRequest, { remainingMs: probeTimeoutMs, round: 0 });
-    return !('error' in response && response.isRetryable);
+    if (!('error' in response && response.isRetryable)) return true;
+    this.#queues.get(node.baseUrl)?.onNodeFailure(response.error);
+    return false;
   }
 
   /** Switches to the next node, unless another call has already done so. */
@@ -414,10 +399,42 @@ export class ClientSession {
     await this.sleep(this.#environment.random() * delayMsMax, signal);
   }
 
+  get #hasOtherNode(): boolean {
+    return this.#nodes.length > 1 || this.#routing?.hasSeveralNodes === true;
+  }
+
+  /** Makes one attempt, once the node's queue has a place for it. */
+  async #queueAndAttempt(
+    node: Node,
+    request: ClientRequest,
+    attempt: Attempt,
+  ): Promise<ClientResponse | Failure> {
+    const { skipsQueue, isStream, isPublish, signal, timeoutMs = this.#timeoutMs } = request;
+    if (isolatesRequests || skipsQueue === true || isStream === true || isPublish === true)
+      return await this.#attempt(node, request, attempt);
+    const queue = this.#queues.get(node.baseUrl) ?? new RequestQueue(node.baseUrl, this.#environment);
+    this.#queues.set(node.baseUrl, queue);
+    if (!queue.tryEnter()) {
+      const deadline = this.deadlineAfter(attempt.remainingMs);
+      const failure = await queue.enter({ ...attempt, timeoutMs, signal, isWrite: isWriteRequest(request) });
+      if (failure !== undefined) return failure;
+      attempt = { ...attempt, remainingMs: this.remainingMs(deadline) };
+    }
+    try {
+      signal?.throwIfAborted();
+      const response = await this.#attempt(node, request, attempt);
+      if ('error' in response && isNodeDown(response.error) && this.#hasOtherNode)
+        queue.onNodeFailure(response.error);
+      return response;
+    } finally {
+      queue.leave();
+    }
+  }
+
   /** Makes one attempt. If it becomes overdue and the client has another node, has the node probed; the attempt goes on. */
   async #attempt(node: Node, request: ClientRequest, attempt: Attempt): Promise<ClientResponse | Failure> {
-    const hasOtherNode = this.#nodes.length > 1 || this.#routing?.hasSeveralNodes === true;
-    const cancelTimer = hasOtherNode
+    const responseCountBefore = this.#responseCount;
+    const cancelTimer = this.#hasOtherNode
       ? this.#environment.after(overdueMs, () => this.#slowNodes.onOverdue(node))
       : undefined;
     if (request.isPublish === true) this.#publisher.onSent(node);
@@ -427,6 +444,10 @@ export class ClientSession {
         this.#usesPlatformFetch ? toUnresentForm(request) : request,
         attempt,
       );
+    } catch (reason) {
+      // The caller aborted the call. If no node has responded since this attempt began, this node may be hung, so switch to the next one.
+      if (this.#responseCount === responseCountBefore) this.#switchFrom(node);
+      throw reason;
     } finally {
       cancelTimer?.();
       if (request.isPublish === true) this.#publisher.onSettled();
@@ -534,14 +555,7 @@ export class ClientSession {
       }
       const bytes = new Uint8Array(await response.arrayBuffer());
       const { status, headers: responseHeaders } = response;
-      // Only a 404 with `X-Replicas-Answered` means that the key does not exist. Any other 404 comes from a proxy, or means that the path
-      // is unknown.
-      const isReadResult =
-        !isWrite &&
-        (status === 304 ||
-          (status === 404 && responseHeaders.has('x-replicas-answered')) ||
-          (status === 300 && responseHeaders.has('x-causal-context')));
-      if (response.ok || isReadResult) {
+      if (response.ok || (!isWrite && isReadResult(response))) {
         if (isWrite && retryOf === undefined) this.#updateClockOffset(responseHeaders.get('etag'));
         const result = {
           status,
@@ -636,53 +650,4 @@ function withoutForeignCredentials(
 /** The timeout of one attempt of a retryable request that sends or receives `bytes`. */
 function computeAttemptTimeoutMs(bytes: number, round: number): number {
   return (attemptTimeoutMs + bytes / slowBytesPerMs) * 2 ** round;
-}
-
-/** Converts an error response from a node or a proxy to a `Failure`. */
-function parseFailure(
-  { status, headers }: Response,
-  body: Uint8Array,
-  { isWrite, isIdempotent }: { readonly isWrite: boolean; readonly isIdempotent: boolean },
-): Failure {
-  const text = new TextDecoder().decode(body).trim();
-  const fields = parseFields(text);
-  const stringField = (name: string): string | undefined => {
-    const value = fields[name];
-    return typeof value === 'string' ? value : undefined;
-  };
-  const numberField = (name: string): number | undefined => {
-    const value = fields[name];
-    return typeof value === 'number' ? value : undefined;
-  };
-  const reportedOutcome = stringField('outcome');
-  const isConfirmedNotApplied = reportedOutcome === 'not-applied';
-  // A 4xx means that the write was not applied, unless the node says `unknown`. After a proxy's 502 the outcome is unknown.
-  const isNotApplied = isConfirmedNotApplied || (status < 500 && reportedOutcome !== 'unknown');
-  const notAppliedOutcome = status === 412 ? 'conflict' : 'not-applied';
-  const retryOf = headers.get('x-retry-of') ?? undefined;
-  const context = headers.get('x-causal-context') ?? undefined;
-  const retryAfterSeconds = Number(headers.get('retry-after') ?? NaN);
-  const error = new StoreError(
-    stringField('operation_code') ?? stringField('code') ?? `HTTP_${status}`,
-    stringField('message') ?? `${status} ${text}`,
-    {
-      outcome: isWrite ? (isNotApplied ? notAppliedOutcome : 'unknown') : undefined,
-      key: parseKeyFields({ key: stringField('key'), key_base64: stringField('key_base64') }),
-      acknowledged: numberField(isWrite ? 'acknowledged' : 'answered'),
-      required: numberField('required'),
-      retryAfterMs: Number.isNaN(retryAfterSeconds) ? undefined : retryAfterSeconds * 1000,
-    },
-  );
-  const canDeduplicate = retryOf !== undefined || context !== undefined;
-  const isRetryable = status >= 500 && (!isWrite || isNotApplied || isIdempotent || canDeduplicate);
-  return { error, isRetryable, retryOf, context, isConfirmedNotApplied };
-}
-
-function parseFields(text: string): Readonly<Record<string, unknown>> {
-  try {
-    const parsed: unknown = JSON.parse(text);
-    return typeof parsed === 'object' && parsed !== null ? { ...parsed } : {};
-  } catch {
-    return {};
-  }
 }

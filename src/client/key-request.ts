@@ -14,11 +14,12 @@ export interface KeyRequest {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | string;
   readonly isIdempotent?: boolean;
+  readonly skipsQueue?: boolean;
 }
 
 /** Sends a request for one key. Rejects like `ClientSession.send`, or with a `TypeError` if `fetch` cannot send the key. */
 export async function sendKeyRequest(session: ClientSession, request: KeyRequest): Promise<ClientResponse> {
-  const { method, key, options, query, headers = {}, body } = request;
+  const { method, key, options, query, headers = {}, body, skipsQueue } = request;
   const { mode, signal, timeoutMs } = options;
   const parameters = Object.entries({ ...query, mode })
     .filter(([, value]) => value !== undefined)
@@ -32,7 +33,7 @@ export async function sendKeyRequest(session: ClientSession, request: KeyRequest
   // because they replace only the siblings in that context.
   const isIdempotent =
     request.isIdempotent ?? (headers['If-Match'] !== undefined || options.context !== undefined);
-  const plain = { method, path, key, headers, body, signal, timeoutMs, isIdempotent };
+  const plain = { method, path, key, headers, body, signal, timeoutMs, isIdempotent, skipsQueue };
   return await session.send(isConditionalWrite(plain) ? toPost(plain) : plain);
 }
 

@@ -1,16 +1,19 @@
 /** The requests with which a lock (`lock.ts`) reads and writes its key. */
 
-import type { ClientSession } from './failover.ts';
-import { sendKeyRequest } from './key-request.ts';
+import type { ClientResponse, ClientSession } from './failover.ts';
+import { sendKeyRequest, type KeyRequest } from './key-request.ts';
 import type { LockKeyAccess } from './lock.ts';
 import { isMissing, parseVersion, type Key } from './read-result.ts';
 import { namingKey } from './store-error.ts';
 
 export function createLockKeyAccess(session: ClientSession, key: Key): LockKeyAccess {
+  // Behind a burst of other calls, a renewal or a release would come too late.
+  const send = (request: KeyRequest): Promise<ClientResponse> =>
+    sendKeyRequest(session, { ...request, skipsQueue: true });
   return {
     key,
     read: async (options) => {
-      const response = await sendKeyRequest(session, { method: 'GET', key, options, query: {} });
+      const response = await send({ method: 'GET', key, options, query: {} });
       if (namingKey(key, () => isMissing(response))) return undefined;
       return { holderId: new TextDecoder().decode(response.body), version: parseVersion(response).version };
     },
@@ -25,10 +28,10 @@ export function createLockKeyAccess(session: ClientSession, key: Key): LockKeyAc
         query: { ttl: Math.ceil(ttlMs) },
         isIdempotent: true,
       };
-      return parseVersion(await sendKeyRequest(session, { method: 'PUT', ...request })).version;
+      return parseVersion(await send({ method: 'PUT', ...request })).version;
     },
     remove: (version, options) =>
-      sendKeyRequest(session, {
+      send({
         method: 'DELETE',
         key,
         options,

@@ -6,7 +6,8 @@
  */
 
 import { findFirstKey } from './command-keys.ts';
-import type { ClientSession, Failure, ClientResponse } from './failover.ts';
+import type { Failure } from './attempt-failure.ts';
+import type { ClientSession, ClientResponse } from './failover.ts';
 import type { CommandOptions } from './options.ts';
 import { createRedirectError, StoreError, type StoreErrorOutcome } from './store-error.ts';
 import { encodeBase64, decodeBase64 } from './value-encoding.ts';
@@ -86,6 +87,7 @@ export async function runCommand(
     isRead,
     extractFailure,
     finishesAttempt,
+    skipsQueue: block,
     isPublish: name === 'publish' || name === 'spublish',
   };
   return decodeReply(parseReply(await session.send({ ...request, node, signal, timeoutMs })) ?? null, as);

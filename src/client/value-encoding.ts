@@ -38,7 +38,9 @@ export type Storable<Value> = true extends IsUnserializable<Value> ? never : Val
  */
 export function encodeValue(value: unknown): EncodedValue {
   if (typeof value === 'string') return { body: value, contentType: 'text/plain; charset=utf-8' };
-  if (value instanceof Uint8Array) return { body: value, contentType: 'application/octet-stream' };
+  // The bytes are copied, because the caller may reuse its buffer while the request waits.
+  if (value instanceof Uint8Array)
+    return { body: new Uint8Array(value), contentType: 'application/octet-stream' };
   if (value instanceof ArrayBuffer) return encodeValue(new Uint8Array(value));
   if (ArrayBuffer.isView(value)) {
     return encodeValue(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));

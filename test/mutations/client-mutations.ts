@@ -195,4 +195,20 @@ export const clientMutations: readonly Mutation[] = [
     replace: 'return ',
     tests: ['src/client/slow-nodes.test.ts'],
   },
+  {
+    name: 'client-queue-copies-bytes',
+    guarantee: 'a queued write stores the bytes that it was called with',
+    file: 'src/client/value-encoding.ts',
+    find: 'body: new Uint8Array(value),',
+    replace: 'body: value,',
+    tests: ['src/client/request-queue.test.ts'],
+  },
+  {
+    name: 'client-queue-reserve',
+    guarantee: 'a queued write is not sent just before its timeout',
+    file: 'src/client/request-queue.ts',
+    find: 'remainingMs - reserveMs',
+    replace: 'remainingMs',
+    tests: ['src/client/request-queue.test.ts'],
+  },
 ];

@@ -1,0 +1,125 @@
+/**
+ * Limits the requests in flight to one node, because `fetch` opens a connection for each, and a thousand TLS handshakes outlast a timeout.
+ *
+ * Open connections are cheap, and a fixed limit would cap the throughput to a distant node. So the limit grows slowly while calls wait.
+ * The queue only grants places. Each caller sends its own request, and so keeps its async context, which may hold a login or a trace.
+ */
+
+import { onAbort } from './abort-listeners.ts';
+import type { Failure } from './attempt-failure.ts';
+import { StoreError } from './store-error.ts';
+
+const limitMin = 64;
+/** The limit grows by one in this time, which is enough for a TLS handshake. */
+const growthIntervalMs = 10;
+/** After this time, `fetch` may have closed the connections that the last burst opened. */
+const idleMs = 4_000;
+/** A healthy node replies within this time. */
+const replyReserveMsMax = 2_000;
+
+interface QueueClock {
+  readonly now: () => number;
+  readonly after: (delayMs: number, callback: () => void) => () => void;
+}
+
+interface QueuedCall {
+  readonly remainingMs: number;
+  /** The timeout of the whole call. */
+  readonly timeoutMs: number;
+  readonly isWrite: boolean;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** An error is that of another request, which has shown that the node is down. */
+type WaitResult = 'admitted' | 'gave-up' | StoreError;
+
+export class RequestQueue {
+  readonly #baseUrl: string;
+  readonly #clock: QueueClock;
+  readonly #waiters = new Set<(result: WaitResult) => void>();
+  #limit = limitMin;
+  #inFlightCount = 0;
+  #busyAtMs = -Infinity;
+  #cancelGrowth: (() => void) | undefined;
+
+  constructor(baseUrl: string, clock: QueueClock) {
+    this.#baseUrl = baseUrl;
+    this.#clock = clock;
+  }
+
+  /** Takes a place if one is free. Return it with `leave`. */
+  tryEnter(): boolean {
+    const nowMs = this.#clock.now();
+    if (this.#inFlightCount >= this.#limit / 2) this.#busyAtMs = nowMs;
+    else if (nowMs - this.#busyAtMs > idleMs) this.#limit = Math.max(limitMin, 2 * this.#inFlightCount);
+    if (this.#inFlightCount >= this.#limit) return false;
+    this.#inFlightCount++;
+    return true;
+  }
+
+  /** Waits for a place, and takes it. Returns a failure if the call gets none. If the signal aborts, rejects with its reason. */
+  async enter({ remainingMs, timeoutMs, isWrite, signal }: QueuedCall): Promise<Failure | undefined> {
+    // A write that was sent at the last moment would have an unknown outcome.
+    const reserveMs = Math.min(replyReserveMsMax, timeoutMs / 3);
+    const result = await this.#wait(isWrite ? remainingMs - reserveMs : remainingMs, signal);
+    if (result === 'admitted') return undefined;
+    signal?.throwIfAborted();
+    const outcome = isWrite ? 'not-applied' : undefined;
+    if (result !== 'gave-up') {
+      const message = `not sent, because another request failed: ${result.message}`;
+      return {
+        error: new StoreError('UNREACHABLE', message, { outcome, cause: result.cause }),
+        isRetryable: true,
+      };
+    }
+    const advice = `use ${isWrite ? 'putMany' : 'getMany'}, make fewer calls at once, or increase timeoutMs`;
+    const message = `not sent, because too many calls were waiting for ${this.#baseUrl}: ${advice}`;
+    return { error: new StoreError('TIMEOUT', message, { outcome }), isRetryable: false };
+  }
+
+  leave(): void {
+    this.#inFlightCount--;
+    this.#admit();
+  }
+
+  /** Makes the waiting calls fail over. */
+  onNodeFailure(error: StoreError): void {
+    for (const end of this.#waiters) end(error);
+  }
+
+  #wait(waitMs: number, signal: AbortSignal | undefined): Promise<WaitResult> {
+    const deadline = this.#clock.now() + waitMs;
+    return new Promise((resolve) => {
+      const end = (result: WaitResult): void => {
+        this.#waiters.delete(end);
+        cancelTimer();
+        removeAbortListener();
+        // In a busy process, the timer may be late.
+        if (this.#clock.now() >= deadline) return resolve('gave-up');
+        if (result === 'admitted') this.#inFlightCount++;
+        resolve(result);
+      };
+      const cancelTimer = this.#clock.after(Math.max(0, waitMs), () => end('gave-up'));
+      const removeAbortListener = onAbort(signal, () => end('gave-up'));
+      this.#waiters.add(end);
+      this.#admit();
+    });
+  }
+
+  #admit(): void {
+    for (const end of this.#waiters) {
+      if (this.#inFlightCount >= this.#limit) break;
+      end('admitted');
+    }
+    if (this.#waiters.size === 0) {
+      this.#cancelGrowth?.();
+      this.#cancelGrowth = undefined;
+      return;
+    }
+    this.#cancelGrowth ??= this.#clock.after(growthIntervalMs, () => {
+      this.#cancelGrowth = undefined;
+      this.#limit++;
+      this.#admit();
+    });
+  }
+}
