@@ -9,6 +9,7 @@
  */
 
 import type { ClientSession } from './failover.ts';
+import { LockFairness } from './lock-fairness.ts';
 import type { Key } from './read-result.ts';
 import { StoreError } from './store-error.ts';
 
@@ -20,6 +21,11 @@ export interface LockOptions {
   readonly ttlMs?: number;
   /** How long to wait while another client holds the lock; 0 tries once. Default: 10 seconds. */
   readonly waitMs?: number;
+  /**
+   * Makes a client that takes the lock again and again pause for clients that wait. Both sides must set it. Waiters write the short-lived
+   * key `<key>#waiting`. Default: false, because the lock is idle during each handover.
+   */
+  readonly fair?: boolean;
   /** Aborts the wait for the lock. After the lock is acquired, the abort is forwarded to `Held.signal`. */
   readonly signal?: AbortSignal;
 }
@@ -64,6 +70,8 @@ const releaseMsMax = 3_000;
  * a normal response.
  */
 const timeoutMsMin = 250;
+const overtakenAdvice =
+  ', and this call was overtaken; to take turns, pass fair: true wherever this lock is taken';
 
 /** Acquires the lock, runs `work`, and releases the lock. Rejects with `LOCKED` if another client still holds the lock after `waitMs`. */
 export async function withLock<Result>(
@@ -74,11 +82,13 @@ export async function withLock<Result>(
   const { signal } = options;
   const holder = new LockHolder(lock.access, lock.session, options.ttlMs ?? defaultTtlMs);
   const waitMs = options.waitMs ?? defaultWaitMs;
-  const acquisition = holder.acquire(waitMs, signal ?? new AbortController().signal);
+  const fairness = options.fair === true ? new LockFairness(lock.session, lock.access.key) : undefined;
+  const acquisition = holder.acquire(waitMs, signal ?? new AbortController().signal, fairness);
   const version = await acquisition.catch((error: unknown) => {
     void holder.abandon();
     throw error;
   });
+  fairness?.onAcquired();
   const lockLost = new AbortController();
   const forwardAbort = (): void => lockLost.abort(signal?.reason);
   signal?.addEventListener('abort', forwardAbort);
@@ -98,6 +108,7 @@ export async function withLock<Result>(
     workDone.abort();
     await renewal;
     await holder.release();
+    fairness?.onReleased();
   }
 }
 
@@ -121,10 +132,15 @@ class LockHolder {
   }
 
   /** Returns the version of the write that acquired the lock. */
-  async acquire(waitMs: number, signal: AbortSignal): Promise<string> {
+  async acquire(waitMs: number, signal: AbortSignal, fairness: LockFairness | undefined): Promise<string> {
     const deadline = this.#session.deadlineAfter(waitMs);
+    if (fairness !== undefined && !(await fairness.giveWay(deadline, signal)))
+      throw this.#createLockedError("it is another client's turn to hold the lock");
     let ifVersion: string | undefined;
     let wasSlow = false;
+    let firstHolderId: string | undefined;
+    let isOvertaken = false;
+    let hasSkippedSleep = false;
     for (;;) {
       const failure = await this.#write(ifVersion, { signal });
       if (failure === undefined) {
@@ -144,17 +160,23 @@ class LockHolder {
         const current = await this.#access.read({ signal });
         ifVersion = current?.holderId === this.#holderId ? current.version : undefined;
         if (ifVersion !== undefined) break;
+        firstHolderId ??= current?.holderId;
+        isOvertaken ||= current !== undefined && current.holderId !== firstHolderId;
         if (this.#session.remainingMs(deadline) <= 0) {
           if (failure.outcome === 'unknown') throw failure;
-          throw new StoreError('LOCKED', 'another client holds the lock', {
-            outcome: 'conflict',
-            key: this.#access.key,
-          });
+          throw this.#createLockedError(`another client holds the lock${isOvertaken ? overtakenAdvice : ''}`);
         }
+        fairness?.onWaiting();
+        // Try a free lock at once, but not twice in a row: in a region that lags, reads may keep missing the holder.
+        hasSkippedSleep = current === undefined && !hasSkippedSleep;
+        if (hasSkippedSleep) break;
         await this.#session.sleepWithJitter(pollMsMax, signal);
-        if (current === undefined) break;
       }
     }
+  }
+
+  #createLockedError(message: string): StoreError {
+    return new StoreError('LOCKED', message, { outcome: 'conflict', key: this.#access.key });
   }
 
   /** Keeps renewing the lock until `doneSignal` aborts. Calls `onLost` and stops if the lock may have been lost. Never rejects. */

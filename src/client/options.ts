@@ -207,7 +207,7 @@ const connectOptionNames: OptionNames<ConnectOptions> = {
   keysAs: true,
   environment: true,
 };
-const lockOptionNames: OptionNames<LockOptions> = { ttlMs: true, waitMs: true, signal: true };
+const lockOptionNames: OptionNames<LockOptions> = { ttlMs: true, waitMs: true, fair: true, signal: true };
 const subscribeOptionNames: OptionNames<SubscribeOptions> = {
   patterns: true,
   onReconnect: true,
@@ -242,7 +242,7 @@ const optionNamesByMethod = {
   watch: { everyMs: true, ...readOptionNames },
   watchMany: { everyMs: true, onReady: true, ...readOptionNames },
   limit: { count: true, perMs: true, cost: true, ...baseOptionNames },
-  tryLock: { ttlMs: true, signal: true },
+  tryLock: { ttlMs: true, fair: true, signal: true },
   put: writeOptionNames,
   putMany: writeOptionNames,
   delete: deleteOptionNames,
@@ -267,7 +267,7 @@ const allOptionNames: ReadonlySet<string> = new Set(
   Object.values(optionNamesByMethod).flatMap((names) => Object.keys(names)),
 );
 /** compat(0.6.0): programs of that release may pass a field that resembles one of these later options, so it causes only a warning. */
-const laterOptionNames: ReadonlySet<string> = new Set(['keysAs', 'onReady', 'cost', 'most']);
+const laterOptionNames: ReadonlySet<string> = new Set(['keysAs', 'onReady', 'cost', 'most', 'fair']);
 /** Only option names of at least this length are checked for typos: shorter names are one letter away from too many other words. */
 const typoLengthMin = 6;
 

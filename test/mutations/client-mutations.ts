@@ -211,4 +211,12 @@ export const clientMutations: readonly Mutation[] = [
     replace: 'remainingMs',
     tests: ['src/client/request-queue.test.ts'],
   },
+  {
+    name: 'client-fair-lock',
+    guarantee: 'a looping worker does not starve a fair waiter',
+    file: 'src/client/lock.ts',
+    find: 'fairness?.onWaiting();',
+    replace: '',
+    tests: ['src/client/lock-fairness.test.ts'],
+  },
 ];
