@@ -1,4 +1,4 @@
-/** Bulk operations: one request and one outcome per key, with bounded concurrency. */
+/** Bulk operations: one call and one outcome per key, with bounded concurrency. */
 
 import { encodeKey } from './key-path.ts';
 
@@ -8,7 +8,7 @@ export type KeyOutcome<Key, Result> =
   | { readonly key: Key; readonly result?: undefined; readonly error: Error };
 
 /** Maximum requests in flight. Additional requests would only be queued by the nodes or by the browser. */
-const concurrencyMax = 32;
+export const concurrencyMax = 32;
 
 /** Lists the entries of `putMany`. Throws a `TypeError` if they are not pairs, or if a key appears twice. */
 export function listWrites<Key extends string | Uint8Array>(
@@ -37,18 +37,20 @@ export async function mapSettled<Key, Item extends { readonly key: Key }, Result
   // All concurrent `runWorker` loops share this iterator, so each item is processed once.
   const iterator = items.entries();
   const runWorker = async (): Promise<void> => {
-    for (const [index, item] of iterator) {
-      const { key } = item;
-      try {
-        outcomes[index] = { key, result: await work(item) };
-      } catch (error) {
-        outcomes[index] = {
-          key,
-          error: error instanceof Error ? error : new Error(String(error), { cause: error }),
-        };
-      }
-    }
+    for (const [index, item] of iterator) outcomes[index] = await settle(item.key, () => work(item));
   };
   await Promise.all(Array.from({ length: Math.min(concurrencyMax, items.length) }, runWorker));
   return outcomes;
+}
+
+/** Runs the call for one key, and returns its outcome. Never rejects. */
+export async function settle<Key, Result>(
+  key: Key,
+  call: () => Promise<Result>,
+): Promise<KeyOutcome<Key, Result>> {
+  try {
+    return { key, result: await call() };
+  } catch (error) {
+    return { key, error: error instanceof Error ? error : new Error(String(error), { cause: error }) };
+  }
 }

@@ -31,7 +31,8 @@ import { listEntries, listPage, scanKeys, type ListEntry, type ListPage } from '
 import { chooseKeyDecoder, decodeKeyAsText, decodeOutcomeKey, type KeyDecoder } from './key-decoding.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
-import { listWrites, mapSettled, type KeyOutcome } from './bulk.ts';
+import { BulkCall } from './bulk-call.ts';
+import { listWrites, type KeyOutcome } from './bulk.ts';
 import { runOnce, retryWhileUnknown } from './once.ts';
 import {
   checkOptions,
@@ -304,21 +305,19 @@ export class Client<K extends Key = Key> {
     return parseWriteResponse(await this.#request({ method: 'PUT', key, options, headers, body, query }));
   }
 
-  /**
-   * Reads many keys with bounded concurrency, and returns their outcomes in the same order. Each key has
-   * its own `result` or `error`, and its own timeout.
-   */
+  /** Reads many keys in batches, and returns their outcomes in the same order. Each key has its own `result` or `error`, and its own timeout. */
   async getMany<Value = unknown>(
     keys: Iterable<Key>,
     options: ReadOptions = {},
   ): Promise<ReadOutcome<Value, K>[]> {
     checkOptions('getMany', options);
     const items = Array.from(keys, (key) => ({ key: this.#decodeKey(key) }));
-    return await mapSettled(items, ({ key }) => this.get<Value>(key, options));
+    const call = new BulkCall(this.#session, 'GET', options);
+    return await call.map(items, ({ key }) => this.get<Value>(key, options));
   }
 
   /**
-   * Writes many keys with bounded concurrency, and returns outcomes like `getMany`. It is not atomic: some writes may
+   * Writes many keys in batches, and returns outcomes like `getMany`. It is not atomic: some writes may
    * fail while others succeed. Rejects with a `TypeError`, before any write, if a key appears twice.
    */
   async putMany(
@@ -327,7 +326,8 @@ export class Client<K extends Key = Key> {
   ): Promise<WriteOutcome<K>[]> {
     checkOptions('putMany', options);
     const items = listWrites(entries, this.#decodeKey);
-    return await mapSettled(items, ({ key, value }) => this.put(key, value, options));
+    const call = new BulkCall(this.#session, 'PUT', options);
+    return await call.map(items, ({ key, value }) => this.put(key, value, options));
   }
 
   /** Deletes a key. Succeeds even if the key does not exist. */

@@ -200,6 +200,11 @@ export class ClientSession {
     });
   }
 
+  /** The default timeout of a call. */
+  get timeoutMs(): number {
+    return this.#timeoutMs;
+  }
+
   /** The per-key queues that serialize the updates of this process. */
   get updateQueues(): UpdateQueues {
     const updateQueues =
@@ -208,8 +213,11 @@ export class ClientSession {
     return updateQueues;
   }
 
-  /** Sends a request, with failover and retries. Rejects with a `StoreError`, or with the abort reason of the request's signal. */
-  async send(request: ClientRequest): Promise<ClientResponse> {
+  /**
+   * Sends a request, with failover and retries. Rejects with a `StoreError`, or with the abort reason of the request's signal.
+   * `firstFailure` is the result of an attempt that has already been made on `request.node`, as part of a batch.
+   */
+  async send(request: ClientRequest, firstFailure?: Failure): Promise<ClientResponse> {
     const { now } = this.#environment;
     const deadline = this.deadlineAfter(request.timeoutMs);
     let backoffMs = backoffMsMin;
@@ -230,7 +238,8 @@ export class ClientSession {
       const replica = (failedNodes.length < this.#nodes.length ? replicas : lastResorts).shift();
       const node = replica ?? this.#chooseConfiguredNode(request, failedNodes);
       const attempt = { remainingMs: deadline - now(), round, retryOf, context };
-      const response = await this.#queueAndAttempt(node, request, attempt);
+      const response = firstFailure ?? (await this.attemptOn(node, request, attempt));
+      firstFailure = undefined;
       if (!('error' in response)) {
         // A partitioned node accepts every message, so no failure would move the publisher.
         if (request.isPublish === true && response.headers.has('x-cut-off'))
@@ -269,6 +278,11 @@ export class ClientSession {
       await this.sleep(backoffMs, request.signal);
       backoffMs = Math.min(2 * backoffMs, backoffMsMax);
     }
+  }
+
+  /** The node that `send` would try first. */
+  chooseNode(request: ClientRequest): Node {
+    return this.#listReplicas(request).replicas[0] ?? this.#chooseConfiguredNode(request, []);
   }
 
   /** Lists the nodes to try before the configured nodes, and the avoided replicas to try after them. */
@@ -404,11 +418,7 @@ export class ClientSession {
   }
 
   /** Makes one attempt, once the node's queue has a place for it. */
-  async #queueAndAttempt(
-    node: Node,
-    request: ClientRequest,
-    attempt: Attempt,
-  ): Promise<ClientResponse | Failure> {
+  async attemptOn(node: Node, request: ClientRequest, attempt: Attempt): Promise<ClientResponse | Failure> {
     const { skipsQueue, isStream, isPublish, signal, timeoutMs = this.#timeoutMs } = request;
     if (isolatesRequests || skipsQueue === true || isStream === true || isPublish === true)
       return await this.#attempt(node, request, attempt);
@@ -556,7 +566,7 @@ export class ClientSession {
       const bytes = new Uint8Array(await response.arrayBuffer());
       const { status, headers: responseHeaders } = response;
       if (response.ok || (!isWrite && isReadResult(response))) {
-        if (isWrite && retryOf === undefined) this.#updateClockOffset(responseHeaders.get('etag'));
+        if (isWrite && retryOf === undefined) this.updateClockOffset(responseHeaders.get('etag'));
         const result = {
           status,
           headers: responseHeaders,
@@ -603,7 +613,7 @@ export class ClientSession {
   }
 
   /** Updates the estimate of the nodes' clocks from the timestamp of a write that was just acknowledged. */
-  #updateClockOffset(etag: string | null): void {
+  updateClockOffset(etag: string | null): void {
     const timestampMs = Number(/^(?:W\/)?"?(\d+)-/.exec(etag ?? '')?.[1] ?? NaN);
     if (Number.isNaN(timestampMs)) return;
     const { now, wallNow = now } = this.#environment;

@@ -1,5 +1,6 @@
 /** Builds a `/kv` request: its path, its conditions, and whether it is safe to retry. */
 
+import { joinBatch } from './bulk-call.ts';
 import { isConditionalWrite, toPost } from './conditional-write.ts';
 import type { ClientSession, ClientResponse } from './failover.ts';
 import type { Key } from './read-result.ts';
@@ -34,7 +35,7 @@ export async function sendKeyRequest(session: ClientSession, request: KeyRequest
   const isIdempotent =
     request.isIdempotent ?? (headers['If-Match'] !== undefined || options.context !== undefined);
   const plain = { method, path, key, headers, body, signal, timeoutMs, isIdempotent, skipsQueue };
-  return await session.send(isConditionalWrite(plain) ? toPost(plain) : plain);
+  return await (joinBatch(session, plain) ?? session.send(isConditionalWrite(plain) ? toPost(plain) : plain));
 }
 
 /** The headers for the conditions of a write. Throws a `TypeError` for options that contradict each other. */

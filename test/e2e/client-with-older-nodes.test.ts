@@ -21,7 +21,7 @@ const commitsWithoutOptions = new Set(['4a021705', 'c19ced35', '3243355c']);
 for (const release of supportedReleases) {
   const hasOptions = !commitsWithoutOptions.has(release.commit);
   test(
-    `conditional writes apply once, and the options of counters ${hasOptions ? 'work' : 'are refused'}, on ${release.commit}`,
+    `conditional writes apply once, bulk calls work, and the options of counters ${hasOptions ? 'work' : 'are refused'}, on ${release.commit}`,
     { skip: withoutRelease(release) },
     async (t) => {
       const { main, folder } = await extractPreviousProgram(release);
@@ -44,6 +44,12 @@ for (const release of supportedReleases) {
       await assertAppliedOnce(await startRedirector(t, `http://${addr}`, 301));
       await assertSizeLimit(addr, valueBytesMax);
       const db = connect(`http://${addr}`, { timeoutMs: waitTimeoutMs });
+      const entries = new Map(Array.from({ length: 10 }, (_, index) => [`bulk/${index}`, index]));
+      await db.putMany(entries);
+      assert.deepEqual(
+        (await db.getMany(entries.keys())).map(({ result }) => result?.value),
+        [...entries.values()],
+      );
       if (hasOptions) {
         await db.transact([], (tx) => tx.add('counter', 1, { ttlMs: 600_000 }));
         assert.equal((await db.add('counter', 1, { most: 5 })).value, 2);

@@ -64,6 +64,7 @@ const exchanges: readonly Exchange[] = [
   [`DELETE ${kv}`, 204, '/kv/count'],
   ['POST /keys', 204, '/keys', { changes: [{ key: 'a', value: '1' }] }],
   ['POST /keys', 412, '/keys', { changes: [{ key: 'a', if_absent: true }] }],
+  ['POST /keys/batch', 200, '/keys/batch', { method: 'GET', requests: [{ path: '/kv/cart' }] }],
   ['POST /keys/about', 200, '/keys/about', { keys: [{ key: 'cart' }, { key: 'none' }] }],
   ['GET /keys/activity', 200, '/keys/activity?key=cart'],
   ['GET /debug/why', 200, '/debug/why?key=cart'],

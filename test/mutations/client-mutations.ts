@@ -219,4 +219,28 @@ export const clientMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/client/lock-fairness.test.ts'],
   },
+  {
+    name: 'client-batch-applies-once',
+    guarantee: 'the writes of a lost batch are not sent again',
+    file: 'src/client/batch-request.ts',
+    find: "if (error.outcome === 'unknown') return",
+    replace: 'if (false) return',
+    tests: ['src/client/bulk-call.test.ts'],
+  },
+  {
+    name: 'client-batch-probe',
+    guarantee: 'a proxy that refuses batches leaves no write unknown',
+    file: 'src/client/batch-request.ts',
+    find: 'isWrite && !isKnown',
+    replace: 'false',
+    tests: ['src/client/bulk-call.test.ts'],
+  },
+  {
+    name: 'client-batch-budget',
+    guarantee: 'the reply to a batch keeps within the reply budget',
+    file: 'src/frontends/http/keys/batch-route.ts',
+    find: '!reservation.tryGrow(bytes)',
+    replace: 'false',
+    tests: ['src/client/bulk-call.test.ts'],
+  },
 ];

@@ -129,7 +129,9 @@ export function createHttpFrontend(options: {
   const store = createNodeAccess(node, wallNow);
   const keyHandler = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
   routeForwardedRequests({ store, history, redis: config.redis }, keyHandler, replyBudget);
-  const router = new Router({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
+  const replyRecorder = new ReplyRecorder(history, node.partitioner, config.redis);
+  const batches = { serve: serveFastPath, replyRecorder };
+  const router = new Router({ ...settings, node, store, batches, load, observer, bodyBytesInFlightMax });
 
   function serve(exchange: ClientReply): void {
     const framingError = checkFraming(exchange.req);
@@ -187,7 +189,7 @@ export function createHttpFrontend(options: {
       load,
       replyBudget,
       observer,
-      replyRecorder: new ReplyRecorder(history, node.partitioner, config.redis),
+      replyRecorder,
       stalls: new StallBacklog(node, store),
       recordDrop: (cause) => node.recordDrop(cause),
       isSaturated: () => node.isSaturated,
@@ -232,7 +234,7 @@ function admitBrowser(exchange: ClientReply, { path }: RequestTarget, config: Ht
 function withDefaults(
   { node, config, observer }: Pick<Parameters<typeof createHttpFrontend>[0], 'node' | 'config' | 'observer'>,
   wallNow: () => number,
-): Omit<RouterOptions, 'node' | 'store' | 'load' | 'observer' | 'bodyBytesInFlightMax'> {
+): Omit<RouterOptions, 'node' | 'store' | 'batches' | 'load' | 'observer' | 'bodyBytesInFlightMax'> {
   return {
     peerTls: undefined,
     clientTls: undefined,

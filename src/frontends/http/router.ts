@@ -19,6 +19,7 @@ import type { ClientReply } from './connection/client-reply.ts';
 import { clusterRoutes, type PeerHttpClient } from './monitoring/cluster-routes.ts';
 import { consoleRoutes } from './console/console-routes.ts';
 import { toErrorReply, httpStatusOf, refuseNotApplied, type ErrorReply } from './connection/error-reply.ts';
+import { batchRoute, type BatchServices } from './keys/batch-route.ts';
 import { keyInfoRoute } from './keys/key-info-route.ts';
 import { keyTreeRoute } from './keys/key-tree-route.ts';
 import { commandWaitRoute } from './commands/command-wait-route.ts';
@@ -59,6 +60,7 @@ import { readPendingInput } from '../operations/stall-backlog.ts';
 export interface RouterOptions {
   readonly node: FrontendNodeApi;
   readonly store: NodeAccess;
+  readonly batches: BatchServices;
   readonly load: FrontendLoad;
   readonly observer: Observer;
   readonly access: Access;
@@ -139,6 +141,7 @@ export class Router {
       keysRoute(node),
       keyTreeRoute(node),
       keyInfoRoute(node),
+      batchRoute(options.batches, valueBytesMax),
       ...recentRoutes(options),
       ...(redis === undefined
         ? []

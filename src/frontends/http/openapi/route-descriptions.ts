@@ -3,6 +3,7 @@
 import * as z from 'zod';
 
 import { displayTypes } from '../console/console-schemas.ts';
+import { batchResponseSchema } from '../keys/batch-route.ts';
 
 /** The formats of a body: a schema for JSON, or another media type. The default format comes first. */
 export type Content = z.ZodType | string | readonly (z.ZodType | string)[];
@@ -191,6 +192,10 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
     }),
   },
   'POST /keys/about': { summary: 'The types of keys, and when they expire.' },
+  'POST /keys/batch': {
+    summary: 'Reads or writes several keys, each like a request to /kv. It is not atomic.',
+    response: batchResponseSchema,
+  },
   'GET /keys/activity': {
     summary: 'The recent writers of a key, and the users viewing it in the web console.',
     query: keyQuerySchema.extend({
