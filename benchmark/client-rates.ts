@@ -116,7 +116,8 @@ async function startNodes(): Promise<RunningServer> {
 
 function clientLoads(db: Client): Loads {
   const check = (outcomes: readonly KeyOutcome<unknown, unknown>[]): void => {
-    for (const { result, error } of outcomes) assert.ok(result !== undefined, error ?? 'a key is missing');
+    for (const { result, error } of outcomes)
+      assert.ok(result !== undefined, error?.message ?? 'a key is missing');
   };
   return {
     put: () => callForEachKey((key) => db.put(key, value)),

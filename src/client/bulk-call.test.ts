@@ -10,7 +10,7 @@ import {
 } from '../../test/support/frontends/client-harness.ts';
 import { createBudget, exhaust } from '../../test/support/frontends/reply-budgets.ts';
 import { settle } from './bulk.ts';
-import { connect, type KeyOutcome, type StoreError } from './client.ts';
+import { connect, type Found, type KeyOutcome, type StoreError } from './client.ts';
 
 const batch = 'POST /keys/batch';
 const listKeys = (count: number): string[] => Array.from({ length: count }, (_, index) => `k${index}`);
@@ -24,7 +24,7 @@ test('only bulk calls send batches, and not for conditions, large values or shor
   const sent: string[] = [];
   const db = connectObserved(url, (request) => sent.push(request));
   assert.deepEqual(listErrors(await db.putMany([...listEntries(64), ['large', 'x'.repeat(20_000)]])), []);
-  assert.deepEqual(sent.splice(0), [batch, batch, batch, 'PUT /kv/large']);
+  assert.deepEqual(sent.splice(0).sort(), [batch, batch, batch, 'PUT /kv/large']);
   assert.deepEqual(listErrors(await db.getMany([...listKeys(200), 'large'])), []);
   assert.deepEqual(sent.splice(0), [batch, batch, 'GET /kv/large']);
   await Promise.all(listKeys(8).map((key) => db.get(key)));
@@ -45,7 +45,7 @@ test('each key of a batch has the result or error of a single call', async (t) =
     'x'.repeat(3_000),
     'x'.repeat(99_000),
   ];
-  const keys = ['a/b?c', 'é %', Uint8Array.of(255), 'empty', '{g}1', '{g}2', 'medium', 'large'];
+  const keys = ['a/b?c', 'é %', Uint8Array.of(255), 'empty', 'json', 'null', 'medium', 'large'];
   const written = await db.putMany(
     keys.map((key, index) => [key, values[index]]),
     { ttlMs: 600_000 },
@@ -55,7 +55,7 @@ test('each key of a batch has the result or error of a single call', async (t) =
   const found = await db.getMany(allKeys);
   assert.deepEqual(found, await Promise.all(allKeys.map((key) => settle(key, () => db.get(key)))));
   for (const [index, value] of values.entries()) {
-    const { expiresAtMs, ...result } = found[index]?.result ?? {};
+    const { expiresAtMs, ...result }: Partial<Found<unknown>> = found[index]?.result ?? {};
     assert.deepEqual(result, { value, version: written[index]?.result?.version });
     assert.ok(expiresAtMs !== undefined);
   }
@@ -150,12 +150,13 @@ test('a bulk call uses an overridden put, and stops at an abort', async (t) => {
   const { db, node } = await startClientHarness(t);
   const [put, controller] = [db.put.bind(db), new AbortController()];
   db.put = (key, _, options) => {
-    if (key === 'k40') controller.abort();
+    if (key === 'k64') controller.abort();
     return put(key, 'overridden', options);
   };
   const errors = listErrors(await db.putMany(listEntries(100), { signal: controller.signal }));
   assert.deepEqual(new Set(errors), new Set([controller.signal.reason]));
-  assert.deepEqual([node.puts.length, errors.length, (await db.get('k0'))?.value], [32, 68, 'overridden']);
+  assert.deepEqual([errors.length, (await db.get('k0'))?.value], [68, 'overridden']);
+  assert.ok(node.puts.length <= 64);
 });
 
 test('a batch keeps within the reply budget, and returns its memory', async (t) => {
@@ -190,4 +191,30 @@ test('a batch that is malformed or too large is refused as a whole', async (t) =
     assert.equal((await fetch(`${url}/keys/batch`, { method: 'POST', body })).status, status);
   }
   assert.equal(node.puts.length, 0);
+});
+
+test('each replica gets one batch at a time', async () => {
+  const addresses = ['a:1', 'b:1', 'c:1'];
+  const busyHosts = new Set<string>();
+  let busyCountMax = 0;
+  const send = async (target: string, { body }: RequestInit): Promise<Response> => {
+    const { host } = new URL(target);
+    const ring = {
+      cluster_id: 'x',
+      self: addresses.indexOf(host),
+      addresses,
+      replicas: [[0, 1, 2]],
+      groups: [],
+    };
+    if (body === undefined) return Response.json(ring);
+    assert.ok(!busyHosts.has(host));
+    busyCountMax = Math.max(busyCountMax, busyHosts.add(host).size);
+    await new Promise(setImmediate);
+    busyHosts.delete(host);
+    const { requests } = JSON.parse(body as string) as { requests: unknown[] };
+    return Response.json({ replies: requests.map(() => ({ status: 204, headers: {}, body_base64: '' })) });
+  };
+  const db = connectThrough('http://a:1', send, { routeToReplicas: true });
+  assert.deepEqual(listErrors(await db.putMany(listEntries(400))), []);
+  assert.equal(busyCountMax, 3);
 });

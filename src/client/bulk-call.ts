@@ -2,12 +2,15 @@
  * One call of `getMany` or `putMany`. It calls `get` or `put` for each key, which a subclass may have overridden, and collects their
  * requests into batches (`batch-request.ts`). Different calls never share a batch, because each may have its own login in its async context.
  *
- * At most `concurrencyMax` writes are in flight, batched or not, because a node that dies leaves the outcome of each unknown.
+ * A node that dies leaves the outcome of each write in flight unknown. So a node gets one batch at a time, of at most `concurrencyMax`
+ * writes. Single requests may go to any node, so they count toward that limit, and batches do not overlap while there are any.
  */
 
 import { isBatchable, sendBatch } from './batch-request.ts';
 import { concurrencyMax, settle, type KeyOutcome } from './bulk.ts';
 import type { ClientRequest, ClientResponse, ClientSession } from './failover.ts';
+import { encodeKey } from './key-path.ts';
+import type { RoutedNode as Node } from './replica-routing.ts';
 
 /** Fewer keys gain little, and single requests go straight to their replicas. */
 const keysMin = 8;
@@ -37,20 +40,42 @@ export function joinBatch(
   return collector?.(session, request);
 }
 
+/** Lists the entries of `putMany`. Throws a `TypeError` if they are not pairs, or if a key appears twice. */
+export function listWrites<Key extends string | Uint8Array>(
+  entries: Iterable<readonly [key: string | Uint8Array, value: unknown]>,
+  decodeKey: (key: string | Uint8Array) => Key,
+): { readonly key: Key; readonly value: unknown }[] {
+  const usage = 'putMany takes [key, value] pairs, such as a Map or Object.entries(object)';
+  const items = Array.from(entries, (entry) => {
+    if (typeof entry === 'string') throw new TypeError(usage);
+    const [key, value] = entry;
+    return { key: decodeKey(key), value };
+  });
+  // `Array.from` takes a plain object or a promise for an empty list.
+  if (items.length === 0 && typeof entries[Symbol.iterator] !== 'function') throw new TypeError(usage);
+  const paths = new Set(items.map(({ key }) => encodeKey(key)));
+  if (paths.size < items.length) throw new TypeError('putMany was given the same key twice');
+  return items;
+}
+
 export class BulkCall {
   readonly #session: ClientSession;
   readonly #method: 'GET' | 'PUT';
   readonly #options: CallOptions;
+  readonly #inFlightMax: number;
   /** The requests of the next batch. */
   readonly #parts: Part[] = [];
   /** The number of keys that are in flight outside a batch. */
   #singleCount = 0;
-  #onSingleSettled: (() => void) | undefined;
+  readonly #singleWaiters: (() => void)[] = [];
+  /** The batches in flight, by address. */
+  readonly #batches = new Map<string, Promise<unknown>>();
 
   constructor(session: ClientSession, method: 'GET' | 'PUT', options: CallOptions) {
     this.#session = session;
     this.#method = method;
     this.#options = options;
+    this.#inFlightMax = method === 'GET' ? readsMax : concurrencyMax;
   }
 
   /** Calls `work` for each item, and returns the outcomes in the order of the items. Never rejects. */
@@ -61,17 +86,17 @@ export class BulkCall {
     const { timeoutMs = this.#session.timeoutMs } = this.#options;
     const collect =
       items.length >= keysMin && timeoutMs >= timeoutMsMin ? this.#collect.bind(this) : undefined;
-    const inFlightMax = this.#method === 'GET' ? readsMax : concurrencyMax;
     const outcomes: Promise<KeyOutcome<Key, Result>>[] = [];
     for (const item of items) {
-      if (this.#singleCount >= concurrencyMax) await this.#waitForSingle();
+      if (this.#singleCount > 0 && this.#batches.size > 0) await Promise.all(this.#batches.values());
+      while (this.#singleCount >= concurrencyMax) await this.#waitForSingle();
       const partCount = this.#parts.length;
       collector = collect;
       const outcome = settle(item.key, () => work(item));
       collector = undefined;
       outcomes.push(outcome);
       if (this.#parts.length === partCount) this.#trackSingle(outcome);
-      if (this.#parts.length + this.#singleCount >= inFlightMax) await this.#flush();
+      if (this.#parts.length + this.#singleCount >= this.#inFlightMax) await this.#flush();
     }
     await this.#flush();
     return await Promise.all(outcomes);
@@ -89,16 +114,29 @@ export class BulkCall {
     return new Promise((resolve, reject) => this.#parts.push({ request, resolve, reject }));
   }
 
-  /** Sends the batch, and starts a single request for each key that it has not settled. */
+  /** Starts the next batch, as soon as a node has none in flight. */
   async #flush(): Promise<void> {
+    while (this.#parts[0] !== undefined) {
+      while (this.#parts.length + this.#singleCount > this.#inFlightMax) await this.#waitForSingle();
+      const nodes = this.#session.listPreferredNodes(this.#parts[0].request);
+      const node = nodes.find(({ baseUrl }) => !this.#batches.has(baseUrl));
+      if (node === undefined) await Promise.race(this.#batches.values());
+      else {
+        const sending = this.#send(node, this.#parts.splice(0));
+        this.#batches.set(
+          node.baseUrl,
+          sending.finally(() => this.#batches.delete(node.baseUrl)),
+        );
+      }
+    }
+  }
+
+  /** Sends a batch, and starts a single request for each key that it has not settled. */
+  async #send(node: Node, parts: readonly Part[]): Promise<void> {
     const session = this.#session;
-    const parts = this.#parts.splice(0);
     const requests = parts.map(({ request }) => request);
-    const [first] = requests;
-    if (first === undefined) return;
-    const node = session.chooseNode(first);
-    const deadline = session.deadlineAfter(first.timeoutMs);
-    const batch = { node, requests, deadline, isWrite: this.#method === 'PUT', signal: first.signal };
+    const deadline = session.deadlineAfter(this.#options.timeoutMs);
+    const batch = { node, requests, deadline, isWrite: this.#method === 'PUT', signal: this.#options.signal };
     const results = await sendBatch(session, batch).catch((reason: unknown) => {
       for (const { reject } of parts) reject(reason);
       return undefined;
@@ -111,7 +149,7 @@ export class BulkCall {
         resolve(result);
         continue;
       }
-      if (this.#singleCount >= concurrencyMax) await this.#waitForSingle();
+      while (this.#singleCount >= concurrencyMax) await this.#waitForSingle();
       const response = session.send({ ...request, timeoutMs, node: result && node }, result);
       this.#trackSingle(response);
       resolve(response);
@@ -122,12 +160,12 @@ export class BulkCall {
     this.#singleCount++;
     const onSettled = (): void => {
       this.#singleCount--;
-      this.#onSingleSettled?.();
+      for (const wake of this.#singleWaiters.splice(0)) wake();
     };
     call.then(onSettled, onSettled);
   }
 
   #waitForSingle(): Promise<void> {
-    return new Promise((resolve) => (this.#onSingleSettled = resolve));
+    return new Promise((resolve) => this.#singleWaiters.push(resolve));
   }
 }

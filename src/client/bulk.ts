@@ -1,7 +1,5 @@
 /** Bulk operations: one call and one outcome per key, with bounded concurrency. */
 
-import { encodeKey } from './key-path.ts';
-
 /** The outcome for one key of a bulk operation: either a result, or the error of that key's request. */
 export type KeyOutcome<Key, Result> =
   | { readonly key: Key; readonly result: Result; readonly error?: undefined }
@@ -9,24 +7,6 @@ export type KeyOutcome<Key, Result> =
 
 /** Maximum requests in flight. Additional requests would only be queued by the nodes or by the browser. */
 export const concurrencyMax = 32;
-
-/** Lists the entries of `putMany`. Throws a `TypeError` if they are not pairs, or if a key appears twice. */
-export function listWrites<Key extends string | Uint8Array>(
-  entries: Iterable<readonly [key: string | Uint8Array, value: unknown]>,
-  decodeKey: (key: string | Uint8Array) => Key,
-): { readonly key: Key; readonly value: unknown }[] {
-  const usage = 'putMany takes [key, value] pairs, such as a Map or Object.entries(object)';
-  const items = Array.from(entries, (entry) => {
-    if (typeof entry === 'string') throw new TypeError(usage);
-    const [key, value] = entry;
-    return { key: decodeKey(key), value };
-  });
-  // `Array.from` takes a plain object or a promise for an empty list.
-  if (items.length === 0 && typeof entries[Symbol.iterator] !== 'function') throw new TypeError(usage);
-  const paths = new Set(items.map(({ key }) => encodeKey(key)));
-  if (paths.size < items.length) throw new TypeError('putMany was given the same key twice');
-  return items;
-}
 
 /** Calls `work` for each item, and returns the outcomes in the order of the items. Never rejects. */
 export async function mapSettled<Key, Item extends { readonly key: Key }, Result>(

@@ -31,8 +31,8 @@ import { listEntries, listPage, scanKeys, type ListEntry, type ListPage } from '
 import { chooseKeyDecoder, decodeKeyAsText, decodeOutcomeKey, type KeyDecoder } from './key-decoding.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
-import { BulkCall } from './bulk-call.ts';
-import { listWrites, type KeyOutcome } from './bulk.ts';
+import { BulkCall, listWrites } from './bulk-call.ts';
+import type { KeyOutcome } from './bulk.ts';
 import { runOnce, retryWhileUnknown } from './once.ts';
 import {
   checkOptions,

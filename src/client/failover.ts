@@ -280,9 +280,10 @@ export class ClientSession {
     }
   }
 
-  /** The node that `send` would try first. */
-  chooseNode(request: ClientRequest): Node {
-    return this.#listReplicas(request).replicas[0] ?? this.#chooseConfiguredNode(request, []);
+  /** The nodes that `send` would try first: the usable replicas of the request's key, or else the current node. */
+  listPreferredNodes(request: ClientRequest): readonly Node[] {
+    const { replicas } = this.#listReplicas(request);
+    return replicas.length > 0 ? replicas : [this.#chooseConfiguredNode(request, [])];
   }
 
   /** Lists the nodes to try before the configured nodes, and the avoided replicas to try after them. */
