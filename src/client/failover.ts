@@ -551,6 +551,7 @@ export class ClientSession {
         signal: controller.signal,
       });
       this.#responseCount++;
+      this.#queues.get(baseUrl)?.onResponse();
       this.#liveness.recordResponse(baseUrl, this.#environment.now());
       if (request.isStream === true && response.ok && response.body !== null) {
         const { status, headers: responseHeaders, body: stream } = response;

@@ -73,7 +73,7 @@ test('an aborted call leaves the queue at once, and is never sent', async () => 
 
 for (const [fault, afterMs, sentMax] of [
   ['dies', 5, 64],
-  ['freezes', Infinity, 164],
+  ['freezes', Infinity, 100],
 ] as const) {
   test(`queued writes fail over when their node ${fault}`, async () => {
     const store = new VirtualStore();
@@ -88,6 +88,14 @@ for (const [fault, afterMs, sentMax] of [
     assert.equal(store.values.size, 250 - errors.length);
   });
 }
+
+test('a probe that times out behind a burst does not move the queue from a node that replies', async () => {
+  const store = new VirtualStore();
+  const db = store.client(['http://a', 'http://b']);
+  store.travel = () => store.sleep(1_200);
+  assert.deepEqual(await store.run(burst(250, (key) => db.put(key, 1))), []);
+  assert.equal(new Set(store.requests.map(({ url }) => url.host)).size, 1);
+});
 
 test('locks, blocking commands, messages and streams overtake the queue', async () => {
   const store = new VirtualStore();

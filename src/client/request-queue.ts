@@ -12,6 +12,11 @@ import { StoreError } from './store-error.ts';
 const limitMin = 64;
 /** The limit grows by one in this time, which is enough for a TLS handshake. */
 const growthIntervalMs = 10;
+/** A node that has been silent for `quietMs` is frozen, or still busy with handshakes. More connections would hardly help. */
+const quietMs = 200;
+const quietGrowthIntervalMs = 100;
+/** A burst can itself make a probe time out. So a timeout ends the waits only once the node has been silent for this long. */
+const silenceMsMax = 1_500;
 /** After this time, `fetch` may have closed the connections that the last burst opened. */
 const idleMs = 4_000;
 /** A healthy node replies within this time. */
@@ -40,6 +45,10 @@ export class RequestQueue {
   #limit = limitMin;
   #inFlightCount = 0;
   #busyAtMs = -Infinity;
+  /** How long calls have waited since the node's last response. It sums timer intervals, so a stall of this process does not count. */
+  #silenceMs = 0;
+  /** A timeout that no response has followed. */
+  #timeoutError: StoreError | undefined;
   #cancelGrowth: (() => void) | undefined;
 
   constructor(baseUrl: string, clock: QueueClock) {
@@ -82,8 +91,15 @@ export class RequestQueue {
     this.#admit();
   }
 
+  onResponse(): void {
+    this.#silenceMs = 0;
+    this.#timeoutError = undefined;
+  }
+
   /** Makes the waiting calls fail over. */
   onNodeFailure(error: StoreError): void {
+    this.#timeoutError = error.code === 'TIMEOUT' && this.#silenceMs < silenceMsMax ? error : undefined;
+    if (this.#timeoutError !== undefined) return;
     for (const end of this.#waiters) end(error);
   }
 
@@ -116,8 +132,11 @@ export class RequestQueue {
       this.#cancelGrowth = undefined;
       return;
     }
-    this.#cancelGrowth ??= this.#clock.after(growthIntervalMs, () => {
+    const intervalMs = this.#silenceMs < quietMs ? growthIntervalMs : quietGrowthIntervalMs;
+    this.#cancelGrowth ??= this.#clock.after(intervalMs, () => {
       this.#cancelGrowth = undefined;
+      this.#silenceMs += intervalMs;
+      if (this.#timeoutError !== undefined) this.onNodeFailure(this.#timeoutError);
       this.#limit++;
       this.#admit();
     });
