@@ -6,16 +6,21 @@
  */
 
 import { isError } from '../../../core/errors.ts';
+import { clientLimits } from '../../client-limits.ts';
 import { tryParseDouble } from '../command/numbers.ts';
 import type { HostFunction } from './lua-machine.ts';
 import { textArgument } from './lua-arguments.ts';
-import { LuaError, type LuaStack } from './lua-stack.ts';
+import { LuaError, outOfMemoryError, type LuaStack } from './lua-stack.ts';
 
 /** The metatable field that marks a table as a JSON array. */
 const arrayMarker = '__is_json_array';
 /** The string that stands for `nan` during decoding. It cannot occur in real data, because Lua strings contain only characters up to U+00FF. */
 const nanMarker = '\u2007';
 const int32Max = 2 ** 31 - 1;
+/** The least memory that Lua needs for a table, and for each of its items. */
+const [tableBytes, itemBytes] = [32, 16];
+/** A longer string is escaped in parts, because `replaceAll` keeps all of its matches on the heap. */
+const escapedLengthMax = 65_536;
 
 const escapes: Readonly<Record<string, string>> = {
   '"': '\\"',
@@ -194,10 +199,13 @@ function encodeTable(stack: LuaStack, settings: Settings, depth: number): string
   stack.reserve();
   const length = getArrayLength(stack, settings);
   const parts: string[] = [];
+  let textLength = 0;
   if (length !== undefined) {
     for (let position = 1; position <= length; position++) {
       stack.getItem(-1, position);
-      parts.push(encodeJson(stack, settings, depth));
+      const item = encodeJson(stack, settings, depth);
+      checkEncodedLength((textLength += item.length + 1));
+      parts.push(item);
     }
     return `[${parts.join(',')}]`;
   }
@@ -208,9 +216,16 @@ function encodeTable(stack: LuaStack, settings: Settings, depth: number): string
     if (type !== 'string' && type !== 'number') {
       throw new LuaError(`Cannot serialise ${type}: table key must be a number or string`);
     }
-    parts.push(`${quote(stack.textAt(-1))}:${value}`);
+    const field = `${quote(stack.textAt(-1))}:${value}`;
+    checkEncodedLength((textLength += field.length + 1));
+    parts.push(field);
   }
   return `{${parts.join(',')}}`;
+}
+
+/** Aborts the script as soon as Lua could not take the encoded text. Pushing a string needs room for two copies. */
+function checkEncodedLength(length: number): void {
+  if (2 * length > clientLimits.scriptMemoryBytesMax) throw outOfMemoryError();
 }
 
 /** Returns the length of the table on top of the stack if it should be encoded as a JSON array, or undefined for a JSON object. */
@@ -244,6 +259,7 @@ function pushJson(
   // A NUL ends the text. In the first two bytes it indicates UTF-16 or UTF-32, which Redis refuses.
   const nulIndex = text.indexOf('\0');
   const json = nulIndex < 2 ? text : text.slice(0, nulIndex);
+  checkDecodedSize(json);
   // Each character of a Lua string is one byte, so convert Unicode escapes to UTF-8 bytes first.
   const bytes = json.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, decodeUnicodeEscape);
   let value: unknown;
@@ -257,6 +273,23 @@ function pushJson(
     }
   }
   pushValue(stack, value, { arrayMetatable, depthLeft: decodeDepth, depthMax: decodeDepth });
+}
+
+/** Aborts the script if the tables cannot fit into Lua's memory. `JSON.parse` would first build them all on the heap. */
+function checkDecodedSize(json: string): void {
+  const { scriptMemoryBytesMax } = clientLimits;
+  if (json.length * tableBytes <= scriptMemoryBytesMax) return;
+  let bytes = 0;
+  let isInString = false;
+  for (let index = 0; index < json.length; index++) {
+    const character = json[index];
+    if (character === '\\') index++;
+    else if (character === '"') isInString = !isInString;
+    else if (isInString) continue;
+    else if (character === ',') bytes += itemBytes;
+    else if (character === '[' || character === '{') bytes += tableBytes;
+  }
+  if (bytes > scriptMemoryBytesMax) throw outOfMemoryError();
 }
 
 /** Matches a string or a number as Redis reads it. A string may hold control characters, and C's `strtod` reads the numbers. */
@@ -321,8 +354,14 @@ function pushValue(
 }
 
 function quote(text: string): string {
-  // eslint-disable-next-line no-control-regex
-  return `"${text.replaceAll(/["\\/\u0000-\u001f\u007f]/g, escapeCharacter)}"`;
+  let escaped = '';
+  for (let start = 0; start < text.length; start += escapedLengthMax) {
+    const part = text.slice(start, start + escapedLengthMax);
+    // eslint-disable-next-line no-control-regex
+    escaped += part.replaceAll(/["\\/\u0000-\u001f\u007f]/g, escapeCharacter);
+    checkEncodedLength(escaped.length);
+  }
+  return `"${escaped}"`;
 }
 
 function escapeCharacter(character: string): string {
