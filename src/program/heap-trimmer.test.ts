@@ -6,14 +6,27 @@ import { HeapTrimmer } from './heap-trimmer.ts';
 const mebibyte = 2 ** 20;
 
 test('the heap is trimmed once after each burst, when the node is quiet', () => {
-  const trimmer = new HeapTrimmer(128 * mebibyte);
-  for (const [when, mebibytes, utilization, isDue] of [
-    ['after everyday load', 260, 0, false],
-    ['during a burst', 512, 0.9, false],
-    ['after the burst', 512, 0, true],
-    ['once the memory is returned', 180, 0, false],
-    ['after the next burst', 400, 0, true],
-    ['if the memory is in use', 400, 0, false],
-  ] as const)
-    assert.equal(trimmer.check(mebibytes * mebibyte, utilization), isDue, when);
+  let residentMebibytes = 128;
+  let collectedMebibytes: number | undefined;
+  const trimmer = new HeapTrimmer({
+    residentBytes: () => residentMebibytes * mebibyte,
+    collect: () => {
+      residentMebibytes = collectedMebibytes ?? 0;
+    },
+  });
+  // The last column is what remains after a collection, if one is due.
+  for (const [when, mebibytes, utilization, remaining] of [
+    ['after everyday load', 260, 0],
+    ['at the start of a burst', 512, 0.05],
+    ['during the burst', 512, 0.9],
+    ['after the burst', 512, 0, 180],
+    ['during a burst that follows the collection at once', 512, 0.05],
+    ['after that burst', 512, 0, 400],
+    ['if the memory is in use', 400, 0],
+    ['if it stays in use', 400, 0],
+  ] as const) {
+    [residentMebibytes, collectedMebibytes] = [mebibytes, remaining];
+    trimmer.check(utilization);
+    assert.equal(residentMebibytes, remaining ?? mebibytes, when);
+  }
 });

@@ -7,37 +7,52 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-const checkIntervalMs = 60_000;
+const checkIntervalMs = 30_000;
 /** Twice the largest young generation. */
 const growthBytesMax = 192 * 2 ** 20;
 const quietUtilizationMax = 0.1;
 
+export interface Heap {
+  residentBytes(): number;
+  collect(): void;
+}
+
 export class HeapTrimmer {
+  readonly #heap: Heap;
   /** The least resident memory since the last collection. Growth that survives it, such as that of the index, causes no second one. */
   #baselineBytes: number;
+  #previousBytes: number;
 
-  constructor(residentBytes: number) {
-    this.#baselineBytes = residentBytes;
+  constructor(heap: Heap) {
+    this.#heap = heap;
+    this.#baselineBytes = this.#previousBytes = heap.residentBytes();
   }
 
-  /** Whether to collect now. `utilization` is that of the event loop since the previous call. */
-  check(residentBytes: number, utilization: number): boolean {
-    const isDue = utilization <= quietUtilizationMax && residentBytes - this.#baselineBytes > growthBytesMax;
-    if (isDue || residentBytes < this.#baselineBytes) this.#baselineBytes = residentBytes;
-    return isDue;
+  /** Collects if that is due. `utilization` is that of the event loop since the previous call. */
+  check(utilization: number): void {
+    const residentBytes = this.#heap.residentBytes();
+    // The growth must be older than the quiet interval, because a burst that has only just begun hardly raises the utilization.
+    const growthBytes = Math.min(residentBytes, this.#previousBytes) - this.#baselineBytes;
+    this.#previousBytes = residentBytes;
+    this.#baselineBytes = Math.min(this.#baselineBytes, residentBytes);
+    if (utilization > quietUtilizationMax || growthBytes <= growthBytesMax) return;
+    this.#heap.collect();
+    this.#baselineBytes = this.#previousBytes = this.#heap.residentBytes();
   }
 }
 
 export function trimHeapAfterBursts(): void {
   if (!process.execArgv.includes('--no-memory-reducer')) return;
-  const trimmer = new HeapTrimmer(process.memoryUsage.rss());
+  const trimmer = new HeapTrimmer({ residentBytes: () => process.memoryUsage.rss(), collect });
   let previous = performance.eventLoopUtilization();
   setInterval(() => {
-    const { utilization } = performance.eventLoopUtilization(previous);
+    trimmer.check(performance.eventLoopUtilization(previous).utilization);
     previous = performance.eventLoopUtilization();
-    if (!trimmer.check(process.memoryUsage.rss(), utilization)) return;
-    setFlagsFromString('--expose-gc');
-    // An ordinary collection keeps some of the freed pages.
-    runInNewContext("globalThis.gc?.({ type: 'major', flavor: 'last-resort' })");
   }, checkIntervalMs).unref();
+}
+
+function collect(): void {
+  setFlagsFromString('--expose-gc');
+  // An ordinary collection keeps some of the freed pages.
+  runInNewContext("globalThis.gc?.({ type: 'major', flavor: 'last-resort' })");
 }
