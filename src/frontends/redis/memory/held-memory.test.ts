@@ -145,6 +145,20 @@ test('requests that fit singly all commit, even if their batch or merge does not
     assert.deepEqual([...new Set(replies), await client.call('GET {g}')], ['done', '60']);
   }));
 
+test('a refused script fails alone in its pipeline, through any worker [slow]', (context) =>
+  withWorkers(2, {}, async ({ connect, workers }) => {
+    lowerLimit(context);
+    const small = loop(1, "call('INCR', k)");
+    const large = loop(30, "call('INCR', k) call('SET', k .. i, v)");
+    for (const client of workers.map((worker) => connect(worker))) {
+      const [before, refused = '', after] = await Promise.all(
+        [small, large, small].map((script) => callAsText(client, script)),
+      );
+      assert.match(refused, refusal);
+      assert.deepEqual([before, after, await client.call('GETDEL {g}')], ['"done"', '"done"', '2']);
+    }
+  }));
+
 test('while others hold the memory, a large script is told to retry, and a small one runs', (context) =>
   withClients(async (client) => {
     lowerLimit(context);
