@@ -105,7 +105,8 @@ export class ForwardedRequests {
       isSending = false;
       if (!wasSent) return resolve('not sent');
       this.#lastSentSerials.set(peer, number);
-      signal?.addEventListener('abort', cancel, { once: true });
+      if (signal?.aborted === true) cancel();
+      else signal?.addEventListener('abort', cancel, { once: true });
     });
   }
 

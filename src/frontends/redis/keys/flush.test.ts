@@ -79,6 +79,14 @@ class Stage {
     return release;
   }
 
+  /** Lets every node flush, and holds its scans. */
+  holdAllScans(): readonly (() => void)[] {
+    return this.#nodes.map((_, index) => {
+      this.connect(index + 1);
+      return this.holdScans('before', index + 1);
+    });
+  }
+
   /** Sends the requests, and closes the connection after 100 ms. */
   async timeOut(requests: readonly string[], client = this.connect(1)): Promise<void> {
     for (const request of requests) void client.call(request);
@@ -268,10 +276,7 @@ for (const requests of [
       await regions.join();
       const home = new Stage(world, eu.nodes);
       await home.run('MSET a old b old');
-      const releases = eu.nodes.map((_, index) => {
-        home.connect(index + 1);
-        return home.holdScans('before', index + 1);
-      });
+      const releases = home.holdAllScans();
       await new Stage(world, us.nodes).timeOut(requests);
       await world.sleep(second);
       await home.run('SET a new');
@@ -280,6 +285,27 @@ for (const requests of [
       assert.deepEqual(await home.run('MGET a b'), ['new', null]);
     }));
 }
+
+test('a flush that is forwarded after its client has given up spares later writes [slow]', (context) =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, world } = regions;
+    await regions.join();
+    const home = new Stage(world, eu.nodes);
+    await home.run('MSET a old b old');
+    const releases = home.holdAllScans();
+    const forwarder = us.nodes[0]?.api?.members.regions.home ?? assert.fail();
+    const send = forwarder.send.bind(forwarder);
+    context.mock.method(forwarder, 'send', async (...args: Parameters<typeof send>) => {
+      await world.sleep(second / 5);
+      return await send(...args);
+    });
+    await new Stage(world, us.nodes).timeOut(['APPEND b er', 'FLUSHDB']);
+    await world.sleep(3 * second);
+    await home.run('SET a new');
+    for (const release of releases) release();
+    assert.deepEqual(await home.waitForLog(), ['flush.finished deleted=1 changed=1']);
+    assert.deepEqual(await home.run('MGET a b'), ['new', null]);
+  }));
 
 for (const offsetMs of [-200, 200]) {
   test(`a flush on a node whose clock is off by ${offsetMs} ms tells old from new keys beyond that skew [slow]`, () =>
