@@ -10,6 +10,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { tryParseDouble } from '../command/numbers.ts';
 import type { HostFunction } from './lua-machine.ts';
 import { textArgument } from './lua-arguments.ts';
+import { checkEncodedLength } from './lua-output.ts';
 import { LuaError, outOfMemoryError, type LuaStack } from './lua-stack.ts';
 
 /** The metatable field that marks a table as a JSON array. */
@@ -221,11 +222,6 @@ function encodeTable(stack: LuaStack, settings: Settings, depth: number): string
     parts.push(field);
   }
   return `{${parts.join(',')}}`;
-}
-
-/** Aborts the script as soon as Lua could not take the encoded text. Pushing a string needs room for two copies. */
-function checkEncodedLength(length: number): void {
-  if (2 * length > clientLimits.scriptMemoryBytesMax) throw outOfMemoryError();
 }
 
 /** Returns the length of the table on top of the stack if it should be encoded as a JSON array, or undefined for a JSON object. */

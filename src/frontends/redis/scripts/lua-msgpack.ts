@@ -2,6 +2,7 @@
 
 import type { HostFunction } from './lua-machine.ts';
 import { badArgumentError, bytesArgument, integerArgument } from './lua-arguments.ts';
+import { OutputBuffer } from './lua-output.ts';
 import { LuaError, type LuaStack } from './lua-stack.ts';
 
 /** The maximum nesting of tables. Deeper tables are packed as nil, as in Redis. */
@@ -11,12 +12,12 @@ export const msgpackFunctions: Readonly<Record<string, HostFunction>> = {
   'cmsgpack.pack': (stack) => {
     const count = stack.top;
     if (count === 0) throw badArgumentError(0, 'pack', 'MessagePack pack needs input.');
-    const parts: Uint8Array[] = [];
+    const output = new OutputBuffer();
     for (let index = 1; index <= count; index++) {
       stack.pushCopy(index);
-      packTop(stack, parts, 0);
+      packTop(stack, output, 0);
     }
-    stack.push(Buffer.concat(parts));
+    stack.push(output.bytes);
     return 1;
   },
   'cmsgpack.unpack': (stack) => {
@@ -69,43 +70,41 @@ function unpackFrom(
 }
 
 /** Pops the top value and packs it. */
-function packTop(stack: LuaStack, parts: Uint8Array[], depth: number): void {
+function packTop(stack: LuaStack, output: OutputBuffer, depth: number): void {
   const type = stack.typeAt(-1);
   if (type === 'boolean') {
-    parts.push(Uint8Array.of(stack.booleanAt(-1) ? 0xc3 : 0xc2));
+    output.push(Uint8Array.of(stack.booleanAt(-1) ? 0xc3 : 0xc2));
   } else if (type === 'number') {
-    parts.push(packNumber(stack.numberAt(-1)));
+    output.push(packNumber(stack.numberAt(-1)));
   } else if (type === 'string') {
     const bytes = stack.bytesAt(-1);
-    parts.push(
-      packLength(bytes.length, { fixCode: 0xa0, fixLengthMax: 31, codes: [0xd9, 0xda, 0xdb] }),
-      bytes,
-    );
+    output.push(packLength(bytes.length, { fixCode: 0xa0, fixLengthMax: 31, codes: [0xd9, 0xda, 0xdb] }));
+    output.push(bytes);
   } else if (type === 'table' && depth < depthMax) {
-    packTable(stack, parts, depth + 1);
+    packTable(stack, output, depth + 1);
   } else {
-    parts.push(Uint8Array.of(0xc0));
+    output.push(Uint8Array.of(0xc0));
   }
   stack.pop();
 }
 
-function packTable(stack: LuaStack, parts: Uint8Array[], depth: number): void {
+function packTable(stack: LuaStack, output: OutputBuffer, depth: number): void {
   stack.reserve();
   const { count, maxIndex } = stack.countFields();
   if (maxIndex === count) {
-    parts.push(packLength(count, { fixCode: 0x90, fixLengthMax: 15, codes: [undefined, 0xdc, 0xdd] }));
+    output.push(packLength(count, { fixCode: 0x90, fixLengthMax: 15, codes: [undefined, 0xdc, 0xdd] }));
     for (let position = 1; position <= count; position++) {
       stack.getItem(-1, position);
-      packTop(stack, parts, depth);
+      packTop(stack, output, depth);
     }
     return;
   }
-  parts.push(packLength(count, { fixCode: 0x80, fixLengthMax: 15, codes: [undefined, 0xde, 0xdf] }));
+  output.push(packLength(count, { fixCode: 0x80, fixLengthMax: 15, codes: [undefined, 0xde, 0xdf] }));
   stack.push(undefined);
   while (stack.next(-2)) {
     stack.pushCopy(-2);
-    packTop(stack, parts, depth);
-    packTop(stack, parts, depth);
+    packTop(stack, output, depth);
+    packTop(stack, output, depth);
   }
 }
 

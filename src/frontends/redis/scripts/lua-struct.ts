@@ -19,6 +19,7 @@ import {
   numberArgument,
   textArgument,
 } from './lua-arguments.ts';
+import { OutputBuffer } from './lua-output.ts';
 import { LuaError } from './lua-stack.ts';
 
 const alignmentMax = 8;
@@ -47,28 +48,23 @@ interface Field {
 
 export const structFunctions: Readonly<Record<string, HostFunction>> = {
   'struct.pack': (stack) => {
-    const parts: Buffer[] = [];
-    let length = 0;
+    const output = new OutputBuffer();
     let argIndex = 2;
-    const add = (part: Buffer): void => {
-      parts.push(part);
-      length += part.length;
-    };
     const format = textArgument(stack, 1, 'pack');
     // Push a nil after the arguments, so that a missing argument is reported as nil.
     stack.push(undefined);
     for (const field of parseFormat(format, 'pack')) {
       const { option, size } = field;
-      add(Buffer.alloc(field.paddingAt(length)));
-      if (option === 'x') add(Buffer.alloc(1));
+      output.push(Buffer.alloc(field.paddingAt(output.length)));
+      if (option === 'x') output.push(Buffer.alloc(1));
       else if (option === 'c' || option === 's') {
         const text = bytesArgument(stack, argIndex++, 'pack');
         if (text.length < size) throw badArgumentError(argIndex, 'pack', 'string too short');
-        add(size === 0 ? text : text.subarray(0, size));
-        if (option === 's') add(Buffer.alloc(1));
-      } else add(packNumber(numberArgument(stack, argIndex++, 'pack'), field));
+        output.push(size === 0 ? text : text.subarray(0, size));
+        if (option === 's') output.push(Buffer.alloc(1));
+      } else output.push(packNumber(numberArgument(stack, argIndex++, 'pack'), field));
     }
-    stack.push(Buffer.concat(parts));
+    stack.push(output.bytes);
     return 1;
   },
   'struct.unpack': (stack) => {

@@ -19,9 +19,11 @@ function withSmallLimit(
   });
 }
 
-test("cjson stops before it builds more than Lua's memory can take", (context) =>
+test("the libraries stop before they build more than Lua's memory can take", (context) =>
   withSmallLimit(context, async (evaluate) => {
     for (const script of [
+      'local t = {} for i = 1, n do t[i] = true end return #cmsgpack.pack(t, t, t, t, t)',
+      "return #struct.pack(string.rep('x', 5 * n))",
       'cjson.encode_sparse_array(false, 0) return #cjson.encode({ [n] = 1 })',
       'local t = {} for i = 1, n / 2 do t[-i] = true end return #cjson.encode(t)',
       'return #cjson.encode(string.rep(string.char(0), n))',
@@ -30,6 +32,13 @@ test("cjson stops before it builds more than Lua's memory can take", (context) =
       assert.equal(typeof (await evaluate(`local n = 1000 ${script}`)), 'number', script);
       assert.match(JSON.stringify(await evaluate(`local n = 2000 ${script}`)), /needs more than/, script);
     }
+  }));
+
+test('a packed string keeps its content while its buffer grows', (context) =>
+  withSmallLimit(context, async (evaluate) => {
+    const fill = "local t = {} for i = 1, 500 do t[i] = 'item' .. i end";
+    const unpacked = 'table.concat(cmsgpack.unpack(cmsgpack.pack(t)))';
+    assert.equal(await evaluate(`${fill} return ${unpacked} == table.concat(t)`), 1);
   }));
 
 test('the punctuation in a JSON string does not count as tables', (context) =>
