@@ -266,7 +266,7 @@ export class KeyView {
       isMultiRecord ? 'transaction' : 'update of a collection',
       valueBytesMax,
     );
-    if (problem !== undefined) throw new StoreError(problem.code, problem.message);
+    if (problem !== undefined) throw new StoreError(problem.code, `${problem.message}; nothing was changed`);
   }
 
   #getTree(access: GroupAccess): GroupTree {

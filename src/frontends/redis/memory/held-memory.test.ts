@@ -123,7 +123,7 @@ test('copies between records stop at the write limit [slow]', (context) =>
     const within = context.mock.method(BTree.prototype, 'within');
     assert.match(
       await callAsText(client, loop(100, "call('COPY', k, 'copy' .. i)")),
-      /can't write more than/,
+      /can't write more than \d+ bytes; nothing was changed"/,
     );
     assert.ok(within.mock.callCount() < 100);
   }));
