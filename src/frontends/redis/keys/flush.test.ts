@@ -299,7 +299,11 @@ test('a flush that is forwarded after its client has given up spares later write
       await world.sleep(second / 5);
       return await send(...args);
     });
-    await new Stage(world, us.nodes).timeOut(['APPEND b er', 'FLUSHDB']);
+    const remote = new Stage(world, us.nodes);
+    const client = remote.connect(1);
+    void client.call('APPEND b er');
+    await world.sleep(second / 100);
+    await remote.timeOut(['FLUSHDB'], client);
     await world.sleep(3 * second);
     await home.run('SET a new');
     for (const release of releases) release();
