@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
+import { build } from 'esbuild';
 import { chromium } from 'playwright-core';
 
 import { startCluster } from '../../src/testing/test-cluster.ts';
@@ -12,7 +13,7 @@ import { browserProgram, openPage, withoutBrowser } from './browser.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 test(
-  'a cross-origin page changes no key, and a page of an allowed origin can use REST',
+  'a cross-origin page changes no key, and a page of an allowed origin can use REST and the client library',
   { skip: withoutBrowser() },
   async (t) => {
     const pages = createServer((_, response) =>
@@ -40,6 +41,8 @@ test(
       await new Promise((resolve) => Object.assign(new Image(), { onerror: resolve, src: target }));
       for (const method of ['GET', 'HEAD', 'POST']) await fetch(target, { method, mode: 'no-cors' }).catch(() => {});
       await fetch(target, { headers: { Authorization: 'Bearer any' } }).catch(() => {});
+      const body = JSON.stringify({ method: 'PUT', requests: [{ path: '/kv/planted', value: '1' }] });
+      await fetch('${node}/keys/batch', { method: 'POST', mode: 'no-cors', body }).catch(() => {});
     })()`);
     }
     // A prefetch looks like a typed address.
@@ -53,5 +56,19 @@ test(
       `fetch('${url}/redis', ${request}).then(async (answer) => [await answer.json(), answer.headers.has('Upstash-Sync-Token')])`,
     );
     assert.deepEqual(answer, [{ result: 1 }, true]);
+
+    const entryPoints = [`${import.meta.dirname}/../../src/client/client.ts`];
+    const { outputFiles } = await build({ entryPoints, bundle: true, globalName: 'library', write: false });
+    await page.addScriptTag({ content: outputFiles[0]?.text ?? '' });
+    const batch = page.waitForResponse((response) => response.url() === `${url}/keys/batch` && response.ok());
+    const values = await page.evaluate(`(async () => {
+      const db = library.connect('${url}', { timeoutMs: ${waitTimeoutMs} });
+      const keys = Array.from({ length: 80 }, (_, index) => 'k' + index);
+      await Promise.all(keys.slice(0, 70).map((key) => db.put(key, 'a')));
+      await db.putMany(keys.slice(70).map((key) => [key, 'b']));
+      return (await db.getMany(keys)).map(({ result }) => result.value).join('');
+    })()`);
+    assert.equal(values, 'a'.repeat(70) + 'b'.repeat(10));
+    await batch;
   },
 );

@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
+import { connect, type Client } from '../../src/client/client.ts';
+import { formatAddress } from '../../src/program/address.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
@@ -23,11 +25,29 @@ async function put(key: string, value: string): Promise<void> {
   assert.ok(await waitUntil(hasCome, { timeoutMs: waitTimeoutMs }), `${key} does not arrive`);
 }
 
+async function assertBatchReachesHome(): Promise<void> {
+  const open = ({ nodes }: TemporaryCluster): Client =>
+    connect(
+      nodes.map(({ address }) => `http://${formatAddress(address)}`),
+      { timeoutMs: waitTimeoutMs },
+    );
+  const values = ['', 'é', 0, null, [1], { a: 1 }, Uint8Array.of(255), new Uint8Array(0)];
+  const written = await open(us).putMany(values.map((value, index) => [`batch/${index}`, value]));
+  assert.deepEqual(
+    await open(eu).getMany(written.map(({ key }) => key)),
+    written.map(({ key, result }, index) => ({
+      key,
+      result: { value: values[index], version: result?.version },
+    })),
+  );
+}
+
 test('a region follows another one, also after both were killed, and takes over', async () => {
   await linkRegions(eu, us);
   await put('before', '1');
   assert.match(await runCli(us, 'put', 'before', '2'), /^stored/);
   assert.deepEqual([await runCli(eu, 'get', 'before'), await runCli(us, 'get', 'before')], ['2', '2']);
+  await assertBatchReachesHome();
 
   await Promise.all([eu.kill('e1'), us.kill('u1')]);
   await Promise.all([eu.start(), us.start()]);

@@ -31,6 +31,15 @@ const calls = {
   update: async (db, key) => (await db.update(key, (count = 0) => count + 1)).value,
   command: (db, key) => db.command('INCR', key),
   abandon: (db, key) => new Promise((resolve) => db.update(key, () => new Promise(() => resolve('left')))),
+  flood: async (db, key) => {
+    for (let index = 0; index < 70; index++) db.get(key).catch(() => {});
+    return 'left';
+  },
+  bulk: async (db, key) => {
+    const keys = [...'01234567'].map((digit) => key + digit);
+    await db.putMany(keys.map((each, index) => [each, index]));
+    return (await db.getMany(keys)).map(({ result }) => result.value).join('');
+  },
   watch: async (db, key) => {
     for await (const found of db.watch(key, { everyMs: 10 })) {
       if (found !== undefined) return found.value;
@@ -133,6 +142,9 @@ test(
     const nodes = [(await startCommandHarness(t)).url];
     const client = { isShared: true } as const;
     assert.equal(await ask(nodes, 'abandon', 'n', client), 'left');
+    // These calls never end, so they would keep their places in a queue.
+    assert.equal(await ask(nodes, 'flood', 'n', client), 'left');
+    assert.equal(await ask(nodes, 'bulk', 'k', client), '01234567');
     const counts = await Promise.all(Array.from({ length: 4 }, () => ask(nodes, 'update', 'n', client)));
     assert.deepEqual(new Set(counts), new Set([1, 2, 3, 4]));
     for (const key of ['a', 'b']) assert.equal(await ask(nodes, 'watch', key, client), 'seen');
