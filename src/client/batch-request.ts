@@ -8,6 +8,7 @@
 import { isReadResult, parseFailure, type Failure } from './attempt-failure.ts';
 import type { ClientRequest, ClientResponse, ClientSession } from './failover.ts';
 import type { RoutedNode as Node } from './replica-routing.ts';
+import { replyReserveMsMax } from './request-queue.ts';
 import { StoreError, withOutcome } from './store-error.ts';
 import { decodeBase64, encodeBase64 } from './value-encoding.ts';
 
@@ -19,6 +20,7 @@ interface Batch {
   readonly requests: readonly ClientRequest[];
   readonly isWrite: boolean;
   readonly deadline: number;
+  readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -33,7 +35,9 @@ const valueLengthMax = 4_096;
 /** How long the client remembers whether an address serves batches. Nodes get upgraded, and proxies reconfigured. */
 const supportTtlMs = 30_000;
 
-type SupportByAddress = Map<string, { readonly isServed: boolean; readonly untilMs: number }>;
+/** Which batches an address gets. An HTTP proxy gets only reads: if its node fails, it sends a `PUT` to the next node, but not a `POST`. */
+type Support = 'all' | 'reads' | 'none';
+type SupportByAddress = Map<string, { readonly support: Support; readonly untilMs: number }>;
 const supportBySession = new WeakMap<ClientSession, SupportByAddress>();
 
 /** Whether a request is small and has no condition. */
@@ -43,18 +47,42 @@ export function isBatchable({ headers = {}, body = '' }: ClientRequest): boolean
 
 /** Returns the results in the order of the requests; none if the node serves no batches. Rejects only if the signal aborts. */
 export async function sendBatch(session: ClientSession, batch: Batch): Promise<readonly PartResult[]> {
-  const { node, requests, isWrite } = batch;
-  const support: SupportByAddress = supportBySession.get(session) ?? new Map<string, never>();
-  supportBySession.set(session, support);
-  const known = support.get(node.baseUrl);
-  const isKnown = known !== undefined && session.remainingMs(known.untilMs) > 0;
-  if (isKnown && !known.isServed) return [];
-  // A proxy may answer 503 to a path that it does not know, which would leave every write unknown. An empty batch finds that out safely.
-  const probe = isWrite && !isKnown ? await post(session, { ...batch, requests: [], isWrite: false }) : [];
-  const result = 'error' in probe ? probe : await post(session, batch);
-  support.set(node.baseUrl, { isServed: !('error' in result), untilMs: session.deadlineAfter(supportTtlMs) });
-  if (!('error' in result)) return result;
-  const { error } = result;
+  const { node, isWrite } = batch;
+  const isKnown = findSupport(session, node) !== undefined;
+  if (isWrite && !isKnown) {
+    // A proxy may answer 503 to a path that it does not know, which would leave every write unknown. An empty batch finds that out safely.
+    const deadline = batch.deadline - replyReserveMsMax;
+    const probe = await post(session, { ...batch, requests: [], isWrite: false, deadline });
+    if ('error' in probe) return onBatchFailure(session, batch, probe);
+  }
+  const support = findSupport(session, node);
+  if (support === 'none' || (isWrite && support === 'reads')) return [];
+  const result = await post(session, batch);
+  return 'error' in result ? onBatchFailure(session, batch, result) : result;
+}
+
+function findSupport(session: ClientSession, { baseUrl }: Node): Support | undefined {
+  const known = supportBySession.get(session)?.get(baseUrl);
+  return known !== undefined && session.remainingMs(known.untilMs) > 0 ? known.support : undefined;
+}
+
+function recordSupport(session: ClientSession, { baseUrl }: Node, support: Support): void {
+  const known: SupportByAddress = supportBySession.get(session) ?? new Map<string, never>();
+  supportBySession.set(
+    session,
+    known.set(baseUrl, { support, untilMs: session.deadlineAfter(supportTtlMs) }),
+  );
+}
+
+function onBatchFailure(
+  session: ClientSession,
+  { node, requests, isWrite }: Batch,
+  result: Failure,
+): readonly PartResult[] {
+  const { error, isRetryable } = result;
+  // Single requests would only make a full queue longer.
+  const isQueueFull = error.code === 'TIMEOUT' && !isRetryable && error.outcome !== 'unknown';
+  if (!isQueueFull) recordSupport(session, node, 'none');
   if (error.outcome === 'unknown') return requests.map(() => ({ error, isRetryable: false }));
   // compat(0.8.0): these nodes refuse the route, as may a proxy.
   if (error.code !== 'TIMEOUT' && error.code !== 'UNREACHABLE') return [];
@@ -64,18 +92,26 @@ export async function sendBatch(session: ClientSession, batch: Batch): Promise<r
 
 async function post(
   session: ClientSession,
-  { node, requests, isWrite, deadline, signal }: Batch,
+  { node, requests, isWrite, deadline, timeoutMs, signal }: Batch,
 ): Promise<readonly PartResult[] | Failure> {
   signal?.throwIfAborted();
   const body = JSON.stringify({ method: isWrite ? 'PUT' : 'GET', requests: requests.map(encodeRequest) });
   const headers = { 'Content-Type': 'application/json' };
-  const timeoutMs = session.remainingMs(deadline);
   const request = { method: 'POST', path: '/keys/batch', headers, body, isRead: !isWrite, signal, timeoutMs };
-  const response = await session.attemptOn(node, request, { remainingMs: timeoutMs, round: 0 });
+  const response = await session.attemptOn(node, request, {
+    remainingMs: session.remainingMs(deadline),
+    round: 0,
+  });
   if ('error' in response) return response;
   try {
     const { replies } = JSON.parse(new TextDecoder().decode(response.body)) as { replies: (Reply | null)[] };
     if (replies.length !== requests.length) throw new RangeError('the number of replies is wrong');
+    // Nodes send neither header.
+    recordSupport(
+      session,
+      node,
+      response.headers.has('server') || response.headers.has('via') ? 'reads' : 'all',
+    );
     if (isWrite)
       session.updateClockOffset(replies.findLast((reply) => reply?.status === 204)?.headers['etag'] ?? null);
     return replies.map((reply) => (reply === null ? undefined : decodeReply(reply, { isWrite })));

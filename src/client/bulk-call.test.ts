@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 
 import { createAccess } from '../../test/support/access/known-users.ts';
@@ -9,6 +10,7 @@ import {
   until,
 } from '../../test/support/frontends/client-harness.ts';
 import { createBudget, exhaust } from '../../test/support/frontends/reply-budgets.ts';
+import { VirtualStore } from '../../test/support/sim/virtual-store.ts';
 import { settle } from './bulk.ts';
 import { connect, type Found, type KeyOutcome, type StoreError } from './client.ts';
 
@@ -146,17 +148,75 @@ test('a key that fails in a batch is retried only if that is safe, with the id o
   ]);
 });
 
-test('a bulk call uses an overridden put, and stops at an abort', async (t) => {
-  const { db, node } = await startClientHarness(t);
-  const [put, controller] = [db.put.bind(db), new AbortController()];
-  db.put = (key, _, options) => {
-    if (key === 'k64') controller.abort();
-    return put(key, 'overridden', options);
-  };
+test('a bulk call stops at an abort', async (t) => {
+  const { url, node } = await startClientHarness(t);
+  const controller = new AbortController();
+  const db = connectObserved(url, () => node.puts.length === 64 && controller.abort());
   const errors = listErrors(await db.putMany(listEntries(100), { signal: controller.signal }));
   assert.deepEqual(new Set(errors), new Set([controller.signal.reason]));
-  assert.deepEqual([errors.length, (await db.get('k0'))?.value], [68, 'overridden']);
-  assert.ok(node.puts.length <= 64);
+  assert.deepEqual([errors.length, node.puts.length], [68, 64]);
+});
+
+test('an overridden put keeps the async context that it gives each key', async () => {
+  const store = new VirtualStore();
+  const [db, login] = [store.client(), new AsyncLocalStorage<unknown>()];
+  const put = db.put.bind(db);
+  db.put = (key) => login.run(key, () => put(key, 1));
+  const logins: unknown[] = [];
+  store.travel = async () => void logins.push(login.getStore());
+  await store.run(db.putMany(listEntries(8)));
+  assert.deepEqual(logins, listKeys(8));
+});
+
+test('an overridden get may make one key wait for another', async () => {
+  const store = new VirtualStore();
+  const db = store.client();
+  const get = db.get.bind(db);
+  let shared: Promise<Found<never> | undefined> | undefined;
+  db.get = (key) => (shared ??= get<never>(key));
+  assert.deepEqual(listErrors(await store.run(db.getMany(listKeys(40).fill('k')))), []);
+  assert.equal(store.requests.length, 1);
+});
+
+test('an HTTP proxy gets reads in batches, but writes singly, because it fails over only those', async (t) => {
+  const { url } = await startClientHarness(t);
+  for (const header of ['Server', 'Via']) {
+    const methods: unknown[] = [];
+    const db = connectThrough(url, async (target, init) => {
+      methods.push(init.method);
+      const { body, status, headers } = await fetch(target, init);
+      return new Response(body, { status, headers: [...headers, [header, 'proxy']] });
+    });
+    assert.deepEqual(
+      listErrors([...(await db.putMany(listEntries(8))), ...(await db.getMany(listKeys(8)))]),
+      [],
+    );
+    assert.deepEqual(methods, ['POST', ...listKeys(8).fill('PUT'), 'POST']);
+  }
+});
+
+test('the reads of a batch that is too large for its link get a new timeout', async () => {
+  const store = new VirtualStore();
+  store.travel = ({ pathname }) => store.sleep(pathname === '/keys/batch' ? 8_000 : 2_000);
+  assert.deepEqual(
+    listErrors(await store.run(store.client().getMany(listKeys(128), { timeoutMs: 4_000 }))),
+    [],
+  );
+});
+
+test('behind a burst, a batch of writes is not sent at the last moment, and later calls still send batches', async () => {
+  const store = new VirtualStore();
+  const db = store.client();
+  store.travel = ({ pathname }) => store.sleep(pathname === '/keys/batch' ? 5 : 1_900);
+  const burst = Promise.all(listKeys(250).map((key) => db.get(key)));
+  const outcomes = await store.run(db.putMany(listEntries(8), { timeoutMs: 4_500 }));
+  assert.deepEqual(
+    listErrors(outcomes).map(({ key, outcome }) => [key, outcome]),
+    listEntries(8, 'not-applied'),
+  );
+  await store.run(burst);
+  await store.run(db.getMany(listKeys(8)));
+  assert.equal(store.requests[250]?.url.pathname, '/keys/batch');
 });
 
 test('a batch keeps within the reply budget, and returns its memory', async (t) => {

@@ -1,16 +1,17 @@
 /**
- * One call of `getMany` or `putMany`. It calls `get` or `put` for each key, which a subclass may have overridden, and collects their
- * requests into batches (`batch-request.ts`). Different calls never share a batch, because each may have its own login in its async context.
+ * One call of `getMany` or `putMany`. It calls `get` or `put` for each key, and collects their requests into batches (`batch-request.ts`).
+ * Different calls never share a batch, because each may have its own login in its async context.
  *
  * A node that dies leaves the outcome of each write in flight unknown. So a node gets one batch at a time, of at most `concurrencyMax`
  * writes. Single requests may go to any node, so they count toward that limit, and batches do not overlap while there are any.
  */
 
 import { isBatchable, sendBatch } from './batch-request.ts';
-import { concurrencyMax, settle, type KeyOutcome } from './bulk.ts';
+import { concurrencyMax, mapSettled, settle, type KeyOutcome } from './bulk.ts';
 import type { ClientRequest, ClientResponse, ClientSession } from './failover.ts';
 import { encodeKey } from './key-path.ts';
 import type { RoutedNode as Node } from './replica-routing.ts';
+import { warnOnce } from './warnings.ts';
 
 /** Fewer keys gain little, and single requests go straight to their replicas. */
 const keysMin = 8;
@@ -40,6 +41,20 @@ export function joinBatch(
   return collector?.(session, request);
 }
 
+/** Lists the keys of `getMany`. Warns if they are not a list. */
+export function listReads<Key>(
+  keys: Iterable<string | Uint8Array>,
+  decodeKey: (key: string | Uint8Array) => Key,
+): { readonly key: Key }[] {
+  const items = Array.from(keys, (key) => ({ key: decodeKey(key) }));
+  if (typeof keys === 'string' || (items.length === 0 && typeof keys[Symbol.iterator] !== 'function'))
+    warnOnce(
+      'getMany was not given a list of keys',
+      'pass an array, such as Object.keys(object) or await Array.fromAsync(db.keys())',
+    );
+  return items;
+}
+
 /** Lists the entries of `putMany`. Throws a `TypeError` if they are not pairs, or if a key appears twice. */
 export function listWrites<Key extends string | Uint8Array>(
   entries: Iterable<readonly [key: string | Uint8Array, value: unknown]>,
@@ -57,6 +72,9 @@ export function listWrites<Key extends string | Uint8Array>(
   if (paths.size < items.length) throw new TypeError('putMany was given the same key twice');
   return items;
 }
+
+/** Replaces `BulkCall` if `get` or `put` is overridden. An override may give each key its own login, or make one key wait for another. */
+export const unbatched: Pick<BulkCall, 'map'> = { map: mapSettled };
 
 export class BulkCall {
   readonly #session: ClientSession;
@@ -135,14 +153,23 @@ export class BulkCall {
   async #send(node: Node, parts: readonly Part[]): Promise<void> {
     const session = this.#session;
     const requests = parts.map(({ request }) => request);
-    const deadline = session.deadlineAfter(this.#options.timeoutMs);
-    const batch = { node, requests, deadline, isWrite: this.#method === 'PUT', signal: this.#options.signal };
+    const { signal, timeoutMs: fullTimeoutMs = session.timeoutMs } = this.#options;
+    const deadline = session.deadlineAfter(fullTimeoutMs);
+    const batch = {
+      node,
+      requests,
+      deadline,
+      timeoutMs: fullTimeoutMs,
+      isWrite: this.#method === 'PUT',
+      signal,
+    };
     const results = await sendBatch(session, batch).catch((reason: unknown) => {
       for (const { reject } of parts) reject(reason);
       return undefined;
     });
     if (results === undefined) return;
-    const timeoutMs = session.remainingMs(deadline);
+    // On a slow link, a large batch of reads may use up a timeout that is enough for `concurrencyMax` keys.
+    const timeoutMs = parts.length > concurrencyMax ? fullTimeoutMs : session.remainingMs(deadline);
     for (const [index, { request, resolve }] of parts.entries()) {
       const result = results[index];
       if (result !== undefined && !('error' in result)) {

@@ -31,7 +31,7 @@ import { listEntries, listPage, scanKeys, type ListEntry, type ListPage } from '
 import { chooseKeyDecoder, decodeKeyAsText, decodeOutcomeKey, type KeyDecoder } from './key-decoding.ts';
 import { encodeKey } from './key-path.ts';
 import { createConditionHeaders, sendKeyRequest, type KeyRequest } from './key-request.ts';
-import { BulkCall, listWrites } from './bulk-call.ts';
+import { BulkCall, listReads, listWrites, unbatched } from './bulk-call.ts';
 import type { KeyOutcome } from './bulk.ts';
 import { runOnce, retryWhileUnknown } from './once.ts';
 import {
@@ -311,8 +311,8 @@ export class Client<K extends Key = Key> {
     options: ReadOptions = {},
   ): Promise<ReadOutcome<Value, K>[]> {
     checkOptions('getMany', options);
-    const items = Array.from(keys, (key) => ({ key: this.#decodeKey(key) }));
-    const call = new BulkCall(this.#session, 'GET', options);
+    const items = listReads(keys, this.#decodeKey);
+    const call = this.get === builtIn.get.value ? new BulkCall(this.#session, 'GET', options) : unbatched;
     return await call.map(items, ({ key }) => this.get<Value>(key, options));
   }
 
@@ -326,7 +326,7 @@ export class Client<K extends Key = Key> {
   ): Promise<WriteOutcome<K>[]> {
     checkOptions('putMany', options);
     const items = listWrites(entries, this.#decodeKey);
-    const call = new BulkCall(this.#session, 'PUT', options);
+    const call = this.put === builtIn.put.value ? new BulkCall(this.#session, 'PUT', options) : unbatched;
     return await call.map(items, ({ key, value }) => this.put(key, value, options));
   }
 
@@ -696,3 +696,5 @@ export class Client<K extends Key = Key> {
     return sendKeyRequest(this.#session, request);
   }
 }
+
+const builtIn = Object.getOwnPropertyDescriptors(Client.prototype);

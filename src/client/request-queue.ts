@@ -20,7 +20,7 @@ const silenceMsMax = 1_500;
 /** After this time, `fetch` may have closed the connections that the last burst opened. */
 const idleMs = 4_000;
 /** A healthy node replies within this time. */
-const replyReserveMsMax = 2_000;
+export const replyReserveMsMax = 2_000;
 
 interface QueueClock {
   readonly now: () => number;

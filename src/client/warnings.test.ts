@@ -56,6 +56,16 @@ test('a lost nested value or an ignored option causes one warning, and the call 
   assert.equal((await db.get('k'))?.value, -8);
 });
 
+test('getMany warns of anything but a list of keys', async (t) => {
+  const { db } = await startClientHarness(t);
+  const { mock } = t.mock.method(console, 'warn', () => undefined);
+  for (const [index, keys] of [[], { k: 1 }, 'key', Promise.resolve(['k']), db.keys()].entries()) {
+    forgetWarnings();
+    await db.getMany(keys as never);
+    assert.equal(mock.callCount(), index);
+  }
+});
+
 test('a call that would lose all its content is refused', async (t) => {
   const { db } = await startClientHarness(t);
   await assert.rejects(db.put('k', Readable.from(['x'])), /TypeError: a stream cannot be stored/);
