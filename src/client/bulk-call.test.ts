@@ -173,7 +173,7 @@ test('an overridden get may make one key wait for another', async () => {
   const db = store.client();
   const get = db.get.bind(db);
   let shared: Promise<Found<never> | undefined> | undefined;
-  db.get = (key) => (shared ??= get<never>(key));
+  db.get = (key: string | Uint8Array) => (shared ??= get<never>(key));
   assert.deepEqual(listErrors(await store.run(db.getMany(listKeys(40).fill('k')))), []);
   assert.equal(store.requests.length, 1);
 });
