@@ -42,7 +42,8 @@ export class HeapTrimmer {
 }
 
 export function trimHeapAfterBursts(): void {
-  if (!process.execArgv.includes('--no-memory-reducer')) return;
+  // Bun accepts the flag, but has no V8.
+  if ('Bun' in globalThis || !process.execArgv.includes('--no-memory-reducer')) return;
   const trimmer = new HeapTrimmer({ residentBytes: () => process.memoryUsage.rss(), collect });
   let previous = performance.eventLoopUtilization();
   setInterval(() => {
