@@ -81,6 +81,17 @@ test('what a script has overwritten or removed no longer counts [slow]', (contex
     }
   }));
 
+test('the copies of a large string count once, until they are changed [slow]', (context) =>
+  withClients(async (client) => {
+    await client.call('SETRANGE {g} 50000 x');
+    lowerLimit(context);
+    const copy = "call('COPY', k, k .. i)";
+    assert.match(await callAsText(client, loop(30, `${copy} call('APPEND', k .. i, i)`)), refusal);
+    const keepLast = "if i == 30 then for j = 1, 29 do call('DEL', k .. j) end end";
+    assert.equal(await client.call(loop(30, `${copy} ${keepLast}`)), 'done');
+    assert.equal(await client.call('STRLEN {g}30'), 50_001);
+  }));
+
 test('of a stored collection, only the changed pages count [slow]', (context) =>
   withClients(async (client) => {
     await client.call(loop(5_000, "call('HSET', k, i, i)"));

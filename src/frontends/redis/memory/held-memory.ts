@@ -20,6 +20,9 @@ export const overheadBytes = {
   argument: 112,
 } as const;
 
+/** A shorter string is charged to each key that holds it, since looking for other holders would slow down ordinary commands. */
+export const sharedStringBytesMin = 4_096;
+
 const mebibyte = 2 ** 20;
 /** Memory is reserved in steps of this size. The first step is free, so a small operation is never refused. */
 const stepBytes = mebibyte / 4;
@@ -42,6 +45,8 @@ export class HeldMemory {
   #bytes = 0;
   #reservedBytes = 0;
   #isClosed = false;
+  /** The number of keys that hold each large string. */
+  #holderCounts: Map<Uint8Array, number> | undefined;
 
   /**
    * Adds `bytes`, which may be negative. Throws `VALUE_TOO_LARGE` if no operation may hold that much, and `OVERLOADED` if other operations
@@ -50,6 +55,16 @@ export class HeldMemory {
   charge(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes > this.#reservedBytes + stepBytes) this.#reserve();
+  }
+
+  /** Adds or removes a key that holds `bytes`. They are charged once, however many keys share them after a `COPY`. */
+  countHolder(bytes: Uint8Array, change: 1 | -1): void {
+    const counts = (this.#holderCounts ??= new Map<Uint8Array, number>());
+    const before = counts.get(bytes) ?? 0;
+    const after = Math.max(0, before + change);
+    if (after === 0) counts.delete(bytes);
+    else counts.set(bytes, after);
+    this.charge((Math.sign(after) - Math.sign(before)) * bytes.length);
   }
 
   #reserve(): void {
@@ -70,6 +85,7 @@ export class HeldMemory {
   reset(): void {
     if (this.#reservedBytes > 0) heldBudget.reservedBytes -= this.#reservedBytes;
     this.#bytes = this.#reservedBytes = 0;
+    this.#holderCounts = undefined;
   }
 
   /** Returns the memory for good. An operation that has timed out may still run, and nothing would release what it reserved then. */
