@@ -396,8 +396,9 @@ test('two edits in quick succession count as one', () =>
     assert.ok(listApart(harness).includes(4));
   }));
 
-test('a new node that got atomic updates from the dropped side stays apart with that side', () =>
-  withFastFloors({ seed: 6 }, async (harness) => {
+test('a new node that got atomic updates from the dropped side stays apart with that side', async () => {
+  let hasGotUpdates = false;
+  const run = async (harness: SimHarness): Promise<void> => {
     await appendItem(harness, 1, 'a');
     await runWith(harness, 1);
     const keys = numbersTo(8).map((number) => `list${number}`);
@@ -405,11 +406,19 @@ test('a new node that got atomic updates from the dropped side stays apart with 
     relist(harness, 4);
     await start(harness, [2, 3, 4], longSeconds);
     for (const key of keys) await append(harness, 2, { key, item: 'other' });
-    assert.match(await storedText(harness, 4), /other/);
+    hasGotUpdates = (await storedText(harness, 4)).includes('other');
+    if (!hasGotUpdates) return;
     await start(harness, [1], 30);
     assert.deepEqual(listApart(harness), [2, 3, 4]);
     assert.equal((await storedText(harness, 1)).match(/kept/g)?.length, keys.length);
-  }));
+  };
+  // With about one seed in four, the new node gets none of the updates.
+  for (const seed of numbersTo(10)) {
+    await withFastFloors({ seed }, run);
+    if (hasGotUpdates) return;
+  }
+  assert.fail('with no seed did the new node get an update');
+});
 
 test('a node that joins later keeps the dropped nodes apart too [slow]', () =>
   withFastFloors({}, async (harness) => {
