@@ -22,7 +22,7 @@ import manifest from '../../package.json' with { type: 'json' };
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import { installCached, npm } from '../support/releases/install-cache.ts';
 import { downloadNode } from '../support/releases/node-versions.ts';
 import { run } from './run-program.ts';
@@ -200,6 +200,11 @@ test("the README's commands work even after a node was killed, and so do CommonJ
 test('nodes that speak TLS take a restarted peer back without refusing its certificate', async (context) => {
   const ports = await findFreePorts(2);
   run(node, [command, 'init', 'shop', ...ports.map((port, index) => `n${index}=127.0.0.1:${port}`)], folder);
+  for (const id of ['n0', 'n1']) {
+    const file = path.join(folder, 'shop', id, 'nodes.json');
+    const settings = JSON.parse(readFileSync(file, 'utf8')) as object;
+    writeFileSync(file, JSON.stringify({ ...settings, timing: patientTiming }));
+  }
   let log = '';
   const serve = (id: string): ChildProcess => {
     const words = [command, 'serve', '--id', id, '--config', `shop/${id}/nodes.json`, '--data-dir', id];
