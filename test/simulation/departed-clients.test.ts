@@ -59,7 +59,7 @@ const atomic: Outcomes = {
   ...plain,
   disk: '    ran      ran         dropped     dropped     dropped     dropped',
 };
-/** The throttled client's write runs on its own worker, whose disk has not stalled. */
+/** A throttled HTTP client's write runs on its own worker, whose disk has not stalled. */
 const viaWorker: Outcomes = {
   ...plain,
   disk: '    ran      ran         dropped     dropped     ran         dropped',
@@ -108,7 +108,8 @@ function httpRow(name: string, outcomes: Outcomes, encode: Row['encode']): Row {
 }
 
 function forwarded(row: Row): Row {
-  return { ...row, name: `${row.name}, forwarded`, outcomes: viaWorker, isForwarded: true };
+  const outcomes = row.protocol === 'redis' ? atomic : viaWorker;
+  return { ...row, name: `${row.name}, forwarded`, outcomes, isForwarded: true };
 }
 
 const put =
