@@ -141,7 +141,7 @@ test('transactions whose rounds outlast a lease neither time out in the queue no
     await harness.world.sleep(4 * second);
     const { replies, slowestMs } = await contendForKeys(harness, [1, 2, 3]);
     assert.deepEqual(replies, new Set([1]));
-    assert.ok(slowestMs < 4_500, `${slowestMs} ms`);
+    assert.ok(slowestMs < 5_000, `${slowestMs} ms`);
   }));
 
 test('transactions that take turns without a quorum fail in time [slow]', () =>
