@@ -122,7 +122,7 @@ jobs:
       - if: ${{ !cancelled() }}
         run: cat "$RUNNER_TEMP/sick-nodes/summary.md" >> "$GITHUB_STEP_SUMMARY"
       - if: ${{ failure() }}
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: sick-nodes-${{ strategy.job-index }}
           path: ${{ runner.temp }}/sick-nodes
@@ -134,7 +134,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        flags: ['', '--latest']
+        flags: ['', '--latest', '--only Celery --faults quorum,isolation']
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare

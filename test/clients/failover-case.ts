@@ -29,8 +29,14 @@ import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import type { CommandLine, InstalledApplication } from './install.ts';
 import { prepareMachine, hostOf, initialize, machines, ports, repository, type System } from './servers.ts';
 
-export const faults = ['kill', 'freeze', 'cable'] as const;
+/** The faults of the master alone. */
+export const masterFaults = ['kill', 'freeze', 'cable'] as const;
+/** `quorum` kills the master and a second machine, and `isolation` kills both other machines. Each lasts `faultMsMin`. */
+export const faults = [...masterFaults, 'quorum', 'isolation'] as const;
 export type Fault = (typeof faults)[number];
+
+/** Whether the fault takes two of the three machines, so that no application has to work until it ends. */
+export const losesQuorum = (fault: Fault): boolean => fault === 'quorum' || fault === 'isolation';
 
 export interface Case {
   readonly system: System;
@@ -49,6 +55,8 @@ export interface Outcome {
   readonly messageGapMs?: number;
   readonly acknowledged: number;
   readonly lost: number;
+  /** How often it has had to restart its worker. */
+  readonly restarts: number;
   /** Why the application has not recovered by itself; absent if it has. */
   readonly failure?: string;
   /** The end of its other output. */
@@ -68,6 +76,13 @@ export async function runCase(given: Case): Promise<readonly Outcome[]> {
 }
 
 const [victim] = machines;
+const failingMachines: Readonly<Record<Fault, readonly string[]>> = {
+  kill: [victim],
+  freeze: [victim],
+  cable: [victim],
+  quorum: machines.slice(0, 2),
+  isolation: machines.slice(1),
+};
 const publishEveryMs = 250;
 /** Matches the stack traces of Java, Node and Python, which would push everything else out of a log. */
 const stackFrame = /^(?:\s|$)/;
@@ -83,7 +98,9 @@ class Program {
     for (const stream of [child.stdout, child.stderr]) {
       createInterface(stream).on('line', (line) => {
         if (!onLine(line) && !stackFrame.test(line))
-          this.log = `${this.log}${new Date().toISOString().slice(14, 21)} ${line}\n`.slice(-6_000);
+          this.log = `${this.log}${new Date().toISOString().slice(14, 21)} ${line.slice(0, 300)}\n`.slice(
+            -6_000,
+          );
       });
     }
   }
@@ -100,11 +117,13 @@ class Observed {
   /** The wall-clock times at which each write began and was acknowledged, and at which messages arrived. */
   readonly writes: { readonly beganMs: number; readonly atMs: number }[] = [];
   readonly messages: number[] = [];
+  restarts = 0;
   failure: string | undefined;
 
   constructor(application: InstalledApplication, folder: string) {
     this.application = application;
     this.program = new Program(application.command, folder, (line) => {
+      if (line === 'restarted') return ++this.restarts > 0;
       if (line === 'heard') return this.messages.push(Date.now()) > 0;
       return (
         /^wrote \d+$/.test(line) && this.writes.push({ beganMs: Number(line.slice(6)), atMs: Date.now() }) > 0
@@ -149,13 +168,13 @@ class Site {
 
   inject(): void {
     if (this.#given.fault === 'cable') this.#setLink('down');
-    else this.#signal(this.#given.fault === 'kill' ? 'SIGKILL' : 'SIGSTOP');
+    else this.#signal(this.#given.fault === 'freeze' ? 'SIGSTOP' : 'SIGKILL');
   }
 
   repair(): void {
     if (this.#given.fault === 'cable') this.#setLink('up');
-    else if (this.#given.fault === 'kill') this.start(victim);
-    else this.#signal('SIGCONT');
+    else if (this.#given.fault === 'freeze') this.#signal('SIGCONT');
+    else for (const machine of failingMachines[this.#given.fault]) this.start(machine);
   }
 
   /** Waits until all sentinels know each other and two replicas, and agree on a master. Resolves to the master's host. */
@@ -244,7 +263,8 @@ class Site {
   }
 
   #signal(signal: NodeJS.Signals): void {
-    for (const { child } of this.#programs.get(victim) ?? []) child.kill(signal);
+    for (const machine of failingMachines[this.#given.fault])
+      for (const { child } of this.#programs.get(machine) ?? []) child.kill(signal);
   }
 
   /** Sets the state of the switch's port, so that the machine loses its carrier, and no packet reports the failure. */
@@ -258,6 +278,7 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
   const ca = join(folder, 'ca.crt');
   Object.assign(process.env, {
     REDIS_PASSWORD: password,
+    LOSES_QUORUM: String(losesQuorum(given.fault)),
     MINI_DYNAMO_CA: ca,
     NODE_EXTRA_CA_CERTS: ca,
     PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin`,
@@ -312,8 +333,11 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
 
   const faultAtMs = Date.now();
   site.inject();
-  await Promise.all([allWork('during the fault', given.faultMsMax), sleep(given.faultMsMin)]);
-  await allWork('during the fault', given.faultMsMax);
+  if (losesQuorum(given.fault)) await sleep(given.faultMsMin);
+  else {
+    await Promise.all([allWork('during the fault', given.faultMsMax), sleep(given.faultMsMin)]);
+    await allWork('during the fault', given.faultMsMax);
+  }
   site.repair();
   const master = await site.settled();
   await allWork('after the repair', given.faultMsMax);
@@ -338,7 +362,7 @@ async function startHaproxy(folder: string): Promise<void> {
 }
 
 async function outcomeOf(
-  { application, program, writes, messages, failure }: Observed,
+  { application, program, writes, messages, restarts, failure }: Observed,
   { faultAtMs, endMs }: { readonly faultAtMs: number; readonly endMs: number },
   membersOf: (key: string) => Promise<unknown>,
 ): Promise<Outcome> {
@@ -360,6 +384,7 @@ async function outcomeOf(
     name,
     commandGapMs: longestGapMs(writes.map(({ atMs }) => atMs)),
     ...(subscribes && { messageGapMs: longestGapMs(messages) }),
+    restarts,
     acknowledged: acknowledged.length,
     lost: acknowledged.filter((time) => !stored.has(time)).length,
     ...(failure !== undefined && { failure }),

@@ -6,6 +6,8 @@
  * Each client runs with the page's own example, against a cluster from `init`, or against Redis with three sentinels. The program exits
  * with 1 if a client loses an acknowledged write, does not recover by itself, or has a gap of 15 s. It needs Linux with network namespaces,
  * Python, Go, a JDK with Maven, Sidekiq and HAProxy, and installs the clients itself.
+ *
+ * `--faults quorum,isolation` takes two machines away for 20 s. A client must then recover afterwards, whatever its gap.
  */
 
 import { parseArgs } from 'node:util';
@@ -13,9 +15,11 @@ import { parseArgs } from 'node:util';
 import { describeCpus } from '../../benchmark/suite/machine.ts';
 import { checkNamespaceSupport } from '../e2e/faults/network-namespace.ts';
 import { applications } from './applications.ts';
-import { faults, runCase, type Fault, type Outcome } from './failover-case.ts';
+import { faults, losesQuorum, masterFaults, runCase, type Fault, type Outcome } from './failover-case.ts';
 import { install } from './install.ts';
 import { systems } from './servers.ts';
+
+type Result = Outcome & { readonly fault: Fault };
 
 /** Celery's gap can exceed 15 s with Redis Sentinel too, so its row via HAProxy has to meet that bar instead. */
 const gapMsMaxOf = (name: string): number => (name === 'Celery' ? 30_000 : 15_000);
@@ -25,7 +29,7 @@ const { values } = parseArgs({
   options: {
     latest: { type: 'boolean', default: false },
     only: { type: 'string', default: applications.map(({ name }) => name).join() },
-    faults: { type: 'string', default: faults.join() },
+    faults: { type: 'string', default: masterFaults.join() },
     server: { type: 'string', default: systems[0] },
     rounds: { type: 'string', default: '1' },
     verbose: { type: 'boolean', default: false },
@@ -51,14 +55,14 @@ const chosen = applications.filter(
     names.includes(name) && !((isProxied ?? isClusterMode) && system === 'redis'),
 );
 const installed = await install(chosen, values.latest ? 'latest' : 'pinned');
-const results: (Outcome & { readonly fault: Fault })[] = [];
+const results: Result[] = [];
 for (let round = 1; round <= rounds; round++) {
   for (const fault of chosenFaults) {
     for (const outcome of await runCase({ system, fault, applications: installed, ...durations })) {
       results.push({ ...outcome, fault });
       const { name, log, ...figures } = outcome;
       console.error(`${fault}, ${name}: ${JSON.stringify(figures)}`);
-      if (values.verbose || missesBar(outcome)) console.error(log);
+      if (values.verbose || missesBar({ ...outcome, fault })) console.error(log);
     }
   }
 }
@@ -86,8 +90,9 @@ for (const { name, fault, failure = 'see the table' } of missed)
   console.log(`\n${name} misses the bar at "${fault}": ${failure}`);
 process.exitCode = missed.length > 0 ? 1 : 0;
 
-function missesBar({ name, failure, lost, commandGapMs, messageGapMs = 0 }: Outcome): boolean {
-  return failure !== undefined || lost > 0 || Math.max(commandGapMs, messageGapMs) >= gapMsMaxOf(name);
+function missesBar({ name, fault, failure, lost, commandGapMs, messageGapMs = 0 }: Result): boolean {
+  if (failure !== undefined || lost > 0) return true;
+  return !losesQuorum(fault) && Math.max(commandGapMs, messageGapMs) >= gapMsMaxOf(name);
 }
 
 function cellOf(gapsMs: readonly number[]): string {

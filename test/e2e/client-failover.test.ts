@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { before, describe, test } from 'node:test';
 
 import { applications } from '../clients/applications.ts';
-import { faults, runCase } from '../clients/failover-case.ts';
+import { masterFaults, runCase } from '../clients/failover-case.ts';
 import { install, type InstalledApplication } from '../clients/install.ts';
 import { missing, systemOnly, unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { serverPath } from './failover/documented-proxies.ts';
@@ -36,7 +36,7 @@ describe("the manual's clients, with TLS and users", { skip: whySkipped() }, () 
     );
   });
 
-  for (const fault of faults) {
+  for (const fault of masterFaults) {
     test(`commands and subscribers resume, and no acknowledged write is lost: ${fault}`, async () => {
       const outcomes = await runCase({
         system: 'mini-dynamo',
