@@ -1,4 +1,4 @@
-/** The cases that `stories/functions.story` can't show: long-running functions and scripts. */
+/** The cases that `stories/functions.story` can't show: long-running functions and scripts, and Valkey's names. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -28,4 +28,27 @@ test('a long-running function or script can be killed, and changes nothing', asy
   while ((await call(admin, 'SCRIPT KILL')) !== 'OK');
   assert.equal(await busy.reply(), '-ERR the script was killed, and has changed nothing\r\n');
   assert.equal(await call(admin, 'FUNCTION KILL'), '-NOTBUSY No scripts in execution right now.');
+});
+
+test('scripts and functions may say server for redis, or have their own variable of that name', async (context) => {
+  const client = await (await startRedisHarness(context)).connect();
+  const libraries = {
+    valkey: "server.register_function('visit', function(keys) return server.call('INCR', keys[1]) end)",
+    own: "local server = 'web-1' redis.register_function('host', function() return server end)",
+  };
+  for (const [name, code] of Object.entries(libraries))
+    assert.equal(await call(client, `FUNCTION LOAD "#!lua name=${name}\\n${code}"`), name);
+  for (const [request, reply] of [
+    ['FCALL visit 1 visits', 1],
+    ['FCALL host 0', 'web-1'],
+    [`EVAL "return server.call('INCR', KEYS[1])" 1 visits`, 2],
+    ['EVAL "return server == redis" 0', 1],
+    ['EVAL "local server = ARGV[1] return server" 0 web-2', 'web-2'],
+  ] as const)
+    assert.equal(await call(client, request), reply);
+  assert.match(String(await call(client, 'EVAL "server.call = nil" 0')), /readonly table/);
+  assert.match(
+    String(await call(client, `EVAL_RO "return server.call('DEL', KEYS[1])" 1 visits`)),
+    /not allowed/,
+  );
 });

@@ -77,6 +77,7 @@ local function registerFunctions(library)
     })
   end
   environment = { redis = strictProxy(loadApi) }
+  environment.server = environment.redis
   setglobals(library, strictProxy())
   library()
   environment, isLoaded = globals, true

@@ -122,6 +122,8 @@ next, pairs, rawget = throughProxy('next', next), throughProxy('pairs', pairs), 
 for name, value in rawPairs(globals) do
   if type(value) == 'table' then globals[name] = readOnlyProxy(value) end
 end
+-- Valkey's name for the same library.
+server = redis
 getmetatable('').__metatable = readOnlyProxy({ __index = string })
 setmetatable(globals, {
   __index = function(_, name)
