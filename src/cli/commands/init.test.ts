@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
@@ -29,5 +30,26 @@ test(
       assert.deepEqual(await readPrefixes(folder), ['rl:', 'cache:', 'page:']);
     init('plain', 'a=10.0.0.1');
     assert.deepEqual(await readPrefixes('plain/a'), []);
+  },
+);
+
+test(
+  'init gives app only the permission that is asked for, also on a machine that is added',
+  { skip },
+  async (context) => {
+    const cwd = await temporaryFolder(context);
+    const init = (...args: string[]): number | null =>
+      spawnSync(process.execPath, [mainPath(), 'init', ...args], { cwd }).status;
+    for (const permission of ['flush', 'monitor']) {
+      init(permission, 'a=10.0.0.1', `--app-${permission}`);
+      assert.equal(init(permission, '--add', 'b=10.0.0.2', `--app-${permission}`), 2);
+      init(permission, '--add', 'b=10.0.0.2');
+      const folder = join(cwd, permission, 'b');
+      const { app } = JSON.parse(readFileSync(join(folder, 'users.json'), 'utf8')) as {
+        readonly app: object;
+      };
+      assert.deepEqual(Object.keys(app), ['token', 'write', 'channels', permission]);
+      assert.equal((await readNodesFile(join(folder, 'nodes.json'))).redisFlush, permission === 'flush');
+    }
   },
 );

@@ -27,6 +27,8 @@ interface InitOptions {
   readonly name?: string;
   readonly san: readonly string[];
   readonly redisUnordered?: readonly unknown[];
+  readonly appFlush?: boolean;
+  readonly appMonitor?: boolean;
 }
 
 /** The name of the npm tarball that is copied to each machine. It matches docs/operations/production.md. */
@@ -71,6 +73,19 @@ export const initCommand = withExamples(
       )
         .argParser(addUnorderedPrefixes)
         .conflicts(['add', 'renew', 'newCa']),
+    )
+    .addOption(
+      new Option('--app-flush', 'let the user "app" run FLUSHDB and FLUSHALL').conflicts([
+        'add',
+        'renew',
+        'newCa',
+      ]),
+    )
+    .addOption(
+      new Option(
+        '--app-monitor',
+        'let the user "app" see statistics, and run CLIENT LIST and CONFIG GET',
+      ).conflicts(['add', 'renew', 'newCa']),
     )
     .action(init),
   [
@@ -134,7 +149,13 @@ async function init(folder: string, args: readonly string[], options: InitOption
 async function initCluster(
   folder: string,
   machines: readonly Machine[],
-  { hosts, name, redisUnordered }: InitOptions & { readonly hosts: readonly string[] },
+  {
+    hosts,
+    name,
+    redisUnordered,
+    appFlush = false,
+    appMonitor = false,
+  }: InitOptions & { readonly hosts: readonly string[] },
 ): Promise<void> {
   const clusterName = name ?? basename(resolve(folder));
   if (!/^[A-Za-z0-9._-]{1,64}$/.test(clusterName)) {
@@ -142,14 +163,15 @@ async function initCluster(
       `${JSON.stringify(clusterName)} is not a valid cluster name: give --name with 1 to 64 letters, digits, ".", "_" or "-".`,
     );
   }
-  await createCluster(folder, { clusterName, machines, hosts, redisUnordered });
+  await createCluster(folder, { clusterName, machines, hosts, redisUnordered, appFlush, appMonitor });
   printLine(
     `${folder} now contains a folder for each machine of the cluster ${clusterName}, and these secrets:\n`,
   );
+  const extraRights = (appFlush ? 'flush, ' : '') + (appMonitor ? 'monitor, ' : '');
   const secrets = [
     ['ca.key', 'signs certificates: keep it safe, and off the machines'],
     ['admin.env', 'the credentials of the "admin" user, for CLI commands'],
-    ['app.token', 'the password of the "app" user, who may read, write, publish and subscribe'],
+    ['app.token', `the password of the "app" user, who may read, write, ${extraRights}publish and subscribe`],
     ['monitor.token', 'the token for Prometheus'],
   ];
   printLine(formatTable(secrets.map(([file = '', purpose = '']) => [`  ${file}`, purpose])));

@@ -58,21 +58,32 @@ export async function createCluster(
     machines,
     hosts,
     redisUnordered = [],
+    appFlush = false,
+    appMonitor = false,
   }: {
     readonly clusterName: string;
     readonly machines: readonly Machine[];
     readonly hosts: readonly string[];
     /** Is validated as part of the nodes file. */
     readonly redisUnordered?: readonly unknown[] | undefined;
+    /** Whether the user `app` may flush. This also turns on `redisFlush`. */
+    readonly appFlush?: boolean;
+    readonly appMonitor?: boolean;
   },
 ): Promise<void> {
-  const nodesText = formatNodesFile(clusterName, machines, redisUnordered);
+  const nodesText = formatNodesFile(clusterName, machines, { redisUnordered, redisFlush: appFlush });
   parseNodesFile(nodesText, 'nodes.json');
   const ca = await createCa(clusterName);
   const [admin, app, monitor] = [generateToken(), generateToken(), generateToken()];
   const users = {
     admin: { token: hashToken(admin), admin: true },
-    app: { token: hashToken(app), write: [''], channels: [''] },
+    app: {
+      token: hashToken(app),
+      write: [''],
+      channels: [''],
+      ...(appFlush && { flush: true }),
+      ...(appMonitor && { monitor: true }),
+    },
     monitor: { token: hashToken(monitor), monitor: true },
   };
   const shared = {
@@ -283,7 +294,10 @@ function collidesWithCa(name: string): boolean {
 function formatNodesFile(
   clusterName: string,
   machines: readonly Machine[],
-  redisUnordered: readonly unknown[],
+  {
+    redisUnordered,
+    redisFlush,
+  }: { readonly redisUnordered: readonly unknown[]; readonly redisFlush: boolean },
 ): string {
   const { n, r, w } = defaultQuorumFor(machines.length);
   const partitions = Math.max(
@@ -298,6 +312,7 @@ function formatNodesFile(
     `"n": ${n}, "r": ${r}, "w": ${w}`,
     '"groups": ["{}", "bull:"]',
     ...(redisUnordered.length === 0 ? [] : [`"redisUnordered": ${formatInlineJson(redisUnordered)}`]),
+    ...(redisFlush ? ['"redisFlush": true'] : []),
     `"tls": ${tls}`,
     `"peerTls": ${tls}`,
     '"users": "users.json"',
