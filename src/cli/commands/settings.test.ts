@@ -37,6 +37,13 @@ test('a cache that looks like a pattern, a quotation or two caches gets a warnin
   );
 });
 
+test("a cache under @db0/, or the plan's template as it is printed, gets a warning", () => {
+  for (const prefix of ['@db0/', '@db0/cache:'])
+    assert.match(cachePrefixWarnings([prefix]).join(), /limits nothing/);
+  assert.match(cachePrefixWarnings(['<prefix>']).join(), /a literal <prefix>/);
+  assert.deepEqual(cachePrefixWarnings(['@db2/', '@db10/cache:']), []);
+});
+
 test('home regions are parsed as prefix=region', () => {
   const read = (list: string): unknown => {
     settingsCommand.parseOptions(['--home', list]);
