@@ -1,6 +1,7 @@
 /** `follow --plan` with a real Redis, and the next steps that `follow` names for a source with TLS. */
 
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
@@ -11,8 +12,12 @@ import { startRedis } from '../../benchmark/redis-process.ts';
 import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { withoutReferenceRedis } from '../support/redis/reference-redis.ts';
-import { repositoryRoot, runCommand, startCommand } from './run-command.ts';
+import { withoutProgram } from '../support/skips.ts';
+import { followUntilCaughtUp } from './run-follow.ts';
+import { repositoryRoot, runCommand } from './run-command.ts';
+import { eventually } from './runbooks/manual.ts';
 import { patientTiming } from './wait-timeout.ts';
 
 const limit = 8 * 1024 * 1024;
@@ -56,6 +61,17 @@ async function plan(url: string, expectedCode: number): Promise<Report> {
   return JSON.parse(stdout) as Report;
 }
 
+/** Starts one node, and returns the path of its nodes file. */
+async function startTarget(context: TestContext): Promise<string> {
+  const cluster = await TemporaryCluster.create({
+    nodes: 1,
+    settings: { n: 1, r: 1, w: 1, timing: patientTiming },
+  });
+  context.after(() => cluster.remove());
+  await cluster.start();
+  return cluster.local.configPath;
+}
+
 function listRefused({ refused }: Report): readonly string[] {
   return refused.map(({ database, key }) => `${database}/${key.slice(0, 8)}`).toSorted();
 }
@@ -94,24 +110,8 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
       '0/ 0/@db1/a 0/hash 0/kkkkkkkk 0/list 0/set 0/stream 0/string 0/zset 16/far'.split(' '),
     );
 
-    const cluster = await TemporaryCluster.create({
-      nodes: 1,
-      settings: { n: 1, r: 1, w: 1, timing: patientTiming },
-    });
-    context.after(() => cluster.remove());
-    await cluster.start();
-    const { child, result } = startCommand([
-      'follow',
-      address,
-      '--json',
-      '--config',
-      cluster.local.configPath,
-    ]);
-    child.stderr?.on(
-      'data',
-      (chunk) => String(chunk).includes(' s behind') && !child.killed && child.kill('SIGINT'),
-    );
-    assert.deepEqual(listRefused(JSON.parse((await result).stdout) as Report), planned);
+    const { stdout } = await followUntilCaughtUp([address, '--json', '--config', await startTarget(context)]);
+    assert.deepEqual(listRefused(JSON.parse(stdout) as Report), planned);
   });
 
   test('writes nothing and changes no idle time, with and without NO-TOUCH', async (context) => {
@@ -153,7 +153,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     await plan(url, 1);
     const { code, stdout } = await runCommand(['follow', url, '--plan', '--skip']);
     assert.equal(code, 0);
-    assert.deepEqual(stdout.match(/(?<=^ {2}).*/gm), [
+    assert.deepEqual(stdout.match(/(?<=^ {2}).* calls?$/gm), [
       'SWAPDB: 2 calls',
       'MEMORY DOCTOR: 1 call',
       'FLUSHDB: 1 call',
@@ -162,6 +162,100 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     await redis.config('SET', 'requirepass', 'secret');
     assert.match((await runCommand(['follow', address, '--plan'])).stderr, /Set REDISCLI_AUTH/);
   });
+
+  test('does not report its own commands, never starts a sync, and says what it may not check', async (context) => {
+    const { redis, url } = await startSource(context);
+    const report = async (): Promise<string> => {
+      const { code, stdout } = await runCommand(['follow', url, '--plan']);
+      assert.equal(code, 0);
+      return stdout;
+    };
+    assert.match(await report(), /forbids replication[^]*Not checked:\n {2}keyspace events: NOPERM/);
+    await redis.call('ACL', 'SETUSER', 'ada', '+config|get', '+acl|dryrun', '+replconf');
+    await redis.config('RESETSTAT');
+    const first = await report();
+    assert.match(first, /forbids replication.*\n.*psync/);
+    assert.doesNotMatch(first, /Not checked/);
+    assert.equal(await report(), first);
+    await redis.config('GET', 'save');
+    assert.match(await report(), /CONFIG GET: 1 call/);
+    assert.doesNotMatch(await redis.info('commandstats'), /sync/);
+  });
+
+  test('names the master of a replica, and a missing PSYNC', async (context) => {
+    const master = await startSource(context);
+    const { address } = await startSource(
+      context,
+      '--replicaof',
+      master.address.replace(':', ' '),
+      '--rename-command',
+      'PSYNC',
+      '',
+    );
+    const { stdout } = await runCommand(['follow', address, '--plan']);
+    assert.ok(stdout.includes(`replica of:\n  ${master.address}\n`), stdout);
+    assert.match(stdout, /no command PSYNC\n.*\n.* import dump.rdb/);
+  });
+
+  test('names the other shards of a Redis Cluster, as follow and --check do', async (context) => {
+    const startShard = async (firstSlot: number): ReturnType<typeof startSource> => {
+      const [busPort] = await findFreePorts(1);
+      const source = await startSource(
+        context,
+        ...`--cluster-enabled yes --cluster-port ${busPort} --repl-diskless-sync-delay 0`.split(' '),
+      );
+      await source.redis.call('CLUSTER', 'ADDSLOTSRANGE', firstSlot, firstSlot + 8_191);
+      return source;
+    };
+    const [{ redis, address }, other] = [await startShard(0), await startShard(8_192)];
+    const [, busPort = ''] = /@(\d+)/.exec(String(await other.redis.cluster('NODES'))) ?? [];
+    await redis.call('CLUSTER', 'MEET', ...other.address.split(':'), busPort);
+    const args = [address, '--config', await startTarget(context)];
+    await eventually(() => redis.set('b', 1));
+    await redis.config('RESETSTAT');
+    for (const { code, stdout } of [
+      await runCommand(['follow', ...args, '--plan']),
+      await followUntilCaughtUp(args),
+      await runCommand(['follow', ...args, '--check']),
+    ])
+      assert.deepEqual(
+        [code, /one shard of a Redis Cluster.*\n.*\n {2}(.*)/.exec(stdout)?.[1]],
+        [0, other.address],
+      );
+  });
+
+  test(
+    'takes the name that the certificate has, and still verifies it',
+    { skip: withoutProgram('openssl') },
+    async (context) => {
+      const folder = await temporaryFolder(context);
+      const [cert, key] = [join(folder, 'old.crt'), join(folder, 'old.key')];
+      const request = 'req -x509 -newkey rsa:2048 -nodes -subj'.split(' ');
+      execFileSync('openssl', [...request, '/CN=Old Redis', '-out', cert, '-keyout', key], {
+        stdio: 'ignore',
+      });
+      const { redis } = await startSource(
+        context,
+        '--tls-cert-file',
+        cert,
+        '--tls-key-file',
+        key,
+        '--tls-auth-clients',
+        'no',
+      );
+      const [port = 0] = await findFreePorts(1);
+      await redis.config('SET', 'tls-port', port);
+      const args = ['follow', `rediss://127.0.0.1:${port}`, '--plan'];
+      for (const name of [[], ['--tls-name', 'other']])
+        assert.match(
+          (await runCommand([...args, '--cacert', cert, ...name])).stderr,
+          /pass --tls-name 'Old Redis'/,
+        );
+      args.push('--tls-name', 'Old Redis');
+      assert.match((await runCommand(args)).stderr, /self.signed/);
+      assert.equal((await runCommand([...args, '--cacert', cert])).code, 0);
+    },
+  );
 
   test('proposes a key group only for a prefix that holds nothing but queues, and warns', async (context) => {
     const { redis, url } = await startSource(context);
@@ -218,7 +312,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     assert.match(await attempt(url, ...trust), /pass --cert and --key/);
     assert.match(
       await attempt(url, ...trust, '--cert', fixture('client.crt'), '--key', fixture('client.key')),
-      /^0 keys checked/,
+      /^0 keys checked/m,
     );
     assert.match(await attempt(plain, ...trust), /For the cluster's TLS, leave out these options and --addr/);
     assert.match(await withoutTls, /leave out https:\/\/ or rediss:\/\//);

@@ -30,4 +30,20 @@ export const migrationMutations: readonly Mutation[] = [
     replace: 'if (false)',
     tests,
   },
+  {
+    name: 'migration-plan-admits-hidden-settings',
+    guarantee: 'a plan never takes a setting that the source hides for the default',
+    file: `${folder}/plan/source-settings.ts`,
+    find: 'if (!fields.has(name))',
+    replace: 'if (false)',
+    tests,
+  },
+  {
+    name: 'migration-reports-a-shard',
+    guarantee: 'one shard of a Redis Cluster never passes as the whole, even if it hides the others',
+    file: `${folder}/cluster-shard.ts`,
+    find: 'return { otherMasters: [] };',
+    replace: 'return undefined;',
+    tests,
+  },
 ];

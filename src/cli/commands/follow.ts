@@ -11,7 +11,8 @@ import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { printDiagnostic } from '../../program/terminal.ts';
 import { runLongTask, type LongTask } from '../../tools/long-task.ts';
-import { compareStores } from '../../tools/redis-migration/compare-stores.ts';
+import { describeShard, toShardJson } from '../../tools/redis-migration/cluster-shard.ts';
+import { compareStores, findComparedShard } from '../../tools/redis-migration/compare-stores.ts';
 import { DatabaseClients } from '../../tools/redis-migration/database-clients.ts';
 import { follow } from '../../tools/redis-migration/follower.ts';
 import { NodeClients, type NodeOptions } from '../../tools/redis-migration/node-clients.ts';
@@ -38,6 +39,7 @@ interface FollowCommandOptions extends ClientOptions, JsonOptions {
   readonly cacert?: string;
   readonly cert?: string;
   readonly key?: string;
+  readonly tlsName?: string;
 }
 
 /** Maximum number of differing keys to print. */
@@ -68,11 +70,14 @@ export const followCommand = withExamples(
     .option('--skip', 'exit 0 even if some keys differ or could not be written, or the plan has findings')
     .option('--folder <folder>', 'temporary folder for the RDB snapshot of the server', tmpdir())
     .option('--cacert <file>', 'the CA certificate to verify the Redis server with')
+    .option('--tls-name <name>', 'the name in the certificate of the Redis server, if it is not the host')
     .option('--cert <file>', 'the client certificate to present to the Redis server')
     .option('--key <file>', 'the private key of the client certificate')
     .addOption(jsonOption())
     .action((server: RedisServer, options: FollowCommandOptions) =>
-      runLongTask((task) => chooseAction(options)(task, withCertificates(server, options), options)),
+      runLongTask((task) =>
+        chooseAction(options)(task, withCertificates({ ...server, isSource: true }, options), options),
+      ),
     ),
   [
     ['follow redis://old:6379 --plan', 'report what would not move; needs no cluster'],
@@ -108,6 +113,7 @@ async function followServer(
     lost: lostKeys,
     isSynced,
     unresponsiveMs,
+    shard,
   } = await follow({
     ...nodeOptions(options),
     ...{ server, task, folder: options.folder },
@@ -120,11 +126,13 @@ async function followServer(
     options,
     `${copiedCount} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
   );
+  if (shard !== undefined) printText(options, describeShard(shard));
   printJson(options, {
     copied: copiedCount,
     caught_up: isCaughtUp && unresponsiveMs === 0,
     extra: extraCount,
     refused: [...refusedKeys].map(([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
+    shard: toShardJson(shard),
   });
   if (!isSynced)
     throw new CommandFailure(
@@ -158,6 +166,7 @@ function nodeOptions(options: ClientOptions): NodeOptions {
 async function check(task: LongTask, source: RedisServer, options: FollowCommandOptions): Promise<void> {
   using server = new DatabaseClients(source);
   using cluster = await NodeClients.open(nodeOptions(options));
+  const shard = await findComparedShard(server);
   const differences: object[] = [];
   const onDifference = (key: RedisKey, reason: string): void => {
     if (differences.length === printedKeysMax) return;
@@ -170,21 +179,25 @@ async function check(task: LongTask, source: RedisServer, options: FollowCommand
       ? ''
       : ` ${inconclusive} keys kept changing during the comparison: check again when the server is idle.`;
   printText(options, `${equal} keys are equal, ${different} differ.${busyNote}`);
-  printJson(options, { equal, different, inconclusive, differences });
+  if (shard !== undefined) printText(options, describeShard(shard));
+  printJson(options, { equal, different, inconclusive, differences, shard: toShardJson(shard) });
   if (different > 0 && options.skip !== true)
     throw new CommandFailure('The data in the cluster differs from the data on the server.');
 }
 
-function withCertificates(server: RedisServer, { cacert, cert, key }: FollowCommandOptions): RedisServer {
-  if (cacert === undefined && cert === undefined && key === undefined) return server;
+function withCertificates(
+  server: RedisServer,
+  { cacert, cert, key, tlsName }: FollowCommandOptions,
+): RedisServer {
+  if ((cacert ?? cert ?? key ?? tlsName) === undefined) return server;
   const { address } = server;
   if (address.tls === undefined)
     throw new UsageFailure(
-      `--cacert, --cert and --key are for the Redis server, and require TLS. If it has TLS, use rediss://${formatAddress(address)}.\n` +
+      `--cacert, --tls-name, --cert and --key are for the Redis server, and require TLS. If it has TLS, use rediss://${formatAddress(address)}.\n` +
         "For the cluster's TLS, leave out these options and --addr, and run the command in the folder of its nodes.json.",
     );
   if ((cert === undefined) !== (key === undefined))
     throw new UsageFailure('--cert and --key must be given together.');
   const clientCertificate = cert === undefined || key === undefined ? undefined : { cert, key };
-  return { ...server, address: { ...address, tls: { ca: cacert, clientCertificate } } };
+  return { ...server, address: { ...address, tls: { ca: cacert, name: tlsName, clientCertificate } } };
 }

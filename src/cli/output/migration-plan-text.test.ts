@@ -1,20 +1,74 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { formatMigrationPlan } from './migration-plan-text.ts';
+import { KeyspaceEvents } from '../../frontends/redis/pubsub/keyspace-events.ts';
+import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
+import { formatMigrationPlan, isPlanClear } from './migration-plan-text.ts';
+
+const clear: MigrationPlan = {
+  unsupported: [],
+  flushes: [],
+  needsMonitor: [],
+  needsAdmin: [],
+  modules: [],
+  groups: [],
+  ungrouped: new Map(),
+  scannedCount: 1,
+  refusedCount: 0,
+  refused: new Map(),
+  unread: new Map(),
+  unchecked: new Map(),
+  shard: undefined,
+  replicaOf: undefined,
+  replicationRefusal: undefined,
+  eviction: undefined,
+  eventFlags: undefined,
+};
 
 test("a plan escapes the server's text, and its command still names the same group", () => {
   const text = formatMigrationPlan({
-    unsupported: [],
-    flushes: [],
+    ...clear,
     modules: ['two\nlines'],
     groups: ['jobs\u009b:'],
-    ungrouped: new Map(),
-    scannedCount: 1,
-    refusedCount: 0,
-    refused: new Map(),
+    eventFlags: 'Ex\u001b',
     unread: new Map([['a key', 'NOPERM \u001b[2J']]),
   });
   assert.doesNotMatch(text, /(?!\n)\p{Cc}|^lines/mu);
   assert.match(text, /--groups .\[.*"jobs['\\]+u009b:"\]/);
+});
+
+test('a finding that leaves the exit code alone still ends the claim that nothing was found', () => {
+  assert.match(formatMigrationPlan(clear), /Found nothing/);
+  const findings: readonly Partial<MigrationPlan>[] = [
+    { needsMonitor: [{ command: 'CLIENT LIST', calls: 1 }] },
+    { needsAdmin: [{ command: 'FUNCTION LOAD', calls: 1 }] },
+    { modules: ['cell'] },
+    { shard: { otherMasters: [] } },
+    { replicaOf: 'old:6379' },
+    { replicationRefusal: 'NOPERM' },
+    { eviction: { policy: 'allkeys-lru', bytes: undefined } },
+    { eventFlags: 'Ex' },
+    { unchecked: new Map([['eviction', 'NOPERM']]) },
+  ];
+  for (const finding of findings) {
+    assert.doesNotMatch(formatMigrationPlan({ ...clear, ...finding }), /nothing|--admin|"admin"|--replace/);
+    assert.ok(isPlanClear({ ...clear, ...finding }));
+  }
+});
+
+test('eviction gets one template, and only allkeys policies mention the empty prefix', () => {
+  for (const policy of ['allkeys-lfu', 'volatile-lru']) {
+    const text = formatMigrationPlan({ ...clear, eviction: { policy, bytes: 2 ** 31 } });
+    assert.deepEqual(text.match(/(?<=--caches .).*(?=.)/g), ['<prefix>=2.15GB']);
+    assert.equal(/empty prefix.*evicts sessions and queues/.test(text), policy === 'allkeys-lfu');
+  }
+});
+
+test('the advice sets exactly the event classes that a node supports, and names the others', () => {
+  for (const flag of 'abcdefghijklmnopqrstuvwxyzAKST$') {
+    const text = formatMigrationPlan({ ...clear, eventFlags: `E${flag}` });
+    const isValid = KeyspaceEvents.isValidFlags(flag) && !'nm'.includes(flag);
+    assert.equal(/SET notify-keyspace-events \W?([\w$]+)/.exec(text)?.[1], isValid ? `E${flag}` : 'E');
+    assert.equal(text.includes(`not supported: ${flag}`), !isValid);
+  }
 });

@@ -2,22 +2,93 @@
 
 import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
+import { describeShard, toShardJson } from '../../tools/redis-migration/cluster-shard.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
 import { defaultGroups } from '../../tools/redis-migration/plan/queue-groups.ts';
 import type { UsedCommand } from '../../tools/redis-migration/plan/used-commands.ts';
 import { decodeKeyId, formatKeyId, toKeyJson } from '../../tools/redis-migration/store-keys.ts';
+import {
+  adviseOnAdminCommands,
+  adviseOnEvents,
+  adviseOnEviction,
+  adviseOnPermissions,
+} from './migration-advice.ts';
 
-/** Whether everything was read, and would move. A module alone is no obstacle, since Redis 8 loads several by default. */
+/**
+ * Whether all commands and keys were read, and would move. This decides the exit code. The other findings do not, since they may be
+ * harmless: monitoring sends privileged commands, a module may be unused, and hosted services hide their settings.
+ */
 export function isPlanClear({ unsupported, flushes, refusedCount, unread }: MigrationPlan): boolean {
   return unsupported.length + flushes.length + refusedCount + unread.size === 0;
 }
 
 export function formatMigrationPlan(plan: MigrationPlan): string {
-  const unlistedCount = plan.refusedCount - plan.refused.size;
-  const groups = [...defaultGroups, ...plan.groups];
-  const groupList = groups.every((name) => /^[^\s,;]+$/.test(name) && escapeControls(name) === name)
-    ? groups.join(',')
-    : escapeControls(JSON.stringify(groups));
+  const findings = [
+    ...formatSource(plan),
+    ...formatCommands(plan),
+    ...formatSettings(plan),
+    ...formatData(plan),
+  ];
+  const formatReason = ([subject, reason]: readonly [string, string]): string => `${subject}: ${reason}`;
+  const unknowns = [
+    ...formatSection('Could not read', Array.from(plan.unread, formatReason)),
+    ...formatSection(
+      'Not checked',
+      Array.from(plan.unchecked, formatReason),
+      'Check these yourself, or grant the permissions: docs/guides/migrating-from-redis.md#access-to-the-source.',
+    ),
+  ];
+  const verdict =
+    (findings.length > 0 ? ' Go through the findings above before you move.' : '') +
+    (unknowns.length > 0 ? ' Not everything could be checked.' : '');
+  return [
+    ...findings,
+    ...formatQueues(plan),
+    ...unknowns,
+    `${plan.scannedCount} keys checked.${verdict || ' Found nothing that would not move.'}`,
+  ].join('\n');
+}
+
+export function toMigrationPlanJson(plan: MigrationPlan): object {
+  return {
+    checked: plan.scannedCount,
+    unsupported: plan.unsupported,
+    flushes: plan.flushes,
+    needs_monitor: plan.needsMonitor,
+    needs_admin: plan.needsAdmin,
+    eviction: plan.eviction ?? null,
+    keyspace_events: plan.eventFlags ?? null,
+    replica_of: plan.replicaOf ?? null,
+    replication_refusal: plan.replicationRefusal ?? null,
+    shard: toShardJson(plan.shard),
+    modules: plan.modules,
+    refused_count: plan.refusedCount,
+    refused: Array.from(plan.refused, ([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
+    groups: plan.groups,
+    ungrouped: Array.from(plan.ungrouped, ([prefix, reason]) => ({ prefix, reason })),
+    unread: Array.from(plan.unread, ([subject, reason]) => ({ subject, reason })),
+    unchecked: Array.from(plan.unchecked, ([subject, reason]) => ({ subject, reason })),
+  };
+}
+
+function formatSource({ shard, replicaOf, replicationRefusal }: MigrationPlan): readonly string[] {
+  return [
+    ...(shard === undefined ? [] : [describeShard(shard), '']),
+    ...formatSection(
+      'The server is a replica of',
+      replicaOf === undefined ? [] : [replicaOf],
+      "It does not count all of its master's commands, and has its own settings. Run the plan for the master too.",
+    ),
+    ...formatSection(
+      'The server forbids replication with this login',
+      replicationRefusal === undefined ? [] : [replicationRefusal],
+      'follow needs a user who may run PSYNC and REPLCONF. Without one, the downtime is longer: stop the writers, save a snapshot, and run:',
+      `  ${formatCommandLine('import', 'dump.rdb')}`,
+    ),
+  ];
+}
+
+function formatCommands(plan: MigrationPlan): readonly string[] {
   return [
     ...formatSection(
       'Unsupported commands',
@@ -25,10 +96,36 @@ export function formatMigrationPlan(plan: MigrationPlan): string {
       'The counts include calls by operators and monitoring. See docs/reference/redis-commands.md#differences-from-redis.',
     ),
     ...formatSection(
-      'Flushes',
-      plan.flushes.map(formatCalls),
-      'If the application sends them, set "redisFlush": true in every nodes.json, and "flush": true for its user in every users.json.',
+      'Commands for which the user app needs a permission',
+      [...plan.flushes, ...plan.needsMonitor].map(formatCalls),
+      ...adviseOnPermissions(plan),
     ),
+    ...formatSection(
+      'Commands that only an admin may run',
+      plan.needsAdmin.map(formatCalls),
+      ...adviseOnAdminCommands(plan),
+    ),
+  ];
+}
+
+function formatSettings({ eventFlags, eviction }: MigrationPlan): readonly string[] {
+  return [
+    ...(eventFlags === undefined
+      ? []
+      : formatSection(
+          'Keyspace events',
+          [`notify-keyspace-events ${eventFlags}`],
+          ...adviseOnEvents(eventFlags),
+        )),
+    ...(eviction === undefined
+      ? []
+      : formatSection('Eviction', [`maxmemory-policy ${eviction.policy}`], ...adviseOnEviction(eviction))),
+  ];
+}
+
+function formatData(plan: MigrationPlan): readonly string[] {
+  const unlistedCount = plan.refusedCount - plan.refused.size;
+  return [
     ...formatSection(
       'Modules',
       plan.modules,
@@ -38,6 +135,16 @@ export function formatMigrationPlan(plan: MigrationPlan): string {
       ...Array.from(plan.refused, ([keyId, reason]) => `${formatKeyId(keyId)}: ${reason}`),
       ...(unlistedCount > 0 ? [`and ${unlistedCount} more`] : []),
     ]),
+  ];
+}
+
+/** These sections are no findings: a queue moves with or without a group. */
+function formatQueues(plan: MigrationPlan): readonly string[] {
+  const groups = [...defaultGroups, ...plan.groups];
+  const groupList = groups.every((name) => /^[^\s,;]+$/.test(name) && escapeControls(name) === name)
+    ? groups.join(',')
+    : escapeControls(JSON.stringify(groups));
+  return [
     ...formatSection(
       'Prefixes that hold only BullMQ queues',
       plan.groups.map((group) => JSON.stringify(group)),
@@ -49,26 +156,7 @@ export function formatMigrationPlan(plan: MigrationPlan): string {
       'BullMQ queues for which no key group is proposed',
       Array.from(plan.ungrouped, ([queue, reason]) => `${JSON.stringify(queue)}: ${reason}`),
     ),
-    ...formatSection(
-      'Could not read',
-      Array.from(plan.unread, ([subject, reason]) => `${subject}: ${reason}`),
-    ),
-    `${plan.scannedCount} keys checked.${isPlanClear(plan) ? ' Found nothing that would not move.' : ''}`,
-  ].join('\n');
-}
-
-export function toMigrationPlanJson(plan: MigrationPlan): object {
-  return {
-    checked: plan.scannedCount,
-    unsupported: plan.unsupported,
-    flushes: plan.flushes,
-    modules: plan.modules,
-    refused_count: plan.refusedCount,
-    refused: Array.from(plan.refused, ([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
-    groups: plan.groups,
-    ungrouped: Array.from(plan.ungrouped, ([prefix, reason]) => ({ prefix, reason })),
-    unread: Array.from(plan.unread, ([subject, reason]) => ({ subject, reason })),
-  };
+  ];
 }
 
 function formatSection(

@@ -15,6 +15,7 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import type { LongTask } from '../long-task.ts';
 import { forEachConcurrently } from '../retrying-client.ts';
 import type { KeyVersion } from '../version-writer.ts';
+import { findShard, type Shard } from './cluster-shard.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import { KeySource } from './key-source.ts';
 import { scanClusterKeys, scanServerKeys } from './scan-keys.ts';
@@ -67,6 +68,14 @@ interface Mismatch {
   /** The distinct states of the key that were seen on the server. */
   readonly observedStates: KeyState[];
   difference: string;
+}
+
+/** Like `findShard`, with the retries of a comparison. */
+export function findComparedShard(server: DatabaseClients): Promise<Shard | undefined> {
+  return withRetries(async () => {
+    const client = await server.get(0);
+    return await findShard(client, String(await client.callOrThrow('INFO')));
+  });
 }
 
 export async function compareStores(options: CompareOptions): Promise<Comparison> {

@@ -18,6 +18,7 @@ import { formatBytes, printDiagnostic } from '../../program/terminal.ts';
 import { importKeys, type ImportEntry } from '../import-keys.ts';
 import type { LongTask } from '../long-task.ts';
 import { KeyRefusedError } from '../retrying-client.ts';
+import { describeShard, type Shard } from './cluster-shard.ts';
 import { CommandEffectResolver } from './command-effects.ts';
 import { Copier } from './copier.ts';
 import { DatabaseClients } from './database-clients.ts';
@@ -75,6 +76,8 @@ export interface FollowResult {
   readonly isSynced: boolean;
   /** How long the server has been unresponsive; 0 if it is responding. */
   readonly unresponsiveMs: number;
+  /** Present if the server is one shard of a Redis Cluster. */
+  readonly shard?: Shard;
 }
 
 /** Replicates until the task is interrupted. Throws `CommandFailure` on an error that is not retryable. */
@@ -137,6 +140,7 @@ class Follower {
   #saveTask: Promise<void> = Promise.resolve();
   #canSave = true;
   #hasConnected = false;
+  #shard: Shard | undefined;
   /** The last time at which the follower was caught up with the server. */
   #caughtUpAtMs = 0;
   /** The server's key count at `#caughtUpAtMs`. */
@@ -182,6 +186,7 @@ class Follower {
         lost: (lost ?? []).map(formatKey),
         isSynced,
         unresponsiveMs,
+        ...(this.#shard !== undefined && { shard: this.#shard }),
       };
     } finally {
       this.#abortController.abort();
@@ -264,6 +269,8 @@ class Follower {
       position,
       this.#abortController.signal,
     );
+    this.#shard = replication.state.shard;
+    if (!this.#hasConnected && this.#shard !== undefined) printDiagnostic(describeShard(this.#shard));
     this.#hasConnected = true;
     if (position !== undefined && replication.isPartialResync) {
       this.#clients.server.pinToRunId(replication.state.runId);

@@ -2,12 +2,15 @@
 
 import type { Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
+import type { ConnectionOptions, PeerCertificate } from 'node:tls';
 
 import { errorMessageOf } from '../../core/errors.ts';
+import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { loadTlsOptions } from '../../program/api-client/node-client.ts';
 import { describeConnectionError, plaintextAdvice } from '../../program/api-client/tls-advice.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { shellQuote } from '../../program/command-line.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { encodeCommand, RedisError, readReply, type RedisReply, type Arg } from './resp.ts';
 
@@ -20,6 +23,8 @@ interface Login {
 export interface RedisServer {
   readonly address: Address;
   readonly login?: Login | undefined;
+  /** Whether this is the source of `follow`, to which `--tls-name` applies, rather than a node. */
+  readonly isSource?: boolean;
 }
 
 /** A server that sends nothing for this long is considered dead. A Redis master pings its replicas every ten seconds. */
@@ -55,9 +60,10 @@ export class RedisClient implements Disposable {
   }
 
   /** Connects and authenticates. Throws `ConnectionLostError`, or `UsageFailure` if the credentials are rejected. */
-  static async connect({ address, login }: RedisServer): Promise<RedisClient> {
+  static async connect(server: RedisServer): Promise<RedisClient> {
+    const { address, login } = server;
     const name = formatAddress(address);
-    const client = new RedisClient(await connectSocket(address, name), name);
+    const client = new RedisClient(await connectSocket(server, name), name);
     if (login === undefined) return client;
     const { name: user, password } = login;
     try {
@@ -169,7 +175,8 @@ export class RedisClient implements Disposable {
   }
 }
 
-function connectSocket(address: Address, name: string): Promise<Socket> {
+function connectSocket(server: RedisServer, name: string): Promise<Socket> {
+  const { address, isSource = false } = server;
   const { host, port, tls } = address;
   return new Promise((resolve, reject) => {
     // Loaded lazily, because a static `import` would load more built-in modules than needed (see `node-client.ts`).
@@ -179,12 +186,17 @@ function connectSocket(address: Address, name: string): Promise<Socket> {
     const socket =
       tls === undefined
         ? connect({ host, port })
-        : process.getBuiltinModule('node:tls').connect({ host, port, ...sni, ...loadTlsOptions(address) });
+        : process
+            .getBuiltinModule('node:tls')
+            .connect({ host, port, ...sni, ...loadServerTlsOptions(server) });
     const fail = (error: Error): void =>
       reject(
-        new ConnectionLostError(`${name} cannot be reached: ${describeConnectionError(error, address)}`, {
-          cause: error,
-        }),
+        new ConnectionLostError(
+          `${name} cannot be reached: ${describeConnectionError(error, address)}${isSource ? suggestTlsName(error) : ''}`,
+          {
+            cause: error,
+          },
+        ),
       );
     const giveUp = (): void =>
       void socket.destroy(new Error(`the TLS handshake got no answer. ${plaintextAdvice}`));
@@ -194,4 +206,28 @@ function connectSocket(address: Address, name: string): Promise<Socket> {
       resolve(socket);
     });
   });
+}
+
+/** `--tls-name` may be any common name. Node's own check never matches one that is an IP address, or has a space. */
+function loadServerTlsOptions({ address, isSource = false }: RedisServer): ConnectionOptions {
+  const options = loadTlsOptions(address);
+  const { checkServerIdentity } = options;
+  if (!isSource || checkServerIdentity === undefined) return options;
+  return {
+    ...options,
+    checkServerIdentity: (host, certificate) =>
+      getCommonName(certificate) === address.tls?.name ? undefined : checkServerIdentity(host, certificate),
+  };
+}
+
+/** Continues the advice for a trusted certificate with another name, which is the only error that carries `cert`. */
+function suggestTlsName({ cert = {} }: Error & { readonly cert?: Partial<PeerCertificate> }): string {
+  const name = /(?:DNS|IP Address):([^,]+)/.exec(cert.subjectaltname ?? '')?.[1] ?? getCommonName(cert);
+  return name === undefined
+    ? ''
+    : `, or, if this is the right server, pass --tls-name ${shellQuote(escapeControls(name))}`;
+}
+
+function getCommonName({ subject }: Partial<PeerCertificate>): string | undefined {
+  return subject?.CN?.toString();
 }

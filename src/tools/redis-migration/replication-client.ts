@@ -9,6 +9,7 @@
 import { CommandFailure } from '../../program/command-failure.ts';
 import { RedisClient, ServerBusyError, type RedisServer } from './redis-client.ts';
 import { readCommand, readLine } from './resp.ts';
+import { findShard, type Shard } from './cluster-shard.ts';
 import { parseInfo, type ServerState } from './server-state.ts';
 
 export interface ReplicationPosition {
@@ -39,7 +40,7 @@ export class ReplicationClient implements Disposable {
   /** Whether this is a partial resync from the replica's last position. Otherwise the snapshot comes first. */
   readonly isPartialResync: boolean;
   /** The state of the server just before `PSYNC`. */
-  readonly state: ServerState;
+  readonly state: ServerState & { readonly shard: Shard | undefined };
   readonly #client: RedisClient;
   readonly #startOffset: number;
   /** The number of bytes that had been read from this connection when the stream was at the replication offset `#startOffset`. */
@@ -68,7 +69,8 @@ export class ReplicationClient implements Disposable {
     const client = await RedisClient.connect(server);
     client.closeOnAbort(signal);
     try {
-      const state = parseInfo(String(await client.callOrThrow('INFO')));
+      const info = String(await client.callOrThrow('INFO'));
+      const state = { ...parseInfo(info), shard: await findShard(client, info) };
       // Ignore the reply: Redis rejects the `version` option, but only after it has applied the other options.
       await client.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'version', advertisedVersion);
       client.send('PSYNC', from?.id ?? '?', String(from === undefined ? -1 : from.offset + 1));

@@ -24,10 +24,13 @@ export function countKeys(keyCounts: ServerState['keyCounts']): number {
   return [...keyCounts.values()].reduce((sum, count) => sum + count, 0);
 }
 
+/** The values of a reply to `INFO`, by field name. */
+export function parseInfoFields(info: string): ReadonlyMap<string, string> {
+  return new Map([...info.matchAll(/^(\w+):(.*?)\r?$/gm)].map(([, name = '', value = '']) => [name, value]));
+}
+
 export function parseInfo(info: string): ServerState {
-  const fields = new Map(
-    [...info.matchAll(/^(\w+):(.*?)\r?$/gm)].map(([, name = '', value = '']) => [name, value]),
-  );
+  const fields = parseInfoFields(info);
   const numberField = (name: string): number => Number(fields.get(name) ?? -1);
   const offsetsByReplicationId = new Map<string, number>();
   // `second_repl_offset` is the first offset that the server lacks under the inherited id.

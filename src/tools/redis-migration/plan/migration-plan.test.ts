@@ -65,7 +65,10 @@ test('without NO-TOUCH no value is read, and the plan says what it does not know
     ['INFO commandstats', 'whether the value of "large" exceeds 8388608 bytes'],
   );
   assert.deepEqual(
-    events.filter((event) => !/^(?:PING|CLIENT|INFO|SCAN|TYPE|MEMORY|rest)\b/.test(event)),
+    events.filter(
+      (event) =>
+        !/^(?:PING|CLIENT|INFO|SCAN|TYPE|MEMORY|CONFIG GET|COMMAND INFO|REPLCONF|rest)\b/.test(event),
+    ),
     [],
   );
 });
@@ -96,4 +99,45 @@ test('a queue gets no group if a database could not be listed', async (context) 
   });
   assert.deepEqual([plan.groups, [...plan.ungrouped]], [[], [['a:b:', 'not all keys could be listed']]]);
   assert.equal(plan.unread.get('the keys of database 1'), 'ERR unknown command');
+});
+
+test('a setting that the server refuses or leaves out is unchecked', async (context) => {
+  for (const replies of [{}, { INFO: bulk('# Server\r\n'), 'CONFIG GET': '*0\r\n' }]) {
+    const { plan } = await planFor(context, { ...replies, REPLCONF: '+OK\r\n' });
+    assert.match(
+      [...plan.unchecked.keys()].join(),
+      /shard.*,.*replica,eviction,keyspace events,.*lists,.*may replicate$/,
+    );
+  }
+});
+
+test('a server evicts if it has a policy, and a limit that it may hide', async (context) => {
+  for (const [info, eviction] of [
+    ['maxmemory:9\nmaxmemory_policy:noeviction', undefined],
+    ['maxmemory:0\nmaxmemory_policy:allkeys-lru', undefined],
+    ['maxmemory:9\nmaxmemory_policy:allkeys-lru', { policy: 'allkeys-lru', bytes: 9 }],
+    ['maxmemory_policy:volatile-lru', { policy: 'volatile-lru', bytes: undefined }],
+  ] as const)
+    assert.deepEqual((await planFor(context, { INFO: bulk(info) })).plan.eviction, eviction);
+});
+
+test('a built-in module is no finding', async (context) => {
+  for (const [version, name] of [
+    ['7.2.4', 'lua'],
+    ['8.0.0', 'vectorset'],
+    ['8.0.0', 'ReJSON'],
+  ]) {
+    const { plan } = await planFor(context, {
+      INFO: bulk(`redis_version:${version}`),
+      'INFO modules': bulk(`# Modules\nmodule:name=${name},ver=1\nmodule:name=cell,ver=1`),
+    });
+    assert.deepEqual(plan.modules, ['cell']);
+  }
+});
+
+test('a shard is reported even if it will not name the others, unless it is the only one', async (context) => {
+  const replies = { INFO: bulk('cluster_enabled:1') };
+  assert.deepEqual((await planFor(context, replies)).plan.shard, { otherMasters: [] });
+  const alone = { ...replies, 'CLUSTER NODES': bulk('a :1@2 myself,master - 0 0 1 connected 0-16383\n') };
+  assert.equal((await planFor(context, alone)).plan.shard, undefined);
 });

@@ -1,5 +1,6 @@
-/** `follow --plan`: finds what would not move from a Redis server to a cluster with the default settings. It only reads, and only the server. */
+/** `follow --plan`: finds what would not move from a Redis server to a cluster from `init`. It only reads, and only the server. */
 
+import { defaultUser } from '../../../frontends/access/users.ts';
 import { databaseCount } from '../../../frontends/redis/databases/database.ts';
 import { UsageFailure } from '../../../program/command-failure.ts';
 import { RedisClient, type RedisServer } from '../redis-client.ts';
@@ -10,12 +11,14 @@ import { encodeKeyId } from '../store-keys.ts';
 import { PacedReader, type Pacing } from './paced-reader.ts';
 import { chooseQueueGroups, recognizeQueue, type QueueGroups } from './queue-groups.ts';
 import { findRefusedKeys } from './refused-keys.ts';
+import { readSourceSettings, type SourceSettings } from './source-settings.ts';
 import { findRefusedCommands, type RefusedCommands } from './used-commands.ts';
 
 /** Further refused keys are only counted: a module may own millions. */
 const listedKeysMax = 1_000;
 
-export interface MigrationPlan extends RefusedCommands, QueueGroups {
+export interface MigrationPlan extends RefusedCommands, QueueGroups, SourceSettings {
+  /** Without the built-in modules, which show in the commands and keys if they are used. */
   readonly modules: readonly string[];
   readonly scannedCount: number;
   readonly refusedCount: number;
@@ -33,7 +36,9 @@ export async function planMigration(server: RedisServer, pacing: Pacing): Promis
     throw new UsageFailure(`The server requires a password. Set ${passwordVariable}.`);
   const reader = await PacedReader.open(client, pacing);
   const commands = findRefusedCommands((await readInfo(reader, 'commandstats')) ?? '');
-  const modules = (await readInfo(reader, 'modules'))?.match(/(?<=^module:name=)[\w.-]+/gm) ?? [];
+  const { builtInModules, ...settings } = await readSourceSettings(client, server.login?.name || defaultUser);
+  const allModules = (await readInfo(reader, 'modules'))?.match(/(?<=^module:name=)[\w.-]+/gm) ?? [];
+  const modules = allModules.filter((name) => !builtInModules.includes(name));
   const keyspace = await readInfo(reader, 'keyspace');
   const { keyCounts } = parseInfo(keyspace ?? '');
   const databases =
@@ -57,7 +62,17 @@ export async function planMigration(server: RedisServer, pacing: Pacing): Promis
     else pacing.task.show(() => text);
   }
   const groups = await chooseQueueGroups(reader, databases, queues);
-  return { ...commands, ...groups, modules, scannedCount, refusedCount, refused, unread: reader.unread };
+  return {
+    ...commands,
+    ...groups,
+    ...settings,
+    unchecked: new Map([...settings.unchecked, ...commands.unchecked]),
+    modules,
+    scannedCount,
+    refusedCount,
+    refused,
+    unread: reader.unread,
+  };
 }
 
 /** Returns undefined if the server refuses the section, or leaves it out, as some hosted services do. */

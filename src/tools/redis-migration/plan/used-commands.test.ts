@@ -8,7 +8,7 @@ import { findRefusedCommands } from './used-commands.ts';
 const harmless = [
   'get',
   'evalsha',
-  'client',
+  'acl|dryrun',
   'client|setinfo',
   'command|docs',
   'cluster|slaves',
@@ -17,9 +17,14 @@ const harmless = [
 ];
 const unsupported = ['swapdb', 'JSON.SET', 'ft.search', 'memory|doctor', 'acl|setuser', 'constructor'];
 const flushes = ['flushdb', 'flushall'];
+const needsMonitor = ['client|list', 'config|get'];
+const needsAdmin = ['config|set', 'function|load', 'script|flush', 'monitor'];
 
 test('of any command statistics, exactly the refused commands that were called are reported', () => {
-  const row = fc.tuple(fc.constantFrom(...harmless, ...unsupported, ...flushes), fc.nat());
+  const row = fc.tuple(
+    fc.constantFrom(...harmless, ...unsupported, ...flushes, ...needsMonitor, ...needsAdmin),
+    fc.nat(),
+  );
   fc.assert(
     fc.property(fc.array(row), fc.constantFrom('\n', '\r\n'), (rows, lineEnd) => {
       const lines = rows.map(([name, calls]) => `cmdstat_${name}:calls=${calls},usec=9,rejected_calls=1`);
@@ -31,8 +36,21 @@ test('of any command statistics, exactly the refused commands that were called a
       assert.deepEqual(findRefusedCommands(['# Commandstats', ...lines].join(lineEnd)), {
         unsupported: select(unsupported),
         flushes: select(flushes),
+        needsMonitor: select(needsMonitor),
+        needsAdmin: select(needsAdmin),
+        unchecked: new Map(),
       });
     }),
     { seed: 1 },
+  );
+});
+
+test('without its subcommand, a command that may need a permission is unchecked', () => {
+  const { unchecked, needsAdmin: listed } = findRefusedCommands(
+    'cmdstat_config:calls=2\ncmdstat_client:calls=1\ncmdstat_xgroup:calls=1',
+  );
+  assert.deepEqual(
+    [[...unchecked.keys()], listed],
+    [['whether app may run the calls of CONFIG, CLIENT'], []],
   );
 });

@@ -1,0 +1,106 @@
+/**
+ * Reads the role of a Redis server, and those of its settings that a cluster from `init` lacks. Whatever the server will not tell is listed
+ * as unchecked, and never taken for the default.
+ */
+
+import { findShard, type Shard } from '../cluster-shard.ts';
+import type { RedisClient } from '../redis-client.ts';
+import { RedisError } from '../resp.ts';
+import { parseInfoFields } from '../server-state.ts';
+import { toList } from './paced-reader.ts';
+import { ownReadMarker } from './used-commands.ts';
+
+export interface Eviction {
+  readonly policy: string;
+  /** The value of `maxmemory`; undefined if a hosted service hides it. */
+  readonly bytes: number | undefined;
+}
+
+export interface SourceSettings {
+  readonly shard: Shard | undefined;
+  /** The address of the server's master, if it is a replica. */
+  readonly replicaOf: string | undefined;
+  /** Why `follow` could not replicate with the same login. */
+  readonly replicationRefusal: string | undefined;
+  readonly eviction: Eviction | undefined;
+  /** The value of `notify-keyspace-events`, if it enables any event. */
+  readonly eventFlags: string | undefined;
+  /** The open questions, each with the reason. */
+  readonly unchecked: ReadonlyMap<string, string>;
+}
+
+interface Source {
+  readonly client: RedisClient;
+  readonly unchecked: Map<string, string>;
+}
+
+/** `user` is the name with which the client has logged in. Also returns the modules that the server has without being asked to. */
+export async function readSourceSettings(
+  client: RedisClient,
+  user: string,
+): Promise<SourceSettings & { readonly builtInModules: readonly string[] }> {
+  const unchecked = new Map<string, string>();
+  const source = { client, unchecked };
+  const info = await client.call('INFO');
+  const fields = parseInfoFields(String(info));
+  const readField = (name: string, subject: string): string | undefined => {
+    if (!fields.has(name))
+      unchecked.set(subject, info instanceof RedisError ? info.message : `INFO has no ${name}`);
+    return fields.get(name);
+  };
+  readField('cluster_enabled', 'whether the server is one shard of a Redis Cluster');
+  const role = readField('role', 'whether the server is a replica') ?? 'master';
+  const policy = readField('maxmemory_policy', 'eviction') ?? 'noeviction';
+  const bytes = fields.has('maxmemory') ? Number(fields.get('maxmemory')) : undefined;
+  const flags = (await readSetting(source, 'notify-keyspace-events', 'keyspace events')) ?? '';
+  const listsSubject = 'the sizes of elements in compressed lists';
+  if (Number(await readSetting(source, 'list-compress-depth', listsSubject)) > 0)
+    unchecked.set(
+      listsSubject,
+      'with list-compress-depth, a list may use less memory than its largest element',
+    );
+  const isRedis8 = Number.parseInt(fields.get('redis_version') ?? '', 10) >= 8;
+  return {
+    shard: await findShard(client, String(info)),
+    replicaOf:
+      role === 'master'
+        ? undefined
+        : `${fields.get('master_host') ?? '?'}:${fields.get('master_port') ?? '?'}`,
+    replicationRefusal: await findReplicationRefusal(source, user),
+    eviction: policy === 'noeviction' || bytes === 0 ? undefined : { policy, bytes },
+    eventFlags: /[KE]/.test(flags) && /[^KE]/.test(flags) ? flags : undefined,
+    unchecked,
+    // Valkey's script engine is a module.
+    builtInModules: isRedis8 ? ['vectorset', 'ReJSON', 'search', 'bf', 'timeseries'] : ['lua'],
+  };
+}
+
+async function readSetting(
+  { client, unchecked }: Source,
+  name: string,
+  subject: string,
+): Promise<string | undefined> {
+  const reply = await client.call('CONFIG', 'GET', name);
+  if (!(reply instanceof RedisError)) await client.callWith(ownReadMarker.split(' '));
+  const [, value] = toList(reply);
+  if (Buffer.isBuffer(value)) return value.toString();
+  unchecked.set(subject, reply instanceof RedisError ? reply.message : `CONFIG GET has no ${name}`);
+  return undefined;
+}
+
+/** Never sends `PSYNC`, which would make the server fork. Before Redis 7, it would do so even with invalid arguments. */
+async function findReplicationRefusal(
+  { client, unchecked }: Source,
+  user: string,
+): Promise<string | undefined> {
+  if (toList(await client.call('COMMAND', 'INFO', 'psync'))[0] === null)
+    return 'the server has no command PSYNC';
+  // Without arguments, this command does nothing.
+  const handshake = await client.call('REPLCONF');
+  if (handshake instanceof RedisError && /^NOPERM|unknown command/.test(handshake.message))
+    return handshake.message;
+  const verdict = await client.call('ACL', 'DRYRUN', user, 'PSYNC', '?', '-1');
+  if (!(verdict instanceof RedisError)) return verdict === 'OK' ? undefined : String(verdict);
+  unchecked.set('whether this user may replicate', verdict.message);
+  return undefined;
+}
