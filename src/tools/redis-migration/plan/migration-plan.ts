@@ -35,10 +35,11 @@ export async function planMigration(server: RedisServer, pacing: Pacing): Promis
   if (greeting instanceof RedisError && greeting.message.startsWith('NOAUTH'))
     throw new UsageFailure(`The server requires a password. Set ${passwordVariable}.`);
   const reader = await PacedReader.open(client, pacing);
-  const commands = findRefusedCommands((await readInfo(reader, 'commandstats')) ?? '');
+  const commandStats = (await readInfo(reader, 'commandstats')) ?? '';
   const { builtInModules, ...settings } = await readSourceSettings(client, server.login?.name || defaultUser);
   const allModules = (await readInfo(reader, 'modules'))?.match(/(?<=^module:name=)[\w.-]+/gm) ?? [];
   const modules = allModules.filter((name) => !builtInModules.includes(name));
+  const commands = findRefusedCommands(commandStats, allModules);
   const keyspace = await readInfo(reader, 'keyspace');
   const { keyCounts } = parseInfo(keyspace ?? '');
   const databases =

@@ -54,3 +54,12 @@ test('without its subcommand, a command that may need a permission is unchecked'
     [['whether app may run the calls of CONFIG, CLIENT'], []],
   );
 });
+
+test("the calls with which Valkey's script engine starts are not the application's", () => {
+  const stats = 'cmdstat_config|get:calls=2\n';
+  assert.deepEqual(findRefusedCommands(stats, ['lua']).needsMonitor, []);
+  assert.equal(
+    findRefusedCommands(`${stats}cmdstat_config|resetstat:calls=1`, ['lua']).needsMonitor.length,
+    1,
+  );
+});

@@ -31,8 +31,8 @@ export const ownReadMarker = 'COMMAND HELP';
 const ignoredCommands = new Set(['PSYNC', 'SYNC', 'REPLCONF', 'ACL DRYRUN', 'CONFIG RESETSTAT']);
 
 /** Lists the refused commands, the most frequent first. */
-export function findRefusedCommands(commandStats: string): RefusedCommands {
-  const used = parseUsedCommands(commandStats);
+export function findRefusedCommands(commandStats: string, modules: readonly string[] = []): RefusedCommands {
+  const used = parseUsedCommands(commandStats, modules);
   const select = (need: ReturnType<typeof classify>): readonly UsedCommand[] =>
     used.filter(({ command }) => classify(command) === need);
   const unchecked = new Map<string, string>();
@@ -52,7 +52,7 @@ export function findRefusedCommands(commandStats: string): RefusedCommands {
   };
 }
 
-function parseUsedCommands(commandStats: string): readonly UsedCommand[] {
+function parseUsedCommands(commandStats: string, modules: readonly string[]): readonly UsedCommand[] {
   const rows = Array.from(
     commandStats.matchAll(/^cmdstat_([!-~]+?):calls=(\d+)/gm),
     ([, name = '', calls]) => ({
@@ -60,7 +60,10 @@ function parseUsedCommands(commandStats: string): readonly UsedCommand[] {
       calls: Number(calls),
     }),
   );
-  const ownReads = rows.find(({ command }) => command === ownReadMarker)?.calls ?? 0;
+  const countCalls = (name: string): number => rows.find(({ command }) => command === name)?.calls ?? 0;
+  // Valkey's script engine calls `CONFIG GET` twice when the server starts.
+  const engineReads = modules.includes('lua') && countCalls('CONFIG RESETSTAT') === 0 ? 2 : 0;
+  const ownReads = countCalls(ownReadMarker) + engineReads;
   return rows
     .map(({ command, calls }) => ({ command, calls: command === 'CONFIG GET' ? calls - ownReads : calls }))
     .filter(({ command, calls }) => calls > 0 && !ignoredCommands.has(command))
