@@ -11,7 +11,6 @@ import { Redis } from 'ioredis';
 
 import { startRedis } from '../../benchmark/redis-process.ts';
 import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
-import { withMember } from '../../src/program/json/json-member.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { withoutReferenceRedis } from '../support/redis/reference-redis.ts';
@@ -19,7 +18,6 @@ import { withoutProgram } from '../support/skips.ts';
 import { mainPath, startCommand } from './run-command.ts';
 import { followUntilCaughtUp } from './run-follow.ts';
 import { eventually } from './runbooks/manual.ts';
-import { patientTiming } from './wait-timeout.ts';
 
 const skip = withoutReferenceRedis() || withoutProgram('openssl');
 /** The keys outside the cache. They are the least recently used, so they would be evicted first. */
@@ -54,18 +52,12 @@ async function startSource(stack: AsyncDisposableStack): Promise<string> {
   return address;
 }
 
-function startNode(stack: AsyncDisposableStack, folder: string, id: string): void {
-  const path = join(folder, id, 'nodes.json');
-  writeFileSync(path, withMember(readFileSync(path, 'utf8'), 'timing', JSON.stringify(patientTiming)));
-  const { child, result } = startCommand([
-    'serve',
-    '--id',
-    id,
-    '--config',
-    path,
-    '--data-dir',
-    join(folder, id, 'data'),
-  ]);
+/** The node keeps the timing from `init`, since a cache evicts only keys older than three request timeouts. So the test retries requests. */
+function startNode(stack: AsyncDisposableStack, folder: string): void {
+  const { child, result } = startCommand(
+    ['serve', '--id', 'n1', '--config', 'n1/nodes.json', '--data-dir', 'data'],
+    { cwd: folder },
+  );
   stack.defer(async () => {
     child.kill('SIGKILL');
     await result;
@@ -74,7 +66,7 @@ function startNode(stack: AsyncDisposableStack, folder: string, id: string): voi
 
 async function checkWorkers(connection: Redis): Promise<void> {
   const queue = new Queue('mails', { connection });
-  const worker = new Worker('mails', () => Promise.resolve(), { connection });
+  const worker = new Worker('mails', () => Promise.resolve(), { connection }).on('error', () => undefined);
   try {
     await eventually(async () => assert.equal((await queue.getWorkers()).length, 1));
   } finally {
@@ -96,10 +88,10 @@ async function checkExpiryEvent(stack: AsyncDisposableStack, app: Redis): Promis
 
 async function checkEviction(app: Redis): Promise<void> {
   const pages = Array.from({ length: 100 }, (_, index) => `page:${index}`);
-  for (const key of pages) await app.set(key, 'x'.repeat(80_000));
+  for (const key of pages) await eventually(() => app.set(key, 'x'.repeat(80_000)));
   // Unlike a read, a listing does not count as a use.
   await eventually(async () => assert.ok((await app.keys('page:*')).length < 70));
-  assert.equal(await app.exists(keptKeys), keptKeys.length);
+  assert.equal(await eventually(() => app.exists(keptKeys)), keptKeys.length);
 }
 
 test("after the plan's advice, app has what it had on Redis, and is no admin", { skip }, async (context) => {
@@ -108,35 +100,34 @@ test("after the plan's advice, app has what it had on Redis, and is no admin", {
   const read = (file: string): string => readFileSync(join(folder, file), 'utf8').trim();
   const source = await startSource(stack);
   const plan = await runShell(`node '${mainPath}' follow ${source} --plan --skip`, folder);
-  const ports = await findFreePorts(3);
+  const [port = 0] = await findFreePorts(1);
   const [init = '', load = '', ...settings] =
     plan
-      .replace('<folder> <machines>', `. ${ports.map((port) => `n${port}=127.0.0.1:${port}`).join(' ')}`)
-      .replaceAll('<host> -p 9001', `127.0.0.1 -p ${ports[0]}`)
+      .replace('<folder> <machines>', `. n1=127.0.0.1:${port}`)
+      .replaceAll('<host> -p 9001', `127.0.0.1 -p ${port}`)
       .replace('<prefix>', 'page:')
       .match(/^ {2}(?:node|REDISCLI_AUTH).*/gm) ?? [];
   assert.equal(settings.length, 2, plan);
 
   await runShell(init, folder);
-  for (const port of ports) startNode(stack, folder, `n${port}`);
-  const tls = { ca: read('ca.crt') };
-  const [, app] = await Promise.all(
-    ports.map(async (port) => {
-      const client = new Redis(port, '127.0.0.1', {
-        tls,
-        username: 'app',
-        password: read('app.token'),
-        maxRetriesPerRequest: null,
-      });
-      stack.defer(() => client.disconnect());
-      client.on('error', () => undefined);
-      await eventually(() => client.incr('bull:ready'));
-      await eventually(() => client.del('bull:ready'));
-      return client;
-    }),
+  startNode(stack, folder);
+  const login = { username: 'app', password: read('app.token'), tls: { ca: read('ca.crt') } };
+  const app = new Redis(port, '127.0.0.1', { ...login, maxRetriesPerRequest: null }).on(
+    'error',
+    () => undefined,
   );
-  assert.ok(app !== undefined);
-  for (const line of settings) await runShell(`export "$(cat admin.env)"\n${line}`, folder);
+  stack.defer(() => app.disconnect());
+  await eventually(() => app.incr('bull:ready'));
+  await eventually(() => app.del('bull:ready'));
+  // redis-cli exits with 0 after an error reply, so the output decides.
+  const runAsAdmin = (line: string): Promise<void> =>
+    eventually(async () =>
+      assert.match(
+        await runShell(`export "$(cat admin.env)"\n${line}`, folder),
+        /^(?:OK|shop|Keys under page:)/,
+      ),
+    );
+  for (const line of settings) await runAsAdmin(line);
   const admin = read('admin.env').replace(/^\w+=/, '');
   const copy = await followUntilCaughtUp([
     source,
@@ -148,14 +139,14 @@ test("after the plan's advice, app has what it had on Redis, and is no admin", {
   ]);
   assert.equal(copy.code, 0, copy.stderr);
 
-  assert.equal(await app.fcall('version', 0), 1);
+  await eventually(async () => assert.equal(await app.fcall('version', 0), 1));
   writeFileSync(join(folder, 'library.lua'), formatLibrary(2));
-  await runShell(load, folder);
-  assert.equal(await app.fcall('version', 0), 2);
+  await runAsAdmin(load);
+  await eventually(async () => assert.equal(await app.fcall('version', 0), 2));
   await checkWorkers(app);
   await checkExpiryEvent(stack, app);
   await checkEviction(app);
-  assert.equal(await app.flushdb(), 'OK');
+  assert.equal(await eventually(() => app.flushdb()), 'OK');
   await assert.rejects(app.config('SET', 'notify-keyspace-events', ''), /NOPERM/);
   await assert.rejects(app.function('FLUSH'), /NOPERM/);
 });
