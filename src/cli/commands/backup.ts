@@ -46,6 +46,8 @@ interface BackupOptions extends ClientOptions, JsonOptions {
 const backoffMsMin = 1_000;
 const backoffMsMax = 60_000;
 const retriesDefault = 4;
+/** How long a backup waits for others. A copy by hard links takes seconds, and a node gives up that of a killed command after a minute. */
+const waitMinutesMax = 10;
 const probeTimeoutMs = 5_000;
 const reportTimeoutMs = 30_000;
 
@@ -79,12 +81,12 @@ async function backup(path: string, options: BackupOptions): Promise<void> {
   const series = new BackupSeries(resolve(path), options.all === true ? undefined : options.node);
   const interrupted = keep === undefined ? [] : await series.removeInterruptedBackups();
   for (const removed of interrupted) printText(options, `${removed} was interrupted, and was removed.`);
-  const folder = keep === undefined ? resolve(path) : series.nextFolder(Date.now());
+  const folder = keep === undefined ? resolve(path) : await series.begin(Date.now());
   let report: BackupReport;
   try {
     report = await backUpWithRetries(folder, options);
   } catch (error) {
-    // Remove the folder only if it is empty. If a concurrent backup is using the same folder, `rmdir` fails harmlessly.
+    // Remove the folder only if it is empty.
     if (keep !== undefined) await rmdir(folder).catch(() => undefined);
     throw error;
   }
@@ -104,11 +106,12 @@ async function backup(path: string, options: BackupOptions): Promise<void> {
 async function backUpWithRetries(folder: string, options: BackupOptions): Promise<BackupReport> {
   const skipped = new SkippedNodes();
   const resolver = new HostResolver({ clock: new SystemClock(), observer: silentObserver });
+  const waitUntilMs = performance.now() + waitMinutesMax * 60_000;
   for (let retry = 0; ;) {
     let plan: BackupPlan | undefined;
     try {
       plan = await planBackup(options, { skippedIds: skipped.names, resolver });
-      return await tryBackup(folder, plan, options);
+      return await tryBackup(folder, plan, { ...options, waitUntilMs });
     } catch (error) {
       const isPermanent = error instanceof PermanentFailure || error instanceof AuthFailure;
       if (!(error instanceof CommandFailure) || isPermanent) throw error;
@@ -231,7 +234,7 @@ interface BackupReport {
 async function tryBackup(
   folder: string,
   { cluster, isSingleNode, nodes }: BackupPlan,
-  options: JsonOptions,
+  options: JsonOptions & { readonly waitUntilMs: number },
 ): Promise<BackupReport> {
   const {
     nodes: backedUpNodes,
@@ -243,6 +246,8 @@ async function tryBackup(
     nodes,
     writeQuorum: cluster.quorum.w,
     mustBeComplete: !isSingleNode,
+    waitUntilMs: options.waitUntilMs,
+    onWait: (reason) => printDiagnostic(`${reason} Waiting for up to ${waitMinutesMax} minutes.`),
     onNode: ({ id, files }, linkedCount) => {
       const diskUsage =
         linkedCount === files.length

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { checkHealth, type InspectedNode } from '../../program/api-client/health-check.ts';
 import { reportSchemas, type JobReport } from '../../program/api-client/routes.ts';
 import { tryCallRoute } from '../../program/api-client/typed-request.ts';
-import { CopyFailure, toCopyFailure } from './copy-failure.ts';
+import { CopyFailure, NodeBusy, toCopyFailure } from './copy-failure.ts';
 
 const pollMs = 200;
 /** A busy node may miss many polls while its copy is still running. */
@@ -32,7 +32,8 @@ export async function awaitCopy(
     if (outcome.kind === 'unanswered' && !isOverdue) continue;
     if (outcome.kind !== 'ok') throw toCopyFailure(node, outcome);
     const status = outcome.value;
-    if (status.number !== jobNumber)
+    if (status.number > jobNumber) throw new NodeBusy(node);
+    if (status.number < jobNumber)
       throw new CopyFailure(`${node.name} restarted while the job was running`, [[node.name, 'failed']]);
     if (status.state === 'failed')
       throw new CopyFailure(`${node.name}: ${status.error}`, [[node.name, 'failed']]);

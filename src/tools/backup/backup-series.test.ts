@@ -113,3 +113,19 @@ test('a frozen writer on another machine cannot finish a backup that was removed
   await assert.rejects(finish(backup, { id: shop }), { code: 'ENOENT' });
   assert.deepEqual(readdirSync(backup).toSorted(), ['notes.txt', 'tuesday']);
 });
+
+test('backups that begin in the same second get their own folders, and do not prune each other', async (context) => {
+  const folder = await temporaryFolder(context);
+  await finish(await begin(folder, day(1)), { id: shop });
+  const runs = await Promise.all(
+    [0, 1].map(async () => {
+      const series = new BackupSeries(folder, undefined);
+      return { series, name: basename(await series.begin(Date.UTC(2026, 11, 2))) };
+    }),
+  );
+  assert.notEqual(runs[0]?.name, runs[1]?.name);
+  for (const { name } of runs) await finish(await begin(folder, name), { id: shop });
+  const removed: string[] = [];
+  for (const { series, name } of runs) removed.push(...(await series.rotate(name, 1)).removed);
+  assert.deepEqual(removed, [join(folder, day(1))]);
+});

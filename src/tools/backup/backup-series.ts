@@ -9,7 +9,7 @@
  */
 
 import { existsSync } from 'node:fs';
-import { lstat, readdir, rm, rmdir, symlink } from 'node:fs/promises';
+import { lstat, mkdir, readdir, rm, rmdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { errnoOf } from '../../platform/disk/disk-error.ts';
@@ -39,6 +39,8 @@ interface ClusterIdentity {
 export class BackupSeries {
   readonly #folder: string;
   readonly #suffix: string;
+  /** The backups that were finished at `begin`. Only these are pruned, or two concurrent backups could remove each other. */
+  #earlierFolders: readonly string[] | undefined;
 
   constructor(folder: string, node: string | undefined) {
     this.#folder = folder;
@@ -56,6 +58,23 @@ export class BackupSeries {
         .replaceAll(':', '');
       const folder = join(this.#folder, time + this.#suffix);
       if (!existsSync(folder)) return folder;
+    }
+  }
+
+  /** Creates the folder of a new backup. Backups that begin in the same second get different folders. */
+  async begin(nowMs: number): Promise<string> {
+    await mkdir(this.#folder, { recursive: true });
+    this.#earlierFolders = (await this.#listBackups())
+      .map((name) => join(this.#folder, name))
+      .filter((folder) => existsSync(join(folder, manifestName)));
+    for (let atMs = nowMs; ; atMs += 1_000) {
+      const folder = this.nextFolder(atMs);
+      try {
+        await mkdir(folder);
+        return folder;
+      } catch (error) {
+        if (errnoOf(error) !== 'EEXIST') throw error;
+      }
     }
   }
 
@@ -83,7 +102,9 @@ export class BackupSeries {
       if (reason === undefined) sameClusterFolders.push(folder);
       else retained.push({ folder, reason });
     }
-    const removed = sameClusterFolders.slice(keepCount - 1);
+    const removed = sameClusterFolders
+      .slice(keepCount - 1)
+      .filter((folder) => this.#earlierFolders?.includes(folder) !== false);
     for (const folder of removed) {
       // Remove the manifest first, so that a half-removed backup is not mistaken for a complete one.
       await rm(join(folder, manifestName), { force: true });

@@ -19,6 +19,13 @@ export class CopyFailure extends CommandFailure {
   }
 }
 
+/** A node is copying for another backup. This counts as its fault only once the backup can wait no longer. */
+export class NodeBusy extends CopyFailure {
+  constructor({ name }: InspectedNode) {
+    super(`${name} is busy with another backup.`, [[name, 'failed']]);
+  }
+}
+
 /** The backup would lack acknowledged writes, because too many nodes are missing from it or are being rebuilt. */
 export class TooFewCopies extends CommandFailure {}
 

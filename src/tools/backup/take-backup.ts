@@ -15,7 +15,6 @@ import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
 import { requestNode } from '../../program/api-client/node-client.ts';
-import { tryCallRoute } from '../../program/api-client/typed-request.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { describeCause } from '../../program/system-error.ts';
 import { AuthFailure, formatErrorReply } from '../../program/api-client/reply-fields.ts';
@@ -37,12 +36,13 @@ import { ConsistentCutCoordinator } from './consistent-cut-coordinator.ts';
 import {
   combineFailures,
   CopyFailure,
+  NodeBusy,
   PermanentFailure,
-  toCopyFailure,
   TooFewCopies,
   type CopyFault,
 } from './copy-failure.ts';
 import { removeInterruptedBackup } from './interrupted-backup.ts';
+import { startCopies, waitForTurn } from './start-copies.ts';
 import { RetryingClient } from '../retrying-client.ts';
 
 const removalTimeoutMs = 60_000;
@@ -66,18 +66,21 @@ export interface TakeBackupOptions {
   readonly mustBeComplete?: boolean;
   /** How long a node may be silent while it makes its copy; a minute by default. */
   readonly silenceTimeoutMs?: number;
+  /** Until when to wait for other backups, by `performance.now()`. By default, a busy node fails the backup. */
+  readonly waitUntilMs?: number;
+  readonly onWait?: (reason: string) => void;
   readonly onNode: (node: NodeBackup, linkedCount: number) => void;
 }
 
 /** Takes a backup. On failure, removes the partial backup and throws a `CommandFailure`: a `CopyFailure` if nodes are at fault. */
 export async function takeBackup(options: TakeBackupOptions): Promise<BackupResult> {
-  const { folder, nodes } = options;
+  const { folder } = options;
   const startedAt = new Date().toISOString();
   await reserveFolder(folder);
   let releaseLock: ReleaseLock | undefined;
   try {
     releaseLock = await lockDirectory(folder);
-    return await withCopies(nodes, options, async (copies) => {
+    return await withCopiesInTurn(options, async (copies) => {
       const { record, replicas, missing, rebuilding, isComplete } = judgeCopies(copies, options);
       const results = await Promise.allSettled(copies.map((copy) => collectFiles(copy, options)));
       throwIfAnyRejected(results);
@@ -108,27 +111,34 @@ interface NodeCopy {
   readonly copy: JobReport<'backup'>;
 }
 
+/** Repeats `withCopies` for as long as it must give way to other backups. */
+async function withCopiesInTurn(
+  options: TakeBackupOptions,
+  use: (copies: readonly NodeCopy[]) => Promise<BackupResult>,
+): Promise<BackupResult> {
+  const { nodes, waitUntilMs = 0, onWait } = options;
+  for (;;) {
+    try {
+      return await withCopies(nodes, { ...options, mayWait: performance.now() < waitUntilMs }, use);
+    } catch (error) {
+      if (!(error instanceof NodeBusy)) throw error;
+      onWait?.(error.message);
+      await waitForTurn(nodes, waitUntilMs);
+    }
+  }
+}
+
 /**
  * Requests a copy from each node, makes all copies end at the same moment (consistent-cut-coordinator.ts), and passes them to `use`. The
- * nodes then remove their copies.
+ * nodes then remove their copies. Throws `NodeBusy` only with `mayWait`.
  */
 async function withCopies(
   nodes: readonly InspectedNode[],
-  { silenceTimeoutMs }: TakeBackupOptions,
+  { silenceTimeoutMs, mayWait }: TakeBackupOptions & { readonly mayWait: boolean },
   use: (copies: readonly NodeCopy[]) => Promise<BackupResult>,
 ): Promise<BackupResult> {
   const isCoordinated = nodes.length > 1;
-  const startResults = await Promise.allSettled(
-    nodes.map(async (node) => {
-      const outcome = await tryCallRoute(
-        node.address,
-        'POST /debug/backup',
-        isCoordinated ? { query: { moment: 'common' } } : {},
-      );
-      if (outcome.kind !== 'ok') throw toCopyFailure(node, outcome);
-      return { node, jobNumber: outcome.value.number };
-    }),
-  );
+  const startResults = await startCopies(nodes, { isCoordinated, mayWait });
   const jobs = fulfilledValues(startResults);
   using coordinator = new ConsistentCutCoordinator(isCoordinated ? jobs.map(({ node }) => node) : []);
   let isAnyCopyFinished = false;
@@ -151,6 +161,10 @@ async function withCopies(
   const copyResults = await copiesFinished;
   let copies = fulfilledValues(copyResults);
   try {
+    const busy = rejectionReasons([...startResults, ...copyResults]).find(
+      (error) => error instanceof NodeBusy,
+    );
+    if (mayWait && busy !== undefined) throw busy;
     throwIfAnyRejected([...startResults, ...copyResults, cutResult]);
     if (cutResult.status === 'fulfilled' && !cutResult.value) {
       throw new CommandFailure(
@@ -233,10 +247,12 @@ function fulfilledValues<Value>(results: readonly PromiseSettledResult<Value>[])
   return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
 }
 
+function rejectionReasons(results: readonly PromiseSettledResult<unknown>[]): readonly unknown[] {
+  return results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+}
+
 function throwIfAnyRejected(results: readonly PromiseSettledResult<unknown>[]): void {
-  const errors = results.flatMap((result): unknown[] =>
-    result.status === 'rejected' ? [result.reason] : [],
-  );
+  const errors = rejectionReasons(results);
   if (errors.length > 0) throw combineFailures(errors);
 }
 
