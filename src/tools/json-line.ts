@@ -13,7 +13,7 @@
 
 import { StoreError } from '../core/errors.ts';
 import { wallMsMax } from '../core/clock/hybrid-logical-clock.ts';
-import { formatDot } from '../core/record/dot.ts';
+import { formatDot, type Dot } from '../core/record/dot.ts';
 import { parseEntityTags } from '../frontends/http/kv/entity-tag.ts';
 import { decodeBase64, toKeyFields, parseKeyFields } from '../frontends/values/json-key.ts';
 import {
@@ -60,28 +60,13 @@ export function formatLine(entry: KeyVersion & { readonly value: Uint8Array }): 
 /** Parses a line. Throws a `StoreError`, such as `BAD_REQUEST`, that says what is wrong with the line. */
 export function parseLine(line: Uint8Array): KeyVersion {
   const fields = parseFields(line);
-  const getString = (name: string): string | undefined => {
-    const value = fields.get(name);
-    if (value === undefined || typeof value === 'string') return value;
-    throw invalidEntry(
-      `${name} must be a string${name === 'value' ? '; to store JSON, encode it as a string' : ''}`,
-    );
-  };
-  const [keyText, keyBase64] = [getString('key'), getString('key_base64')];
-  const key = parseKeyFields({
-    ...(keyText === undefined ? {} : { key: keyText }),
-    ...(keyBase64 === undefined ? {} : { key_base64: keyBase64 }),
-  });
-  const versionText = getString('version');
-  const [dot, ...others] = parseEntityTags(versionText ?? '') ?? [];
-  if (versionText !== undefined && (dot === undefined || others.length > 0))
-    throw invalidEntry('version must be a single version id (ETag)');
+  const { key, dot } = parseIdentity(fields);
   const version = dot && formatDot(dot);
   const firstIndex = fields.get('first') ?? 0;
   if (typeof firstIndex !== 'number' || !Number.isSafeInteger(firstIndex) || firstIndex < 0)
     throw invalidEntry('first must be the number of preceding elements');
   const content = {
-    ...parseContent(fields, getString),
+    ...parseContent(fields),
     expiresAtMs: parseExpiry(fields.get('expires_at_ms'), 'expires_at_ms'),
   };
   const lastFieldExpiryMs = parseExpiry(fields.get('last_field_expires_at_ms'), 'last_field_expires_at_ms');
@@ -91,6 +76,39 @@ export function parseLine(line: Uint8Array): KeyVersion {
     version,
     firstIndex,
   };
+}
+
+export interface KeyAndVersion {
+  readonly key: Uint8Array;
+  readonly dot: Dot | undefined;
+}
+
+/** Like `parseLine`, but the line needs no value. */
+export function parseKeyAndVersion(line: Uint8Array): KeyAndVersion {
+  // The filter `{key, key_base64, version}` of jq sets the unused field to null. A null version stays an error.
+  const fields = [...parseFields(line)].filter(([name, value]) => value !== null || name === 'version');
+  return parseIdentity(new Map(fields));
+}
+
+function parseIdentity(fields: ReadonlyMap<string, unknown>): KeyAndVersion {
+  const [keyText, keyBase64] = [getString(fields, 'key'), getString(fields, 'key_base64')];
+  const key = parseKeyFields({
+    ...(keyText === undefined ? {} : { key: keyText }),
+    ...(keyBase64 === undefined ? {} : { key_base64: keyBase64 }),
+  });
+  const versionText = getString(fields, 'version');
+  const [dot, ...others] = parseEntityTags(versionText ?? '') ?? [];
+  if (versionText !== undefined && (dot === undefined || others.length > 0))
+    throw invalidEntry('version must be a single version id (ETag)');
+  return { key, dot };
+}
+
+function getString(fields: ReadonlyMap<string, unknown>, name: string): string | undefined {
+  const value = fields.get(name);
+  if (value === undefined || typeof value === 'string') return value;
+  throw invalidEntry(
+    `${name} must be a string${name === 'value' ? '; to store JSON, encode it as a string' : ''}`,
+  );
 }
 
 /**
@@ -104,10 +122,10 @@ function parseExpiry(value: unknown, name: string): number {
   throw invalidEntry(`${name} must be milliseconds since 1970`);
 }
 
-function parseContent(
-  fields: ReadonlyMap<string, unknown>,
-  getString: (name: string) => string | undefined,
-): { readonly value: Uint8Array; readonly contentType: string } {
+function parseContent(fields: ReadonlyMap<string, unknown>): {
+  readonly value: Uint8Array;
+  readonly contentType: string;
+} {
   const presentFields = ['value', 'value_base64', ...Object.keys(kindByField)].filter((name) =>
     fields.has(name),
   );
@@ -120,12 +138,13 @@ function parseContent(
   const expiries = fields.get('field_expires_at_ms') ?? undefined;
   if (expiries !== undefined && name !== 'hash')
     throw invalidEntry('field_expires_at_ms is only valid for a hash');
-  const contentType = getString('content_type') ?? '';
+  const contentType = getString(fields, 'content_type') ?? '';
   // The content type must be a valid HTTP header value.
   if (!/^[ -~]*$/.test(contentType)) throw invalidEntry('content_type must be printable ASCII');
-  if (name === 'value_base64') return { value: decodeBase64(getString(name) ?? '', name), contentType };
+  if (name === 'value_base64')
+    return { value: decodeBase64(getString(fields, name) ?? '', name), contentType };
   if (name === 'value') {
-    const value = getString(name) ?? '';
+    const value = getString(fields, name) ?? '';
     if (value.isWellFormed()) return { value: Buffer.from(value), contentType };
     throw invalidEntry('value contains an unpaired surrogate; use value_base64');
   }

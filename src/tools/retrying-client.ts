@@ -1,10 +1,12 @@
 /**
  * An HTTP client for bulk requests to one node. It retries a request if the node is busy, is restarting or has no quorum, so every request
- * must be idempotent.
+ * must be idempotent, or be sent with `isAtMostOnce`.
  */
 
 import type { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+
+import * as z from 'zod';
 
 import {
   createKeepAliveAgent,
@@ -14,7 +16,7 @@ import {
 } from '../program/api-client/node-client.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { throwIfAuthFailed, formatErrorReply } from '../program/api-client/reply-fields.ts';
+import { throwIfAuthFailed, formatErrorReply, parseReply } from '../program/api-client/reply-fields.ts';
 
 const requestTimeoutMs = 30_000;
 const backoffMsMin = 100;
@@ -22,6 +24,7 @@ const backoffMsMax = 2_000;
 const retryTimeoutMsDefault = 60_000;
 /** The server errors that say "not supported", for example at this compatibility level. */
 const permanentStatuses = new Set([501, 505]);
+const notAppliedSchema = z.object({ outcome: z.literal('not-applied') });
 
 /** Maximum requests in flight. It is high enough for writes to share fsyncs, and low enough to leave capacity for other clients. */
 const concurrencyMax = 128;
@@ -42,6 +45,8 @@ export interface RetryOptions {
   readonly failsFast?: boolean;
   /** Set if a 401 may concern only this request: an anonymous client gets that status instead of 403. */
   readonly mayNeedLogin?: boolean;
+  /** Set to throw `KeyRefusedError` instead of resending a write that may have taken effect. The request must accept JSON. */
+  readonly isAtMostOnce?: boolean;
 }
 
 export class RetryingClient implements Disposable {
@@ -61,7 +66,12 @@ export class RetryingClient implements Disposable {
    */
   async send(
     request: Omit<NodeRequest, 'timeoutMs' | 'agent'>,
-    { retryTimeoutMs = this.#retryTimeoutMs, failsFast = false, mayNeedLogin = false }: RetryOptions = {},
+    {
+      retryTimeoutMs = this.#retryTimeoutMs,
+      failsFast = false,
+      mayNeedLogin = false,
+      isAtMostOnce = false,
+    }: RetryOptions = {},
   ): Promise<HttpReply> {
     const deadlineMs = performance.now() + retryTimeoutMs;
     for (let backoffMs = backoffMsMin; ; backoffMs = Math.min(2 * backoffMs, backoffMsMax)) {
@@ -77,6 +87,10 @@ export class RetryingClient implements Disposable {
         return reply;
       if (reply.kind === 'unreachable' && reply.isUntrusted === true)
         throw new CommandFailure(`${formatAddress(this.#address)}: ${reply.message}`);
+      if (isAtMostOnce && mayHaveTakenEffect(reply))
+        throw new KeyRefusedError(
+          `it is unknown whether the key was written: ${this.#describeFailure(reply)}`,
+        );
       if (failsFast) throw new CommandFailure(this.#describeFailure(reply));
       if (performance.now() + backoffMs > deadlineMs) {
         const isKeySpecific = reply.kind === 'answered' && (await this.#isReady());
@@ -101,6 +115,12 @@ export class RetryingClient implements Disposable {
     if (reply.kind !== 'answered') return `${addressText} is not responding: ${reply.message}`;
     return `${addressText}: ${formatErrorReply(reply.status, reply.body)}`;
   }
+}
+
+function mayHaveTakenEffect(reply: NodeReply): boolean {
+  return reply.kind === 'answered'
+    ? parseReply(reply.body, notAppliedSchema) === undefined
+    : reply.kind === 'unanswered';
 }
 
 /** Calls `work` for each item, with limited concurrency. After a failure, no more calls are started. */

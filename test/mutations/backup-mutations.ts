@@ -8,6 +8,46 @@ const restoreTests = ['src/tools/backup/restore-folders.test.ts'];
 
 export const backupMutations: readonly Mutation[] = [
   {
+    name: 'listed-key-needs-its-version',
+    guarantee: 'a key that has changed since the export is not restored',
+    file: 'src/tools/backup/restore-if-unchanged.ts',
+    find: '!versions.some((listed) => hasVersion(current, listed))',
+    replace: 'false',
+    tests: ['src/tools/backup/restore-if-unchanged.test.ts'],
+  },
+  {
+    name: 'listed-key-is-compared-and-set',
+    guarantee: 'a write just before the restore of a listed key is kept',
+    file: 'src/tools/backup/restore-if-unchanged.ts',
+    find: '...condition,',
+    replace: '',
+    tests: ['src/tools/backup/restore-if-unchanged.test.ts'],
+  },
+  {
+    name: 'listed-key-is-sent-once',
+    guarantee: 'a lost reply does not make a restore revive a deleted key',
+    file: 'src/tools/backup/restore-if-unchanged.ts',
+    find: 'isAtMostOnce: true',
+    replace: 'isAtMostOnce: false',
+    tests: ['src/tools/backup/restore-if-unchanged.test.ts'],
+  },
+  {
+    name: 'backup-waits-for-another',
+    guarantee: 'a backup does not blame a node that is copying for another backup',
+    file: 'src/tools/backup/take-backup.ts',
+    find: 'if (mayWait && busy !== undefined) throw busy;',
+    replace: '',
+    tests: ['src/tools/backup/start-copies.test.ts'],
+  },
+  {
+    name: 'concurrent-backups-keep-each-other',
+    guarantee: 'concurrent backups do not prune each other',
+    file: 'src/tools/backup/backup-series.ts',
+    find: 'this.#earlierFolders?.includes(folder) !== false',
+    replace: 'true',
+    tests: ['src/tools/backup/backup-series.test.ts'],
+  },
+  {
     name: 'backup-is-complete-or-fails',
     guarantee: 'a backup of the cluster that could lack an acknowledged write fails',
     file: 'src/tools/backup/take-backup.ts',

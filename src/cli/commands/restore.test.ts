@@ -198,3 +198,14 @@ for (const ids of [
     assert.match((await restore('n1-2')).stderr, /already contains data/);
   });
 }
+
+test('--keys-from excludes the other selections, and leaves a key whose value has expired in the backup [slow]', async (t) => {
+  const { restore, records } = await setUp(t);
+  const list = join(await temporaryFolder(t), 'list.jsonl');
+  await writeFile(list, '{"key":"expired"}');
+  for (const words of [[], ['--merge', '--overwrite'], ['--merge', '--prefix', 'cart/']])
+    assert.match((await restore('--keys-from', list, ...words)).stderr, /--keys-from requires --merge/);
+  const { code, stdout } = await restore('--merge', '--keys-from', list);
+  assert.match(stdout, /^ {2}"expired": the backup's value has expired$/m);
+  assert.deepEqual([code, records.has('expired')], [1, false]);
+});

@@ -3,6 +3,7 @@
  * to a running cluster instead.
  */
 
+import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 
 import { InvalidArgumentError } from 'commander';
@@ -23,6 +24,7 @@ import {
   type BackupManifest,
 } from '../../tools/backup/backup-manifest.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { KeyList } from '../../tools/backup/key-list.ts';
 import { KeySelection } from '../../tools/backup/key-selection.ts';
 import { mergeBackup, type MergeBackupResult } from '../../tools/backup/merge-backup.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
@@ -39,6 +41,7 @@ interface RestoreOptions extends ClientOptions {
   readonly overwrite?: boolean;
   readonly key?: readonly string[];
   readonly prefix?: readonly string[];
+  readonly keysFrom?: string;
   readonly dryRun?: boolean;
   readonly json?: boolean;
   readonly partial?: boolean;
@@ -75,6 +78,11 @@ export const restoreCommand = withExamples(
     .option('--key <key>', 'with --merge: only this key; can be repeated', collectSelector)
     .option('--prefix <text>', 'with --merge: only keys with this prefix; can be repeated', collectSelector)
     .option(
+      '--keys-from <file>',
+      'with --merge: replace the keys in these lines of an export, unless they have changed since',
+      parseListPath,
+    )
+    .option(
       '--dry-run',
       'with --merge: write nothing, and show which keys would be created, replaced or left',
     )
@@ -93,6 +101,7 @@ export const restoreCommand = withExamples(
     ['restore /backups/monday n2 --to /var/lib/mini-dynamo --whole-cluster', 'on each machine'],
     ['restore /backups/monday --merge --addr 10.0.0.7:9001', 'a running cluster'],
     ['restore /backups/monday --merge --overwrite --key cart/7 --dry-run', 'preview the recovery of one key'],
+    ['restore /backups/monday --merge --keys-from damaged.jsonl', 'undo a bad deploy'],
   ],
 );
 
@@ -102,10 +111,23 @@ function collectSelector(text: string, previous: readonly string[] = []): readon
   return [...previous, text];
 }
 
+function parseListPath(path: string, previous: string | undefined): string {
+  if (path === '') throw new InvalidArgumentError('It must not be empty.');
+  if (previous !== undefined) throw new InvalidArgumentError('It cannot be repeated: join the files.');
+  return path;
+}
+
 async function restore(path: string, ids: readonly string[], options: RestoreOptions): Promise<void> {
   const isMerge = options.merge === true;
   if (!isMerge && (options.key ?? options.prefix ?? options.dryRun) !== undefined)
     throw new UsageFailure('--key, --prefix and --dry-run require --merge.');
+  if (
+    options.keysFrom !== undefined &&
+    (!isMerge || (options.key ?? options.prefix ?? options.overwrite) !== undefined)
+  )
+    throw new UsageFailure(
+      '--keys-from requires --merge, and cannot be combined with --key, --prefix or --overwrite.',
+    );
   const folder = resolve(path);
   const manifest = await readManifest(folder);
   if (isMerge && (ids.length > 0 || options.to !== undefined || options.replace === true)) {
@@ -131,9 +153,9 @@ async function merge(
     throw new CommandFailure(`${warning} Add --partial to restore it anyway.`);
   }
   if (warning !== undefined) printDiagnostic(warning);
+  const selection = await readSelection(options);
   using client = new RetryingClient(await chooseTarget(options));
   const { from: firstPartition, overwrite: shouldOverwrite = false, dryRun: isDryRun = false } = options;
-  const selection = new KeySelection({ keys: options.key, prefixes: options.prefix });
   const result = await mergeBackup({
     folder,
     manifest,
@@ -145,19 +167,41 @@ async function merge(
     isDryRun,
   });
   const { report, refused } = result;
-  printLine(options.json === true ? formatMergeJson(result, { isDryRun }) : report.format({ isDryRun }));
+  printLine(
+    options.json === true
+      ? formatMergeJson(result, { isDryRun, hasList: selection instanceof KeyList })
+      : report.format({ isDryRun }),
+  );
   refused.lines.forEach(printDiagnostic);
   throwIfUnfinished(result);
+  if (selection instanceof KeyList) {
+    const count = refused.count + report.damagedCount;
+    if (count > 0) throw new CommandFailure(`${count} of the listed keys may still be damaged.`);
+    return;
+  }
   if (refused.count > 0)
     throw new CommandFailure(`${refused.count} keys ${isDryRun ? 'could not be read' : 'were not written'}.`);
   // A resumed merge has not seen the earlier partitions.
   const unmatched = firstPartition === 0 ? selection.listUnmatched() : [];
-  if (unmatched.length > 0) throw new CommandFailure(`The backup has no value for ${unmatched.join(', ')}.`);
+  if (unmatched.length === 0) return;
+  const suggestions = selection.listSuggestions();
+  const hint =
+    suggestions.length === 0
+      ? ''
+      : `\nKeys outside database 0 have a prefix. Try ${suggestions.join(' or ')}.`;
+  throw new CommandFailure(`The backup has no value for ${unmatched.join(', ')}.${hint}`);
+}
+
+async function readSelection({ key, prefix, keysFrom }: RestoreOptions): Promise<KeySelection | KeyList> {
+  if (keysFrom === undefined) return new KeySelection({ keys: key, prefixes: prefix });
+  return await (keysFrom === '-'
+    ? KeyList.read(process.stdin, 'Standard input')
+    : KeyList.read(createReadStream(keysFrom), keysFrom));
 }
 
 function formatMergeJson(
   { report, refused, next }: MergeBackupResult,
-  { isDryRun }: { readonly isDryRun: boolean },
+  { isDryRun, hasList }: { readonly isDryRun: boolean; readonly hasList: boolean },
 ): string {
   const { created, replaced, deleted, left, newer, deletedLater, expired, unreadable } = report;
   const tallies = {
@@ -169,6 +213,7 @@ function formatMergeJson(
     deleted_later: deletedLater,
     expired,
     unreadable,
+    ...(hasList && { left_keys: report.leftKeys }),
   };
   const fields = { dry_run: isDryRun, ...tallies, refused: refused.count, resume_from: next ?? null };
   return JSON.stringify(fields, undefined, 2);

@@ -124,7 +124,7 @@ function findHashTag({ source, keyStart, keyLength }: KeyBytes): Uint8Array | un
 }
 
 /** Length of a database prefix such as `@db1/`; 0 for a key of database 0. */
-function databasePrefixLength({ source, keyStart, keyLength }: KeyBytes): number {
+export function databasePrefixLength({ source, keyStart, keyLength }: KeyBytes): number {
   if (source[keyStart] !== atSign) return 0;
   const text = String.fromCharCode(
     ...source.subarray(keyStart, keyStart + Math.min(keyLength, dbPrefixBytesMax)),

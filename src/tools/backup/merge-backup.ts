@@ -13,8 +13,10 @@ import type { KeyContent } from '../../replica/groups/group-contents.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { verifyFiles, type BackupManifest } from './backup-manifest.ts';
 import { openBackup, readCollectionParts } from './backup-folders.ts';
+import { KeyList } from './key-list.ts';
 import { KeySelection } from './key-selection.ts';
 import { MergeReport } from './merge-report.ts';
+import { restoreIfUnchanged } from './restore-if-unchanged.ts';
 import { predictOutcome, readStoredState, ReportReader } from './stored-state.ts';
 import { isEqualInCluster, type ValuePart } from '../denied-admin-key.ts';
 import type { LongTask } from '../long-task.ts';
@@ -42,8 +44,8 @@ export interface MergeBackupOptions {
   readonly firstPartition: number;
   /** Whether values from the backup overwrite newer values in the cluster. */
   readonly overwrite: boolean;
-  /** The keys to merge; all by default. */
-  readonly selection?: KeySelection;
+  /** The keys to merge; all by default. Those of a `KeyList` are written by compare-and-set, and taken from the list. */
+  readonly selection?: KeySelection | KeyList;
   /** Whether to only read the cluster, and report what a merge would do. */
   readonly isDryRun?: boolean;
 }
@@ -74,13 +76,21 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
   const { groups = [], wholeGroups: migratedGroups = [], siblings = [] } = manifest.record.settings ?? {};
   const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
   const isMigrating = groups.some((name) => !migratedGroups.includes(name));
+  const writeListedKey = async (list: KeyList, content: KeyContent): Promise<void> => {
+    const entry = content.version.tombstone ? undefined : list.take(content.key);
+    if (entry === undefined) return;
+    const outcome = await restoreIfUnchanged(client, content, { versions: entry.versions, isDryRun });
+    counts[outcome === 'created' || outcome === 'replaced' ? 'written' : 'newer']++;
+    report.addListed(content.key, outcome);
+  };
   const writeKey = async (content: KeyContent): Promise<void> => {
     const { key } = content;
     const { tombstone, contentType } = content.version;
-    if (!tombstone) selection.markFound(key);
-    // With `overwrite`, skip tombstones: an unconditional delete would remove values written after the backup.
-    if (tombstone && overwrite) return;
     try {
+      if (selection instanceof KeyList) return await writeListedKey(selection, content);
+      if (!tombstone) selection.markFound(key);
+      // With `overwrite`, skip tombstones: an unconditional delete would remove values written after the backup.
+      if (tombstone && overwrite) return;
       // If a key keeps siblings, its tombstone is written as a value, because the tombstone contains the causal
       // context.
       const isDelete = tombstone && contentType !== siblingsContentType;
@@ -102,9 +112,11 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
     try {
       const group = record.tombstone ? undefined : groupKeys.groupOf(record);
       const isGroup = isGroupRecord(record);
+      if (!isGroup && !record.tombstone) selection.noteDatabase(record.key);
       if (!isGroup && !selection.has(record.key)) return;
       if (group !== undefined && !isGroup && (await records.isSupersededInGroup(group, record))) return;
       for await (const content of records.listKeys(record)) {
+        if (isGroup) selection.noteDatabase(content.key);
         if (!selection.has(content.key)) continue;
         const isDeleted = isGroup && isMigrating && (await records.hasPendingDelete(record, content.key));
         if (!isDeleted) await writeKey(content);
@@ -127,6 +139,9 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
       );
       if (task.isInterrupted && next < partitionCount) return { counts, report, refused, next };
     }
+    // A resumed merge has not seen the earlier partitions.
+    const absent = selection instanceof KeyList && firstPartition === 0 ? selection.remaining : [];
+    for (const { key, suggestion } of absent) report.addListed(key, 'not_in_backup', suggestion);
     return { counts, report, refused, next: undefined };
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error;

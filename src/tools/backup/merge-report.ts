@@ -7,6 +7,32 @@ import type { StoredState } from './stored-state.ts';
 
 const examplesMax = 5;
 
+/** Why a key of `--keys-from` is left. A key that a client has written or deleted needs no repair, unless the next export lists it again. */
+const leftReasons = {
+  changed: { staysDamaged: false, text: 'changed since the export' },
+  deleted: { staysDamaged: false, text: 'deleted, expired or evicted since the export' },
+  exists: { staysDamaged: false, text: 'it exists, and its line has no version' },
+  not_in_backup: { staysDamaged: true, text: 'the backup has no value for it' },
+  same_in_backup: { staysDamaged: true, text: 'the backup has the listed version too; use an older backup' },
+  expired: { staysDamaged: true, text: "the backup's value has expired" },
+  siblings: {
+    staysDamaged: true,
+    text: 'keys with siblings have no compare-and-set; write it with its causal context',
+  },
+  too_large: {
+    staysDamaged: true,
+    text: 'too large for one compare-and-set; stop its writers, and use --overwrite --key',
+  },
+} as const;
+
+export type ListedKeyOutcome = 'created' | 'replaced' | keyof typeof leftReasons;
+
+interface LeftKey {
+  readonly key: string;
+  readonly reason: keyof typeof leftReasons;
+  readonly suggestion: string | undefined;
+}
+
 interface KeyTally {
   count: number;
   readonly examples: string[];
@@ -27,6 +53,8 @@ export class MergeReport {
   readonly expired = createTally();
   /** Keys that count as replaced, although the cluster could not read them before the write. */
   readonly unreadable = createTally();
+  /** All keys of `--keys-from` that are left. */
+  readonly leftKeys: LeftKey[] = [];
   readonly #overwrite: boolean;
 
   constructor({ overwrite }: { readonly overwrite: boolean }) {
@@ -38,10 +66,19 @@ export class MergeReport {
     key: Uint8Array,
     write: { readonly outcome: ImportOutcome; readonly stored: StoredState; readonly isDelete: boolean },
   ): void {
-    for (const tally of this.#classify(write)) {
-      tally.count++;
-      if (tally.examples.length < examplesMax) tally.examples.push(toPropertyName(key));
-    }
+    for (const tally of this.#classify(write)) addToTally(tally, key);
+  }
+
+  /** Counts a key of `--keys-from`. `suggestion` is the name that the operator may have meant. */
+  addListed(key: Uint8Array, outcome: ListedKeyOutcome, suggestion?: string): void {
+    if (outcome === 'created' || outcome === 'replaced') return addToTally(this[outcome], key);
+    addToTally(this.left, key);
+    this.leftKeys.push({ key: toPropertyName(key), reason: outcome, suggestion });
+  }
+
+  /** The number of listed keys that this backup cannot repair. */
+  get damagedCount(): number {
+    return this.leftKeys.filter(({ reason }) => leftReasons[reason].staysDamaged).length;
   }
 
   #classify({ outcome, stored, isDelete }: Parameters<MergeReport['add']>[1]): readonly KeyTally[] {
@@ -77,6 +114,7 @@ export class MergeReport {
       ...detail(unreadable, 'that the cluster could not read before'),
       ...(deleted.count === 0 ? [] : [effect(deleted, 'deleted, as in the backup')]),
       effect(left, 'left'),
+      ...this.leftKeys.map(formatLeftKey).toSorted(),
       ...(this.#overwrite ? [] : newerLines),
       ...detail(deletedLater, 'deleted after the backup'),
       ...detail(expired, 'expired'),
@@ -99,6 +137,16 @@ export class MergeReport {
 
 function createTally(): KeyTally {
   return { count: 0, examples: [] };
+}
+
+function addToTally(tally: KeyTally, key: Uint8Array): void {
+  tally.count++;
+  if (tally.examples.length < examplesMax) tally.examples.push(toPropertyName(key));
+}
+
+function formatLeftKey({ key, reason, suggestion }: LeftKey): string {
+  const hint = suggestion === undefined ? '' : `; did you mean ${JSON.stringify(suggestion)}?`;
+  return escapeControls(`  ${JSON.stringify(key)}: ${leftReasons[reason].text}${hint}`);
 }
 
 function countKeys({ count }: KeyTally): string {
