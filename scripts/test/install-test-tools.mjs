@@ -45,6 +45,7 @@ const packages = {
     openssl: () => hasProgram('openssl'),
     zsh: () => hasProgram('zsh'),
     fish: () => hasProgram('fish'),
+    jq: () => hasProgram('jq'),
     curl: () => hasProgram('curl'),
     'util-linux': () => ['nsenter', 'prlimit', 'setpriv', 'unshare'].every(hasProgram),
     passwd: () => hasProgram('useradd'),
@@ -75,9 +76,14 @@ const servers = {
     promtool: ['promtool', 'prometheus'],
   }),
 };
-/** Maps each program that Debian lacks to its conda-forge package. These programs need no conda libraries. */
+/** Maps each program that Debian lacks, or has only in an old version, to its conda-forge package. These programs need no conda libraries. */
 const condaPrograms = {
-  ...(!isForBench && { helm: 'kubernetes-helm', actionlint: 'actionlint' }),
+  ...(!isForBench && {
+    helm: 'kubernetes-helm',
+    actionlint: 'actionlint',
+    restic: 'restic',
+    rclone: 'rclone',
+  }),
   ...(isForNightly && { 'kube-apiserver': 'kubernetes-server' }),
 };
 const pinnedRedis = 'redis-server=7.4.7';
