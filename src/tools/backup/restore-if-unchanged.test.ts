@@ -6,6 +6,10 @@ import { test } from 'node:test';
 
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
+import { crc32 } from '../../core/bytes/crc32.ts';
+import { nextHistory } from '../../core/record/history.ts';
+import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { RetryingClient } from '../retrying-client.ts';
 import { restoreIfUnchanged } from './restore-if-unchanged.ts';
 
@@ -14,6 +18,12 @@ const content = { key, version, originalVersion: version.dot, pages: undefined }
 const damaged = createRecord({ key: 'cart', value: 'bad', wallMs: 2_000 });
 const written = createRecord({ key: 'cart', value: 'later', wallMs: 3_000 });
 const deleted = createRecord({ key: 'cart', tombstone: true, wallMs: 3_000 });
+const ballot = { wallMs: 4_000, counter: 0, actor: 'z.test' };
+const rewritten = encodeRecord(
+  { key, dot: ballot, value: damaged.version.value, history: nextHistory(damaged, true) },
+  crc32,
+  murmur3,
+);
 const tied = createRecord({ key: 'cart', value: 'later', wallMs: 2_000, actor: 'z.test' });
 
 for (const [step, method] of Object.entries({ read: 'HEAD', write: 'POST' })) {
@@ -21,6 +31,7 @@ for (const [step, method] of Object.entries({ read: 'HEAD', write: 'POST' })) {
     const { port, node } = await startHarness(t);
     for (const [listed, later, outcome, value] of [
       [damaged, damaged, 'replaced', 'good'],
+      [damaged, rewritten, 'replaced', 'good'],
       [damaged, written, 'changed', 'later'],
       [damaged, tied, 'changed', 'later'],
       [damaged, deleted, 'deleted', undefined],
