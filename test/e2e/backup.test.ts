@@ -266,7 +266,7 @@ test('a backup that is corrupt or incomplete is refused with the reason', async 
   );
 });
 
-test('a backup is repeated while a node is busy with another one, and --keep removes old ones only after a success', async () => {
+test('a backup waits while a node is busy with another one, and --keep removes old ones only after a success', async () => {
   const folder = join(other.folder, 'series');
   const backups = async (): Promise<readonly string[]> =>
     (await readdir(folder)).filter((name) => name !== 'latest');
@@ -274,8 +274,6 @@ test('a backup is repeated while a node is busy with another one, and --keep rem
   const [old = ''] = await backups();
   const busy = toInspectedNode(other.node('other1').address);
   await callRoute(busy, 'POST /debug/backup', { query: { moment: 'common' } });
-  assert.equal((await command(other, 'backup', folder, '--keep', '1', '--retries', '0')).code, 1);
-  assert.deepEqual(await backups(), [old]);
   const { child, result } = startCommand([
     'backup',
     folder,
@@ -284,13 +282,17 @@ test('a backup is repeated while a node is busy with another one, and --keep rem
     '--config',
     other.local.configPath,
   ]);
-  // Its first line reports the failed attempt.
+  // Its first line reports the wait.
   await once(child.stderr ?? child, 'readable');
   await callRoute(busy, 'POST /debug/backup/moment', { body: { to: 'finish' } });
   const { code, stdout, stderr } = await result;
   assert.equal(code, 0, stderr);
-  assert.match(stderr, /Trying again in 1 s \(retry 1 of 4\)/);
+  assert.match(stderr, /^other1 is busy with another backup\. Waiting/);
   assert.ok(stdout.includes(`${old} was removed.`), stdout);
-  assert.equal((await backups()).length, 1);
+  const kept = await backups();
+  assert.equal(kept.length, 1);
+  await other.kill(...other.ids);
+  assert.equal((await command(other, 'backup', folder, '--keep', '1', '--retries', '0')).code, 1);
+  assert.deepEqual(await backups(), kept);
   assert.ok((await stat(join(folder, 'latest', 'backup.json'))).isFile());
 });
