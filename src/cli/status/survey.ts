@@ -1,9 +1,8 @@
 /**
- * Collects what `status` shows, within a deadline. One sick node must not delay the report on it, so no request waits for another: the
+ * Collects what `status` shows, within a deadline. One sick node must not delay the report on it, so no node waits for another: the
  * listed nodes are queried while the current members are being looked up, and what has not arrived by the deadline is left out.
  */
 
-import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { ClusterNode } from '../../config/cluster-node.ts';
@@ -15,12 +14,12 @@ import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.
 import { HostResolver, type HostResolverOptions } from '../../platform/network/host-resolver.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
-import { checkHealth, checkReadiness, type InspectedNode } from '../../program/api-client/health-check.ts';
-import type { NodeRequest } from '../../program/api-client/node-client.ts';
+import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { fetchSafeToStop } from '../../program/api-client/safe-to-stop.ts';
 import { callRouteOrUndefined, toInspectedNode } from '../../program/api-client/typed-request.ts';
 import type { InspectOptions } from '../options/inspect-command.ts';
 import { listReachableNodes } from '../options/reachable-nodes.ts';
+import { NodeConnections } from './node-connections.ts';
 
 /** The time from the start of the process at which all requests end. The rest of 4 s is for the launcher, and for printing and exiting. */
 const deadlineMs = 3_000;
@@ -45,8 +44,8 @@ export interface Survey {
   readonly isAdmin?: boolean | undefined;
 }
 
-/** Returns the options of a request to `address` that starts now. */
-type Deadline = (address: Address) => Pick<NodeRequest, 'timeoutMs' | 'signal' | 'agent'>;
+/** Returns the connections to `address`, which the first call opens. */
+type Connect = (address: Address) => NodeConnections;
 
 /** Throws `CONFIG_INVALID` if the nodes file is invalid, and `AuthFailure` if a node rejects the credentials. */
 export async function surveyCluster(
@@ -55,28 +54,31 @@ export async function surveyCluster(
 ): Promise<Survey> {
   const file = addr === undefined ? await readNodesFileOrDefault(config, dataDir) : undefined;
   const listed = addr === undefined ? (file?.nodes.map(toInspected) ?? []) : [toInspectedNode(addr)];
-  const endMs = Math.max(deadlineMs, performance.now() + waitMsMin);
-  const controller = new AbortController();
-  const { signal } = controller;
-  setMaxListeners(0, signal);
+  let endMs = deadlineMs;
   // With a look-up for each request, those of one silent name would keep the other names waiting.
   const resolver = new HostResolver({
     clock: new SystemClock(),
     observer: { log: () => undefined },
     ...lookups,
   });
-  const deadline: Deadline = (address) => ({
-    timeoutMs: Math.max(1, Math.round(endMs - performance.now())),
-    signal,
-    agent: resolver.createAgent(address),
-  });
+  const connections = new Map<string, NodeConnections>();
+  const connect: Connect = (address) => {
+    const node = connections.get(formatAddress(address)) ?? new NodeConnections(address, resolver, endMs);
+    connections.set(formatAddress(address), node);
+    return node;
+  };
+  // On a busy machine, setting up TLS is a large part of a slow start.
+  for (const { address } of listed) {
+    endMs = Math.max(endMs, performance.now() + waitMsMin);
+    connect(address);
+  }
   const pages = new Map<string, Promise<MemberPages>>();
   const fetchOnce = ({ address }: InspectedNode): Promise<MemberPages> => {
-    const pending = pages.get(formatAddress(address)) ?? fetchPages(address, deadline);
+    const pending = pages.get(formatAddress(address)) ?? fetchPages(address, connect);
     pages.set(formatAddress(address), pending);
     return pending;
   };
-  const pendingCluster = fetchCluster(listed, deadline);
+  const pendingCluster = fetchCluster(listed, connect);
   const fetchMembers = async (): Promise<Survey['members']> => {
     const reply = await pendingCluster;
     const current = file && reply ? listMembers(reply, file) : listed;
@@ -86,10 +88,10 @@ export async function surveyCluster(
   };
   const fetchIsAdmin = async (): Promise<boolean | undefined> => {
     const source = user === undefined ? undefined : (await pendingCluster)?.source;
-    return source && (await callRouteOrUndefined(source, 'GET /user', deadline(source)))?.admin;
+    return source && (await connect(source).call('GET /user'))?.admin;
   };
   try {
-    const [pendingMembers, pendingTraffic] = [fetchMembers(), fetchDiagnosis(listed, deadline)];
+    const [pendingMembers, pendingTraffic] = [fetchMembers(), fetchDiagnosis(listed, connect)];
     // A listed node may no longer be a member. The failures of those that are reach `pendingMembers`.
     void Promise.allSettled(listed.map(fetchOnce));
     const [members, traffic, isAdmin] = await Promise.all([pendingMembers, pendingTraffic, fetchIsAdmin()]);
@@ -99,11 +101,11 @@ export async function surveyCluster(
     return {
       members,
       cluster: (await pendingCluster)?.page,
-      traffic: traffic ?? (await fetchDiagnosis(unlisted, deadline)),
+      traffic: traffic ?? (await fetchDiagnosis(unlisted, connect)),
       isAdmin,
     };
   } finally {
-    controller.abort();
+    for (const node of connections.values()) node.close();
   }
 }
 
@@ -123,10 +125,10 @@ function listMembers({ page, source }: ClusterReply, file: FileNodes): readonly 
 
 async function fetchCluster(
   listed: readonly InspectedNode[],
-  deadline: Deadline,
+  connect: Connect,
 ): Promise<ClusterReply | undefined> {
   const replies = listed.map(async ({ address }) => {
-    const page = await callRouteOrUndefined(address, 'GET /cluster', deadline(address));
+    const page = await connect(address).call('GET /cluster');
     if (page === undefined) throw new Error(`${formatAddress(address)} did not list the members`);
     return { page, source: address };
   });
@@ -139,22 +141,23 @@ async function fetchCluster(
   return undefined;
 }
 
-async function fetchPages(address: Address, deadline: Deadline) {
-  const limits = deadline(address);
-  const [health, readiness, storage, hints, ring, peers, sync, floor, load, requests, regions, safeToStop] =
+async function fetchPages(address: Address, connect: Connect) {
+  const node = connect(address);
+  const [health, readiness, peers, safeToStop, ring, sync, hints, floor, load, requests, regions, storage] =
     await Promise.all([
-      checkHealth(address, limits),
-      checkReadiness(address, limits),
-      callRouteOrUndefined(address, 'GET /debug/persist', limits),
-      callRouteOrUndefined(address, 'GET /debug/hints', limits),
-      callRouteOrUndefined(address, 'GET /debug/ring', limits),
-      callRouteOrUndefined(address, 'GET /debug/peers', limits),
-      callRouteOrUndefined(address, 'GET /debug/ae', limits),
-      callRouteOrUndefined(address, 'GET /debug/floor', limits),
-      callRouteOrUndefined(address, 'GET /debug/load', limits),
-      callRouteOrUndefined(address, 'GET /debug/requests', { ...limits, query: { of: 'node' } }),
-      callRouteOrUndefined(address, 'GET /cluster/regions', limits),
-      fetchSafeToStop(address, limits),
+      node.health,
+      node.readiness,
+      node.call('GET /debug/peers'),
+      node.send((limits) => fetchSafeToStop(address, limits)),
+      node.call('GET /debug/ring'),
+      node.call('GET /debug/ae'),
+      node.call('GET /debug/hints'),
+      node.call('GET /debug/floor'),
+      node.call('GET /debug/load'),
+      node.call('GET /debug/requests', { query: { of: 'node' } }),
+      node.call('GET /cluster/regions'),
+      // This route comes last, because it may wait for the disk.
+      node.call('GET /debug/persist'),
     ]);
   const pages = { storage, hints, ring, peers, sync, floor, load, requests, regions };
   return {
@@ -172,17 +175,18 @@ async function fetchPages(address: Address, deadline: Deadline) {
 /** Asks a few nodes at a time, until one has a diagnosis. A node of an early release has none. */
 async function fetchDiagnosis(
   members: readonly InspectedNode[],
-  deadline: Deadline,
+  connect: Connect,
 ): Promise<TrafficPage | undefined> {
   const isFirstWorker = ({ name, node = name }: InspectedNode): boolean => node === name;
   const candidates = [...members.filter(isFirstWorker), ...members.filter((each) => !isFirstWorker(each))];
   for (let start = 0; start < candidates.length; start += diagnosingNodeCount) {
     const pages = await Promise.all(
-      candidates.slice(start, start + diagnosingNodeCount).map(({ address }) => {
-        const limits = deadline(address);
-        const query = { wait_ms: String(Math.ceil(reportWaitShare * limits.timeoutMs)), samples: 'none' };
-        return callRouteOrUndefined(address, 'GET /debug/traffic', { ...limits, query });
-      }),
+      candidates.slice(start, start + diagnosingNodeCount).map(({ address }) =>
+        connect(address).send((limits) => {
+          const query = { wait_ms: String(Math.ceil(reportWaitShare * limits.timeoutMs)), samples: 'none' };
+          return callRouteOrUndefined(address, 'GET /debug/traffic', { ...limits, query });
+        }),
+      ),
     );
     const best = chooseDiagnosis(pages.filter((page) => page !== undefined));
     if (best !== undefined) return best;

@@ -76,10 +76,10 @@ export class HostResolver {
     waiters.add(reply);
   };
 
-  /** Creates an agent for HTTP or HTTPS requests to `address` that uses this resolver. It keeps no connection open. */
-  createAgent(address: { readonly host: string; readonly tls?: unknown }): Agent {
+  /** Creates an agent for HTTP or HTTPS requests to `address` that uses this resolver. By default, it keeps no connection open. */
+  createAgent(address: { readonly host: string; readonly tls?: unknown }, { keepAlive = false } = {}): Agent {
     const http = process.getBuiltinModule(address.tls === undefined ? 'node:http' : 'node:https');
-    return new http.Agent({ lookup: this.lookup });
+    return new http.Agent({ lookup: this.lookup, keepAlive });
   }
 
   #findOrAdd(host: string): HostName {
