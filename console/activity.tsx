@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { RecentRequest, ClusterSnapshot } from './cluster-snapshot.ts';
 import { CommandLine } from './command-line.tsx';
+import { escapeName, escapeValue } from './escapes.ts';
 import { toDisplayName } from './key-names.ts';
 import { errorMessage, send } from './api-client.ts';
 import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts';
@@ -176,7 +177,7 @@ function SlowGroups({ snapshot, onOpen }: Pick<ActivityProps, 'snapshot' | 'onOp
             onClick={() => setOpenName(group.name === openName ? undefined : group.name)}
           >
             <span aria-hidden="true">{group.name === openName ? '▾' : '▸'} </span>
-            {group.name}
+            {escapeName(group.name)}
           </button>
           <span class="narrow">{[group.reason, advise(group)].filter(Boolean).join(': ')}</span>
         </code>
@@ -223,8 +224,8 @@ function Requests({
 /** Renders a request. A request that names a key is rendered as a link to that key. */
 function Request({ onOpen, ...request }: RequestRow): JSX.Element {
   const text = (
-    <span class="clamped" title={request.request}>
-      {request.request}
+    <span class="clamped" title={escapeName(request.request)}>
+      {escapeName(request.request)}
     </span>
   );
   if (request.key === undefined && request.key_base64 === undefined) return text;
@@ -271,7 +272,7 @@ function Queues({ queues, progress, onOpen }: QueueScan & Pick<ActivityProps, 'o
           isRowHeader: true,
           cell: ({ name }) => (
             <button type="button" class="plain" onClick={() => onOpen(name)}>
-              {name.replace(/^bull:/, '')}
+              {escapeName(name.replace(/^bull:/, ''))}
             </button>
           ),
         },
@@ -379,8 +380,8 @@ function Messages(): JSX.Element {
         keyOf={({ number }) => String(number)}
         columns={[
           { title: 'When', cell: ({ atMs }) => formatTime(atMs) },
-          { title: 'Channel', cell: (event) => <code>{event.channel}</code> },
-          { title: 'Message', className: 'grow', cell: (event) => <code>{event.message}</code> },
+          { title: 'Channel', cell: (event) => <code>{escapeName(event.channel)}</code> },
+          { title: 'Message', className: 'grow', cell: (event) => <code>{escapeValue(event.message)}</code> },
         ]}
       />
     </>

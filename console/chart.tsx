@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import type { TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import { formatTime } from './format.ts';
-import { toColumns, type SampleField } from './traffic.ts';
+import { readSample, toColumns, type SampleField } from './traffic.ts';
 
 export interface Series {
   readonly field: SampleField;
@@ -68,7 +68,7 @@ export function Chart({
           {title} {pointedMs !== undefined && <span class="faint">{formatTime(pointedMs)}</span>}
         </h3>
         {series.map(({ field, label, colour, isDashed = false }) => {
-          const value = sample?.[field] ?? null;
+          const value = readSample(sample, field);
           return (
             <span key={field}>
               <i style={{ borderTop: `2px ${isDashed ? 'dashed' : 'solid'} var(--${colour})` }} />

@@ -8,6 +8,7 @@ import { isFault } from '../src/frontends/http/console/finding-kinds.ts';
 import { remedies } from '../src/frontends/http/console/remedies.ts';
 import type { Finding, TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import type { Member, RecentRequest, Readiness, ClusterSnapshot } from './cluster-snapshot.ts';
+import { escapeName } from './escapes.ts';
 import { countFailed } from './failure-counts.ts';
 import { toDisplayName } from './key-names.ts';
 import { listFindings, summariseLastMinute } from './traffic.ts';
@@ -95,12 +96,21 @@ export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined 
 }
 
 /** The text of the Failed tab while it lists no request. It must not contradict the alarm. */
-export function describeEmptyFailureList({ cluster, ready, isUnreachable }: ClusterSnapshot): string {
+export function describeEmptyFailureList({
+  cluster,
+  ready,
+  traffic,
+  isUnreachable,
+}: ClusterSnapshot): string {
   if (isUnreachable) return 'This page cannot list failed requests while its node is not responding.';
   const readiness = cluster ?? ready;
   const failureTitle = readiness === undefined ? '' : describeFailing(readiness);
+  const hasClientErrors = traffic?.samples.some((sample) => sample.errors > sample.store_errors) === true;
+  const note = hasClientErrors
+    ? ' Client errors, such as an unknown command or a wrong password, are not listed.'
+    : '';
   return failureTitle === ''
-    ? 'No request failed in the last 10 minutes.'
+    ? `No request failed in the last 10 minutes.${note}`
     : `${failureTitle}, but this page cannot list the requests that clients send to unreachable nodes.`;
 }
 
@@ -389,7 +399,7 @@ function describeAffectedClient(
   const writes = requests.filter(({ outcome }) => outcome !== 'Not read').length;
   const kind = writes === 0 ? 'read' : writes === requests.length ? 'write' : 'request';
   const isOngoing = requests.some(({ at }) => at > nowMs - ongoingMs);
-  const summary = `${isLowerBound ? 'At least ' : ''}${pluralize(requests.length, kind)} ${kind === 'read' ? 'of' : 'to'} ${describeKeys(requests)}`;
+  const summary = `${isLowerBound ? 'At least ' : ''}${pluralize(requests.length, kind)} ${kind === 'read' ? 'of' : 'to'} ${escapeName(describeKeys(requests))}`;
   return {
     client,
     seconds,

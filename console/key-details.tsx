@@ -2,6 +2,7 @@
 
 import type { JSX } from 'preact';
 import type { ActivityPage } from '../src/frontends/http/console/console-schemas.ts';
+import { escapeName } from './escapes.ts';
 import { toKeyQuery } from './key-names.ts';
 import { fetchJson } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
@@ -91,7 +92,7 @@ export function KeyDetails({
             <li key={`${at} ${index}`}>
               <span>{formatTime(at)}</span>
               <span>
-                {client} <code>{request}</code>
+                {client} <code>{escapeName(request)}</code>
               </span>
             </li>
           ))}

@@ -5,6 +5,7 @@
  */
 
 import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
+import { unescapeName } from './escapes.ts';
 import { percentEncode, toDisplayName } from './key-names.ts';
 import { fetchJson, errorMessage } from './api-client.ts';
 
@@ -31,8 +32,10 @@ const pagesPerScanMax = 40;
  * small listing into several pages.
  */
 const shortPagesMax = 3;
+/** The key prefixes of the Redis databases 1 to 15. */
+const databasePrefixes = Array.from({ length: 15 }, (_, index) => `@db${index + 1}/`);
 
-/** The keys under one prefix, or the results of a search. */
+/** The keys under one prefix, or the results of one query of a search. */
 class Listing {
   readonly query: string;
   readonly keys = new Set<string>();
@@ -115,6 +118,12 @@ class Listing {
     else this.keys.add(name);
   }
 
+  /** Only for the top level, whose first page reports the branches that the scan has not reached. */
+  mayHaveBranch(name: string): boolean {
+    const isListPartial = this.cursor === undefined || (this.cursor !== null && this.hasMoreBranches);
+    return isListPartial || this.scannedCounts.has(name) || this.reportedCounts.has(name);
+  }
+
   abort(): void {
     this.#abortController.abort();
   }
@@ -137,7 +146,9 @@ class Listing {
 export class KeyTree {
   readonly #onChange: () => void;
   readonly #open = new Map<string, Listing>();
-  #searchResults: Listing | undefined;
+  #search = { text: '', type: '' };
+  /** The listings of the search, by their queries; empty without a search. */
+  readonly #searchResults = new Map<string, Listing>();
 
   constructor(onChange: () => void) {
     this.#onChange = onChange;
@@ -172,9 +183,9 @@ export class KeyTree {
 
   /** Removes a deleted key from the tree immediately, since long listings are refreshed infrequently. */
   remove(name: string): void {
-    for (const listing of [this.#searchResults, ...this.#open.values()]) {
-      listing?.keys.delete(name);
-      if (listing?.revealed?.name === name) listing.revealed = undefined;
+    for (const listing of [...this.#searchResults.values(), ...this.#open.values()]) {
+      listing.keys.delete(name);
+      if (listing.revealed?.name === name) listing.revealed = undefined;
     }
     this.#onChange();
   }
@@ -184,21 +195,16 @@ export class KeyTree {
    * empty.
    */
   search(text: string, type: string): void {
-    this.#searchResults?.abort();
-    this.#searchResults = undefined;
-    if (text !== '' || type !== '') {
-      // Text without wildcards is treated as a prefix.
-      const pattern = /[*?[]/.test(text) ? text : `${text.replaceAll('\\', '\\\\')}*`;
-      const isExact = text.startsWith('base64:');
-      const filter = isExact ? `prefix=${percentEncode(text)}` : `match=${percentEncode(pattern)}`;
-      this.#searchResults = new Listing(`${filter}${type === '' ? '' : `&type=${type}`}`);
-      void this.#searchResults.read(this.#onChange);
-    }
+    for (const listing of this.#searchResults.values()) listing.abort();
+    this.#searchResults.clear();
+    this.#search = { text, type };
+    this.#startQueries();
     this.#onChange();
   }
 
   loadMore(name: string): void {
-    void (this.#searchResults ?? this.#open.get(name))?.read(this.#onChange);
+    const listings = this.#searchResults.size > 0 ? this.#searchResults.values() : [this.#open.get(name)];
+    for (const listing of listings) void listing?.read(this.#onChange);
   }
 
   /** Reloads the visible listings. A short listing is reloaded on every call, and a longer listing of n pages on every nth call. */
@@ -211,31 +217,32 @@ export class KeyTree {
         this.#onChange();
       });
     };
-    const results = this.#searchResults;
-    if (results !== undefined)
-      reload(results, (reloaded) => this.#searchResults === results && (this.#searchResults = reloaded));
-    for (const [prefix, listing] of this.#open)
-      reload(listing, (reloaded) => this.#open.get(prefix) === listing && this.#open.set(prefix, reloaded));
+    for (const listings of [this.#searchResults, this.#open])
+      for (const [name, listing] of listings)
+        reload(listing, (reloaded) => listings.get(name) === listing && listings.set(name, reloaded));
+    this.#startQueries();
   }
 
   get rows(): readonly Row[] {
-    if (this.#searchResults === undefined) return this.#buildRows('', 1);
-    const keys = [...this.#searchResults.keys].sort(collator.compare);
+    const listing = this.#slowestQuery;
+    if (listing === undefined) return this.#buildRows('', 1);
     return [
-      ...keys.map((name): Row => ({ kind: 'key', name, level: 1, label: name })),
-      ...buildMoreRow('', 1, this.#searchResults),
+      ...this.#foundKeys
+        .sort(collator.compare)
+        .map((name): Row => ({ kind: 'key', name, level: 1, label: name })),
+      ...buildMoreRow('', 1, listing),
     ];
   }
 
   /** The status line: the exact or estimated number of keys, the progress of a search, or an error. */
   get status(): string {
-    const listing = this.#searchResults ?? this.#open.get('');
+    const listing = this.#slowestQuery ?? this.#open.get('');
     if (listing === undefined) return '';
     const { errorText, progress, keys, cursor, scannedCounts } = listing;
     if (errorText !== '') return errorText;
     const isComplete = cursor === null;
-    if (this.#searchResults !== undefined) {
-      const foundText = `${keys.size.toLocaleString('en')} found`;
+    if (this.#searchResults.size > 0) {
+      const foundText = `${this.#foundKeys.length.toLocaleString('en')} found`;
       return isComplete ? foundText : `${foundText} so far, ${Math.floor(100 * progress)} % scanned`;
     }
     const count = keys.size + [...scannedCounts.values()].reduce((sum, each) => sum + each, 0);
@@ -247,6 +254,29 @@ export class KeyTree {
       compactDisplay: 'long',
     });
     return `About ${keyCount} keys`;
+  }
+
+  get #foundKeys(): string[] {
+    return [...new Set([...this.#searchResults.values()].flatMap(({ keys }) => [...keys]))];
+  }
+
+  /** The listing whose progress stands for the whole search; undefined without a search. */
+  get #slowestQuery(): Listing | undefined {
+    return [...this.#searchResults.values()].sort((left, right) => left.progress - right.progress)[0];
+  }
+
+  /** Starts the queries that the search lacks. Each database that may have keys gets its own, so that the node can use its prefix index. */
+  #startQueries(): void {
+    const { text, type } = this.#search;
+    if (text === '' && type === '') return;
+    const databases = databasePrefixes.filter((prefix) => this.#open.get('')?.mayHaveBranch(prefix));
+    for (const filter of listFilters(text, databases)) {
+      const query = `${filter}${type === '' ? '' : `&type=${type}`}`;
+      if (this.#searchResults.has(query)) continue;
+      const listing = new Listing(query);
+      this.#searchResults.set(query, listing);
+      void listing.read(this.#onChange);
+    }
   }
 
   #buildRows(prefix: string, level: number): readonly Row[] {
@@ -278,6 +308,17 @@ export class KeyTree {
     });
     return [...rows, ...buildMoreRow(prefix, level, listing)];
   }
+}
+
+/** The query parameters that find `text` as a stored name, and as the application's name in each of `databases`. */
+function listFilters(text: string, databases: readonly string[]): readonly string[] {
+  if (text.startsWith('base64:')) return [`prefix=${percentEncode(text)}`];
+  return [text, unescapeName(text)].flatMap((name) => {
+    // Text without wildcards is treated as a prefix.
+    const pattern = /[*?[]/.test(name) ? name : `${name.replaceAll('\\', '\\\\')}*`;
+    const prefixes = /^(?:\*|@db\d+\/)/.test(pattern) ? [''] : ['', ...databases];
+    return prefixes.map((prefix) => `match=${percentEncode(prefix + pattern)}`);
+  });
 }
 
 /** Returns the branches that contain a key. For `cart/old/1`, these are `cart/` and `cart/old/`. */

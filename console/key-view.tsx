@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
 import type { ValueMetadata } from './editor.ts';
+import { escapeName } from './escapes.ts';
 import { toKeyFields } from './key-names.ts';
 import { types } from './keys.tsx';
 import { errorMessage, post, run, toArg } from './api-client.ts';
@@ -56,13 +57,13 @@ export function KeyView({
 
   const reload = (): void => setReloads((count) => count + 1);
   const remove = (): void => {
-    if (!confirm(`Delete ${name}?`)) return;
+    if (!confirm(`Delete ${escapeName(name)}?`)) return;
     run('DEL', toArg(name)).then(onDeleted, (error: unknown) => setFailure(errorMessage(error)));
   };
   return (
     <article aria-label={name}>
       <header class="head">
-        <h2>{name}</h2>
+        <h2>{escapeName(name)}</h2>
         {isQueue && <span class="chip">BullMQ queue</span>}
         {exists && (
           <Expiry

@@ -4,6 +4,8 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
 import { isIdle } from './user-activity.ts';
 import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
+import { escapeName } from './escapes.ts';
+import { KeyLabel } from './key-label.tsx';
 import { KeyTree, type Row } from './key-tree.ts';
 import { toKeyFields, toDisplayName } from './key-names.ts';
 import { NewKey } from './new-key.tsx';
@@ -238,8 +240,8 @@ function TreeRow({
       style={{ paddingLeft: `${0.75 + (row.level - 1) * 0.875}rem` }}
       onClick={onActivate}
     >
-      <span class="name" title={row.name}>
-        {label}
+      <span class="name" title={escapeName(row.name)}>
+        <KeyLabel name={label} />
       </span>
       {row.kind === 'branch' && row.keyCount > 0 && (
         <span class="left">

@@ -6,6 +6,8 @@ import { Chart, type ChartDefinition } from './chart.tsx';
 import { isAway, isMaster, type ClusterSnapshot, type Member } from './cluster-snapshot.ts';
 import { formatCount, formatLatency, formatRate, formatSize, joinNames } from './format.ts';
 import { MemberLabel } from './health.tsx';
+import { escapeName } from './escapes.ts';
+import { KeyLabel } from './key-label.tsx';
 import { toDisplayName } from './key-names.ts';
 import type { RingLayout } from './ring-layout.ts';
 import { RingView } from './ring-view.tsx';
@@ -27,7 +29,8 @@ const charts: readonly ChartDefinition[] = [
     title: 'Errors',
     format: formatRate,
     series: [
-      { field: 'errors', label: 'errors/s', colour: 'trouble' },
+      { field: 'store_errors', label: 'failed/s', colour: 'trouble' },
+      { field: 'client_errors', label: 'client errors/s', colour: 'faint' },
       { field: 'conflicts', label: 'conflicts/s', colour: 'faint', isDashed: true },
     ],
   },
@@ -108,8 +111,8 @@ function HotKeys({ title, unit, format, keys, remedy, onOpen }: HotKeysProps): J
           const name = toDisplayName(key);
           return (
             <li key={name} class={notable ? 'notable' : ''}>
-              <button type="button" class="plain mono" title={name} onClick={() => onOpen(name)}>
-                {name}
+              <button type="button" class="plain mono" title={escapeName(name)} onClick={() => onOpen(name)}>
+                <KeyLabel name={name} />
               </button>
               <span>{format(Math.round(value))}</span>
               <Meter share={value / (keys[0]?.value ?? 1)} />

@@ -3,8 +3,15 @@
 import type { Finding, TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
 import type { Member } from './cluster-snapshot.ts';
 
-export type SampleField = keyof TrafficPage['samples'][number];
+type Sample = TrafficPage['samples'][number];
+export type SampleField = keyof Sample | 'client_errors';
 type Samples = Pick<TrafficPage, 'samples' | 'every_ms'>;
+
+/** Returns a value of a sample, or null if it has none. `client_errors` are the errors that the store did not cause. */
+export function readSample(sample: Sample | undefined, field: SampleField): number | null {
+  if (sample === undefined) return null;
+  return field === 'client_errors' ? sample.errors - sample.store_errors : sample[field];
+}
 
 /** Returns a column of times, and a column of values for each field. A null marks where samples are missing, so that a line breaks there. */
 export function toColumns(
@@ -15,7 +22,7 @@ export function toColumns(
   const times = samples.flatMap(({ at }, index) =>
     index === 0 || byTime.has(at - everyMs) ? at : [at - everyMs, at],
   );
-  return [times, ...fields.map((field) => times.map((at) => byTime.get(at)?.[field] ?? null))];
+  return [times, ...fields.map((field) => times.map((at) => readSample(byTime.get(at), field)))];
 }
 
 /** The number of conflicts in the last minute, and the highest p99 of its samples. */

@@ -62,3 +62,34 @@ test('branches beyond the listed pages are shown with their counts, and with a s
     ['cart/ 10', 'session: 1000000', 'more branches may exist: scan more (1 % scanned)'],
   );
 });
+
+test('a search asks each database that has keys, also a new one, and is complete only when all have answered', async (t) => {
+  const branches = [{ key: '@db2/', seen: 1, about: 1 }];
+  const { promise: slowReply, resolve: reply } = Promise.withResolvers<void>();
+  t.mock.method(globalThis, 'fetch', async (path: string) => {
+    const key = new URLSearchParams(path.split('?')[1]).get('match');
+    if (key === '@db2/cart*') await slowReply;
+    const page: TreePage = {
+      keys: key === null ? [] : [{ key }],
+      branches: key === null ? branches : [],
+      share: 1,
+      cursor: null,
+    };
+    return { ok: true, json: async () => page };
+  });
+  const tree = new KeyTree(() => undefined);
+  const listAfter = async (action: () => void): Promise<readonly string[]> => {
+    await new Promise(setImmediate);
+    action();
+    await new Promise(setImmediate);
+    return tree.rows.map(({ name }) => name);
+  };
+  await listAfter(() => tree.search('cart', ''));
+  assert.equal(tree.status, '1 found so far, 0 % scanned');
+  assert.deepEqual(await listAfter(reply), ['@db2/cart*', 'cart*']);
+  branches.push({ key: '@db15/', seen: 1, about: 1 });
+  await listAfter(() => tree.refresh());
+  assert.deepEqual(await listAfter(() => tree.refresh()), ['@db2/cart*', '@db15/cart*', 'cart*']);
+  for (const text of ['*cart*', '@db2/c*'])
+    assert.deepEqual(await listAfter(() => tree.search(text, '')), [text]);
+});

@@ -1,7 +1,8 @@
 /** The console's overview and diagnosis in a real browser, against a real cluster. */
 
 import assert from 'node:assert/strict';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe, test, type TestContext } from 'node:test';
+import { Redis } from 'ioredis';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
@@ -50,6 +51,12 @@ describe("the console's overview", { skip: withoutBrowser() }, () => {
     return opened;
   }
 
+  function connectRedis(t: TestContext, db = 0): Redis {
+    const redis = new Redis(cluster.url('n1').replace('http', 'redis'), { db });
+    t.after(() => redis.disconnect());
+    return redis;
+  }
+
   test("the console's own requests are not traffic", async () => {
     const countRequests = async (): Promise<number> =>
       statsSchema.parse(await (await fetch(`${cluster.url('n1')}/debug/figures`)).json()).operations;
@@ -65,6 +72,54 @@ describe("the console's overview", { skip: withoutBrowser() }, () => {
 
   test('the Sentinel master is marked', async () => {
     for (const part of ['.nodes', '.resources']) await says(page, part, /^[^(]*n\d[ a-z]* \(master\)[^(]*$/);
+  });
+
+  test('client errors are charted apart from failed requests, as in the Failed tab', async (t) => {
+    const redis = connectRedis(t);
+    const timer = setInterval(() => void Promise.allSettled([redis.call('NO-SUCH-COMMAND')]), 100);
+    t.after(() => clearInterval(timer));
+    await says(page, '.chart', /Errors 0 failed\/s[\d.]*[1-9][\d.]* client errors\/s/);
+    await page.getByRole('tab', { name: 'Failed' }).click();
+    // On a starved machine, one of the console's own requests may have failed.
+    await says(page, '#panel', /No request failed in the last 10 minutes\. Client errors|Outcome/);
+    assert.doesNotMatch(await page.locator('#panel').innerText(), /NO-SUCH/i);
+  });
+
+  test('a search finds the keys of other databases, with their ends and with escapes that are never saved', async (t) => {
+    const redis = connectRedis(t, 2);
+    const [longName, controlName] = [
+      'celery-task-meta-7c9e6679-7425-40de-944b-e07fc1f90ae7',
+      'celery\x06\x163',
+    ];
+    await redis.set(longName, 'done');
+    await redis.sadd(controlName, 'mail\x06\x16');
+    await page.locator('#key').fill('celery');
+    await says(page, '.keys [role=status]', /^2 found$/);
+    const row = page.getByRole('treeitem', { name: `@db2/${longName} text` });
+    const [box, end] = [
+      await row.locator('.name').boundingBox(),
+      await row.getByText('fc1f90ae7').boundingBox(),
+    ];
+    assert.ok(
+      box && end && end.width < box.width && end.x + end.width <= box.x + box.width + 1,
+      'the end is visible',
+    );
+
+    const shownName = String.raw`celery\x06\x163`;
+    await page.getByRole('treeitem', { name: `@db2/${shownName}` }).click();
+    await says(page, '.head h2', shownName);
+    const member = page.locator('.value td input').first();
+    assert.equal(await member.inputValue(), String.raw`mail\x06\x16`);
+    await member.focus();
+    for (const key of ['End', '9']) await page.keyboard.press(key);
+    await page.locator('#write').click();
+    await says(page, '#outcome', 'Saved');
+    assert.deepEqual(await redis.smembers(controlName), ['mail\x06\x169']);
+
+    await page.locator('#key').fill(shownName);
+    await says(page, '.keys [role=status]', /^1 found$/);
+    await page.locator('#key').fill('');
+    await page.getByRole('button', { name: 'Overview' }).click();
   });
 
   test('traffic is charted, and a hot key is a link in plain text, for users who may read it', async (t) => {
@@ -119,6 +174,14 @@ describe("the console's overview", { skip: withoutBrowser() }, () => {
   test('a node that is down is named as missing from the charts', async () => {
     await cluster.kill('n3');
     await says(page, '.overview', /n3 down–.*lack the traffic of n3/);
+  });
+
+  test('a request that the store fails is both charted and listed, with its cause in the past tense', async (t) => {
+    const timer = setInterval(() => void Promise.allSettled([fetch(`${cluster.url('n1')}/kv/all?r=3`)]), 200);
+    t.after(() => clearInterval(timer));
+    await says(page, '.chart', /[1-9][\d.]* failed\/s/);
+    await page.getByRole('tab', { name: 'Failed' }).click();
+    await says(page, '#panel tr', /GET all.*n3 was down/);
     assert.deepEqual(errors, []);
   });
 });

@@ -215,6 +215,7 @@ export class RecentRequests {
 
   /**
    * The likely cause of a failure or delay: a replica that is down or slow, overload on this node, or else the cost of the command itself.
+   * It is read minutes later, so it is in the past tense.
    */
   #diagnose({ keys: [key], bytes, tookMs, explanation, slowHint = '' }: FinishedRequest): string {
     const { id } = this.#node;
@@ -222,13 +223,13 @@ export class RecentRequests {
     const peers = this.#node.peers().filter((peer) => replicaIds === undefined || replicaIds.has(peer.id));
     const downPeerIds = peers.filter(({ up }) => !up).map((peer) => peer.id);
     if (downPeerIds.length > 0)
-      return `${downPeerIds.join(' and ')} ${downPeerIds.length === 1 ? 'is' : 'are'} down`;
+      return `${downPeerIds.join(' and ')} ${downPeerIds.length === 1 ? 'was' : 'were'} down`;
     // A big value also delays the replicas that send it, so it comes before them.
-    if (bytes >= bigValueBytesMin) return slowHint || `The request moves ${formatRoundedSize(bytes)}`;
+    if (bytes >= bigValueBytesMin) return slowHint || `The request moved ${formatRoundedSize(bytes)}`;
     const slowPeerIds = peers.filter(({ suspect }) => suspect).map((peer) => peer.id);
     if (slowPeerIds.length > 0)
-      return `${slowPeerIds.join(' and ')} ${slowPeerIds.length === 1 ? 'is' : 'are'} responding slowly`;
-    if (this.#node.admission().queued > 0) return `${id} is overloaded`;
+      return `${slowPeerIds.join(' and ')} ${slowPeerIds.length === 1 ? 'was' : 'were'} responding slowly`;
+    if (this.#node.admission().queued > 0) return `${id} was overloaded`;
     // A small value explains nothing. But `KEYS` reads all keys, however few it returns.
     return key === undefined && (explanation?.queuedMs ?? 0) <= tookMs / 2 ? slowHint : '';
   }

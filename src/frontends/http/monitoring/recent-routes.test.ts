@@ -201,14 +201,14 @@ test('a failed request is listed with its client, cause and outcome, for users w
         entry['cause'],
       ]),
     [
-      ['shop', 'SET stock/1 5', 'stock/1', 'UNKNOWN', 'Unknown: read the key to check', 'n2 is down'],
+      ['shop', 'SET stock/1 5', 'stock/1', 'UNKNOWN', 'Unknown: read the key to check', 'n2 was down'],
       [
         'alice',
         'PUT cart/1?w=2',
         'cart/1',
         'QUORUM_NOT_MET',
         'Unknown: stored on 1 node instead of 2',
-        'n2 is down',
+        'n2 was down',
       ],
     ],
   );
@@ -222,7 +222,7 @@ test('a failed request is listed with its client, cause and outcome, for users w
   // The remark of `mini-dynamo status`.
   assert.equal(
     requestWarnings('n1', seen)[0],
-    'n1: 1 request failed in the last minute. The latest, from alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 is down). ' +
+    'n1: 1 request failed in the last minute. The latest, from alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 was down). ' +
       'Unknown: stored on 1 node instead of 2.',
   );
 });
