@@ -26,7 +26,7 @@ after(() => rmSync(folder, { recursive: true }));
 
 // Both mostly wait.
 describe('the manual', { skip, concurrency: true }, () => {
-  test('go live, add, replace and reinstall a machine, restore, rotate certificates, replace the CA, add a user, upgrade', (context) =>
+  test('go live, add, replace and reinstall a machine, restore, rotate certificates, replace the CA, add a user, rotate a password, upgrade', (context) =>
     runRunbooks(context, 'machines'));
 
   test(

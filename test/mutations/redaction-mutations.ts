@@ -14,6 +14,14 @@ export const redactionMutations: readonly Mutation[] = [
     tests: ['src/frontends/access/access.test.ts'],
   },
   {
+    name: 'redaction-users-digest',
+    guarantee: 'a monitor cannot test guesses of a secret against the digest of the users',
+    file: 'src/frontends/access/users-digest.ts',
+    find: 'viewer?.isAdmin === true',
+    replace: 'viewer !== undefined',
+    tests: ['src/frontends/access/users-digest.test.ts'],
+  },
+  {
     name: 'redaction-invalid-key',
     guarantee: 'the path of an invalid key is shown to nobody',
     file: 'src/frontends/http/kv/reply-recorder.ts',

@@ -122,3 +122,23 @@ test('a problem with the other region is a cause, and names the members unless a
   assert.deepEqual(causesOf('down', 'down'), ['region us: down']);
   assert.deepEqual(causesOf('', 'down'), ['region us: down (as seen by n2)']);
 });
+
+/** The warnings, up to their consequence, for members with these digests of their users. `n1.2` is a worker of `n1`. */
+function warnOfUsers(digests: Readonly<Record<string, string | null | undefined>>): readonly string[] {
+  const members = Object.entries(digests).map(([id, digest]) =>
+    member(id, { node: id.slice(0, 2), peers: { id, tls: null, peers: [], users_digest: digest } }),
+  );
+  return listProblems(members, [], 0).warnings.map((line) => line.replace(/, so .*/, ''));
+}
+
+test('a node whose users differ is named once, however many workers it has', () => {
+  assert.deepEqual(warnOfUsers({ n1: 'a', 'n1.2': 'a', 'n1.3': 'a', n2: 'b', n3: 'b' }), [
+    'n1: the users differ from those of n2, n3',
+  ]);
+  assert.deepEqual(warnOfUsers({ n1: null, n2: null, n3: 'a' }), ['n1, n2: no users are defined']);
+});
+
+test('equal users, a cluster without users, and a node that reports no digest cause no warning', () => {
+  for (const digest of ['a', null])
+    assert.deepEqual(warnOfUsers({ n1: digest, 'n1.2': digest, n2: undefined, n3: digest }), []);
+});

@@ -79,11 +79,12 @@ export function listProblems(
   ];
   const isCauseKnown =
     findings.length > 0 || members.some(({ state }) => state === 'slow' || state === 'silent');
-  const warnings = mergeAlike(members, ({ id, peers, requests, regions }) => [
+  const memberWarnings = mergeAlike(members, ({ id, peers, requests, regions }) => [
     ...describeUnknownNodes(id, regions?.unknown_nodes),
     ...certificateWarnings(id, peers, nowMs),
     ...requestWarnings(id, requests, { isCauseKnown }),
   ]);
+  const warnings = [...describeDifferentUsers(members), ...memberWarnings];
   return causes.length + findings.length > 0
     ? { causes, consequences: symptoms, warnings }
     : { causes, consequences: [], warnings: [...symptoms, ...warnings] };
@@ -169,6 +170,32 @@ function describeUnknownNodes(id: string, unknownIds: readonly string[] = []): r
     `${id}: unknown nodes keep connecting (${unknownIds.toSorted().join(', ')}). If they are the other region, and this one was ` +
       're-created, keep clients away and see docs/operations/regions.md#reconnecting-a-region. Otherwise stop them',
   ];
+}
+
+/** Names the nodes whose users differ from the most common ones. Those need not be the right ones. The workers of a node count once. */
+function describeDifferentUsers(members: readonly MemberReport[]): readonly string[] {
+  const digestsByNode = new Map<string, string | null>();
+  for (const { node, peers } of members)
+    if (peers?.users_digest !== undefined) digestsByNode.set(node, peers.users_digest);
+  const listNodes = (digest: string | null): readonly string[] =>
+    [...digestsByNode.keys()].filter((node) => digestsByNode.get(node) === digest);
+  const [common, ...others] = [...new Set(digestsByNode.values())]
+    .filter((digest) => digest !== null)
+    .map(listNodes)
+    .toSorted((left, right) => right.length - left.length);
+  if (common === undefined) return [];
+  const openNodes = listNodes(null);
+  return [
+    ...others.map(
+      (nodes) =>
+        `${nodes.join(', ')}: the users differ from those of ${common.join(', ')}, so a client may be refused after a failover`,
+    ),
+    ...(openNodes.length === 0
+      ? []
+      : [`${openNodes.join(', ')}: no users are defined, so anyone has full access`]),
+  ].map(
+    (problem) => `${problem}. Give every node the same users file: docs/operations/security.md#users-file`,
+  );
 }
 
 function describeReadiness({ id, readiness }: MemberReport): readonly string[] {

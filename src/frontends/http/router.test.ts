@@ -544,6 +544,7 @@ test('peers are listed with their status', async (t) => {
     incarnation: 7,
     tls: null,
     client_tls: null,
+    users_digest: null,
     peers: [
       {
         id: 'n2',

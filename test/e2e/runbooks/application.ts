@@ -17,6 +17,10 @@ const pauseMs = 300;
 export class Application {
   /** The keys whose writes were acknowledged. Each key's value is the key itself. */
   acknowledged: readonly string[] = [];
+  /** The user whose token file the application reads. */
+  user = 'app';
+  /** The number of requests that were refused for their credentials or permissions. */
+  refusedCount = 0;
   readonly #machines: Machines;
   readonly #agent = createKeepAliveAgent({ host: '', port: 0, tls: {} });
   #written = 0;
@@ -29,7 +33,7 @@ export class Application {
   async ask(
     id: string,
     path: string,
-    { user = 'app', value }: { readonly user?: 'app' | 'monitor'; readonly value?: string } = {},
+    { user = this.user, value }: { readonly user?: string; readonly value?: string } = {},
   ): Promise<{ readonly status: number; readonly text: string }> {
     const tls = { ca: this.#machines.pathOn(admin, '/root/shop/ca.crt'), name: id };
     const token = this.#machines.read(admin, `/root/shop/${user}.token`).trim();
@@ -44,6 +48,7 @@ export class Application {
       },
     );
     assert.ok(reply.kind === 'answered', `${id}: ${reply.kind === 'answered' ? '' : reply.message}`);
+    if ([401, 403].includes(reply.status)) this.refusedCount++;
     return { status: reply.status, text: String(reply.body) };
   }
 

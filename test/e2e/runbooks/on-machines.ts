@@ -35,6 +35,7 @@ export class MachineRunbook {
     'rotate certificates': () => this.#rotate(),
     'replace the CA': () => this.#replaceAuthority(),
     'add a user': () => this.#addUser(),
+    'rotate a password': () => this.#rotatePassword(),
     upgrade: () => this.#upgrade(),
   };
 
@@ -49,6 +50,9 @@ export class MachineRunbook {
     await machines.run(admin, install);
     await eventually(() => machines.run(admin, put));
     assert.equal(await this.#app.read('store-3', 'greeting'), 'hello');
+    await eventually(async () =>
+      assert.match(await machines.run('store-1', 'cat /var/log/journal'), /master\.changed/),
+    );
     const [user] =
       /^Uid:\s+(\d+)/m.exec(machines.read('store-1', `/proc/${this.#pidOn('store-1')}/status`))?.slice(1) ??
       [];
@@ -201,6 +205,36 @@ export class MachineRunbook {
     const token = (await this.#type(add)).trim();
     const get = `mini-dynamo get greeting --addr https://store-5:9001 --user reports:${token}`;
     assert.equal(await eventually(() => this.#type(`NODE_EXTRA_CA_CERTS=ca.crt ${get}`)), 'hello');
+  }
+
+  /** The first step misses a machine, which `status` must name. */
+  async #rotatePassword(): Promise<void> {
+    const [add = '', remove = ''] = readCodeBlocks('operations/security.md', 'Rotate a password', 2);
+    const [missed = '', ...others] = this.#members;
+    const oldToken = this.machines.read(admin, '/root/shop/app.token').trim();
+    const { refusedCount } = this.#app;
+    // On a slow machine, the `status` that ends a block can miss its deadline.
+    const type = (block: string): Promise<string> => this.#type(`${block.trimEnd()} || true`);
+    const status = (): Promise<string> => this.#type('mini-dynamo status');
+    await this.#app.writingDuring(this.#members, async () => {
+      await type(`machines='${others.join(' ')}'\n${add}`);
+      await eventually(async () => assert.match(await status(), new RegExp(`- ${missed}: the users differ`)));
+      // Repeating the step must keep the new token.
+      await type(add);
+      await eventually(async () => {
+        const text = await status();
+        assert.equal(text.match(/^store-\d +\S+ +yes .* TLS /gm)?.length, this.#members.length, text);
+        assert.doesNotMatch(text, /users/);
+      });
+      this.#app.user = 'app2';
+      await type(remove);
+      for (const id of this.#members) {
+        const get = `curl -si --cacert ca.crt -u app:${oldToken} https://${id}:9001/kv/greeting`;
+        await eventually(async () => assert.match(await this.#type(get), /^HTTP\S+ 401/));
+        await eventually(() => this.#app.write(id));
+      }
+    });
+    assert.equal(this.#app.refusedCount, refusedCount);
   }
 
   /** Upgrades to the same build with a higher version number. `from-release.ts` covers upgrades from earlier releases. */

@@ -12,6 +12,8 @@ import type { FloorStatus, NodeApi } from '../../../replica/node-api.ts';
 import type { StoreStatus } from '../../../storage/store.ts';
 import { cachesJson } from '../admin/cache-settings.ts';
 import { scrubStatusJson } from '../admin/maintenance-routes.ts';
+import type { Access } from '../../access/access.ts';
+import { digestUsers } from '../../access/users-digest.ts';
 import type { User } from '../../access/users.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
 import type { RequestHistory } from '../../recent/request-history.ts';
@@ -51,6 +53,7 @@ export interface ClientTlsStatus {
 
 export interface StatusOptions {
   readonly node: NodeApi;
+  readonly access: Pick<Access, 'users'>;
   readonly history: RequestHistory;
   readonly replyBudget: ReplyBudget;
   readonly paths: PersistencePaths;
@@ -71,7 +74,7 @@ export function statusRoutes(
   diagnose: (user: User | undefined, authorization: string | undefined) => Promise<readonly Finding[]>,
 ): readonly Route[] {
   const scrapedFindings = new ScrapedFindings(options.node);
-  const { node, paths, peerTls, clientTls, componentCounters, processStats } = options;
+  const { node, access, paths, peerTls, clientTls, componentCounters, processStats } = options;
   return [
     route('GET /health', 'none', ({ exchange }) => healthResponse(node, exchange.requestHeaders.accept)),
     route('GET /ready', 'none', ({ query }) => {
@@ -130,7 +133,12 @@ export function statusRoutes(
       return json(whyJson(key, trace, { group, summary }));
     }),
     route('GET /debug/ring', 'monitor', ({ query }) => json(ringJson(node, parseKeyQuery(query)))),
-    route('GET /debug/peers', 'monitor', () => json(peersJson(node, peerTls?.(), clientTls))),
+    route('GET /debug/peers', 'monitor', ({ exchange }) =>
+      json({
+        ...peersJson(node, peerTls?.(), clientTls),
+        users_digest: access.users === undefined ? null : digestUsers(access.users, exchange.user),
+      }),
+    ),
   ];
 }
 

@@ -170,6 +170,8 @@ export const peersSchema = z.object({
   id: z.string(),
   tls: z.object({ mode: z.string(), certificate_expires_ms: z.number() }).nullable(),
   client_tls: z.object({ certificate_expires_ms: z.number() }).nullish(),
+  /** See `digestUsers`; null if authentication is off. Releases before 0.9.0 omit it. */
+  users_digest: z.string().nullish(),
   peers: z.array(
     z.object({
       id: z.string(),
