@@ -65,7 +65,8 @@ test('branches beyond the listed pages are shown with their counts, and with a s
 
 test('a search asks each database that has keys, also a new one, and is complete only when all have answered', async (t) => {
   const branches = [{ key: '@db2/', seen: 1, about: 1 }];
-  const { promise: slowReply, resolve: reply } = Promise.withResolvers<void>();
+  let reply = (): void => undefined;
+  const slowReply = new Promise<void>((resolve) => (reply = resolve));
   t.mock.method(globalThis, 'fetch', async (path: string) => {
     const key = new URLSearchParams(path.split('?')[1]).get('match');
     if (key === '@db2/cart*') await slowReply;
