@@ -4,12 +4,11 @@
  */
 
 import type { NodeId } from '../core/config.ts';
-import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord, Version } from '../core/record/record.ts';
 import type { MergeResult, Store } from '../storage/store.ts';
 import { formatKey, formatValue, type TraceLog } from './kernel/trace-log.ts';
 import { describeVersion, type Narrator } from './narrator.ts';
-import { withOverrides } from './with-overrides.ts';
+import { tap, withOverrides } from './with-overrides.ts';
 
 interface Listeners {
   readonly narrator: Narrator | undefined;
@@ -73,17 +72,4 @@ export function withNarration(node: NodeId, store: Store, { narrator, traceLog }
         }
       }),
   });
-}
-
-/**
- * Passes a result to `report`, and returns the original promise rather than a chained one. So reporting adds no microtasks to the caller's
- * path, and does not change the order of events in the run.
- */
-function tap<Result extends MaybePromise<unknown>>(
-  result: Result,
-  report: (value: Awaited<Result>) => void,
-): Result {
-  if (result instanceof Promise) void result.then(report, () => undefined);
-  else report(result as Awaited<Result>);
-  return result;
 }

@@ -6,7 +6,8 @@ import { latestLevel } from '../core/ring/cluster-level.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
 import { initialVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import { computePlacement, type PlacementTable } from '../core/ring/placement.ts';
-import { boundWaitMsMax } from '../replica/peers/clock/node-clock.ts';
+import { boundWaitMsMax } from '../replica/peers/clock/clock-start.ts';
+import { FloorChecker } from './checkers/floors-and-strays.ts';
 import { SimNetwork } from './network/sim-network.ts';
 import type { LinkConditions } from './network/link-conditions.ts';
 import { SimNode, type CrashMode, type OpenStore } from './sim-node.ts';
@@ -56,6 +57,7 @@ export class SimCluster {
   /** The mapping from keys to their replicas. */
   placement: PlacementTable;
   readonly #world: World;
+  readonly #floorChecker: FloorChecker | undefined;
   #options: ClusterOptions;
   /** The machines of all current and former members, with their disks. */
   readonly #machines = new Map<NodeId, SimNode>();
@@ -64,6 +66,7 @@ export class SimCluster {
 
   constructor(world: World, options: ClusterOptions) {
     this.#world = world;
+    this.#floorChecker = world.onViolation && new FloorChecker(world.onViolation);
     const { members, conditions, upgrade, network } = options;
     this.#isMixedVersion = upgrade !== undefined;
     const foundingLevel = upgrade?.from.level ?? latestLevel;
@@ -145,6 +148,7 @@ export class SimCluster {
     const machine = new SimNode({
       world: this.#world,
       network: this.network,
+      floorChecker: this.#floorChecker,
       config: { ...config, id, members },
       joinRecord,
       openStore,

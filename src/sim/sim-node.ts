@@ -9,10 +9,12 @@ import type { NodeConfig, NodeId } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
 import { firstLevel, latestLevel, featureLevels } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
+import { createPartitioner } from '../core/ring/partitioner.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { Observer } from '../ports/observer.ts';
+import type { Transport } from '../ports/transport.ts';
 import { toHandshakeSettings } from '../protocol/handshake/handshake-policy.ts';
 import type { CacheTrimmer } from '../replica/caches/cache-trimmer.ts';
 import type { NodeApi } from '../replica/node-api.ts';
@@ -21,6 +23,8 @@ import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { clusterFilePath } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import type { Store } from '../storage/store.ts';
+import { withClockBoundCheck } from './checkers/clock-bounds.ts';
+import type { FloorChecker } from './checkers/floors-and-strays.ts';
 import { DiskHang } from './disk/disk-hang.ts';
 import { drawLatencyMicros, typicalDisk, type DiskLatency } from './disk/disk-latency.ts';
 import { withNarration } from './narrated-store.ts';
@@ -31,6 +35,7 @@ import { SimClock, SimClockHardware } from './kernel/sim-clock.ts';
 import { SimDisk, type DiskSnapshot } from './disk/sim-disk.ts';
 import type { UnsyncedPolicy } from './disk/sim-inode.ts';
 import type { SimNetwork } from './network/sim-network.ts';
+import type { SimTransportOptions } from './network/sim-transport.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import { emulateRelease, type OtherRelease } from './other-release.ts';
@@ -104,6 +109,7 @@ export class SimNode {
   /** The cluster record that the node received when it joined; undefined for the cluster's initial members. */
   readonly #joinRecord: ClusterRecord | undefined;
   readonly #openStore: OpenStore;
+  readonly #floorChecker: FloorChecker | undefined;
   readonly #pickEarlierRelease: EarlierReleasePicker;
   readonly #random: SimRandom;
   readonly #serialStart: number;
@@ -119,6 +125,7 @@ export class SimNode {
     readonly config: NodeConfig;
     readonly joinRecord?: ClusterRecord | undefined;
     readonly openStore: OpenStore;
+    readonly floorChecker?: FloorChecker | undefined;
     readonly pickEarlierRelease: EarlierReleasePicker;
     readonly clockOffsetMs?: number;
     readonly clockDriftPerMillion?: number;
@@ -132,6 +139,7 @@ export class SimNode {
     this.#config = config;
     this.#joinRecord = options.joinRecord;
     this.#openStore = options.openStore;
+    this.#floorChecker = options.floorChecker;
     this.#pickEarlierRelease = options.pickEarlierRelease;
     this.#random = world.random.fork(`node ${config.id}`);
     this.#serialStart = options.startsNearWraparound === true ? nearWraparound.serialStart : 0;
@@ -325,14 +333,15 @@ export class SimNode {
           otherRelease: release,
           caches: storeCaches,
         });
-        const store = await (storeCaches?.open(storePromise) ?? storePromise);
+        const openedStore = await (storeCaches?.open(storePromise) ?? storePromise);
+        const store = this.#floorChecker?.watch(config, openedStore) ?? openedStore;
         const { narrator, traceLog } = this.#world;
         const isObserved = narrator !== undefined || traceLog !== undefined;
         incarnation.store = isObserved ? withNarration(this.id, store, { narrator, traceLog }) : store;
         return incarnation.store;
       },
       createNetwork: ({ self, admission, peers, record }) => ({
-        transport: this.#network.attach({
+        transport: this.#attachTransport({
           self,
           scope,
           admission,
@@ -362,6 +371,18 @@ export class SimNode {
         });
       },
     };
+  }
+
+  #attachTransport(options: SimTransportOptions): Transport {
+    const transport = this.#network.attach(options);
+    const { onViolation } = this.#world;
+    if (onViolation === undefined) return transport;
+    const sender = {
+      actor: `${this.id}.${options.self.log.generation}`,
+      partitioner: createPartitioner(this.#config),
+      readBoundMs: () => (options.scope.isAlive ? this.#clockBoundMsOnDisk : undefined),
+    };
+    return withClockBoundCheck(transport, sender, onViolation);
   }
 
   /** Shuts the process down cleanly. Rejects if the shutdown fails; the process exits either way. */
@@ -429,6 +450,7 @@ export class SimNode {
     this.#world.coverage.count(event);
     this.#report(event, text);
     this.disk.replace(content);
+    this.#floorChecker?.forgetFloors(this.id);
   }
 
   /** Schedules a crash just before the nth disk operation or send from now, where n is `operationCount`. */

@@ -1,5 +1,7 @@
 /** Wraps a store, or a node's API, so that some of its methods are overridden and all others are delegated. */
 
+import type { MaybePromise } from '../core/async/maybe-promise.ts';
+
 export function withOverrides<Target extends object>(
   target: Target,
   overrides: NoInfer<Partial<Target>>,
@@ -17,4 +19,17 @@ export function withOverrides<Target extends object>(
       return method;
     },
   });
+}
+
+/**
+ * Passes a result to `report`, and returns the original promise rather than a chained one. So reporting adds no microtasks to the caller's
+ * path, and does not change the order of events in the run.
+ */
+export function tap<Result extends MaybePromise<unknown>>(
+  result: Result,
+  report: (value: Awaited<Result>) => void,
+): Result {
+  if (result instanceof Promise) void result.then(report, () => undefined);
+  else report(result as Awaited<Result>);
+  return result;
 }

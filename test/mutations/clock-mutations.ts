@@ -151,4 +151,20 @@ export const clockMutations: readonly Mutation[] = [
     replace: 'this.#closedMs',
     tests: ofSetBack,
   },
+  {
+    name: 'write-awaits-clock-bound',
+    guarantee: 'no plain write is sent before its clock bound is saved (B1)',
+    file: 'src/replica/requests/coordinator/coordinator.ts',
+    find: 'reservation === undefined && this.#timestampQueue.isOpen',
+    replace: 'this.#timestampQueue.isOpen',
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
+  },
+  {
+    name: 'ballot-awaits-clock-bound',
+    guarantee: 'no ballot is sent before its clock bound is saved (B1)',
+    file: 'src/replica/consensus/round.ts',
+    find: '      await reservation;\n',
+    replace: '',
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
+  },
 ];

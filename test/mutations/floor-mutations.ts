@@ -16,9 +16,9 @@ export const floorMutations: readonly Mutation[] = [
     guarantee:
       'strays from below the floor on an old disk are dropped before its node is authoritative again',
     file: 'src/replica/repair/anti-entropy-session.ts',
-    find: 'await this.#dropStrays(partition, peerAuthority);',
-    replace: '',
-    tests: ['src/replica/floor/floor-advancer.test.ts'],
+    find: 'await this.#dropStrays(partition);\n        await this.#finishPartition',
+    replace: 'await this.#finishPartition',
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts', 'src/replica/floor/floor-advancer.test.ts'],
   },
   {
     name: 'late-hint-refused',
@@ -107,7 +107,7 @@ export const floorMutations: readonly Mutation[] = [
     file: 'src/storage/floor/tombstone-floors.ts',
     find: 'record.wallMs > this.fetchedFloor(partition)',
     replace: 'true',
-    tests: ['src/replica/replica-promise.test.ts'],
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts', 'src/replica/replica-promise.test.ts'],
   },
   {
     name: 'rebuild-takes-no-hinted-strays',
@@ -140,5 +140,29 @@ export const floorMutations: readonly Mutation[] = [
     find: 'if (this.#awaitsRemoteReplica(partition, syncingPartition)) return false;',
     replace: '',
     tests: ['src/replica/partition-authority.test.ts'],
+  },
+  {
+    name: 'divergent-replica-blocks-floor',
+    guarantee: 'a floor rises only over versions that all replicas hold (G1)',
+    file: 'src/core/floor/floor-decision.ts',
+    find: ' || !equalHashes(state.hash, firstState.hash)',
+    replace: '',
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
+  },
+  {
+    name: 'floor-survives-restart',
+    guarantee: 'a floor does not fall at a restart (G2)',
+    file: 'src/storage/floor/tombstone-floors.ts',
+    find: 'if (names.includes(floorFileName))',
+    replace: 'if (false)',
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
+  },
+  {
+    name: 'rebuild-distrusts-outdated-peer',
+    guarantee: 'a peer with a lower floor identifies no strays above that floor (R2)',
+    file: 'src/replica/repair/rebuild-source.ts',
+    find: 'trustedFloorMs < floorMs && ',
+    replace: 'false && ',
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
   },
 ];

@@ -26,7 +26,7 @@ export const repairMutations: readonly Mutation[] = [
     file: 'src/replica/partition-authority.ts',
     find: 'requiredSourceCount(replicaCount, quorum)\n        : quorum.n - quorum.w + 1;',
     replace: 'requiredSourceCount(replicaCount, quorum) : quorum.n - quorum.w;',
-    tests: ['src/replica/partition-authority.test.ts'],
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts', 'src/replica/partition-authority.test.ts'],
   },
   {
     name: 'vouching-waits-for-the-life-before',

@@ -222,7 +222,7 @@ export const replicaMutations: readonly Mutation[] = [
     find: '      await this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave());\n      this.#boundMs = Math.max(this.#boundMs, boundMs);',
     replace:
       '      this.#boundMs = Math.max(this.#boundMs, boundMs);\n      this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave()).catch(() => undefined);',
-    tests: ['src/replica/peers/clock/node-clock.test.ts'],
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts', 'src/replica/peers/clock/node-clock.test.ts'],
   },
   {
     name: 'clock-starts-at-bound',
@@ -230,7 +230,7 @@ export const replicaMutations: readonly Mutation[] = [
     file: 'src/replica/peers/clock/node-clock.ts',
     find: 'this.#hybridClock = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });',
     replace: 'this.#hybridClock = new HybridLogicalClock();',
-    tests: ['src/replica/peers/clock/node-clock.test.ts'],
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts', 'src/replica/peers/clock/node-clock.test.ts'],
   },
   {
     name: 'incarnation-on-disk-before-use',

@@ -366,7 +366,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/floor/tombstone-floors.ts',
     find: "if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';",
     replace: "if (floorMs >= noFloorMs) return 'stored';",
-    tests: ['src/storage/floor/floor-compaction.test.ts'],
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts', 'src/storage/floor/floor-compaction.test.ts'],
   },
   {
     name: 'floors-durable-first',

@@ -123,8 +123,10 @@ for (const seed of seeds) {
     ['two of five nodes return on old disks with hints', 5, { hasHints: true, staggerMicros: second / 2 }],
   ] as const) {
     test(`deleted keys stay deleted when ${title}, seed ${seed} [slow]`, () =>
-      withSimCluster({ seed, nodes: nodeCount, partitions: 8, timing, siblings }, ({ world, cluster }) =>
-        playRollback({ world, home: cluster, cluster, nodes: cluster.nodes.slice(-2), ...variant }),
+      withSimCluster(
+        { seed, nodes: nodeCount, partitions: 8, timing, siblings, checksRules: true },
+        ({ world, cluster }) =>
+          playRollback({ world, home: cluster, cluster, nodes: cluster.nodes.slice(-2), ...variant }),
       ));
   }
 

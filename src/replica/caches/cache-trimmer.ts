@@ -30,7 +30,7 @@ import type { CacheMeasurement, StoreCaches } from '../../storage/caches/store-c
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi } from '../node-api.ts';
 import { InternalChannel } from '../pubsub/internal-channel.ts';
-import { futureRate } from '../peers/clock/node-clock.ts';
+import { futureRate } from '../peers/clock/clock-start.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
 
 export interface CacheTrimmerOptions {

@@ -8,6 +8,9 @@ export interface Violation {
   readonly message: string;
 }
 
+/** Receives the findings of the checkers that watch a cluster while it runs. Must not throw, since it is called inside a node. */
+export type ReportViolation = (violation: Violation) => void;
+
 /** Groups operations by key, preserving their order. */
 export function groupByKey<Item extends Pick<Operation, 'key'>>(
   operations: readonly Item[],

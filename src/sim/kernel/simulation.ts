@@ -8,6 +8,7 @@
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import { withDeterminismGuard } from './determinism-guard.ts';
 import { findWorkingDrain, withRejectionHandler } from './drain.ts';
+import type { ReportViolation } from '../checkers/violation.ts';
 import type { Narrator } from '../narrator.ts';
 import type { OtherRelease } from '../other-release.ts';
 import type { Coverage } from '../coverage.ts';
@@ -31,6 +32,7 @@ export function runWorld<Result>(
     readonly traceLog?: TraceLog | undefined;
     readonly coverage?: Coverage;
     readonly otherRelease?: OtherRelease | undefined;
+    readonly onViolation?: ReportViolation | undefined;
   },
   body: (world: World) => Promise<Result>,
 ): SimulationResult<Result> {

@@ -5,6 +5,7 @@
  * real event loop after each event, so it also works in a browser. A seed gives the same history with both.
  */
 
+import type { ReportViolation } from '../checkers/violation.ts';
 import type { Narrator } from '../narrator.ts';
 import type { OtherRelease } from '../other-release.ts';
 import { Coverage } from '../coverage.ts';
@@ -26,6 +27,8 @@ export interface World {
   readonly traceLog: TraceLog | undefined;
   /** A different release of mini-dynamo that some nodes run, for mixed-version tests; usually undefined. */
   readonly otherRelease: OtherRelease | undefined;
+  /** If set, the rules on clock bounds, floors and strays are checked while the nodes run. */
+  readonly onViolation: ReportViolation | undefined;
   /** Reports an action on the cluster, such as a fault, to the narrator and the trace. */
   note(text: string): void;
   /** Resolves after this much virtual time. */
@@ -48,6 +51,7 @@ export class SimulatedWorld implements World {
   readonly narrator: Narrator | undefined;
   readonly traceLog: TraceLog | undefined;
   readonly otherRelease: OtherRelease | undefined;
+  readonly onViolation: ReportViolation | undefined;
   readonly #waiters: (() => void)[] = [];
 
   constructor(options: {
@@ -57,6 +61,7 @@ export class SimulatedWorld implements World {
     readonly traceLog?: TraceLog | undefined;
     readonly coverage?: Coverage | undefined;
     readonly otherRelease?: OtherRelease | undefined;
+    readonly onViolation?: ReportViolation | undefined;
   }) {
     const { seed, drain, narrator, traceLog } = options;
     this.seed = seed;
@@ -66,6 +71,7 @@ export class SimulatedWorld implements World {
     this.narrator = narrator;
     this.traceLog = traceLog;
     this.otherRelease = options.otherRelease;
+    this.onViolation = options.onViolation;
     narrator?.begin(this.scheduler);
     traceLog?.begin(this.scheduler);
   }

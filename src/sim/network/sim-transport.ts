@@ -266,7 +266,8 @@ export class SimTransport implements Transport, Endpoint {
   }
 }
 
-function concatenate(head: Uint8Array, tail: Uint8Array): Uint8Array {
+/** Joins the two parts in which a large frame is sent. */
+export function concatenate(head: Uint8Array, tail: Uint8Array): Uint8Array {
   const frame = new Uint8Array(head.length + tail.length);
   frame.set(head);
   frame.set(tail, head.length);

@@ -52,9 +52,13 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   const { narrator, traceLog, otherRelease, history = new History() } = options;
   const plan = options.plan ?? derivePlan(seed);
   const coverage = new Coverage();
+  const brokenRules: Violation[] = [];
+  // The rules describe this release, and the stores of earlier ones lack methods that the checkers call.
+  const onViolation =
+    otherRelease === undefined ? (violation: Violation): void => void brokenRules.push(violation) : undefined;
   try {
     const { result, traceHash, virtualMicros } = runWorld(
-      { seed, narrator, traceLog, coverage, otherRelease },
+      { seed, narrator, traceLog, coverage, otherRelease, onViolation },
       (world) =>
         getScenario(plan.scenario).runScenario({ world, plan, openStore: createStoreOpener(plan), history }),
     );
@@ -62,7 +66,8 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
       coverage.read('agreement.bugs') === 0,
       'Paxos rounds must not violate an invariant; search the trace for agreement.bug',
     );
-    return { seed, traceHash, virtualMicros, coverage, ...result };
+    const violations = [...result.violations, ...brokenRules];
+    return { seed, traceHash, virtualMicros, coverage, ...result, violations };
   } catch (error) {
     const stack = isError(error) ? (error.stack ?? '') : '';
     const message = `${errorMessageOf(error)}\n${stack}`;

@@ -35,7 +35,7 @@ export interface NodeState {
   readonly generationSince: number;
   /** The number of times that the node has started with this data directory. */
   readonly incarnation: number;
-  /** An upper bound on all timestamps that the node's clock has issued. After a restart, the clock resumes from this time. */
+  /** An upper bound on the timestamps of the writes that the node has sent. After a restart, the clock resumes from this time. */
   readonly clockBoundWallMs: number;
   /** An upper bound on the Paxos ballots that were promised only in memory (see `Store.promiseInMemory`); 0 if there were none. */
   readonly promisedUntilWallMs: number;

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { defaultTiming, choosePartitionCount, type NodeId, type Timing } from '../../../src/core/config.ts';
 import { crc32 } from '../../../src/core/bytes/crc32.ts';
 import { equalHashes } from '../../../src/core/merkle/range-hash.ts';
+import type { ReportViolation } from '../../../src/sim/checkers/violation.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { SimCluster, type SharedConfig } from '../../../src/sim/sim-cluster.ts';
 import { healthyLink } from '../../../src/sim/network/link-conditions.ts';
@@ -48,6 +49,8 @@ export interface SimHarnessOptions extends Partial<Omit<SharedConfig, 'timing'>>
   readonly timing?: Partial<Timing>;
   readonly clockOffsetMs?: (id: NodeId) => number;
   readonly hintBytesPerTargetMax?: number;
+  /** Whether the test also fails if a node breaks a rule of docs/internals/clocks-and-rebuilds.md that has a checker. */
+  readonly checksRules?: boolean;
   /** Wraps the store of every node. */
   readonly wrapStore?: (store: Store, clock: Clock, caches: StoreCaches | undefined) => Store;
 }
@@ -68,7 +71,7 @@ export function withSimCluster(
     hintBytesPerTargetMax,
     ...rest
   } = options;
-  const { wrapStore = (store: Store) => store, ...settings } = rest;
+  const { wrapStore = (store: Store) => store, checksRules = false, ...settings } = rest;
   const members = Array.from({ length: nodes }, (_, index) => {
     const node = `n${index - (index % workers) + 1}` as NodeId;
     return {
@@ -124,7 +127,9 @@ export function withSimCluster(
     assert.equal(invalidRowCount, 0, "the acceptor's rules admit every packed row");
   };
   return inMacrotask(() => {
-    runWorld({ seed }, main);
+    // The unhandled rejection ends the run. An exception would be caught by the node.
+    const fail: ReportViolation = ({ message }) => void Promise.reject(new Error(message));
+    runWorld({ seed, onViolation: checksRules ? fail : undefined }, main);
   });
 }
 

@@ -1,10 +1,13 @@
 /**
  * The node's hybrid logical clock. It follows the cluster time (member-clocks.ts), and stays monotonic across restarts.
  *
- * Every timestamp is below an upper bound that is persisted on disk, and a restart continues from that bound. The bound is set one second
- * ahead, and is extended in the background after half a second. So minting a timestamp rarely waits for the disk. On a slow disk the
- * bound is set further ahead. Otherwise writes would wait for this disk, even when faster replicas could complete them. After a crash, a
- * member waits out that lead (`start`).
+ * A restart continues from a bound that is persisted on disk. The clock itself may pass that bound: neither `mint` nor `observe` waits for
+ * the disk. It is the caller that must not *send* a new timestamp until `reserve` allows it. See rules B1 to B4, and the gaps of B1, in
+ * docs/internals/clocks-and-rebuilds.md.
+ *
+ * The bound is set one second ahead (its *lead*), and is extended in the background after half a second. So a busy node rarely waits for the
+ * disk. On a slow disk the lead is longer. Otherwise writes would wait for this disk, even when faster replicas could complete them. After
+ * a crash, a member waits out that lead (clock-start.ts).
  *
  * Another persisted bound limits the Paxos ballots that this node may promise in memory, without a disk write (`Store.promiseInMemory`, F5 in
  * docs/internals/consensus.md). After a crash, all ballots up to this bound count as promised. So the bound advances only while the node
@@ -29,18 +32,20 @@ import type { TimeBounds } from '../../../core/clock/time-bounds.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import { sleep } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
+import {
+  boundWaitMsMax,
+  futureRate,
+  leadMsMax,
+  leadMsMin,
+  planClockStart,
+  shortWaitMsMax,
+} from './clock-start.ts';
 import { MajorityClock } from './majority-clock.ts';
 import { MemberClocks } from './member-clocks.ts';
 import { heartbeatsPerRotation } from '../liveness/probe-schedule.ts';
 
-/** The minimum lead of the persisted bound over the clock. A restart after a crash may have to wait this long. */
-const leadMsMin = 1_000;
 /** The bound's lead, as a multiple of the duration of the last save. */
 const leadPerSaveFactor = 4;
-/** The maximum lead of the persisted bound over the clock. */
-const leadMsMax = 30_000;
-/** Twice the lead, since each restart during the wait can add `leadMsMin`. A bound beyond this means that the clocks were set back. */
-export const boundWaitMsMax = 2 * leadMsMax;
 /** After a slow save, the lead shrinks by this fraction of the elapsed time. It is below `futureRate`, so the bound still advances. */
 const leadDecayRate = 1 / 3;
 /**
@@ -48,9 +53,6 @@ const leadDecayRate = 1 / 3;
  * because a member may have been cut off from the others for a while.
  */
 const futureSpreadMs = 60_000;
-
-/** While timestamps are in the future, they advance at this fraction of the speed of real time. */
-export const futureRate = 0.5;
 
 /** The parts of the cluster record that the clock depends on. */
 export interface ClockConfig {
@@ -264,45 +266,43 @@ export class NodeClock {
    */
   async start(): Promise<void> {
     const behindMs = this.#boundMs - this.#clock.wallNow();
-    if (behindMs > 0 && behindMs <= 2 * leadMsMin) await sleep(this.#clock, behindMs);
+    if (behindMs > 0 && behindMs <= shortWaitMsMax) await sleep(this.#clock, behindMs);
     if (!this.#isSingleNode || this.#hasRegions) await this.#awaitLongLead();
     // compat(level 4): peers cannot learn a confirmed timestamp, so they would refuse writes that rely on it.
     if (this.#isConfigured && !this.#sharesConfirmedTimestamp) this.#confirmedMs = 0;
     if (this.#isSingleNode) await this.#extendBound();
   }
 
-  /**
-   * Keeps a bound with a long lead from the peers until their timestamps have reached it.
-   *
-   * If the confirmed timestamp shows no sign that the clocks were set back, the node serves, and only hides its bound. Otherwise the peers
-   * may need the bound to mint above the stored versions, so the node delays its start.
-   */
+  /** Keeps a bound with a long lead from the peers until their timestamps have reached it (B3). */
   async #awaitLongLead(): Promise<void> {
-    const wallMs = this.#clock.wallNow();
-    // compat(level 1): without a saved confirmed timestamp, a clock that is behind looks like a lead.
-    const hasConfirmed = this.#confirmedMs > 0;
-    const leadMs = this.#boundMs - (hasConfirmed ? this.#confirmedMs : wallMs);
-    if (hasConfirmed && this.#confirmedMs <= wallMs + 2 * this.#clockSkewMsMax) {
-      if (leadMs <= leadMsMin) return;
-      this.#futureBoundMs = this.#boundMs;
-      // Pass the timestamps from after the last save, in case the clocks were set back by too little to notice.
-      const behindMs = Math.min(this.#confirmedMs + 2 * leadMsMin, this.#boundMs) - wallMs;
-      if (behindMs > 0) await sleep(this.#clock, behindMs);
-      return;
+    const plan = planClockStart({
+      boundMs: this.#boundMs,
+      confirmedMs: this.#confirmedMs,
+      wallMs: this.#clock.wallNow(),
+      clockSkewMsMax: this.#clockSkewMsMax,
+    });
+    switch (plan.kind) {
+      case 'continue':
+        return;
+      case 'hide-bound':
+        this.#futureBoundMs = this.#boundMs;
+        if (plan.waitMs > 0) await sleep(this.#clock, plan.waitMs);
+        return;
+      case 'delay-start': {
+        const message =
+          `this node starts in ${Math.ceil(plan.waitMs / 1_000)} s, because its saved clock bound is ahead of this machine's clock; ` +
+          'see docs/operations/troubleshooting.md, "Clocks"';
+        this.#observer?.log('warn', 'clock.start-delayed', message);
+        await sleep(this.#clock, plan.waitMs);
+      }
     }
-    const delayMs = Math.min(this.#boundMs - wallMs, leadMs / futureRate, boundWaitMsMax);
-    if (Math.min(leadMs, delayMs) <= 2 * leadMsMin || leadMs > boundWaitMsMax) return;
-    const message =
-      `this node starts in ${Math.ceil(delayMs / 1_000)} s, because its saved clock bound is ahead of this machine's clock; ` +
-      'see docs/operations/troubleshooting.md, "Clocks"';
-    this.#observer?.log('warn', 'clock.start-delayed', message);
-    await sleep(this.#clock, delayMs);
   }
 
   /**
-   * Extends the persisted bound if the clock is close to it. Returns a `Promise` that must be awaited before `mint`, or undefined if no
-   * wait is needed. The `Promise` rejects if the bound can't be saved (a full or hung disk). Set `forPromises` to also extend the bound on
-   * ballots promised in memory.
+   * Extends the persisted bound if the clock is close to it. Returns a `Promise` that must be awaited before a new timestamp is
+   * sent (B1), or undefined if no wait is needed. The timestamp may be minted during the wait, since saves repeat until the bound is above the
+   * clock. The `Promise` rejects if the bound can't be saved (a full or hung disk). Set `forPromises` to also extend the bound on ballots
+   * promised in memory.
    */
   reserve(forPromises = false): Promise<void> | undefined {
     this.#hasPromisedSinceSave ||= forPromises;
@@ -356,7 +356,7 @@ export class NodeClock {
 
   /**
    * Mints `count` timestamps that are later than all previous ones, and returns the first. The rest have consecutive counter values.
-   * Returns undefined if most members would reject the timestamp (`CLOCK_AHEAD`).
+   * Returns undefined if most members would reject the timestamp (`CLOCK_AHEAD`). The result may exceed the saved bound; see `reserve`.
    */
   mint(count = 1): HlcTime | undefined {
     if (this.isAwaitingBound) return undefined;

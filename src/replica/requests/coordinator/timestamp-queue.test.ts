@@ -9,7 +9,12 @@ import { silentObserver } from '../../../ports/observer.ts';
 import type { NodeContext } from '../../node-context.ts';
 import { StallDetector } from '../admission/stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
-import { TimestampQueue, type SendHeldWrites } from './timestamp-queue.ts';
+import {
+  decideHeldWrite,
+  TimestampQueue,
+  type HeldWriteState,
+  type SendHeldWrites,
+} from './timestamp-queue.ts';
 
 class QueueFixture {
   readonly clock = new ManualClock();
@@ -86,3 +91,29 @@ test('the write of a client that left during a pause is not restamped behind ano
   await setImmediate();
   assert.deepEqual(queue.events, ['new', 'dropped', 'refused']);
 });
+
+const freshWrite: HeldWriteState = {
+  ageMs: 999,
+  timeoutMs: 1_000,
+  hasPaused: false,
+  isClientGone: false,
+  isOvertaken: false,
+  haveRegionsChanged: false,
+};
+
+for (const [situation, changes, expected] of [
+  ['is within its timeout', {}, 'send'],
+  ['has met a short pause', { hasPaused: true }, 'send'],
+  ['has lost its client', { isClientGone: true }, 'send'],
+  ['is behind a restamped write', { isOvertaken: true }, 'restamp'],
+  ['was stamped before a failover', { haveRegionsChanged: true }, 'restamp'],
+  ['has timed out', { ageMs: 1_000 }, 'refuse'],
+  ['has timed out behind a restamped write', { ageMs: 1_000, isOvertaken: true }, 'refuse'],
+  ['has timed out during a failover', { ageMs: 1_000, haveRegionsChanged: true }, 'refuse'],
+  ['has timed out in a pause', { ageMs: 1_000, hasPaused: true }, 'restamp'],
+  ['has lost its client in a long pause', { ageMs: 1_000, hasPaused: true, isClientGone: true }, 'refuse'],
+] as const) {
+  test(`the decision on a held write that ${situation} is to ${expected} it`, () => {
+    assert.equal(decideHeldWrite({ ...freshWrite, ...changes }), expected);
+  });
+}

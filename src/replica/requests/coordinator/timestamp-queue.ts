@@ -44,6 +44,30 @@ const heldTooLongRefusal: Refusal = {
   message: 'the write timed out while this node was stalled; nothing was changed',
 };
 
+/** The state of a held write once nothing holds it any longer. */
+export interface HeldWriteState {
+  /** The age of the write's timestamp. */
+  readonly ageMs: number;
+  /** The longer of the write's own timeout and the configured one. */
+  readonly timeoutMs: number;
+  /** Whether the process has paused since the write was stamped. */
+  readonly hasPaused: boolean;
+  readonly isClientGone: boolean;
+  /** Whether a write ahead of it in the queue has been restamped. */
+  readonly isOvertaken: boolean;
+  readonly haveRegionsChanged: boolean;
+}
+
+/** `send` keeps the timestamp from arrival. If one write needs a `restamp`, all that were admitted with it get one. */
+export type HeldWriteDecision = 'send' | 'restamp' | 'refuse';
+
+/** Applies B5 of docs/internals/clocks-and-rebuilds.md. `StallDetector` may still drop the write of a client that has left. */
+export function decideHeldWrite(state: HeldWriteState): HeldWriteDecision {
+  const { ageMs, timeoutMs, hasPaused, isClientGone, isOvertaken, haveRegionsChanged } = state;
+  if (ageMs < timeoutMs) return isOvertaken || haveRegionsChanged ? 'restamp' : 'send';
+  return hasPaused && !isClientGone ? 'restamp' : 'refuse';
+}
+
 export class TimestampQueue {
   readonly #nodeContext: Pick<NodeContext, 'clock' | 'config' | 'nodeClock'>;
   readonly #homes: NodeContext['homes'];
@@ -92,17 +116,18 @@ export class TimestampQueue {
       // Check for a process pause only after the disk write, since the process may also pause during it.
       await Promise.all([this.#stallDetector.waitForPendingEofs(), earlier]);
       const ageMs = clock.monotonicNow() - stampedAtMs;
-      const isFresh = ({ options }: WriteRequest): boolean =>
-        ageMs < Math.max(options?.timeoutMs ?? 0, config.timing.requestTimeoutMs);
       const hasPaused = this.#stallDetector.hasPausedSince(stallCount);
-      writes = this.#keepSendable(
-        held,
-        writes,
-        (write) => isFresh(write) || (hasPaused && write.client?.isDisconnected !== true),
-      );
-      const haveRegionsChanged = regions !== this.#homes?.regions;
-      const isOvertaken = (restampCount !== this.#restampCount || haveRegionsChanged) && writes.length > 0;
-      if (!isOvertaken && writes.every(isFresh)) return held.send(writes, waitedMs, 'arrival');
+      const decide = ({ options, client }: WriteRequest): HeldWriteDecision =>
+        decideHeldWrite({
+          ageMs,
+          timeoutMs: Math.max(options?.timeoutMs ?? 0, config.timing.requestTimeoutMs),
+          hasPaused,
+          isClientGone: client?.isDisconnected === true,
+          isOvertaken: restampCount !== this.#restampCount,
+          haveRegionsChanged: regions !== this.#homes?.regions,
+        });
+      writes = this.#keepSendable(held, writes, (write) => decide(write) !== 'refuse');
+      if (writes.every((write) => decide(write) === 'send')) return held.send(writes, waitedMs, 'arrival');
       save = nodeClock.reserve();
     } while (save !== undefined);
     held.send(this.#keepRestampable(held, writes), waitedMs, 'new');
