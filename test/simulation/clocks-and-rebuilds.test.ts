@@ -80,7 +80,7 @@ for (const [command, reply] of [
     }));
 }
 
-test('B2: timestamps rise across a crash of all nodes, although the clocks go back an hour', () =>
+test('B2: timestamps rise across a crash of all nodes, although the clocks go back an hour [slow]', () =>
   withSimCluster(options, async ({ cluster, nodes, world }) => {
     const before = await write(nodes[0], 3);
     for (const node of nodes) {
@@ -93,7 +93,7 @@ test('B2: timestamps rise across a crash of all nodes, although the clocks go ba
     assert.ok(after.kind === 'stored' && compareDots(after.dot, before) > 0);
   }));
 
-test('G1: the floor stays below a write that one replica has missed', () =>
+test('G1: the floor stays below a write that one replica has missed [slow]', () =>
   withSimCluster({ ...options, antiEntropy: false }, async ({ nodes: [n1, , n3], world }) => {
     await n3.stop();
     const { wallMs } = await write(n1, 2);
@@ -120,7 +120,7 @@ test('G3: an authoritative replica refuses a version whose tombstone it has purg
     await assertWriteBackRefused(n1, await deleteAndPurge(harness));
   }));
 
-test('R1: a rebuild waits for the only replica that still has an acknowledged write', () =>
+test('R1: a rebuild waits for the only replica that still has an acknowledged write [slow]', () =>
   withSimCluster(options, async ({ nodes: [n1, n2, n3], world }) => {
     await world.sleep(3 * second);
     kill(n3);
@@ -135,7 +135,7 @@ test('R1: a rebuild waits for the only replica that still has an acknowledged wr
     assert.equal((await apiOf(n1).get({ key })).kind, 'found');
   }));
 
-test('R2: a version above the floor of an outdated peer is not dropped as a stray', () =>
+test('R2: a version above the floor of an outdated peer is not dropped as a stray [slow]', () =>
   withSimCluster(options, async ({ nodes: [n1, n2, n3], world }) => {
     await world.sleep(3 * second);
     // n2 lacks both the write and the floor above it, as if it had been rolled back unnoticed.
@@ -153,7 +153,7 @@ test('R2: a version above the floor of an outdated peer is not dropped as a stra
     assert.equal((await readLocal(n3))?.wallMs, wallMs);
   }));
 
-test('R3: a replica in doubt refuses a stray once it has fetched the partition', () =>
+test('R3: a replica in doubt refuses a stray once it has fetched the partition [slow]', () =>
   withSimCluster(options, async (harness) => {
     const [n1, n2, n3] = harness.nodes;
     await write(n1, 3);
@@ -165,7 +165,7 @@ test('R3: a replica in doubt refuses a stray once it has fetched the partition',
     await assertWriteBackRefused(n3, stray);
   }));
 
-test('R4: a replica on an old disk drops its strays before it becomes authoritative', () =>
+test('R4: a replica on an old disk drops its strays before it becomes authoritative [slow]', () =>
   withSimCluster(options, async (harness) => {
     const [n1, , n3] = harness.nodes;
     await write(n1, 3);
