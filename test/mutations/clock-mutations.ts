@@ -160,6 +160,14 @@ export const clockMutations: readonly Mutation[] = [
     tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
   },
   {
+    name: 'lowered-clock-bound-is-noted',
+    guarantee: 'a node relies on no bound above the saved one (B1)',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'this.#boundMs = Math.min(this.#boundMs, boundMs);',
+    replace: '',
+    tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
+  },
+  {
     name: 'ballot-awaits-clock-bound',
     guarantee: 'no ballot is sent before its clock bound is saved (B1)',
     file: 'src/replica/consensus/round.ts',

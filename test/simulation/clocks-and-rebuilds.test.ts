@@ -80,6 +80,22 @@ for (const [command, reply] of [
     }));
 }
 
+test('B1: a node does not rely on a bound that it has replaced with a lower one', () =>
+  withSimCluster({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async ({ nodes: [n1], world }) => {
+    await n1.stop();
+    n1.hardware.setOffset(3_600_000);
+    await n1.start();
+    n1.hardware.setOffset(0);
+    await world.sleep(second);
+    assert.equal(await new SimulatedRedis(world).connect(n1)?.call('INCR count'), 1);
+    await world.sleep(20 * second);
+    const before = await write(n1, 1);
+    kill(n1);
+    n1.hardware.setOffset(-1_500);
+    await n1.start();
+    assert.ok(compareDots(await write(n1, 1), before) > 0);
+  }));
+
 test('B2: timestamps rise across a crash of all nodes, although the clocks go back an hour [slow]', () =>
   withSimCluster(options, async ({ cluster, nodes, world }) => {
     const before = await write(nodes[0], 3);
