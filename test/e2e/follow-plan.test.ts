@@ -12,6 +12,8 @@ import { startRedis } from '../../benchmark/redis-process.ts';
 import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { readSourceSettings } from '../../src/tools/redis-migration/plan/source-settings.ts';
+import { RedisClient } from '../../src/tools/redis-migration/redis-client.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { withoutProgram } from '../support/skips.ts';
@@ -21,6 +23,7 @@ import { eventually } from './runbooks/manual.ts';
 import { patientTiming } from './wait-timeout.ts';
 
 const limit = 8 * 1024 * 1024;
+const guide = readFileSync(join(repositoryRoot, 'docs/guides/migrating-from-redis.md'), 'utf8');
 
 interface Report {
   readonly refused: readonly { readonly database: number; readonly key: string }[];
@@ -41,7 +44,6 @@ async function startSource(
     redis.disconnect();
     return server.stop();
   });
-  const guide = readFileSync(join(repositoryRoot, 'docs/guides/migrating-from-redis.md'), 'utf8');
   const [, rules = ''] = /^\| `follow --plan` \| `(.*)`/m.exec(guide) ?? [];
   await redis.call('ACL', 'SETUSER', 'ada', 'on', '>secret', ...rules.split(' '));
   await redis.config('RESETSTAT');
@@ -182,6 +184,29 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     assert.doesNotMatch(await redis.info('commandstats'), /sync/);
   });
 
+  test("advises the guide's ACL rules for follow, and notices each one that is missing", async (context) => {
+    const { redis, url } = await startSource(context);
+    const [, rules = ''] = /^\| `follow` \| `(.*)`/m.exec(guide) ?? [];
+    assert.ok((await runCommand(['follow', url, '--plan'])).stdout.includes(`ACL rules ${rules}\n`));
+    const { hostname: host, port } = new URL(url);
+    using client = await RedisClient.connect({ address: { host, port: Number(port) } });
+    for (const missing of [...rules.split(' '), undefined]) {
+      await redis.call(
+        'ACL',
+        'SETUSER',
+        'ada',
+        'reset',
+        ...rules.split(' ').filter((rule) => rule !== missing),
+      );
+      const { replicationRefusal, unchecked } = await readSourceSettings(client, 'ada');
+      assert.deepEqual(
+        [replicationRefusal === undefined, unchecked.size],
+        [missing === undefined, 0],
+        `without ${missing}`,
+      );
+    }
+  });
+
   test('names the master of a replica, and a missing PSYNC', async (context) => {
     const master = await startSource(context);
     const { address } = await startSource(
@@ -194,7 +219,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     );
     const { stdout } = await runCommand(['follow', address, '--plan']);
     assert.ok(stdout.includes(`replica of:\n  ${master.address}\n`), stdout);
-    assert.match(stdout, /no command PSYNC\n.*\n.* import dump.rdb/);
+    assert.match(stdout, /no command PSYNC\n.*\n.*\n.* import dump.rdb/);
   });
 
   test('names the other shards of a Redis Cluster, as follow and --check do', async (context) => {

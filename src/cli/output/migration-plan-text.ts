@@ -5,6 +5,7 @@ import { formatCommandLine } from '../../program/command-line.ts';
 import { describeShard, toShardJson } from '../../tools/redis-migration/cluster-shard.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
 import { defaultGroups } from '../../tools/redis-migration/plan/queue-groups.ts';
+import { followAclRules } from '../../tools/redis-migration/plan/source-settings.ts';
 import type { UsedCommand } from '../../tools/redis-migration/plan/used-commands.ts';
 import { decodeKeyId, formatKeyId, toKeyJson } from '../../tools/redis-migration/store-keys.ts';
 import {
@@ -82,7 +83,8 @@ function formatSource({ shard, replicaOf, replicationRefusal }: MigrationPlan): 
     ...formatSection(
       'The server forbids replication with this login',
       replicationRefusal === undefined ? [] : [replicationRefusal],
-      'follow needs a user who may run PSYNC and REPLCONF. Without one, the downtime is longer: stop the writers, save a snapshot, and run:',
+      `follow needs a user with the ACL rules ${followAclRules}`,
+      'Without one, the downtime is longer: stop the writers, save a snapshot, and run:',
       `  ${formatCommandLine('import', 'dump.rdb')}`,
     ),
   ];

@@ -10,6 +10,26 @@ import { parseInfoFields } from '../server-state.ts';
 import { toList } from './paced-reader.ts';
 import { ownReadMarker } from './used-commands.ts';
 
+/** A sample call of each command that `follow` sends to the source, for `ACL DRYRUN`. */
+const followCalls = [
+  'PSYNC ? -1',
+  'REPLCONF',
+  'COMMAND',
+  'DUMP key',
+  'PTTL key',
+  'HMGET key field',
+  'HPEXPIRETIME key FIELDS 1 field',
+  'TIME',
+  'SCAN 0',
+  'EXISTS key',
+  'SELECT 0',
+  'INFO',
+  'FUNCTION DUMP',
+].map((call) => call.split(' '));
+
+/** The ACL rules of a user who may run `follow`. */
+export const followAclRules = `~* ${followCalls.map(([name = '']) => `+${name.toLowerCase()}`).join(' ')}`;
+
 export interface Eviction {
   readonly policy: string;
   /** The value of `maxmemory`; undefined if a hosted service hides it. */
@@ -99,8 +119,14 @@ async function findReplicationRefusal(
   const handshake = await client.call('REPLCONF');
   if (handshake instanceof RedisError && /^NOPERM|unknown command/.test(handshake.message))
     return handshake.message;
-  const verdict = await client.call('ACL', 'DRYRUN', user, 'PSYNC', '?', '-1');
-  if (!(verdict instanceof RedisError)) return verdict === 'OK' ? undefined : String(verdict);
-  unchecked.set('whether this user may replicate', verdict.message);
+  for (const call of followCalls) {
+    const verdict = await client.call('ACL', 'DRYRUN', user, ...call);
+    if (verdict === 'OK') continue;
+    if (!(verdict instanceof RedisError)) return String(verdict);
+    // A server whose hash fields cannot expire lacks this command, and `follow` does without it.
+    if (call[0] === 'HPEXPIRETIME') continue;
+    unchecked.set('whether this user may replicate', verdict.message);
+    break;
+  }
   return undefined;
 }
