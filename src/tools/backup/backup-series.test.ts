@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readlinkSync, rmdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { test } from 'node:test';
 
@@ -59,7 +59,9 @@ test('the new backup is kept although the clock was set back, and gets a free na
   const folder = await temporaryFolder(context);
   const series = new BackupSeries(folder, undefined);
   for (const name of [day(1), day(9)]) await finish(await begin(folder, name), { id: shop });
-  assert.equal(basename(series.nextFolder(Date.parse('2026-12-01T03:00:00.5Z'))), '2026-12-01T030001Z');
+  const next = await series.begin(Date.parse('2026-12-01T03:00:00.5Z'));
+  assert.equal(basename(next), '2026-12-01T030001Z');
+  rmdirSync(next);
   await series.rotate(day(1), 1);
   assert.deepEqual(readdirSync(folder).toSorted(), [day(1), 'latest']);
 });
@@ -103,6 +105,17 @@ test('an unfinished backup is removed only once its writer is gone', async (cont
   assert.deepEqual(await new BackupSeries(folder, undefined).removeInterruptedBackups(), [killed]);
   await release();
   assert.deepEqual(readdirSync(folder).toSorted(), [day(2), day(3), day(4)]);
+});
+
+test('the empty folder of a backup that was killed before it copied anything is removed, once it is old', async (context) => {
+  const folder = await temporaryFolder(context);
+  const series = new BackupSeries(folder, undefined);
+  const [killed, waiting] = [await series.begin(0), await series.begin(0)];
+  const finished = await begin(folder, day(1));
+  await finish(finished, { id: shop });
+  for (const backup of [killed, finished]) utimesSync(backup, 1, 1);
+  assert.deepEqual(await series.removeInterruptedBackups(), [killed]);
+  assert.deepEqual(readdirSync(folder).toSorted(), [basename(waiting), day(1)]);
 });
 
 test('a frozen writer on another machine cannot finish a backup that was removed, and other files stay', async (context) => {

@@ -19,6 +19,8 @@ import { removeInterruptedBackup } from './interrupted-backup.ts';
 import { renameWithRetries } from '../../platform/disk/rename-with-retries.ts';
 
 const timePattern = /^\d{4}-\d\d-\d\dT\d{6}Z/;
+/** A running backup leaves its folder empty only between attempts, and creates it again if it is gone. */
+const emptyFolderAgeMsMax = 3_600_000;
 
 /** What `rotate` did with the older backups, by their paths. */
 export interface PruneResult {
@@ -47,28 +49,18 @@ export class BackupSeries {
     this.#suffix = node === undefined ? '' : `-${node}`;
   }
 
-  /**
-   * The folder for a backup that starts at `nowMs`. If the name is taken, the time is advanced one second at a time until a name is free.
-   */
-  nextFolder(nowMs: number): string {
-    for (let atMs = nowMs; ; atMs += 1_000) {
-      const time = new Date(atMs)
-        .toISOString()
-        .replace(/\.\d+Z$/, 'Z')
-        .replaceAll(':', '');
-      const folder = join(this.#folder, time + this.#suffix);
-      if (!existsSync(folder)) return folder;
-    }
-  }
-
-  /** Creates the folder of a new backup. Backups that begin in the same second get different folders. */
+  /** Creates the folder of a backup that starts at `nowMs`. If the name is taken, the time is advanced by seconds until a name is free. */
   async begin(nowMs: number): Promise<string> {
     await mkdir(this.#folder, { recursive: true });
     this.#earlierFolders = (await this.#listBackups())
       .map((name) => join(this.#folder, name))
       .filter((folder) => existsSync(join(folder, manifestName)));
     for (let atMs = nowMs; ; atMs += 1_000) {
-      const folder = this.nextFolder(atMs);
+      const time = new Date(atMs)
+        .toISOString()
+        .replace(/\.\d+Z$/, 'Z')
+        .replaceAll(':', '');
+      const folder = join(this.#folder, time + this.#suffix);
       try {
         await mkdir(folder);
         return folder;
@@ -82,7 +74,11 @@ export class BackupSeries {
   async removeInterruptedBackups(): Promise<readonly string[]> {
     if (!existsSync(this.#folder)) return [];
     const folders = (await this.#listBackups()).map((name) => join(this.#folder, name));
-    const wereRemoved = await Promise.all(folders.map((folder) => removeInterruptedBackup(folder)));
+    const wereRemoved = await Promise.all(
+      folders.map(
+        async (folder) => (await removeIfUnused(folder)) || (await removeInterruptedBackup(folder)),
+      ),
+    );
     const removed = folders.filter((_, index) => wereRemoved[index]);
     // A folder stays if somebody has put other files into it.
     await Promise.allSettled(removed.map((folder) => rmdir(folder)));
@@ -146,6 +142,18 @@ export class BackupSeries {
     // On Windows, a rename cannot replace a link to a folder.
     if (process.platform === 'win32') await rm(latestPath, { force: true });
     await renameWithRetries(temporaryLink, latestPath);
+  }
+}
+
+/** Removes the empty folder of a backup that was killed before an attempt, and so held no lock. Returns whether it did. */
+async function removeIfUnused(folder: string): Promise<boolean> {
+  try {
+    if (Date.now() - (await lstat(folder)).mtimeMs < emptyFolderAgeMsMax) return false;
+    await rmdir(folder);
+    return true;
+  } catch {
+    // The folder has files, is gone, or belongs to another user.
+    return false;
   }
 }
 
