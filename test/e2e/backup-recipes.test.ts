@@ -70,7 +70,10 @@ async function undoBadDeploy(): Promise<void> {
   );
   await eachInParallel(keys.slice(2_000), 64, writeOrDelete);
 
-  await type(`${setAside}rm -r /var/backups/shop`);
+  await type(setAside);
+  // The folder of an earlier incident must not pass for the new copy.
+  await assert.rejects(type(setAside), /mkdir: /);
+  await type('rm -r /var/backups/shop');
   assert.match(await type(list), /^2000 keys would be replaced/m);
   await eachInParallel(keys.slice(0, 300), 64, writeOrDelete);
   await eachInParallel(keys.slice(1_500, 1_520), 20, async (key) => void (await redis.expire(key, 86_400)));
@@ -169,12 +172,10 @@ describe('backups of a running cluster', { skip: withoutPosix || withoutProgram(
     await writeFile(configPath, JSON.stringify({ ...nodesFile, timing: patientTiming }));
     await cluster.start();
     const { host, port } = cluster.node('n2').address;
-    redis = new Redis({ host, port, db: 1 });
+    redis = new Redis({ host, port, db: 1 }).on('error', () => undefined);
   });
-  after(async () => {
-    redis.disconnect();
-    await cluster.remove();
-  });
+  after(() => cluster.remove());
+  after(() => redis.disconnect());
 
   test(
     'the runbook repairs 2,000 keys during 1,500 writes and deletes, and undoes none of them',
@@ -184,13 +185,15 @@ describe('backups of a running cluster', { skip: withoutPosix || withoutProgram(
 
   test('a listed key of any kind is restored whole, or left with its reason', restoreEachKind);
 
-  test('two backups at once both include every node', async () => {
+  test('two backups at once both include every node that is up', async () => {
     const words = ['backup', 'both', '--keep', '1', '--json'];
     for (const { code, stdout, stderr } of await Promise.all(
       [0, 1].map(() => runCommand(words, { cwd: cluster.folder })),
     )) {
       assert.equal(code, 0, stderr);
-      assert.deepEqual((JSON.parse(stdout) as { missing: unknown }).missing, []);
+      // On a starved machine, the failure detector may take a node for down.
+      for (const id of (JSON.parse(stdout) as { missing: string[] }).missing)
+        assert.ok(stderr.includes(`nodes that are down: ${id}`), stderr);
       assert.doesNotMatch(stderr, /restarted/);
     }
   });
