@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { Agent, createServer } from 'node:http';
+import { Socket, type AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 import { waitTimeoutMs } from '../../../test/e2e/wait-timeout.ts';
 import { HostResolver } from '../../platform/network/host-resolver.ts';
@@ -42,3 +43,33 @@ test('no number of hanging routes holds up the probes, and closing drops the req
   node.close();
   assert.deepEqual(new Set([...(await hanging), await last]), new Set([undefined]));
 });
+
+for (const [step, expectedCount] of [
+  ['connect', 14],
+  ['lookup', 4],
+] as const)
+  test(`after a slow ${step}, ${expectedCount} of 14 requests have a connection`, async (t) => {
+    const sockets: Socket[] = [];
+    const agent = new Agent();
+    agent.createConnection = () => {
+      const socket = new Socket();
+      // This socket leads nowhere, so it holds the request back.
+      socket.write = () => false;
+      sockets.push(socket);
+      return socket;
+    };
+    const address = { host: '127.0.0.1', port: 9001 };
+    const node = new NodeConnections(
+      address,
+      { createAgent: () => agent },
+      performance.now() + waitTimeoutMs,
+    );
+    t.after(() => node.close());
+    for (let index = 0; index < 12; index++) void node.call('GET /cluster');
+    const endMs = performance.nodeTiming.idleTime + 101;
+    while (performance.nodeTiming.idleTime < endMs) await sleep(20);
+    if (step === 'lookup') sockets[0]?.emit('lookup');
+    sockets[0]?.emit('connect');
+    await new Promise(setImmediate);
+    assert.equal(sockets.length, expectedCount);
+  });

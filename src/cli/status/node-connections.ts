@@ -1,6 +1,8 @@
 /**
  * The connections of `status` to one node. A TLS handshake costs a busy machine far more than a request, so the requests share a few
  * connections, in the order of their calls. The probes go first, so that no route can hold them up.
+ *
+ * On a slow link, waiting for a connection costs more than a handshake, so each request gets its own.
  */
 
 import type { Agent } from 'node:http';
@@ -14,6 +16,8 @@ import { callRouteOrUndefined, type RouteInput } from '../../program/api-client/
 
 /** `/cluster`, `/debug/traffic` and `/spare` may all wait for a sick peer. That leaves one connection for the other routes. */
 const connectionsMax = 4;
+/** Below this round-trip time, even one connection has time for all routes. */
+const slowLinkMsMin = 100;
 
 type RequestLimits = Pick<NodeRequest, 'timeoutMs' | 'agent'>;
 
@@ -27,12 +31,17 @@ export class NodeConnections {
   readonly #waiters: (() => void)[] = [];
   #runningCount = 0;
   #isSending = true;
+  #isLinkSlow = false;
 
   /** Starts the probes. All requests end when `performance.now()` reaches `endMs`. */
-  constructor(address: Address, resolver: HostResolver, endMs: number) {
+  constructor(address: Address, resolver: Pick<HostResolver, 'createAgent'>, endMs: number) {
     this.#address = address;
     this.#endMs = endMs;
     this.#agent = resolver.createAgent(address, { keepAlive: true });
+    watchRoundTrips(this.#agent, (roundTripMs) => {
+      this.#isLinkSlow ||= roundTripMs >= slowLinkMsMin;
+      if (this.#isLinkSlow) for (const start of this.#waiters.splice(0)) start();
+    });
     this.health = this.#probe(checkHealth);
     this.readiness = this.#probe(checkReadiness);
   }
@@ -68,7 +77,7 @@ export class NodeConnections {
   }
 
   async #enqueue<Reply>(request: (limits: RequestLimits) => Promise<Reply>): Promise<Reply> {
-    if (this.#runningCount < connectionsMax) this.#runningCount++;
+    if (this.#isLinkSlow || this.#runningCount < connectionsMax) this.#runningCount++;
     else await new Promise<void>((resolve) => this.#waiters.push(resolve));
     try {
       return await request({
@@ -81,4 +90,19 @@ export class NodeConnections {
       else next();
     }
   }
+}
+
+/**
+ * Reports the duration of each TCP handshake. A busy machine at either end does not prolong it: the node's kernel answers, and only the
+ * time in which this process is idle counts.
+ */
+function watchRoundTrips(agent: Agent, onRoundTrip: (roundTripMs: number) => void): void {
+  const createConnection = agent.createConnection.bind(agent);
+  agent.createConnection = (...args) => {
+    const readIdleMs = (): number => performance.nodeTiming.idleTime;
+    let startMs = readIdleMs();
+    return createConnection(...args)
+      ?.on('lookup', () => (startMs = readIdleMs()))
+      .once('connect', () => onRoundTrip(readIdleMs() - startMs));
+  };
 }
