@@ -15,6 +15,7 @@ import { HostResolver, type HostResolverOptions } from '../../platform/network/h
 import { SystemClock } from '../../platform/system-clock.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
+import { AuthFailure } from '../../program/api-client/reply-fields.ts';
 import { fetchSafeToStop } from '../../program/api-client/safe-to-stop.ts';
 import { callRouteOrUndefined, toInspectedNode } from '../../program/api-client/typed-request.ts';
 import type { InspectOptions } from '../options/inspect-command.ts';
@@ -104,9 +105,31 @@ export async function surveyCluster(
       traffic: traffic ?? (await fetchDiagnosis(unlisted, connect)),
       isAdmin,
     };
+  } catch (error) {
+    throw error instanceof AuthFailure ? await explainRefusal(error, listed, fetchOnce) : error;
   } finally {
     for (const node of connections.values()) node.close();
   }
+}
+
+/** If only some nodes refuse the credentials, names them: their users differ, and they will not send their digest. */
+async function explainRefusal(
+  failure: AuthFailure,
+  members: readonly InspectedNode[],
+  fetchOnce: (member: InspectedNode) => Promise<MemberPages>,
+): Promise<AuthFailure> {
+  const results = await Promise.allSettled(members.map(fetchOnce));
+  const [refusing, accepting] = [new Set<string>(), new Set<string>()];
+  for (const [index, { name, node = name }] of members.entries()) {
+    const result = results[index];
+    if (result?.status === 'rejected') refusing.add(node);
+    else if (result?.value.peers !== undefined) accepting.add(node);
+  }
+  if (refusing.size === 0 || accepting.size === 0) return failure;
+  return new AuthFailure(
+    `${failure.message}\n${[...refusing].join(', ')} refused this command, but ${[...accepting].join(', ')} accepted it, so their users ` +
+      'probably differ. Give every node the same users file: docs/operations/security.md#users-file',
+  );
 }
 
 function toInspected({ id, address, worker }: ClusterNode): InspectedNode {
