@@ -14,10 +14,10 @@ test('each change of master is logged with the former master, even after a time 
   const lost = ['this node no longer reports n2 as the Sentinel master, and knows no other', { from: 'n2' }];
   assert.deepEqual(lines, [
     ['the Sentinel master is n1', { to: 'n1' }],
-    ['failover: the Sentinel master changed from n1 to n2', { from: 'n1', to: 'n2' }],
+    ['the Sentinel master changed from n1 to n2', { from: 'n1', to: 'n2' }],
     lost,
     ['the Sentinel master is n2 again', { from: 'n2', to: 'n2' }],
     lost,
-    ['failover: the Sentinel master changed from n2 to n3', { from: 'n2', to: 'n3' }],
+    ['the Sentinel master changed from n2 to n3', { from: 'n2', to: 'n3' }],
   ]);
 });

@@ -25,5 +25,5 @@ function describeChange({ from, to }: Readonly<Record<'from' | 'to', NodeId | un
   if (from === undefined) return `the Sentinel master is ${to}`;
   return from === to
     ? `the Sentinel master is ${to} again`
-    : `failover: the Sentinel master changed from ${from} to ${to}`;
+    : `the Sentinel master changed from ${from} to ${to}`;
 }
