@@ -11,7 +11,7 @@ import type { Member, RecentRequest, Readiness, ClusterSnapshot } from './cluste
 import { escapeName } from './escapes.ts';
 import { countFailed } from './failure-counts.ts';
 import { toDisplayName } from './key-names.ts';
-import { listFindings, summariseLastMinute } from './traffic.ts';
+import { hasFailures, listFindings, summariseLastMinute } from './traffic.ts';
 import { formatDuration, formatLatency, joinNames, pluralize, formatTime } from './format.ts';
 
 /** The failed requests of one client. */
@@ -45,6 +45,7 @@ const minuteMs = 60_000;
 const ongoingMs = 10_000;
 const symptomsMsMin = 10_000;
 const clientsMax = 3;
+const unlistedText = 'This page lists only requests for keys that you may read, from nodes that respond.';
 
 /** Advice by error code, for requests that fail although all nodes are up. */
 const advice: readonly (readonly [codes: RegExp, title: string, text: string])[] = [
@@ -66,7 +67,7 @@ export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined 
   const findings = listFindings(traffic);
   const diagnosis = chooseCause(cluster, findings) ?? describeSymptoms(cluster, snapshot);
   if (diagnosis === undefined && requests.failed_last_minute === 0) return undefined;
-  const failures = describeImpact(requests, cluster);
+  const failures = describeImpact(snapshot);
   const impact =
     describeUnavailability(requests, cluster) ??
     (traffic === undefined || findings.length === 0 ? failures : addSlowdown(failures, traffic));
@@ -105,6 +106,8 @@ export function describeEmptyFailureList({
   if (isUnreachable) return 'This page cannot list failed requests while its node is not responding.';
   const readiness = cluster ?? ready;
   const failureTitle = readiness === undefined ? '' : describeFailing(readiness);
+  if (failureTitle === '' && hasFailures(traffic, 10 * minuteMs))
+    return `Requests have failed. ${unlistedText}`;
   const hasClientErrors = traffic?.samples.some((sample) => sample.errors > sample.store_errors) === true;
   const note = hasClientErrors
     ? ' Client errors, such as an unknown command or a wrong password, are not listed.'
@@ -208,7 +211,9 @@ function detectIncidentWithoutStats({ ready, requests }: ClusterSnapshot): Incid
       failureTitle === ''
         ? { title: 'Requests have failed', text: toSentence(requests.failed[0]?.cause ?? '') }
         : { title: failureTitle, text: 'This node reaches too few replicas.' },
-    impact: describeUnavailability(requests, ready) ?? describeImpact(requests, undefined),
+    impact:
+      describeUnavailability(requests, ready) ??
+      describeImpact({ requests, cluster: undefined, traffic: undefined }),
     action: {
       title: 'Tell an operator',
       text: failureTitle === '' ? '' : toSentence(ready?.message ?? ''),
@@ -357,8 +362,14 @@ function describeUnavailability(
   };
 }
 
-function describeImpact(page: RequestsPage, cluster: ClusterStats | undefined): Incident['impact'] {
+function describeImpact({
+  requests: page,
+  cluster,
+  traffic,
+}: Pick<ClusterSnapshot, 'requests' | 'cluster' | 'traffic'>): Incident['impact'] {
   const { failed, failed_last_minute: count } = page;
+  if (count === 0 && hasFailures(traffic, minuteMs))
+    return { title: 'Requests have failed', text: unlistedText, clients: [] };
   if (count === 0)
     return {
       title: 'No request failed in the last minute',

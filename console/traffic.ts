@@ -37,6 +37,13 @@ export function summariseLastMinute({ samples, every_ms: everyMs }: Samples): {
   };
 }
 
+/** Whether the chart shows failed requests in the last `windowMs`. The oldest two samples do not count, since lists forget their requests sooner. */
+export function hasFailures(traffic: Samples | undefined, windowMs: number): boolean {
+  if (traffic === undefined) return false;
+  const sinceMs = (traffic.samples.at(-1)?.at ?? 0) - windowMs + 2 * traffic.every_ms;
+  return traffic.samples.some((sample) => sample.at > sinceMs && sample.store_errors > 0);
+}
+
 /** The faults and the causes of slow requests, without nodes that are down: the faster poll of the members reports those. */
 export function listFindings(traffic: TrafficPage | undefined): readonly Finding[] {
   return traffic?.findings.filter(({ kind }) => kind !== 'unresponsive-node') ?? [];

@@ -162,3 +162,23 @@ test('an empty Failed tab reports good news only while the node responds and has
   ] as const)
     assert.match(describeEmptyFailureList(snapshot), expected);
 });
+
+test('failures that are charted but hidden from the user are never denied, until they are too old', () => {
+  const snapshot = createSnapshot([], { members });
+  const [sample = assert.fail()] = samples;
+  const listDenials = (ageMs: number): readonly boolean[] => {
+    const charted = [
+      { ...sample, errors: 1, store_errors: 1 },
+      { ...sample, at: sample.at + ageMs },
+    ];
+    const failing = { ...snapshot, traffic: snapshot.traffic && { ...snapshot.traffic, samples: charted } };
+    return [detectIncident(failing)?.impact.title ?? '', describeEmptyFailureList(failing)].map((text) =>
+      text.startsWith('No request failed'),
+    );
+  };
+  assert.deepEqual([5_000, 60_000, 600_000].map(listDenials), [
+    [false, false],
+    [true, false],
+    [true, true],
+  ]);
+});

@@ -99,6 +99,8 @@ export class Traffic {
   readonly scripts = new TopKeys<ScriptDetail>();
   /** The milliseconds for which this process did not run, under the names `paused` and `throttled`. */
   readonly lostTime = new TopKeys();
+  /** The refusals that Redis would not make. `operations` has them as the client's errors, but they are listed as failed requests. */
+  refusalCount = 0;
   readonly #groupOf: GroupLookup | undefined;
   #sampledCount = 0;
   /** The number of requests that the next sample stands for, and how many of them are still to come. */

@@ -52,8 +52,8 @@ export class RecentLoad {
 
   /** The totals since startup. */
   get totals(): Totals {
-    const { operations, latencies } = this.#traffic;
-    const totals = { requests: 0, errors: 0, store_errors: 0, conflicts: 0 };
+    const { operations, latencies, refusalCount } = this.#traffic;
+    const totals = { requests: 0, errors: 0, store_errors: refusalCount, conflicts: 0 };
     for (const { requests, outcomes } of [...operations.redis.values(), ...operations.http.values()]) {
       totals.requests += requests;
       totals.errors += outcomes.rejected + outcomes['client-error'] + outcomes['store-error'];
@@ -89,11 +89,13 @@ export class RecentLoad {
   #endInterval(at: number): void {
     const [previous, totals] = [this.#previousTotals, this.totals];
     this.#previousTotals = totals;
+    const storeErrors = totals.store_errors - previous.store_errors;
     const interval = {
       at,
       requests: totals.requests - previous.requests,
-      errors: totals.errors - previous.errors,
-      store_errors: totals.store_errors - previous.store_errors,
+      // A script or a transaction may succeed although one of its commands was refused.
+      errors: Math.max(totals.errors - previous.errors, storeErrors),
+      store_errors: storeErrors,
       conflicts: totals.conflicts - previous.conflicts,
       latencies: totals.latencies.map((count, index) => count - (previous.latencies[index] ?? 0)),
       sumMs: totals.sumMs - previous.sumMs,

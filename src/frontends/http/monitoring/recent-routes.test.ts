@@ -6,10 +6,13 @@ import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
+import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { StoreError } from '../../../core/errors.ts';
 import type { Observer } from '../../../ports/observer.ts';
+import { createEventLoop } from '../../operations/event-loop.ts';
 import { createRequestHistory } from '../../recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
+import { RecentLoad } from './recent-load.ts';
 import { mergeRequestPages, requestWarnings } from './recent-requests-json.ts';
 
 const authAs = (name: string): { headers: Record<string, string> } => ({
@@ -144,6 +147,31 @@ test('a flush in a script is shown in status, even if the script ignores the ref
     failed.map(({ code, cause }) => `${code} ${cause.replace(/\..*/, '')}`),
     ['FLUSHALL', 'FLUSHDB'].map((name) => `FLUSH_DISABLED a script cannot call ${name}`),
   );
+});
+
+test('the requests that are listed as failed are those that are charted as errors of the store', async (context) => {
+  const { node, memory, redis } = await startWithUsers(context);
+  const clock = new ManualClock();
+  const load = new RecentLoad(memory.traffic, { ...createEventLoop(clock), wallNow: () => clock.wallNow() });
+  const check = async (failedCount: number, ...args: [string, ...string[]]): Promise<void> => {
+    const listedCount = memory.recent.failed.length;
+    await redis.call(...args);
+    clock.advance(5_000);
+    const { errors, store_errors: storeErrors } = load.intervals.at(-1) ?? assert.fail();
+    assert.deepEqual(
+      [errors, storeErrors, memory.recent.failed.length - listedCount],
+      [1, failedCount, failedCount],
+      args.join(' '),
+    );
+  };
+  await check(0, 'NO-SUCH-COMMAND');
+  await check(0, 'AUTH', 'app', 'wrong');
+  await check(1, 'FLUSHDB');
+  await check(1, 'EVAL', "redis.pcall('FLUSHDB')", '0');
+  for (const code of ['LIMIT_EXCEEDED', 'OVERLOADED'] as const) {
+    node.updateKeys = async () => ({ kind: 'refused', code, message: 'refused' });
+    await check(1, 'EVAL', "redis.call('INCR', KEYS[1])", '1', 'a');
+  }
 });
 
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {

@@ -108,13 +108,14 @@ function recordOverLimit(session: Session, { text }: ErrorReply, finished: Finis
   recordRefusal(session, { event: 'redis.limit-exceeded', code: overLimitCode, message }, finished);
 }
 
-/** Shows a refusal that Redis would not make in the log and in `status`. Only as many are logged as are stored. */
+/** Shows a refusal that Redis would not make in the log, in `status` and in the console. Only as many are logged as are stored. */
 export function recordRefusal(
   session: Session,
   { event, code, message }: Pick<Failure, 'code' | 'message'> & { readonly event: string },
   call: DescribedCall,
 ): void {
   const { history, observer } = session.server;
+  if (!session.isConsole) history.traffic.refusalCount++;
   history.recent.recordFailure({ code, message, outcome: 'not-applied' }, () => {
     const { label: client, address } = session;
     observer.log('warn', event, `refused a request: ${message}`, { command: call.name, client, address });
