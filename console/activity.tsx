@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { RecentRequest, ClusterSnapshot } from './cluster-snapshot.ts';
 import { CommandLine } from './command-line.tsx';
-import { escapeName, escapeValue } from './escapes.ts';
+import { escapeName } from './escapes.ts';
 import { toDisplayName } from './key-names.ts';
 import { errorMessage, send } from './api-client.ts';
 import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts';
@@ -381,7 +381,7 @@ function Messages(): JSX.Element {
         columns={[
           { title: 'When', cell: ({ atMs }) => formatTime(atMs) },
           { title: 'Channel', cell: (event) => <code>{escapeName(event.channel)}</code> },
-          { title: 'Message', className: 'grow', cell: (event) => <code>{escapeValue(event.message)}</code> },
+          { title: 'Message', className: 'grow', cell: (event) => <code>{event.message}</code> },
         ]}
       />
     </>

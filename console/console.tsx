@@ -9,6 +9,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { KeyDetails, useActivity } from './key-details.tsx';
 import { ActivityPane, useQueues, type Tab } from './activity.tsx';
 import { useCluster } from './cluster.ts';
+import { escapeRenderedText } from './escaped-text.ts';
 import { Alarm, Header } from './health.tsx';
 import { toDisplayName } from './key-names.ts';
 import { KeyView } from './key-view.tsx';
@@ -207,5 +208,6 @@ function handleShortcut(event: KeyboardEvent): void {
   event.preventDefault();
 }
 
+escapeRenderedText();
 const container = document.getElementById('console');
 if (container !== null) render(<Console />, container);

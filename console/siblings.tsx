@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EditorProps } from './editor.ts';
+import { useEscapedField } from './escaped-text.ts';
 import { isJson, detectLineStyle, toOneLineJson, prettyJson } from './json-text.ts';
 import { toKeyPath } from './key-names.ts';
 import { diffLines, mergeTexts } from './diff-merge.ts';
@@ -46,6 +47,7 @@ export function Siblings({ name, metadata, version, canWrite, onSaved }: EditorP
   const texts = siblingSet?.siblings.map(siblingToText) ?? [];
   const isAllText = texts.every((text) => text !== undefined);
   const proposed = isAllText && texts.length > 0 ? mergeTexts(texts) : '';
+  const escaped = useEscapedField(draft ?? proposed);
   const latest = siblingSet?.siblings.at(-1);
   const save = async (
     body: Uint8Array<ArrayBuffer>,
@@ -93,7 +95,7 @@ export function Siblings({ name, metadata, version, canWrite, onSaved }: EditorP
               id="value"
               rows={8}
               spellcheck={false}
-              value={draft ?? proposed}
+              {...escaped}
               onInput={({ currentTarget }) => setEdited({ text: currentTarget.value, siblingSet })}
             />
           </>

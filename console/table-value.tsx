@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { escapeValue } from './escapes.ts';
+import { useEscapedField } from './escaped-text.ts';
 import {
   applyEdits,
   collections,
@@ -430,20 +430,14 @@ function Cell({
 }): JSX.Element {
   // Keep the textarea even after its last line break is deleted. Switching to an input would lose the focus.
   const [wasMultiline] = useState(text.includes('\n'));
-  const [isFocused, setFocused] = useState(false);
-  // Escapes must never be saved, so a field has the real text while it is edited.
-  const shownText = isFocused ? text : escapeValue(text);
+  const escaped = useEscapedField(text);
   // Input fields strip carriage returns, so text that contains them is read-only.
-  if (onEdit === undefined || text.includes('\r'))
-    return <span class="cell">{escapeValue(text) || placeholder}</span>;
+  if (onEdit === undefined || text.includes('\r')) return <span class="cell">{text || placeholder}</span>;
   const field = {
     'aria-label': label,
     spellcheck: false,
-    value: shownText,
-    readOnly: shownText !== text,
+    ...escaped,
     placeholder,
-    onFocus: () => setFocused(true),
-    onBlur: () => setFocused(false),
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
       onEdit(currentTarget.value),
   };

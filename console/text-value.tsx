@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
 import type { EditorProps } from './editor.ts';
+import { useEscapedField } from './escaped-text.ts';
 import { isJson, detectLineStyle, toOneLineJson, prettyJson, type LineStyle } from './json-text.ts';
 import { toBase64, toKeyBytes, toKeyFields, toKeyPath } from './key-names.ts';
 import { diffLines } from './diff-merge.ts';
@@ -47,6 +48,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 export function TextValue(props: EditorProps): JSX.Element {
   const { name, metadata, canWrite } = props;
   const { stored, draft, conflicting, text, isSaved, errorText, edit, save, discard } = useTextEditor(props);
+  const escaped = useEscapedField(text);
   const isNew = metadata.type === null;
   const becomesJson = draft?.becomesJson === true;
   const isStoredAsJson = isJsonType(stored === undefined ? metadata.newType : stored.type);
@@ -79,8 +81,8 @@ export function TextValue(props: EditorProps): JSX.Element {
           id="value"
           aria-label={`Value of ${name}`}
           spellcheck={false}
-          readOnly={isReadOnly}
-          value={text}
+          {...escaped}
+          readOnly={isReadOnly || escaped.readOnly}
           onInput={({ currentTarget }) => edit({ text: currentTarget.value })}
         />
       </div>

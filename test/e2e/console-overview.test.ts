@@ -122,6 +122,34 @@ describe("the console's overview", { skip: withoutBrowser() }, () => {
     await page.getByRole('button', { name: 'Overview' }).click();
   });
 
+  test('control bytes appear as escapes in streams, strings and replies', async (t) => {
+    const redis = connectRedis(t);
+    await redis.xadd('bytes-stream', '*', 'field\x01', 'value\x02');
+    await redis.xgroup('CREATE', 'bytes-stream', 'group\x03', 0);
+    await redis.xreadgroup('GROUP', 'group\x03', 'consumer\x04', 'STREAMS', 'bytes-stream', '>');
+    await redis.set('bytes-text', 'a\n\x05');
+    await page.locator('#key').fill('bytes-');
+    await page.getByRole('treeitem', { name: 'bytes-stream' }).click();
+    await says(page, 'article', /group\\x03.*consumer\\x04.*field\\x01.*value\\x02/);
+    assert.doesNotMatch((await page.locator('article').textContent()) ?? '', /\p{Cc}/u);
+
+    await page.getByRole('treeitem', { name: 'bytes-text' }).click();
+    await says(page, '#outcome', 'No unsaved changes');
+    assert.equal(await page.locator('#value').inputValue(), 'a\n\\x05');
+    await page.locator('#value').click();
+    await page.keyboard.press('9');
+    await page.locator('#write').click();
+    await says(page, '#outcome', 'Saved.');
+    assert.equal(await redis.get('bytes-text'), 'a\n\x059');
+
+    await page.getByRole('tab', { name: 'Commands' }).click();
+    await page.locator('#command').fill('GET bytes-text');
+    await page.keyboard.press('Enter');
+    await says(page, '.answers', String.raw`\x059`);
+    await page.locator('#key').fill('');
+    await page.getByRole('button', { name: 'Overview' }).click();
+  });
+
   test('traffic is charted, and a hot key is a link in plain text, for users who may read it', async (t) => {
     const name = `<img src=x><b>${'long'.repeat(30)}`;
     const read = (): Promise<unknown> =>
