@@ -2,6 +2,10 @@
  * `npm run setup`: installs the packages that a checkout needs to run and to build. `--tooling` adds those of the checks, the tests and the
  * benchmarks (`tooling/package.json`). `--if-missing` leaves an installed checkout alone. This runs on the machine's own Node, and
  * no package's install script runs.
+ *
+ * To install from a git URL, npm runs `npm install` in a clone, where the workspaces would fetch over 600 MB that the build does not need.
+ * So `.npmrc` turns them off, and this script, which `prepare` runs in a checkout, asks for them. Separate projects would need three lock
+ * files, and tests could not import their packages from the root `node_modules`.
  */
 
 import { spawnSync } from 'node:child_process';

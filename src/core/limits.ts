@@ -1,6 +1,23 @@
 /**
  * Limits that several layers share. Most layers also have their own limits file, such as `storage-limits.ts`. The limit of every queue,
  * retry, batch, frame and cache is defined in one of these files. The limits that operators can change are in `config.ts`.
+ *
+ * Counters of fixed width wrap safely, or last for a century at the rate given here. All others are exact up to 2^53.
+ *
+ *   counter                                       bits  at its limit
+ *   pub/sub message, its connection, forwarding   32    wraps; the receiver restores the high bits
+ *   RPC sequence number                           32    wraps, skipping numbers in use
+ *   send time of a message, in ticks of 16 ms     16    wraps; only differences are used
+ *   timer delay                                   31    is split; `CLIENT PAUSE` and `DEBUG SLEEP` are capped at 24 days
+ *   logical counter of a timestamp                16    carries into the milliseconds
+ *   timestamp, expiry time, tombstone floor       48    lasts until the year 10889
+ *   incarnation, epoch                            32    lasts at one restart or membership change a second
+ *   log segment id, checkpoint number             32    lasts at 90 MB/s
+ *   log sequence number                           48    lasts at 89,000 writes a second
+ *   writers: one per disk and cache               16    lasts at one replaced disk a day, divided by the number of caches plus one
+ *
+ * The last three belong to one data directory, and start from zero on an empty disk. At their limit, a node refuses writes. In half of its
+ * runs, the simulator starts the wrapping counters and the monotonic clocks just below 2^32.
  */
 
 const kibibyte = 1024;

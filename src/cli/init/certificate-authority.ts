@@ -1,6 +1,6 @@
 /**
  * A certificate authority for one cluster. Certificates are signed by running `openssl` (1.1.1 or later, or LibreSSL). Each call passes a
- * complete configuration file, so the system's OpenSSL defaults have no effect.
+ * complete configuration file, so the system's OpenSSL defaults have no effect. Node itself cannot create X.509 certificates.
  */
 
 import { execFile } from 'node:child_process';

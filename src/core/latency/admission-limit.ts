@@ -11,6 +11,9 @@
  *
  * This file only computes the limit; `replica/requests/admission/admission-gate.ts` takes the measurements. For simplicity, reads and writes have the
  * same weight.
+ *
+ * No fixed limit suits all disks, cores and value sizes. With the gradient alone (Netflix's Gradient2), the baseline would creep up under
+ * sustained overload, and the wait for a group commit would be mistaken for load.
  */
 
 import { limits } from '../limits.ts';

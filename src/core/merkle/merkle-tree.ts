@@ -4,6 +4,10 @@
  * The root (depth 0) covers the whole partition, and each tree node has 16 children, selected by the next four bits of the token (Merkle
  * 1987; DeCandia et al. 2007, §4.7). The storage engine keeps only the root's hash. It computes the hash of any other tree node on demand,
  * from the records in that node's token range. Those records are adjacent in the ordered index.
+ *
+ * Nodes below the root are needed only where replicas differ, and keeping them would cost 8 to 20 bytes per key and up to 8 additions per
+ * write. The roots are recomputed when the index is loaded, because a tree on disk, as in Riak, could disagree with the data. A root covers
+ * all versions, so a comparison up to a timestamp must scan a recently written partition.
  */
 
 import { assert } from '../errors.ts';

@@ -5,7 +5,7 @@
  * Two replicas with equal sums hold the same versions, barring a collision (probability 2^-64). Because order does not matter, a write
  * updates the sum by adding the new version and subtracting the old version. So a sum can serve as an incrementally updated Merkle tree
  * leaf (Merkle 1987; AdHash, Bellare and Micciancio 1997). An attacker could craft collisions, but members trust each other, so a sum only
- * has to detect accidental differences.
+ * has to detect accidental differences. With XOR in place of addition, a version that is present twice would cancel out.
  *
  * A version is hashed as five 32-bit words. Its slot in the storage index starts with the same words, so it can be hashed in place:
  *

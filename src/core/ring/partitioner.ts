@@ -6,7 +6,11 @@
  *                 hash. Each partition is then a range of slots, so cluster-mode clients can send each key to one of its replicas
  *
  * CRC-16 collisions are easy to construct. Keys that share a slot therefore share only their partition: within it, the hash spreads them
- * evenly over the index table and the Merkle tree.
+ * evenly over the index table and the Merkle tree. For the same reason, promises and hints have one index table per partition, like records.
+ *
+ * A hash tag counts only in the name of a key group, or a million separate keys could share one partition. Nodes send no `MOVED`, since any
+ * node can serve any key, and a redirect to a failed node would turn a slower request into an error. A cluster cannot be converted, because
+ * every key would move, and checkpoints and floors are per partition.
  */
 
 import { assert, outOfRange } from '../errors.ts';

@@ -1,5 +1,5 @@
 /**
- * A queue that limits the number of concurrent password checks.
+ * A queue that limits the number of concurrent password checks. They run in Node's thread pool, which also fsyncs the log.
  *
  * Addresses are served round-robin: an address that sends a thousand passwords delays each other address by one check, not by a
  * thousand.

@@ -6,6 +6,8 @@
  *
  * Passwords can be guessed, so each guess must be expensive. A token has 256 random bits and cannot be guessed, so a fast hash is enough.
  * This makes it cheap to verify a token on every request.
+ *
+ * Unlike a session or a JSON Web Token, a random token needs no shared key and no renewal, and removing its user revokes it.
  */
 
 import { createHash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';

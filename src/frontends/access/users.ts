@@ -2,6 +2,11 @@
  * The users of a cluster and their permissions. A user has read or write access to certain key prefixes, or is an administrator.
  *
  * A user who may write a key may read it too, since most updates return the previous value.
+ *
+ * Users are defined in a file. If they were stored as keys, an operator would need a quorum to log in and repair a lost quorum. All nodes
+ * have the same users, so a node forwards its client's credentials to other nodes, and needs no password of its own.
+ *
+ * There are no deny rules, whose order would matter, and no permissions for each of the several hundred commands, as in Redis ACLs.
  */
 
 import { equalRanges } from '../../core/bytes/bytes.ts';

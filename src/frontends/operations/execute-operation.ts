@@ -5,6 +5,9 @@
  *
  * An operation has one function that computes a result from the values. The operation's mode selects how the values are
  * read and how the result is written.
+ *
+ * So a command behaves the same on its own, in a transaction, in a script and on a key group. A second implementation for plain reads and
+ * writes would make a large `MGET` or `MSET` somewhat faster, but would repeat each command's rules for expiries and errors.
  */
 
 import { equalBytes } from '../../core/bytes/bytes.ts';

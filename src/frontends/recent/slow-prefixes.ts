@@ -3,6 +3,8 @@
  * a key, and keep it busy. Names are in stored form, as Latin-1 text.
  *
  * A tagged cache has such scripts too, but a group cannot be evicted from. So once a prefix is slow, the expiries of its keys are watched.
+ *
+ * `MULTI` transactions do not count as scripts. No group is proposed for a prefix whose requests are mostly reads and plain writes.
  */
 
 import type { Mutation } from '../../replica/requests/api/update-request.ts';

@@ -3,6 +3,8 @@
  *
  * The first byte identifies a connection as TLS, and the server name (SNI) in the ClientHello distinguishes peers from clients. Client
  * connections are decrypted here. Their protocol is then detected in the same way as on a plaintext connection.
+ *
+ * With a separate TLS port, every firewall and client would need one more address, and Redis Cluster clients would be given the wrong one.
  */
 
 import type { Socket } from 'node:net';

@@ -8,6 +8,11 @@
  *
  * A TLS connection is recognised by its first byte, the TLS record type. No plaintext connection starts with that byte. The TLS handshake
  * has the same timeout as the peer handshake.
+ *
+ * Sessions are never resumed, since that would admit a peer by a certificate that it presented earlier. There are no revocation lists: the
+ * operator removes the node or replaces the CA. A shared secret, a stunnel or a service mesh could not tie a connection to a node id.
+ *
+ * A peer that stops reading ties up at most 2 × `peerQueueBytesMax` bytes.
  */
 
 import type { X509Certificate } from 'node:crypto';

@@ -4,7 +4,8 @@
  * To renew the credentials, replace their files. A new connection triggers a check of the files, at most once every few seconds, and
  * changed files are reloaded. The three files cannot be replaced atomically, so a check may find them invalid. An error is then logged, and
  * the old credentials stay in use. Invalid files are read again at each check, because a certificate can become valid with time, for
- * example if its CA's clock is ahead. Open connections keep the credentials that they started with.
+ * example if its CA's clock is ahead. Open connections keep the credentials that they started with, even after they expire.
+ * Reloading needs no signal, because Kubernetes sends none when it updates a secret.
  */
 
 import { readFileSync, statSync } from 'node:fs';

@@ -2,6 +2,11 @@
  * Advisory leases on contended records, which prevent duelling Paxos proposers. A record's lease is granted by its first live replica that
  * is not suspect, the "keeper" (consensus/lease-keeper.ts). Leases are only an optimisation: a Paxos round is safe without a lease. So nodes
  * may disagree on the keeper, which costs them retries while it lasts.
+ *
+ * A suspect replica is passed over only if a majority of the replicas is responsive.
+ *
+ * A lease belongs to a node, not to a batch. So a batch keeps its node's queues locked for up to 1 s while it waits for its leases, and for
+ * up to 1 s more while a quorum answers. Both periods end early if a client's update of a single key is waiting in one of those queues.
  */
 
 import type { NodeId } from '../../core/config.ts';

@@ -7,6 +7,10 @@
  * same node are delivered in order. While a node is disconnected, its subscribers miss the messages published on other nodes.
  *
  * Pub/sub involves no keys, so its RPCs are not tied to a placement epoch, and it keeps working during membership changes.
+ *
+ * A filter that may be stale is not used: after a disconnect, while its peer is down, and just after this node has paused. Replicating the
+ * subscriptions instead would send each change to all nodes, and all subscriptions at each reconnect. Messages are numbered per connection,
+ * because small frames can overtake large ones.
  */
 
 import { equalBytes } from '../../core/bytes/bytes.ts';

@@ -13,6 +13,9 @@
  *
  * A version that can't be dropped is declared *lost* if it fails its checksum and no other replica has an intact copy. It stays in the
  * index, but transfers no longer wait for it (transfer-responder.ts). After an I/O error a version may be intact, so it is never declared lost.
+ *
+ * While a version is corrupt, its partition's tombstone floor cannot advance, since the version may become readable again. Rebuilding the
+ * partition instead would cost the node its authority for all the partition's keys.
  */
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
@@ -274,7 +277,9 @@ export class CorruptionRecovery {
  * By the same argument, their newest version is at least as new as every earlier acknowledged version.
  *
  * A replica that also has corruption at this token is not counted: its unreadable version may be the same as this node's, or a version that
- * this node's superseded. With W = 1 there are never enough other replicas. See docs/decisions/0018-a-corrupt-version-that-no-other-replica-has.md.
+ * this node's superseded. With W = 1 there are never enough other replicas.
+ * Every other replica must reply, since any of them may have acknowledged a write at `?w=1`. The replies must belong to one inquiry, since
+ * a replica's data can change between inquiries.
  *
  * `peerSummaries` has one summary per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
  * configured quorum.

@@ -2,6 +2,9 @@
  * Delays the resolution of committed intents. A key that is updated again meanwhile needs none, because any later chosen version satisfies
  * rule T5 in docs/internals/consensus.md. The other keys are rewritten together, in one round. A crash loses only this list: the ledger and
  * the replicas' promises still lead to every intent.
+ *
+ * The delay is 10 to 20 ms, or about 200 ms if the key has an update in flight. Meanwhile, a read through another node also reads the
+ * ledger. Nothing is deferred with regions, or for a key that is contended, watched, or not stored on this node.
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';

@@ -6,7 +6,8 @@
  *
  * On a slow disk, a batch waits briefly for more writes, as with PostgreSQL's `commit_delay` and `commit_siblings`. The batch waits only if
  * an fsync takes several times as long as the wait, and the recent writes came in several arrivals. An arrival is a group of entries that a
- * client or peer sent together. So one or two clients never cause a wait, however many writes they pipeline.
+ * client or peer sent together. So one or two clients never cause a wait, however many writes they pipeline. Without the wait, a
+ * write that just misses a batch would wait for two fsyncs. The fsync's time is a moving average, since a minimum would ignore the load.
  *
  * A large value gets a batch of its own. While that batch is queued, a few batches of later, small entries may overtake it. This is safe
  * because the order of writes to different keys doesn't matter. An entry never overtakes a queued entry that it depends on, such as an

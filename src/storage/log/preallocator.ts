@@ -1,9 +1,8 @@
 /**
  * Preallocates a growing segment by writing zeros beyond its last batch.
  *
- * An fsync of a file that has grown also commits the file system's journal (docs/decisions/0035-log-files-are-preallocated-and-recycled.md). So a chunk of
- * zeros is written in advance, and later batches overwrite it. Large batches trigger no preallocation, since it would double the bytes
- * written for little gain.
+ * An fsync of a file that has grown also commits the file system's journal. So a chunk of zeros is written in advance, and later batches
+ * overwrite it. Large batches trigger no preallocation, since it would double the bytes written for little gain.
  */
 
 import { storageLimits } from '../storage-limits.ts';

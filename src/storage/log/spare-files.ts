@@ -2,12 +2,15 @@
  * Recycles the files of obsolete log segments as "spare files", which new segments overwrite.
  *
  * An fsync of a file that has grown also commits the file system's journal, to record the new length and blocks. An fsync after an
- * overwrite flushes only the data. PostgreSQL and RocksDB recycle their log files for the same reason
- * (docs/decisions/0035-log-files-are-preallocated-and-recycled.md).
+ * overwrite flushes only the data. PostgreSQL and RocksDB recycle their log files for the same reason. Copy-on-write file systems gain
+ * nothing, and compaction fsyncs too rarely to need spare files.
  *
  * In a recycled file, the new batches are followed by old content. After a power loss, there may also be old content between them. So the
  * file is renamed to a segment name only once its new header is durable. The header contains a new random number (the batch mark) that
  * starts every new batch, so a scan can distinguish new batches from old ones.
+ *
+ * Entries have no such mark, because nodes exchange them as they are stored. So no entry of a corrupt batch in a recycled file is trusted.
+ * A file is reused only once its old name is durably removed, and never while it is being read or a backup has a hard link to it.
  */
 
 import type { Durability } from '../../core/config.ts';

@@ -9,6 +9,10 @@
  * disappears. Only then is the index updated, in batches, to point to the output. Entries that were superseded in the meantime are skipped.
  * The input files are kept until a checkpoint that no longer lists them is durable, so a crash always leaves either the inputs or the
  * output. Even an empty output file is written: its name covers the run's segment ids, so recovery ignores any older file with those ids.
+ *
+ * The output takes the run's place in the log. Appending at the head, as Bitcask does, would need a sequence number in every entry and
+ * index slot: a moved drop could remove a newer entry with the same version id, and an entry moved past a checkpoint would be applied
+ * twice.
  */
 
 import type { Checksum } from '../../core/bytes/crc32.ts';

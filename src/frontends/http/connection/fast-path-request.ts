@@ -8,6 +8,9 @@
  * and ends with the packet (RFC 9112, §6.3).
  *
  * Clients repeat their headers from request to request, so the last parsed header block is cached and reused.
+ *
+ * Add each new request header of `/kv` to the known headers, or its requests will miss the fast path. Never add a header that changes
+ * message framing, because that would allow request smuggling (RFC 9112, §11.2).
  */
 
 import type { IncomingHttpHeaders } from 'node:http';

@@ -8,6 +8,9 @@
  *
  * The next request is read only after the previous reply has been flushed, so a connection queues at most one reply. A client that does not
  * read the reply for `stallMs` is disconnected.
+ *
+ * No option of `node:http` avoids its objects, and uWebSockets.js is a native module outside the npm registry. The price of this path is
+ * that the `Date` and `Keep-Alive` headers, error formats and timeouts are implemented twice.
  */
 
 import type { OutgoingHttpHeader } from 'node:http';

@@ -1,5 +1,5 @@
 /**
- * Defines a command from a compact description:
+ * Defines a command from a compact description. Unlike Valkey's JSON table, it keeps the metadata beside the implementation:
  *
  *   defineCommand('hlen key', 'hash fast 2.0.0', 'Returns the number of fields.', (handle) => …)
  *

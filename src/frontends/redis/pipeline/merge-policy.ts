@@ -1,4 +1,12 @@
-/** Decides which requests can be members of a merge (scheduler.ts): those that would run as one atomic update on their own, too. */
+/**
+ * Decides which requests can be members of a merge (scheduler.ts): those that would run as one atomic update on their own, too.
+ *
+ * A merge of several records yields to other clients. It ends before a record that is contended, or that another node has updated in the
+ * last second. If it meets contention after it has started, its members run one by one, in order.
+ *
+ * The exception is a merge whose first member declares several records, as the scripts of a queue do. That member would have to compete for
+ * those records even on its own. So the whole merge competes for them, and is split up only after 100 ms of CPU time.
+ */
 
 import { clientLimits } from '../../client-limits.ts';
 import { toBinaryText } from '../../values/text-codec.ts';

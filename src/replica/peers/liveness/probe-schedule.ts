@@ -9,6 +9,10 @@
  * A rumour only triggers a direct probe. Requests are never relayed, so a peer counts as up only if this node can reach it directly. Clock
  * readings, Merkle hashes and status reports also come directly from the peer. If the cluster is so small that each heartbeat probes all
  * peers, rumours are unnecessary and are not sent.
+ *
+ * Some peer probes a dead node at every heartbeat, so detection time hardly depends on the cluster's size. Rumours are rare, so they are
+ * broadcast instead of spreading over several heartbeats. The other region's nodes have a separate rotation. A broken link is noticed only
+ * within a rotation, and a peer's clock reading or replication lag may be one rotation old.
  */
 
 import type { NodeId } from '../../../core/config.ts';

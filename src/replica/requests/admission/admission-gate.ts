@@ -3,7 +3,8 @@
  * is queued, and it is refused if it waits too long.
  *
  * A refusal costs nearly as much as a reply, and the client retries immediately. A node that refused all excess requests would spend its
- * CPU on refusals. So requests are queued instead, since a waiting client sends nothing.
+ * CPU on refusals. So requests are queued instead, since a waiting client sends nothing. They may wait far longer than CoDel's 5 ms,
+ * which suits packets that cost nothing to drop.
  *
  * The queue is FIFO until its oldest request has waited for most of the typical client timeout. From then on the newest request is admitted
  * first, since its client is the most likely to be still connected (adaptive LIFO, "Fail at Scale", Maurer 2015). The order does not switch

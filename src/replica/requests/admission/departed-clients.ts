@@ -16,6 +16,11 @@
  *
  * The frontends measure whether a client has left at once (frontends/operations/departure-timer.ts). They start no further command of a
  * connection that has lost a write (earlier-drop), or that has been reset (reset).
+ *
+ * "At once" means within 50 ms of the connection's oldest unanswered request, and a stall lasts at least 250 ms. A client has not left at
+ * once if the node disconnected it, or could not time its close: behind a long pipeline, or after 100 ms in a pause or the listen backlog.
+ * A client looks connected until its EOF is read, so a write still runs after a pause too short to be a stall, or at the end of such a
+ * pipeline.
  */
 
 import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';

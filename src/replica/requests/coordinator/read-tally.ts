@@ -3,7 +3,8 @@
  * `riak_kv_get_core`, it sends no messages and reads no clock. reconcile-read.ts is the flow around it.
  *
  * A read needs R authoritative replies. A replica's reply is authoritative if the replica has lost no acknowledged write in the partition.
- * Only then can its "not found" be trusted.
+ * Only then can its "not found" be trusted. Under a sloppy quorum, a fallback's reply counts only if it has a hint for the key, which makes
+ * hinted writes readable. If every reply counted (Riak's `notfound_ok`), a write would seem missing while its replicas are down.
  *
  * Reads are monotonic (P5 in docs/internals/consensus.md). If fewer than R of the replying nodes hold the newest version, that version is
  * written back before the client sees it, so a later read can't miss it (Attiya, Bar-Noy, Dolev 1995).
