@@ -1,8 +1,8 @@
 /**
  * Runs the tests that a mutation lists, and reports which of them caught the mutant.
  *
- * A mutant may loop forever or exhaust memory, so each run has its own process group, a deadline and a heap limit. A run that has to be
- * killed counts as caught, since it would also hang `make test`.
+ * A mutant may loop forever or exhaust memory, so each run has its own process group, a deadline and a heap limit. A run that misses
+ * its deadline does not count as caught, since on a busy machine its tests may have been about to pass.
  *
  * Test files run in the worker process of `make test`, so property-based tests use the same fixed seed in both.
  */
@@ -13,7 +13,6 @@ import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import type { Mutation } from './mutation.ts';
 
-const deadlineMs = 60_000;
 const heapMiB = 1_024;
 /** The complete TAP report of a failed test. */
 const failureReportPattern = /^ *not ok \d+ [^]*?^ *\.\.\.$/m;
@@ -21,6 +20,8 @@ const failureReportPattern = /^ *not ok \d+ [^]*?^ *\.\.\.$/m;
 export type MutantResult =
   | { readonly kind: 'caught'; readonly by: string }
   | { readonly kind: 'survived' }
+  /** No check failed, but this one did not end in time. */
+  | { readonly kind: 'timed-out'; readonly check: string }
   /** The mutated module fails to load, so test failures would prove nothing. */
   | { readonly kind: 'broken'; readonly output: string };
 
@@ -37,28 +38,32 @@ interface Command {
   readonly file?: string;
 }
 
-export async function testMutant(root: string, mutation: Mutation): Promise<MutantResult> {
+/** `timeoutMs` applies to each test file, and to the seeds as a whole. */
+export async function testMutant(root: string, mutation: Mutation, timeoutMs: number): Promise<MutantResult> {
   const { tests = [], seeds } = mutation;
-  const loading = await run(root, {
-    args: ['--input-type=module', '--eval', `await import('./${mutation.file}')`],
-  });
+  const args = ['--input-type=module', '--eval', `await import('./${mutation.file}')`];
+  const loading = await run(root, { args }, timeoutMs);
+  if (loading.exitCode === undefined) return { kind: 'timed-out', check: `loading \`${mutation.file}\`` };
   if (loading.exitCode !== 0) return { kind: 'broken', output: loading.output };
+  let overdueCheck: string | undefined;
   for (const file of tests) {
-    const { exitCode, output } = await run(root, testCommand(file));
-    if (exitCode === undefined) return { kind: 'caught', by: `\`${file}\` (does not end)` };
-    if (exitCode !== 0) return { kind: 'caught', by: `\`${file}\`: ${firstFailure(output)}` };
+    const { exitCode, output } = await run(root, testCommand(file), timeoutMs);
+    if (exitCode === undefined && !failureReportPattern.test(output)) overdueCheck = `\`${file}\``;
+    else if (exitCode !== 0) return { kind: 'caught', by: `\`${file}\`: ${firstFailure(output)}` };
   }
   if (seeds !== undefined) {
-    const { exitCode, output } = await run(root, seedCommand(seeds));
-    if (exitCode !== 0) return { kind: 'caught', by: exitCode === undefined ? 'a seed' : brokenSeed(output) };
+    const { exitCode, output } = await run(root, seedCommand(seeds), timeoutMs);
+    if (exitCode === undefined) overdueCheck = 'a seed';
+    else if (exitCode !== 0) return { kind: 'caught', by: brokenSeed(output) };
   }
-  return { kind: 'survived' };
+  return overdueCheck === undefined ? { kind: 'survived' } : { kind: 'timed-out', check: overdueCheck };
 }
 
 /** Runs the mutations' tests on unmodified copies of the sources. Returns the output of the failures, or '' if all pass. */
 export async function testBaseline(
   roots: readonly string[],
   mutations: readonly Mutation[],
+  timeoutMs: number,
 ): Promise<string> {
   const files = new Set(mutations.flatMap((mutation) => mutation.tests ?? []));
   const commands = [...files].map(testCommand);
@@ -70,8 +75,9 @@ export async function testBaseline(
   await Promise.all(
     roots.map(async (root) => {
       for (const command of queue) {
-        const { exitCode, output } = await run(root, command);
-        if (exitCode !== 0) failures.push(`${command.file ?? command.args.join(' ')}\n${output}`);
+        const { exitCode, output } = await run(root, command, timeoutMs);
+        const reason = exitCode === undefined ? 'It did not end in time; raise --timeout.' : output;
+        if (exitCode !== 0) failures.push(`${command.file ?? command.args.join(' ')}\n${reason}`);
       }
     }),
   );
@@ -87,7 +93,7 @@ function seedCommand({ from, count }: { readonly from: number; readonly count: n
   return { args: ['src/cli/main.ts', 'simulate', '--jobs', '1', ...range] };
 }
 
-function run(root: string, { args, file }: Command): Promise<RunResult> {
+function run(root: string, { args, file }: Command, timeoutMs: number): Promise<RunResult> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [`--max-old-space-size=${heapMiB}`, ...args], {
       cwd: root,
@@ -123,7 +129,7 @@ function run(root: string, { args, file }: Command): Promise<RunResult> {
     const timer = setTimeout(() => {
       isOverdue = true;
       killGroup();
-    }, deadlineMs);
+    }, timeoutMs);
     const onInterrupt = (): never => {
       killGroup();
       process.exit(130);
