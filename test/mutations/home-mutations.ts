@@ -77,7 +77,10 @@ export const homeMutations: readonly Mutation[] = [
     file: 'src/frontends/forwarding/read-your-writes.ts',
     find: 'if (writeByRecord.size === 0) return;',
     replace: 'if (writeByRecord.size >= 0) return;',
-    tests: ['src/frontends/redis/home/forwarded-blocking.test.ts'],
+    tests: [
+      'src/frontends/forwarding/read-your-writes.test.ts',
+      'src/frontends/redis/home/forwarded-blocking.test.ts',
+    ],
   },
   {
     name: 'home-judges-who-waits',

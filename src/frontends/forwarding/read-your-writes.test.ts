@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 
 import { withGroups } from '../../../test/support/frontends/grouped-node.ts';
 import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
@@ -8,17 +9,34 @@ import { waitUntilVisible } from './read-your-writes.ts';
 const key = Buffer.from('{a}lock');
 const never = (): (() => void) => () => undefined;
 
+/** `MemoryNode` answers within one turn of the event loop. */
+function isPending(wait: Promise<void>): Promise<boolean> {
+  return Promise.race([wait.then(() => false), nextTurn(true)]);
+}
+
 test('a key deleted from its key group counts as replicated when it is missing, and a new key when its version arrives', async () => {
+  // Both nodes assign the same version ids, so repeating a write stands for its replication.
+  const home = withGroups(new MemoryNode(), ['{}']);
   const node = withGroups(new MemoryNode(), ['{}']);
-  await waitUntilVisible({ node, after: never }, [{ key, dot: undefined, isDeleted: true }]);
-  const written = await node.put({ key, value: Buffer.from('1') });
+  const write = { key, value: Buffer.from('1') };
+  await home.put(write);
+  const written = await home.put(write);
   assert.ok(written.kind === 'stored');
-  const { dot } = written;
-  await waitUntilVisible({ node, after: never }, [
+  const creation = waitUntilVisible({ node, after: never }, [
     // One existing key is enough to check its whole group.
-    { key, dot: undefined, isDeleted: true },
-    { key, dot, isDeleted: false },
+    { key: Buffer.from('{a}gone'), dot: undefined, isDeleted: true },
+    { key, dot: written.dot, isDeleted: false },
   ]);
+  assert.ok(await isPending(creation), 'the key is missing');
+  await node.put(write);
+  assert.ok(await isPending(creation), 'only an older version has arrived');
+  assert.deepEqual(await node.put(write), written);
+  assert.equal(await isPending(creation), false);
+
+  const deletion = waitUntilVisible({ node, after: never }, [{ key, dot: undefined, isDeleted: true }]);
+  assert.ok(await isPending(deletion), 'the key still exists');
+  await node.delete({ key });
+  assert.equal(await isPending(deletion), false);
 });
 
 test('a reply waits for replication only until the timeout', async () => {
