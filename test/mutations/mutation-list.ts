@@ -35,6 +35,7 @@ import { peerTlsMutations } from './peer-tls-mutations.ts';
 import { pipelineMutations } from './pipeline-mutations.ts';
 import { quorumWriteMutations } from './quorum-write-mutations.ts';
 import { redisMutations } from './redis-mutations.ts';
+import { regressionMutations } from './regression-mutations.ts';
 import { regionMutations } from './region-mutations.ts';
 import { replicaMutations } from './replica-mutations.ts';
 import { scriptMutations } from './script-mutations.ts';
@@ -91,6 +92,7 @@ export const mutations: readonly Mutation[] = [
   ...accessMutations,
   ...redactionMutations,
   ...redisMutations,
+  ...regressionMutations,
   ...flushMutations,
   ...pipelineMutations,
   ...scriptMutations,

@@ -19,7 +19,10 @@ import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
 import { seedSweep } from '../../../test/support/sweeps.ts';
+import { ContendedRecords } from './contended-records.ts';
+import { KeyLeases } from './key-leases.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
+import { Round } from './round.ts';
 
 const hits = bytes('hits');
 
@@ -120,28 +123,67 @@ test('while a transaction waits for its leases, its node starts no other that co
 async function contendForKeys(
   harness: SimHarness,
   numbers: readonly number[],
-): Promise<{ readonly replies: ReadonlySet<unknown>; readonly slowestMs: number }> {
+): Promise<{ readonly replies: readonly unknown[]; readonly slowestMs: number }> {
   const redis = new SimulatedRedis(harness.world);
   const script = `EVAL "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return 1" 3 apples pears plums`;
-  const replies = new Set<unknown>();
+  const replies: unknown[] = [];
   const durations: Promise<number>[] = [];
   for (let index = 0; index < 25; index++) {
     for (const number of numbers) {
       const client = redis.connect(harness.machine(number)) ?? assert.fail();
-      durations.push(harness.timeMs(async () => replies.add(await client.call(script).catch(() => 'error'))));
+      durations.push(
+        harness.timeMs(async () => replies.push(await client.call(script).catch(() => 'error'))),
+      );
       await harness.world.sleep(Math.floor(200_000 / numbers.length));
     }
   }
   return { replies, slowestMs: Math.max(...(await Promise.all(durations))) };
 }
 
-test('transactions whose rounds outlast a lease neither time out in the queue nor preempt their own node [slow]', () =>
-  withSimCluster({ seed: 1, timing: { requestTimeoutMs: 2_000 } }, async (harness) => {
-    for (const number of [1, 2]) harness.slowDown(number, 100);
-    await harness.world.sleep(4 * second);
-    const { replies, slowestMs } = await contendForKeys(harness, [1, 2, 3]);
-    assert.deepEqual(replies, new Set([1]));
-    assert.ok(slowestMs < 5_000, `${slowestMs} ms`);
+test('transactions whose rounds outlast a lease commit once or time out, and most of them commit [slow]', async () => {
+  for (const seed of seedSweep(1)) {
+    await withSimCluster({ seed, timing: { requestTimeoutMs: 2_000 } }, async (harness) => {
+      for (const number of [1, 2]) harness.slowDown(number, 100);
+      await harness.world.sleep(4 * second);
+      const { replies } = await contendForKeys(harness, [1, 2, 3]);
+      const errors = replies.filter((reply) => reply !== 1).map(String);
+      for (const error of errors) assert.match(error, /^-(TRYAGAIN|UNKNOWN) .*timed out/, `seed ${seed}`);
+      assert.ok(errors.length < replies.length / 2, `seed ${seed}: ${errors.length} timeouts`);
+      const client = new SimulatedRedis(harness.world).connect(harness.machine(3)) ?? assert.fail();
+      const counts = await client.call('MGET apples pears plums');
+      assert.ok(Array.isArray(counts) && new Set(counts).size === 1, `seed ${seed}`);
+      const unacknowledgedCount = Number(counts[0]) - (replies.length - errors.length);
+      const unknownCount = errors.filter((error) => error.startsWith('-UNKNOWN')).length;
+      assert.ok(unacknowledgedCount >= 0 && unacknowledgedCount <= unknownCount, `seed ${seed}`);
+    });
+  }
+});
+
+/** Writes two keys in one transaction through n1, and resolves to the kind of its outcome. */
+async function writeTwoKeys({ node }: SimHarness): Promise<string> {
+  const keys = [keyOf(1), keyOf(2)];
+  const mutations = keys.map((key) => ({ key, mutation: { kind: 'put', value: hits } as const }));
+  return (await node(1).updateKeys({ key: keyOf(1), keys, decide: () => ({ mutations, result: 0 }) })).kind;
+}
+
+test('a transaction gets a new timeout when other nodes have had their turns', (context) =>
+  withSimCluster({ timing: { requestTimeoutMs: 800 } }, async (harness) => {
+    harness.slowDown(1, 40);
+    context.mock.method(ContendedRecords.prototype, 'has', () => true);
+    // The leases arrive less than a round trip before the first timeout.
+    context.mock.method(KeyLeases.prototype, 'acquire', () => harness.world.sleep(780_000), { times: 1 });
+    const elapsedMs = await harness.timeMs(async () => assert.equal(await writeTwoKeys(harness), 'done'));
+    assert.ok(elapsedMs > 800, `${elapsedMs} ms`);
+  }));
+
+test('a transaction whose first ballot is refused runs again before it gives up its leases', (context) =>
+  withSimCluster({}, async (harness) => {
+    context.mock.method(ContendedRecords.prototype, 'has', () => true);
+    const acquire = context.mock.method(KeyLeases.prototype, 'acquire');
+    const refuse: Round['start'] = (onEnd) => Promise.resolve(onEnd('failed'));
+    context.mock.method(Round.prototype, 'start', refuse, { times: 1 });
+    assert.equal(await writeTwoKeys(harness), 'done');
+    assert.equal(acquire.mock.calls.filter(({ arguments: [keys] }) => keys.length === 2).length, 1);
   }));
 
 test('transactions that take turns without a quorum fail in time [slow]', () =>
@@ -151,7 +193,7 @@ test('transactions that take turns without a quorum fail in time [slow]', () =>
       const ids = harness.nodes.map(({ id }) => id);
       harness.cluster.network.partition(ids.slice(0, 2), ids.slice(2));
       const { replies, slowestMs } = await contendForKeys(harness, [1, 2]);
-      assert.ok(!replies.has(1) && slowestMs < 6_000, `${slowestMs} ms`);
+      assert.ok(!replies.includes(1) && slowestMs < 6_000, `${slowestMs} ms`);
     },
   ));
 

@@ -144,6 +144,26 @@ test('a record whose round stalls blocks other records only briefly', () => {
   assert.deepEqual(harness.look(), ['ab']);
 });
 
+test('a slow transaction keeps its queues for several lease terms while a quorum answers', () => {
+  const harness = new Harness();
+  harness.add('ab');
+  harness.look();
+  harness.batches[0]?.onLeasesHeld(() => true);
+  harness.add('ab');
+  for (let term = 1; term < replicaLimits.lockedLeaseTermsMax; term++)
+    assert.deepEqual(harness.look(replicaLimits.keyLeaseMsMax), []);
+  assert.deepEqual(harness.look(replicaLimits.keyLeaseMsMax), ['ab']);
+});
+
+test("a client's update of one record waits only one lease term for a slow transaction", () => {
+  const harness = new Harness();
+  harness.add('ab');
+  harness.look();
+  harness.batches[0]?.onLeaseWait();
+  harness.queues.add(Object.assign(new Change('b'), { purpose: 'request' }));
+  assert.deepEqual(harness.look(replicaLimits.keyLeaseMsMax), ['b']);
+});
+
 test('a slow change function keeps its records locked, and extends the timeouts of queued updates', () => {
   const harness = new Harness();
   harness.add('ab');

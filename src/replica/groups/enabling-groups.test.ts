@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import {
   apiOf,
   bytes,
@@ -211,15 +212,40 @@ test('a new cluster whose nodes all start has nothing outside of its groups', ()
     return Promise.resolve();
   }));
 
-test('keys of groups are unavailable until a new cluster is founded', async () => {
+/** The key groups of a node whose new cluster has not been founded yet. */
+function createAwaitedGroups(node = new MemoryNode()): GroupedKeys {
   const keys = new GroupKeys({ has: () => false });
   keys.configure(['{}'], [], true);
-  const groups = new GroupedKeys({
+  const records: Partial<RecordRequests> = {
+    supportsTransactions: () => true,
+    storesWriteTimes: () => true,
+    updateRecords: (request) => node.changeRecords(request),
+  };
+  return new GroupedKeys({
     partitioner: murmur3,
     keys,
-    records: { supportsTransactions: () => true } as RecordRequests,
+    records: records as RecordRequests,
     config: () => ({}) as NodeConfig,
   });
+}
+
+test('a transaction commits nothing if it catches the refusal of a group that is not enabled yet', async () => {
+  const node = new MemoryNode();
+  const key = bytes('plain');
+  const outcome = await createAwaitedGroups(node).updateKeys({
+    key,
+    client: undefined,
+    decide: (getValue) => {
+      assert.throws(() => getValue(bytes('{m}1')), { code: 'NOT_READY' });
+      return { mutations: [{ key, mutation: { kind: 'put', value: bytes('half') } }], result: undefined };
+    },
+  });
+  assert.equal(readText(await node.get({ key })), 'missing');
+  assert.equal(outcome.kind === 'refused' && outcome.code, 'NOT_READY');
+});
+
+test('keys of groups are unavailable until a new cluster is founded', async () => {
+  const groups = createAwaitedGroups();
   const key = bytes('{m}1');
   const outcomes = [
     await groups.updateKeys({ key, decide: () => ({ mutations: [], result: undefined }), client: undefined }),

@@ -16,3 +16,13 @@ test('index-survives-restarts detects index entries that a restart lost or added
   const missing = checkIndexSurvivesRestarts({ before, after: [], recoverySource: 'the log alone' });
   assert.equal(missing.length, 1, 'a node that does not start has lost all');
 });
+
+test('the keys that a cache evicts after a restart are not missing from the index', () => {
+  const [violation] = checkIndexSurvivesRestarts({
+    before: [{ node: 'n1', lines: ['cached 1', 'durable 2'] }],
+    after: [{ node: 'n1', lines: [] }],
+    recoverySource: 'the log alone',
+    isEvicted: (line) => line === 'cached 1',
+  });
+  assert.match(violation?.message ?? '', /lost \[durable 2\]/);
+});

@@ -47,6 +47,13 @@ interface ReadResult {
   readonly dot?: Dot;
 }
 
+interface SiblingRead {
+  /** The version id of each value that the read returned. */
+  readonly dotsById: ReadonlyMap<number, Dot>;
+  /** The time at which siblings had last been switched on. */
+  readonly sinceMs: number;
+}
+
 /** Unlike a plain write, an atomic update with an unknown outcome does not report its version id. */
 type AtomicOutcome =
   | { readonly kind: 'stored'; readonly dot: Dot }
@@ -55,8 +62,7 @@ type AtomicOutcome =
 
 export class SiblingToggleWorkload {
   readonly #run: SiblingRun;
-  /** For each read of siblings: the version id of each value that it returned, and the time at which siblings had last been switched on. */
-  readonly #siblingReads: { readonly dotsById: ReadonlyMap<number, Dot>; readonly sinceMs: number }[] = [];
+  readonly #siblingReads: SiblingRead[] = [];
   readonly #writes: Write[] = [];
   readonly #violations: string[] = [];
   /** Whether siblings are on, for each version of the cluster record seen so far. */
@@ -183,27 +189,12 @@ export class SiblingToggleWorkload {
         forbiddenIds.has(id) ? [`${reader} has write ${id}, ${forbiddenIds.get(id)}`] : [],
       ),
     ]);
-    return [...this.#violations, ...this.#findInvalidSiblings(), ...messages].map((message) => ({
+    const invalidSiblings = findInvalidSiblings(this.#siblingReads, this.#writes);
+    return [...this.#violations, ...invalidSiblings, ...messages].map((message) => ({
       guarantee: 'settings-change-safely',
       key: keyText,
       message,
     }));
-  }
-
-  /** Finds reads that returned two plain writes together, or a plain write together with an earlier sibling that it had replaced. */
-  #findInvalidSiblings(): readonly string[] {
-    return this.#siblingReads.flatMap(({ dotsById, sinceMs }) => {
-      const returnedWrites = this.#writes.filter(({ id }) => dotsById.has(id));
-      const [newest, ...otherPlainWrites] = returnedWrites.filter(({ isSibling }) => !isSibling);
-      if (newest === undefined) return [];
-      const newestDot = newest.dot ?? dotsById.get(newest.id);
-      const replacedSiblings = returnedWrites.filter(
-        ({ isSibling, dot }) => isSibling && isLater(newestDot, dot) && (dot?.wallMs ?? sinceMs) < sinceMs,
-      );
-      return [...otherPlainWrites, ...replacedSiblings].map(
-        ({ id }) => `a reader got write ${id} together with the plain write ${newest.id}`,
-      );
-    });
   }
 
   /** The version of the cluster record in which siblings were switched on for the last time. */
@@ -262,6 +253,25 @@ export class SiblingToggleWorkload {
     }
     return forbiddenIds;
   }
+}
+
+/** Finds reads that returned two plain writes together, or a plain write together with an earlier sibling that it had replaced. */
+export function findInvalidSiblings(
+  reads: readonly SiblingRead[],
+  writes: readonly Pick<Write, 'id' | 'isSibling' | 'dot'>[],
+): readonly string[] {
+  return reads.flatMap(({ dotsById, sinceMs }) => {
+    const returnedWrites = writes.filter(({ id }) => dotsById.has(id));
+    const [newest, ...otherPlainWrites] = returnedWrites.filter(({ isSibling }) => !isSibling);
+    if (newest === undefined) return [];
+    const newestDot = newest.dot ?? dotsById.get(newest.id);
+    const replacedSiblings = returnedWrites.filter(
+      ({ isSibling, dot }) => isSibling && isLater(newestDot, dot) && (dot?.wallMs ?? sinceMs) < sinceMs,
+    );
+    return [...otherPlainWrites, ...replacedSiblings].map(
+      ({ id }) => `a reader got write ${id} together with the plain write ${newest.id}`,
+    );
+  });
 }
 
 /** Whether both version ids are known and `dot` is later than `other`. */

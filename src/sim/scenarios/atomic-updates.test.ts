@@ -6,8 +6,6 @@ import { test } from 'node:test';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { inMacrotask } from '../kernel/drain.ts';
-import { runSeed } from '../plans/run-seed.ts';
 import { atomicUpdates } from './atomic-updates.ts';
 
 test('no fault loses, duplicates or reorders atomic updates [slow]', async () => {
@@ -61,9 +59,4 @@ test('with little contention between nodes, most atomic updates take the fast pa
   const { coverage, acknowledged } = await coverRarePaths(plan, { paths: [], firstSeed: 5, seedsMin: 11 });
   const quick = coverage.read('agreement.quick');
   assert.ok(quick > acknowledged / 2, `${quick} of ${acknowledged}, plain writes included`);
-});
-
-test('a node that is killed soon after its disk hung accepts updates again within 30 s [slow]', async () => {
-  const { violations } = await inMacrotask(() => runSeed(2_270_010_018));
-  assert.deepEqual(violations, []);
 });

@@ -2,8 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
+import { History } from '../clients/history.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import { Narrator } from '../narrator.ts';
+import { noFaults } from '../plans/fault-kinds.ts';
 import { runSeed } from '../plans/run-seed.ts';
 
 test('a seed gives the same history with or without a listener [slow]', async () => {
@@ -17,17 +20,24 @@ test('a seed gives the same history with or without a listener [slow]', async ()
   }
 });
 
-for (const [seed, what] of [
-  [315_669_885, 'leak'],
-  [12_109_816, 'replica without data'],
-] as const) {
-  test(`a node that an upgrade has just restarted is no ${what} [slow]`, async () => {
-    const { violations } = await inMacrotask(() => runSeed(seed));
+test('the final checks wait for an upgrade that would restart nodes during them [slow]', async () => {
+  const workload = {
+    ...benchmarkPlan.workload,
+    clients: 1,
+    operationsPerClient: 1,
+    burstMax: 1,
+    keys: 1,
+    pipelinePerMillion: 0,
+  };
+  const findChecksStartMicros = async (upgradedAtMicros: number): Promise<number> => {
+    const history = new History();
+    const plan = { ...benchmarkPlan, nodes: 3, faults: noFaults, workload, upgradedAtMicros };
+    const { violations } = await inMacrotask(() => runSeed(1, { plan, history }));
     assert.deepEqual(violations, []);
-  });
-}
-
-test('the keys that a cache evicts after a restart are not missing from the index [slow]', async () => {
-  const { violations } = await inMacrotask(() => runSeed(86_500_875));
-  assert.deepEqual(violations, []);
+    const [, firstCheck] = history.operations;
+    return firstCheck?.startMicros ?? assert.fail('the checks read the key');
+  };
+  const undisturbedMicros = await findChecksStartMicros(3_600_000_000);
+  for (const upgradedAtMicros of [undisturbedMicros - 10_000, undisturbedMicros + 4_900_000])
+    assert.ok((await findChecksStartMicros(upgradedAtMicros)) > upgradedAtMicros + 1_000_000);
 });

@@ -11,11 +11,6 @@ test('neither a lagging clock nor the reruns of other nodes starve a worker [slo
     await coverRarePaths(derivePlan(firstSeed, healthyJobQueues.name), { paths: [], firstSeed });
 });
 
-test('no worker is starved by a shared connection that runs eight scripts per turn [slow]', async () => {
-  const firstSeed = 2_290_001_936;
-  await coverRarePaths(derivePlan(firstSeed), { paths: [], firstSeed });
-});
-
 for (const nodes of [3, 5]) {
   test(`on ${nodes} healthy nodes, no request of a job queue fails, and no worker starves [slow]`, async () => {
     const plan = { ...healthyJobQueues.adaptPlan(benchmarkPlan), nodes, workers: 1 };

@@ -2,13 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { withSimCluster } from '../../../test/support/replica/sim-harness.ts';
 
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { inMacrotask } from '../kernel/drain.ts';
 import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
-import { runSeed } from '../plans/run-seed.ts';
-import { withFastTombstoneGc } from './tombstone-gc.ts';
+import { awaitFutureTimestamps, withFastTombstoneGc } from './tombstone-gc.ts';
 import { membershipChange } from './membership-change.ts';
 
 test('tombstones are purged, and the keys stay deleted when old disks come back [slow]', async () => {
@@ -19,10 +18,13 @@ test('tombstones are purged, and the keys stay deleted when old disks come back 
   await coverRarePaths(plan, { paths, firstSeed: 4 });
 });
 
-test('tombstones with timestamps from the future are purged once the floors have passed them [slow]', async () => {
-  const { violations } = await inMacrotask(() => runSeed(311_827_259));
-  assert.deepEqual(violations, []);
-});
+test('the check for purged tombstones waits until the floors have passed timestamps from the future [slow]', (context) =>
+  withSimCluster({ timing: withFastTombstoneGc(benchmarkPlan).timing }, async ({ cluster, node, nodes }) => {
+    const futureMs = node(1).wallNow() + 3_000;
+    context.mock.method(node(1), 'timestampNow', () => futureMs, { times: 1 });
+    await awaitFutureTimestamps(cluster);
+    for (const { store } of nodes) assert.ok((store?.partitionFloor(0) ?? 0) >= futureMs);
+  }));
 
 test('hints for former owners reach the new owners after the nodes file changes [slow]', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true };

@@ -141,7 +141,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
  * A single node, or one of an earlier release, mints from a future clock bound without waiting for it (node-clock.ts). Tombstones with such
  * timestamps stay until the floors have passed them.
  */
-async function awaitFutureTimestamps(cluster: SimCluster): Promise<void> {
+export async function awaitFutureTimestamps(cluster: SimCluster): Promise<void> {
   // Some earlier releases do not tell their timestamp.
   const currentNodes = cluster.nodes.filter(({ runsEarlierRelease }) => !runsEarlierRelease);
   const newestMs = Math.max(...currentNodes.map(({ api }) => api?.timestampNow() ?? 0));
