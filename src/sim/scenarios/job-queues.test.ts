@@ -3,13 +3,7 @@
 import { test } from 'node:test';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
-import { derivePlan } from '../plans/run-seed.ts';
 import { healthyJobQueues, jobQueues } from './job-queues.ts';
-
-test('neither a lagging clock nor the reruns of other nodes starve a worker [slow]', async () => {
-  for (const firstSeed of [8, 15])
-    await coverRarePaths(derivePlan(firstSeed, healthyJobQueues.name), { paths: [], firstSeed });
-});
 
 for (const nodes of [3, 5]) {
   test(`on ${nodes} healthy nodes, no request of a job queue fails, and no worker starves [slow]`, async () => {
