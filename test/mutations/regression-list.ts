@@ -71,7 +71,7 @@ export const regressions: readonly Regression[] = [
   {
     name: 'merge-revived-a-cache-key',
     mutants: ['merge-respects-cutoffs'],
-    guarantee: 'only-later-writes-win',
+    guarantee: 'deletes-stay',
   },
   {
     name: 'one-machine-acknowledged-alone',
@@ -106,7 +106,7 @@ export const regressions: readonly Regression[] = [
   {
     name: 'unsynced-tail-believed',
     mutants: ['recovery-rewrites-tail'],
-    guarantee: 'acknowledged-writes-survive',
+    guarantee: 'restarts-are-let-in',
   },
 ];
 
