@@ -21,7 +21,7 @@ export const regressions: readonly Regression[] = [
   {
     name: 'damaged-version-nobody-else-has',
     mutants: ['unacknowledged-damage-gives-way'],
-    guarantee: 'everything-is-served',
+    guarantee: 'replicas-converge',
   },
   {
     name: 'expire-revived-a-session',
@@ -46,7 +46,7 @@ export const regressions: readonly Regression[] = [
   {
     name: 'hint-as-strict-evidence',
     mutants: ['strict-reads-owners'],
-    guarantee: 'keys-are-registers',
+    guarantee: 'reads-never-go-back',
   },
   {
     name: 'hint-lost-to-the-former-home',
@@ -81,7 +81,7 @@ export const regressions: readonly Regression[] = [
   {
     name: 'read-error-doubted-for-ever',
     mutants: ['unreadable-looked-at-again', 'doubted-by-others-cleared', 'winner-looked-at-again'],
-    guarantee: 'replicas-converge',
+    guarantee: 'everything-is-served',
   },
   {
     name: 'reconciliation-starved-a-rebuild',

@@ -3,7 +3,7 @@
  * from the recorded one on, until the plan's guarantee breaks. That seed must then pass without the mutants. Otherwise the exit code is 1.
  *
  *     --only NAME    the plans whose name contains NAME; can be repeated
- *     --seeds N      the most seeds for each plan; 500 by default
+ *     --seeds N      the most seeds for each plan; 2,000 by default
  *     --minutes N    the most time for each plan; 15 by default
  */
 
@@ -29,7 +29,7 @@ interface SearchResult {
 const { values } = parseArgs({
   options: {
     only: { type: 'string', multiple: true, default: [''] },
-    seeds: { type: 'string', default: '500' },
+    seeds: { type: 'string', default: '2000' },
     minutes: { type: 'string', default: '15' },
   },
 });

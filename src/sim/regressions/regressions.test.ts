@@ -9,6 +9,8 @@ import { inMacrotask } from '../kernel/drain.ts';
 import { runSeed } from '../plans/run-seed.ts';
 import { sweep } from '../../../test/support/sweeps.ts';
 
+/** Under some plans, many seeds acknowledge no write. Further seeds then run until one does. */
+const seedsMax = 30;
 const folder = import.meta.dirname;
 const files = readdirSync(folder).filter((name) => name.endsWith('.json'));
 
@@ -26,7 +28,8 @@ describe('bugs that the simulator once found stay fixed', () => {
     test(`${file}: ${why} [slow]`, async () => {
       assert.ok((why ?? '').length > 20, 'a scenario says why it is kept');
       let writes = 0;
-      for (const next of sweep([seed, seed + 1])) {
+      const seedsMin = sweep([seed, seed + 1]).length;
+      for (let next = seed; next < seed + (writes > 0 ? seedsMin : seedsMax); next++) {
         const { violations, acknowledged } = await inMacrotask(() => runSeed(next, { plan }));
         assert.deepEqual(violations, [], `npx mini-dynamo simulate --scenario ${file} --seed ${next}`);
         writes += acknowledged;
