@@ -21,6 +21,15 @@ jobs:
       - uses: ./.github/actions/prepare
       - run: npm run --silent mutants
 
+  regressions:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare
+      - name: Each recorded plan still finds its bug
+        run: npx node test/mutations/search-regressions.ts
+
   seeds:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
