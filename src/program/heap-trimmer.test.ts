@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 
-import { HeapTrimmer } from './heap-trimmer.ts';
+import { HeapTrimmer, trimHeapAfterBursts } from './heap-trimmer.ts';
 
 const mebibyte = 2 ** 20;
 
@@ -30,3 +30,27 @@ test('the heap is trimmed once after each burst, when the node is quiet', () => 
     assert.equal(residentMebibytes, remaining ?? mebibytes, when);
   }
 });
+
+test('a process that is out of file descriptors skips the check, and repeats it later', (context) => {
+  startTrimming(context);
+  const rss = context.mock.method(process.memoryUsage, 'rss', () => {
+    throw new Error('EMFILE: too many open files, uv_resident_set_memory');
+  });
+  context.mock.timers.tick(60_000);
+  assert.equal(rss.mock.callCount(), 2);
+});
+
+test('a node starts even if it cannot read its resident memory', (context) => {
+  const rss = context.mock.method(process.memoryUsage, 'rss', () => {
+    throw new Error('ENOENT: no such file or directory, uv_resident_set_memory');
+  });
+  startTrimming(context);
+  assert.equal(rss.mock.callCount(), 1);
+});
+
+function startTrimming(context: TestContext): void {
+  context.mock.timers.enable({ apis: ['setInterval'] });
+  process.execArgv.push('--no-memory-reducer');
+  context.after(() => process.execArgv.pop());
+  trimHeapAfterBursts();
+}

@@ -13,7 +13,8 @@ const growthBytesMax = 192 * 2 ** 20;
 const quietUtilizationMax = 0.1;
 
 export interface Heap {
-  residentBytes(): number;
+  /** Undefined if it cannot be read. */
+  residentBytes(): number | undefined;
   collect(): void;
 }
 
@@ -25,31 +26,41 @@ export class HeapTrimmer {
 
   constructor(heap: Heap) {
     this.#heap = heap;
-    this.#baselineBytes = this.#previousBytes = heap.residentBytes();
+    this.#baselineBytes = this.#previousBytes = heap.residentBytes() ?? Infinity;
   }
 
   /** Collects if that is due. `utilization` is that of the event loop since the previous call. */
   check(utilization: number): void {
     const residentBytes = this.#heap.residentBytes();
+    if (residentBytes === undefined) return;
     // The growth must be older than the quiet interval, because a burst that has only just begun hardly raises the utilization.
     const growthBytes = Math.min(residentBytes, this.#previousBytes) - this.#baselineBytes;
     this.#previousBytes = residentBytes;
     this.#baselineBytes = Math.min(this.#baselineBytes, residentBytes);
     if (utilization > quietUtilizationMax || growthBytes <= growthBytesMax) return;
     this.#heap.collect();
-    this.#baselineBytes = this.#previousBytes = this.#heap.residentBytes();
+    this.#baselineBytes = this.#previousBytes = this.#heap.residentBytes() ?? residentBytes;
   }
 }
 
 export function trimHeapAfterBursts(): void {
   // Bun accepts the flag, but has no V8.
   if ('Bun' in globalThis || !process.execArgv.includes('--no-memory-reducer')) return;
-  const trimmer = new HeapTrimmer({ residentBytes: () => process.memoryUsage.rss(), collect });
+  const trimmer = new HeapTrimmer({ residentBytes: readResidentBytes, collect });
   let previous = performance.eventLoopUtilization();
   setInterval(() => {
     trimmer.check(performance.eventLoopUtilization(previous).utilization);
     previous = performance.eventLoopUtilization();
   }, checkIntervalMs).unref();
+}
+
+function readResidentBytes(): number | undefined {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    // On Linux this opens a file in /proc, which fails while the process is out of file descriptors.
+    return undefined;
+  }
 }
 
 function collect(): void {
