@@ -108,6 +108,14 @@ export const scriptMutations: readonly Mutation[] = [
     tests: ['src/frontends/redis/memory/held-memory.test.ts'],
   },
   {
+    name: 'copies-stop-at-write-limit',
+    guarantee: 'a transaction is refused before the copies of a string fill the memory',
+    file: 'src/replica/consensus/decide.ts',
+    find: 'if (isTransaction && isChanged) changedBytes += record.length;',
+    replace: '',
+    tests: ['src/frontends/redis/memory/held-memory.test.ts'],
+  },
+  {
     name: 'held-memory-is-shared',
     guarantee: 'concurrent scripts share one memory budget',
     file: 'src/frontends/redis/memory/held-memory.ts',

@@ -5,6 +5,7 @@ import { startCommandHarness } from '../../../../test/support/frontends/command-
 import { collectPushes, type SimulatedRedisClient } from '../../../../test/support/redis/simulated-redis.ts';
 import { withWorkers } from '../../../../test/support/redis/simulated-workers.ts';
 import { BTree } from '../../../core/btree/btree.ts';
+import { KeyState } from '../../../replica/consensus/key-state.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { computeHeldBytesMax, heldBudget, HeldMemory } from './held-memory.ts';
 
@@ -137,6 +138,20 @@ test('copies between records stop at the write limit [slow]', (context) =>
       /can't write more than \d+ bytes; nothing was changed"/,
     );
     assert.ok(within.mock.callCount() < 100);
+  }));
+
+test('the copies of a string are encoded only up to the write limit [slow]', (context) =>
+  withClients(async (client) => {
+    await client.call('SETRANGE {g} 50000 x');
+    const encode = context.mock.method(KeyState.prototype, 'encode');
+    const copy = "call('COPY', k, 'copy' .. i)";
+    assert.match(
+      await callAsText(client, loop(100, copy)),
+      /one transaction can't write more than \d+ bytes; nothing was changed"/,
+    );
+    assert.ok(encode.mock.calls.filter(({ result }) => (result?.record.length ?? 0) > 50_000).length < 100);
+    assert.equal(await client.call('EXISTS copy1'), 0);
+    assert.equal(await client.call(loop(4, copy)), 'done');
   }));
 
 test('the commands of a transaction count, together with its values [slow]', (context) =>
