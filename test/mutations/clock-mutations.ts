@@ -168,6 +168,14 @@ export const clockMutations: readonly Mutation[] = [
     tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
   },
   {
+    name: 'lowered-promise-bound-is-noted',
+    guarantee: 'no ballot is promised in memory above the saved bound (F5)',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'this.#promisedUntilMs = Math.min(this.#promisedUntilMs, promisedUntilMs);',
+    replace: '',
+    tests: ['src/replica/peers/clock/node-clock.test.ts'],
+  },
+  {
     name: 'ballot-awaits-clock-bound',
     guarantee: 'no ballot is sent before its clock bound is saved (B1)',
     file: 'src/replica/consensus/round.ts',

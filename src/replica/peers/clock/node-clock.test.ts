@@ -65,6 +65,25 @@ test('a ballot is promised in memory only below a bound on disk, which does not 
   assert.equal(await mint(true), true);
 });
 
+test('a ballot is not promised above a lower bound that may have reached the disk', async () => {
+  const clock = new ManualClock();
+  let savedMs = clock.wallNow() + 3_600_000;
+  const saveBound = (_boundMs: number, promisedUntilMs: number): Promise<void> => {
+    savedMs = promisedUntilMs;
+    return Promise.reject(new Error('the file was replaced, but its directory was not synced'));
+  };
+  const node = new NodeClock({
+    clock,
+    clockSkewMsMax: 500,
+    boundAtStartMs: 0,
+    promisedUntilMs: savedMs,
+    saveBound,
+  });
+  await assert.rejects(node.reserve(true) ?? assert.fail());
+  assert.equal(node.canPromise({ wallMs: savedMs, counter: 0 }), true);
+  assert.equal(node.canPromise({ wallMs: savedMs + 1, counter: 0 }), false);
+});
+
 test('after a restart with the wall clock set back, timestamps continue above the earlier ones', async () => {
   const clock = new ManualClock();
   const { node, saved } = nodeClock(clock);

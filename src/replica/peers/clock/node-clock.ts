@@ -498,6 +498,7 @@ export class NodeClock {
       // After the clock has stepped back, a save for promises replaces a higher bound.
       this.#boundMs = Math.min(this.#boundMs, boundMs);
       const promisedUntilMs = this.#hasPromisedSinceSave ? boundMs : this.#promisedUntilMs;
+      this.#promisedUntilMs = Math.min(this.#promisedUntilMs, promisedUntilMs);
       this.#hasPromisedSinceSave = false;
       await this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave());
       this.#boundMs = Math.max(this.#boundMs, boundMs);
