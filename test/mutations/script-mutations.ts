@@ -103,7 +103,7 @@ export const scriptMutations: readonly Mutation[] = [
     name: 'held-memory-is-limited',
     guarantee: 'a script that holds too much is refused',
     file: 'src/frontends/redis/memory/held-memory.ts',
-    find: 'this.#bytes > operationBytesMax',
+    find: 'this.#bytes > bytesMax',
     replace: 'false',
     tests: ['src/frontends/redis/memory/held-memory.test.ts'],
   },

@@ -163,6 +163,18 @@ test('the commands of a transaction count, together with its values [slow]', (co
     assert.equal(await client.call('EXISTS {g} {g}text'), 0);
   }));
 
+test('a transaction of many keys may hold more, unless it has a script [slow]', (context) =>
+  withClients(async (client) => {
+    lowerLimit(context);
+    const execute = async (commands: readonly string[]): Promise<string> =>
+      (await Promise.all(['MULTI', ...commands, 'EXEC'].map((command) => callAsText(client, command)))).at(
+        -1,
+      ) ?? '';
+    const writes = Array.from({ length: 700 }, (_, at) => `HSET {g}${at} f v`);
+    assert.match(await execute([...writes, loop(0, '')]), refusal);
+    assert.equal(await execute(writes), JSON.stringify(writes.map(() => 1)));
+  }));
+
 test('requests that fit singly all commit, even if their batch or merge does not fit [slow]', (context) =>
   withClients(async (client) => {
     lowerLimit(context);

@@ -28,6 +28,12 @@ const mebibyte = 2 ** 20;
 const stepBytes = mebibyte / 4;
 /** All operations together may hold this many times the limit of one, so that a single one cannot shut out the others. */
 const totalFactor = 1.125;
+/**
+ * Each key of a transaction raises its limit by this much, up to `transactionFactorMax` times the usual one. The usual limit leaves
+ * room for queued commands, which a transaction counts itself. Their own budget admits only one very long transaction at a time.
+ */
+const keyAllowanceBytes = 1_024;
+const transactionFactorMax = 1.75;
 
 /** The limit of one operation: half of the first 256 MiB of the heap, in which the node itself lives, and three quarters of the rest. */
 export function computeHeldBytesMax(heapBytes: number): number {
@@ -42,6 +48,8 @@ export class MemoryLimitError extends StoreError {}
 
 /** The memory of one operation. Its owner must `close` it. */
 export class HeldMemory {
+  /** The number of keys that raise the limit. A transaction with a script has none, since the script could fill the room with values. */
+  transactionKeyCount = 0;
   #bytes = 0;
   #reservedBytes = 0;
   #isClosed = false;
@@ -69,10 +77,14 @@ export class HeldMemory {
 
   #reserve(): void {
     const { operationBytesMax, reservedBytes } = heldBudget;
-    if (this.#bytes > operationBytesMax) throw tooLargeError(operationBytesMax);
+    const bytesMax = Math.min(
+      operationBytesMax + this.transactionKeyCount * keyAllowanceBytes,
+      transactionFactorMax * operationBytesMax,
+    );
+    if (this.#bytes > bytesMax) throw tooLargeError(Math.floor(bytesMax / mebibyte) * mebibyte);
     if (this.#isClosed) return;
     const addedBytes = this.#bytes - this.#reservedBytes;
-    if (reservedBytes + addedBytes > totalFactor * operationBytesMax)
+    if (reservedBytes + addedBytes > Math.max(bytesMax, totalFactor * operationBytesMax))
       throw new MemoryLimitError(
         'OVERLOADED',
         'other large requests hold the memory of this node: try again later',
@@ -84,7 +96,7 @@ export class HeldMemory {
   /** Drops the charges of a run that is discarded. */
   reset(): void {
     if (this.#reservedBytes > 0) heldBudget.reservedBytes -= this.#reservedBytes;
-    this.#bytes = this.#reservedBytes = 0;
+    this.#bytes = this.#reservedBytes = this.transactionKeyCount = 0;
     this.#holderCounts = undefined;
   }
 
