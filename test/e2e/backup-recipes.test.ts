@@ -58,7 +58,12 @@ async function undoBadDeploy(): Promise<void> {
   const expected = new Map<string, string | null>(keys.map((key) => [key, `user=${key}`]));
   const writeOrDelete = async (key: string): Promise<void> => {
     const value = /[05]$/.test(key) ? null : 'user=later';
-    await (value === null ? redis.del(key) : redis.set(key, value));
+    try {
+      await (value === null ? redis.del(key) : redis.set(key, value));
+    } catch (error) {
+      assert.match(String(error), /UNKNOWN .*too short to tell/);
+      return await writeOrDelete(key);
+    }
     expected.set(key, value);
   };
   await eachInParallel(keys, 64, async (key) => void (await redis.set(key, `user=${key}`)));
@@ -83,10 +88,17 @@ async function undoBadDeploy(): Promise<void> {
     await waitUntil(hasBegun, { timeoutMs: waitTimeoutMs });
     await eachInParallel(keys.slice(300, 1_500), 64, writeOrDelete);
   };
-  const [report] = await Promise.all([type(restore), writeDuringRestore()]);
+  const [report] = await Promise.all([
+    type(`{ ${restore.trim()}; } 2>&1 || test $? = 1`),
+    writeDuringRestore(),
+  ]);
+  // When two nodes contend for a key group, a write can end with an unknown outcome. No other key may be left damaged.
+  const unknownCount = report.match(/it is unknown whether the key was written/g)?.length ?? 0;
+  assert.equal(Number(/^(\d+) of the listed keys may still/m.exec(report)?.[1] ?? 0), unknownCount, report);
   assert.match(report, /^ {2}"@db1\/session:1": changed since the export$/m);
   assert.match(report, /^ {2}"@db1\/session:\{0\}0": deleted/m);
-  assert.match(await type(list + restore), /^20 keys replaced/m);
+  const replacedCount = Number(/^(\d+) keys replaced/m.exec(await type(list + restore))?.[1]);
+  assert.ok(replacedCount >= 20 && replacedCount <= 20 + unknownCount, `${replacedCount} keys replaced`);
   assert.match(await type(list + restore), /^0 keys created\n0 keys replaced\n0 keys left$/m);
   assert.equal(await readFile(join(cluster.folder, 'damaged.jsonl'), 'utf8'), '');
   await eachInParallel(keys, 64, async (key) => assert.equal(await redis.get(key), expected.get(key), key));

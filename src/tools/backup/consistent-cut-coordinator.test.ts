@@ -117,7 +117,7 @@ test('a refused backup does not abort the copy of another backup in progress', a
   const nodes = [busy, await startStoredNode(context, { id: 'n2', folder })];
   await callRoute(busy, 'POST /debug/backup', { query: { moment: 'common' } });
   await waiting.promise;
-  await assert.rejects(backUp(folder, nodes), /^CommandFailure: n1: .*OVERLOADED/);
+  await assert.rejects(backUp(folder, nodes), /^CommandFailure: n1 is busy with another backup/);
   assert.deepEqual(await callRoute(busy, 'POST /debug/backup/moment', { body: { to: 'meet' } }), {
     is: true,
   });
