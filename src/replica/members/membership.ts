@@ -465,7 +465,7 @@ export class Membership {
       )
         highestAccepted = proposal;
     }
-    const record = highestAccepted?.record ?? proposedRecord;
+    const record = withListedMembers(highestAccepted?.record ?? proposedRecord, base);
     const votes = await this.#collectVotes(base, { step: 'accept', version, ballot, record });
     return votes === undefined ? undefined : record;
   }
@@ -619,4 +619,13 @@ export class Membership {
       { retryable: true },
     );
   }
+}
+
+/**
+ * While a record follows the nodes file, the members agree only on its header. A proposal that was accepted before an edit of that file
+ * must not bring back the former members.
+ */
+function withListedMembers(proposal: ClusterRecord, base: ClusterRecord): ClusterRecord {
+  if (!proposal.followsFile) return proposal;
+  return { ...proposal, founding: base.founding, members: base.members, owners: base.owners };
 }
