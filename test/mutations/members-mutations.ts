@@ -113,8 +113,17 @@ export const membersMutations: readonly Mutation[] = [
     name: 'members-old-proposal-keeps-the-edit',
     guarantee: 'a proposal from before an edit of the node list does not undo the edit',
     file: 'src/replica/members/membership.ts',
-    find: 'if (!proposal.followsFile) return proposal;',
+    find: 'return { ...proposal, founding: base.founding, members: base.members, owners: base.owners };',
     replace: 'return proposal;',
+    tests: ['src/replica/members/interrupted-proposal.test.ts'],
+  },
+  {
+    name: 'members-old-join-is-void',
+    guarantee:
+      'a join from before an edit of the node list does not give partitions to owners that lack their data',
+    file: 'src/replica/members/membership.ts',
+    find: 'proposal.founding === base.founding ? proposal : withNextVersion(base)',
+    replace: 'proposal',
     tests: ['src/replica/members/interrupted-proposal.test.ts'],
   },
   {

@@ -1,19 +1,34 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { id } from '../../../test/support/replica/membership-helpers.ts';
-import { numbersTo } from '../../../test/support/replica/older-data.ts';
+import { numbersTo, put, read } from '../../../test/support/replica/older-data.ts';
 import { runWith, withFastFloors } from '../../../test/support/replica/shrunk-cluster.ts';
+import { addMembers, withNextVersion, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
 
-for (const size of [1, 2]) {
-  test(`a proposal from before an edit of the node list, from 3 nodes to ${size}, does not undo the edit`, () =>
+function addNode(record: ClusterRecord): ClusterRecord {
+  return addMembers(record, [{ ...(record.members[0] ?? assert.fail()), id: id(4), address: 'n4:1' }]);
+}
+
+for (const [name, edit, size] of [
+  ['proposal', withNextVersion, 1],
+  ['proposal', withNextVersion, 2],
+  ['join', addNode, 1],
+  ['join', addNode, 7],
+] as const) {
+  const mark = size > 3 ? ' [slow]' : '';
+  test(`a ${name} from before an edit of the node list, from 3 nodes to ${size}, does not undo the edit${mark}`, () =>
     withFastFloors({}, async (harness) => {
       const before = harness.node(1).members.record;
       const ballot = { round: 1, node: id(1), incarnation: 1 };
-      const accepted = { ballot, record: { ...before, version: before.version + 1 } };
-      const file = await ClusterFile.open(harness.machine(1).disk.session());
-      await file.update((state) => ({ ...state, vote: { promised: ballot, accepted } }));
+      const accepted = { ballot, record: edit(before) };
+      for (const number of numbersTo(3)) {
+        const file = await ClusterFile.open(harness.machine(number).disk.session());
+        await file.update((state) => ({ ...state, vote: { promised: ballot, accepted } }));
+      }
       await runWith(harness, size, 10);
+      const keys = numbersTo(10).map((number) => `key-${number}`);
+      for (const key of keys) await put(harness, 1, { [key]: key });
 
       const after = await harness.node(1).members.set({ groups: ['{}'] });
       assert.equal(after.version, before.version + 2);
@@ -21,5 +36,6 @@ for (const size of [1, 2]) {
         after.members.map((member) => member.id),
         numbersTo(size).map(id),
       );
+      for (const key of keys) assert.equal(await read(harness, 1, key), key);
     }));
 }

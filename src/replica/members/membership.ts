@@ -623,9 +623,9 @@ export class Membership {
 
 /**
  * While a record follows the nodes file, the members agree only on its header. A proposal that was accepted before an edit of that file
- * must not bring back the former members.
+ * must not bring back the former members. If it changes the members itself, it is void: its owners lack the writes since the edit.
  */
 function withListedMembers(proposal: ClusterRecord, base: ClusterRecord): ClusterRecord {
-  if (!proposal.followsFile) return proposal;
+  if (!proposal.followsFile) return proposal.founding === base.founding ? proposal : withNextVersion(base);
   return { ...proposal, founding: base.founding, members: base.members, owners: base.owners };
 }
