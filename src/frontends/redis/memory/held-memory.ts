@@ -26,7 +26,7 @@ export const sharedStringBytesMin = 4_096;
 const mebibyte = 2 ** 20;
 /** Memory is reserved in steps of this size. The first step is free, so a small operation is never refused. */
 const stepBytes = mebibyte / 4;
-/** All operations together may hold this many times the limit of one, so that a single one cannot shut out the others. */
+/** All operations together may hold this many times the usual limit, so that one within that limit cannot shut out the others. */
 const totalFactor = 1.125;
 /**
  * Each key of a transaction raises its limit by this much, up to `transactionFactorMax` times the usual one. The usual limit leaves
