@@ -213,7 +213,7 @@ test('a new cluster whose nodes all start has nothing outside of its groups', ()
   }));
 
 /** The key groups of a node whose new cluster has not been founded yet. */
-function createAwaitedGroups(node = new MemoryNode()): GroupedKeys {
+function createAwaitedGroups(node: MemoryNode): GroupedKeys {
   const keys = new GroupKeys({ has: () => false });
   keys.configure(['{}'], [], true);
   const records: Partial<RecordRequests> = {
@@ -245,7 +245,9 @@ test('a transaction commits nothing if it catches the refusal of a group that is
 });
 
 test('keys of groups are unavailable until a new cluster is founded', async () => {
-  const groups = createAwaitedGroups();
+  const node = new MemoryNode();
+  node.changeRecords = () => assert.fail("a Paxos round began on the group's record");
+  const groups = createAwaitedGroups(node);
   const key = bytes('{m}1');
   const outcomes = [
     await groups.updateKeys({ key, decide: () => ({ mutations: [], result: undefined }), client: undefined }),
@@ -258,20 +260,22 @@ test('keys of groups are unavailable until a new cluster is founded', async () =
   for (const outcome of outcomes) assert.equal('code' in outcome && outcome.code, 'NOT_READY');
 });
 
-test('the last of many writes and deletes wins while keys are migrated into their group', () =>
-  withSimCluster({ groups: ['{}'], seed: 24 }, async ({ node, world }) => {
-    const key = bytes('a:1');
-    const outcomes: Promise<WriteOutcome>[] = [];
-    const naming = node(1).members.set({ groups: ['{}', 'a:'] });
-    for (let [number, left] = [1, 60]; left > 0; number++) {
-      if (node(1).groupOf(key) !== undefined) left--;
-      const isDelete = number % 3 === 0 && left > 0;
-      outcomes.push(isDelete ? node(1).delete({ key }) : node(1).put({ key, value: bytes(`${left}`) }));
-      if (world.random.below(6) === 0) await world.sleep(world.random.below(2_500));
-    }
-    await Promise.all([naming, ...outcomes]);
-    assert.equal(readText(await node(3).get({ key })), '0');
-  }));
+// About one seed in six lets a write overtake another, if writes are not queued.
+for (let seed = 1; seed <= 30; seed++)
+  test(`the last of many writes and deletes wins while keys are migrated into their group (seed ${seed}) [slow]`, () =>
+    withSimCluster({ groups: ['{}'], seed }, async ({ node, world }) => {
+      const key = bytes('a:1');
+      const outcomes: Promise<WriteOutcome>[] = [];
+      const naming = node(1).members.set({ groups: ['{}', 'a:'] });
+      for (let [number, left] = [1, 60]; left > 0; number++) {
+        if (node(1).groupOf(key) !== undefined) left--;
+        const isDelete = number % 3 === 0 && left > 0;
+        outcomes.push(isDelete ? node(1).delete({ key }) : node(1).put({ key, value: bytes(`${left}`) }));
+        if (world.random.below(6) === 0) await world.sleep(world.random.below(2_500));
+      }
+      await Promise.all([naming, ...outcomes]);
+      assert.equal(readText(await node(3).get({ key })), '0');
+    }));
 
 test('a write from before the group that arrives late does not undo a delete', () =>
   withSimCluster({ groups: ['{}'] }, async ({ node, machine, world, cluster }) => {

@@ -210,9 +210,9 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.healAndRead(), 'missing');
     }));
 
-  // Not every seed leaves the deletion of the copy to the replay.
-  for (const seed of [5, 6, 7]) {
-    test(`leaves no copy for scans to list if it loses (seed ${seed})`, () =>
+  // About every other seed leaves the deletion of the copy to the replay.
+  for (let seed = 1; seed <= 12; seed++) {
+    test(`leaves no copy for scans to list if it loses (seed ${seed}) [slow]`, () =>
       withCluster(
         async (key, { cluster }) => {
           const [a] = key.replicas;
