@@ -20,6 +20,14 @@ export const regressionMutations: readonly Mutation[] = [
     tests: ['src/replica/groups/enabling-groups.test.ts'],
   },
   {
+    name: 'lease-wait-unlocks-queues',
+    guarantee: 'a transaction that waits behind a slow node does not hold up an update of one of its keys',
+    file: 'src/replica/consensus/key-queues.ts',
+    find: 'if (termCount > 1 && this.#mayStayLocked())',
+    replace: 'if (this.#isAwaitingLeases || (termCount > 1 && this.#mayStayLocked()))',
+    tests: ['src/replica/consensus/contention.test.ts'],
+  },
+  {
     name: 'turns-extend-timeouts',
     guarantee: 'a transaction does not time out while other nodes take their turns',
     file: 'src/replica/consensus/batch-rounds.ts',
