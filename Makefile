@@ -81,7 +81,7 @@ start-%: setup ## start one node
 sim: setup ## two thousand seeds of simulated faults
 	@$(NPM_RUN) sim
 
-bench: install ## measure the store beside Redis, Kvrocks, etcd and NATS, for about twenty minutes
+bench: install ## measure the store beside Redis, Kvrocks, etcd and NATS, for about 45 minutes
 	@node scripts/test/install-test-tools.mjs --bench
 	@$(NPM_RUN) bench
 

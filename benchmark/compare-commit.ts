@@ -44,7 +44,7 @@ import {
   type RunningContestant,
 } from './suite/contestants.ts';
 import { LoaderPool } from './suite/loader-pool.ts';
-import { counts, gets, puts, threeKeyScript } from './suite/mix.ts';
+import { counts, gets, puts, sortedSetAdds, threeKeyScripts } from './suite/mix.ts';
 import type { Run } from './suite/results.ts';
 import { measureJobs } from './suite/sections/queues.ts';
 import { measureWebRequests } from './suite/sections/web.ts';
@@ -143,13 +143,8 @@ const overviewLoads: readonly Load[] = [
   { ...ofRedis, name: 'SET', mix: puts },
   { ...ofRedis, name: 'GET', mix: gets },
   { ...ofRedis, name: 'INCR', mix: { ...counts, commands: ['INCR n#'] } },
-  { ...ofRedis, name: 'ZADD', mix: { ...counts, commands: ['ZADD growing # m#'] }, numbers: members },
-  {
-    ...ofRedis,
-    name: 'three-key script',
-    connections: 32,
-    mix: { ...counts, commands: [`EVAL "${threeKeyScript}" 3 a:# b:# c:#`] },
-  },
+  { ...ofRedis, name: 'ZADD', mix: sortedSetAdds, numbers: members },
+  { ...ofRedis, name: 'three-key script', connections: 32, mix: threeKeyScripts },
 ];
 const sessionPrefix = 'session:';
 const regionLoads: readonly Load[] = Object.entries({

@@ -50,6 +50,15 @@ export function defaultLoad({ profile }: Bench): Omit<RunSpec, 'mix'> {
   return { connections, keys, warmUpMs, durationMs, pace, pipeline: 1, valueBytes: smallValueBytes };
 }
 
+/** Describes the default load for the report. */
+export function usualSettings({ profile }: Bench): Record<string, string> {
+  return {
+    keys: String(profile.keys),
+    'value bytes': String(smallValueBytes),
+    connections: String(profile.usualConnections),
+  };
+}
+
 /** A run is repeated if other programs used at least this many cores during it. */
 const disturbedCores = 0.25;
 
@@ -102,8 +111,22 @@ export async function runInterleaved<Plan extends Omit<PointPlan, 'spec'>>(
     at,
     runs: runs[index] ?? [],
   }));
-  for (const point of points) bench.say(lineOf(point));
+  for (const point of points) bench.say(describePoint(point));
   return points;
+}
+
+/**
+ * Measures data points for the manual. Every server first runs the same number of unmeasured rounds of the same load, which create the keys
+ * and compile the code. These rounds alternate too, because V8 may discard the compiled code of a process that idles for long.
+ */
+export async function runPublished<Plan extends Omit<PointPlan, 'spec'>>(
+  bench: Bench,
+  plans: readonly Plan[],
+  run: (plan: Plan, round: number) => Promise<Run>,
+): Promise<Point[]> {
+  const { warmUpRounds, rounds } = bench.profile.published;
+  for (let round = 0; round < warmUpRounds; round++) for (const plan of plans) await run(plan, round);
+  return await runInterleaved(bench, plans, { rounds, run });
 }
 
 /**
@@ -160,7 +183,8 @@ export async function fillAll(
   for (const contestant of byServer.values()) await fillKeys(bench, contestant, options);
 }
 
-function lineOf(point: Point): string {
+/** One line of progress output. */
+export function describePoint(point: Point): string {
   const figures = (of: (run: Run) => number | null): string => {
     const spread = computeSpread(point.runs.map(of));
     return spread === undefined ? '-' : String(Number(spread.median.toPrecision(4)));

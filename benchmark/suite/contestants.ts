@@ -42,6 +42,14 @@ export interface ServerSpec {
   start(): Promise<RunningServer>;
 }
 
+/** Points all Redis clients at one node, as Sentinel does. Clients of the other protocols use all nodes. */
+export function connectAsDeployed(contestant: RunningContestant): RunningContestant {
+  const { dialog, server } = contestant;
+  return dialog.kind === 'redis'
+    ? { ...contestant, server: { ...server, urls: server.urls.slice(0, 1) } }
+    : contestant;
+}
+
 /** The installed version of a program; undefined if it is not installed. */
 export function readVersion(program: Program): string | undefined {
   switch (program) {

@@ -1,7 +1,7 @@
 /**
  * `npm run bench`: compares this store with the other servers that the machine can run.
  *
- *   npm run bench                                          about twenty minutes; the report is in benchmark/report
+ *   npm run bench                                          about 45 minutes; the report is in benchmark/report
  *   npm run bench -- --only concurrency,nodes              these sections; the others stay as the report has them
  *   npm run bench -- --url http://127.0.0.1:8080           and a server that runs already
  */

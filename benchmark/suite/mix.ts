@@ -46,6 +46,8 @@ export const counts: Mix = { distribution: 'uniform', shares: { count: 1 } };
 /** A small multi-key script. It returns the new value of its last key. */
 export const threeKeyScript =
   "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[3])";
+export const threeKeyScripts: Mix = { ...counts, commands: [`EVAL "${threeKeyScript}" 3 a:# b:# c:#`] };
+export const sortedSetAdds: Mix = { ...counts, commands: ['ZADD growing # m#'] };
 
 /** Maps a uniform random number in [0, 1) to the kind of an operation. */
 export function pickKind(mix: Mix, uniform: number): OperationKind {

@@ -11,7 +11,7 @@ const programs: readonly Program[] = ['store', 'redis', 'kvrocks', 'etcd', 'nats
 
 export const usage = `Usage: npm run bench -- [options]
   --quick              under a minute, and figures that mean nothing: whether all works
-  --full               an hour: up to 5 million keys and 9 nodes
+  --full               two hours: up to 5 million keys and 9 nodes
   --only <a,b,…>       sections: ${sectionNames.join(', ')}
   --servers <a,b,…>    of ${programs.join(', ')} (default: all that there are)
   --url <url>          a server with /kv/<key> that runs already; again for each of its nodes

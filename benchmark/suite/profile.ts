@@ -1,7 +1,7 @@
 /**
  * The three sizes (profiles) in which the benchmark suite can run.
  *
- * `quick` only checks that everything works; its results are meaningless. `default` takes about twenty minutes, and `full` about an hour.
+ * `quick` only checks that everything works; its results are meaningless. `default` takes about 45 minutes, and `full` about two hours.
  * Durations are per run. Each measurement is run `rounds` times, and the servers alternate within a round.
  */
 
@@ -14,6 +14,14 @@ export interface Profile {
   readonly repeats: number;
   readonly warmUpMs: number;
   readonly runMs: number;
+  /** The rounds of the sections that the manual publishes. Except in `quick`, each figure covers at least 30 s. */
+  readonly published: {
+    readonly warmUpRounds: number;
+    readonly rounds: number;
+    readonly runMs: number;
+    /** How often each node must compact its log during the sustained writes. */
+    readonly compactionsMin: number;
+  };
   /** The number of rounds for open-loop runs. These runs are fewer and longer, because they measure tail latency. */
   readonly openRounds: number;
   readonly openRunMs: number;
@@ -35,7 +43,7 @@ export interface Profile {
   readonly nodes: readonly number[];
   /** Traffic between nodes is measured only once in this many runs, because reading the counters takes about 0.1 s. */
   readonly peerBytesEvery: number;
-  /** Jobs per run of the queue benchmark. 0 skips the benchmark, which on a busy machine may have to wait for BullMQ's timeouts. */
+  /** The fewest jobs per run of the queue benchmark. 0 skips it, since on a busy machine it may have to wait for BullMQ's timeouts. */
   readonly jobs: number;
 }
 
@@ -50,6 +58,7 @@ export const profiles: Readonly<Record<Profile['name'], Profile>> = {
     repeats: 0,
     warmUpMs: 0,
     runMs: 10,
+    published: { warmUpRounds: 0, rounds: 1, runMs: 10, compactionsMin: 0 },
     openRounds: 1,
     openRunMs: 20,
     usualConnections: 4,
@@ -72,6 +81,7 @@ export const profiles: Readonly<Record<Profile['name'], Profile>> = {
     repeats: 1,
     warmUpMs: 150,
     runMs: 500,
+    published: { warmUpRounds: 3, rounds: 10, runMs: 3_100, compactionsMin: 2 },
     openRounds: 2,
     openRunMs: 900,
     usualConnections: 64,
@@ -94,6 +104,7 @@ export const profiles: Readonly<Record<Profile['name'], Profile>> = {
     repeats: 2,
     warmUpMs: 500,
     runMs: 2_500,
+    published: { warmUpRounds: 5, rounds: 15, runMs: 3_100, compactionsMin: 4 },
     openRounds: 3,
     openRunMs: 5_000,
     usualConnections: 64,

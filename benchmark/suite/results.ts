@@ -66,7 +66,11 @@ export const pointSchema = z.strictObject({
   footprint: footprintSchema.optional(),
 });
 
+/** The sections whose figures the manual publishes. The others explore many loads in short runs. */
+export const publishedSections = ['headline', 'counters', 'queues', 'web', 'compaction'] as const;
+
 export const sectionNames = [
+  ...publishedSections,
   'workloads',
   'latency',
   'concurrency',
@@ -75,9 +79,6 @@ export const sectionNames = [
   'pipelining',
   'keys',
   'nodes',
-  'counters',
-  'queues',
-  'web',
 ] as const;
 
 const sectionSchema = z.strictObject({

@@ -66,7 +66,7 @@ export class Suite {
         profile: profile.name,
         settings: {
           ...settings,
-          rounds: String(profile.rounds),
+          rounds: String(points[0]?.runs.length ?? 0),
           'repeats of disturbed runs': String(profile.repeats),
           'load generators': String(loaders.count),
         },

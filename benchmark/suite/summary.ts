@@ -1,11 +1,11 @@
 /**
- * The summary of a benchmark report: write and read throughput at 64 connections, CPU cost, latency under load, ratios to other servers,
- * and the rates of a queue and a web server. It appears at the top of the report, and as tables in docs/reference/performance.md.
+ * The summary of a benchmark's published sections: throughput, CPU cost, latency under load, and ratios to other servers. It appears at the
+ * top of the report, and is the only source of these figures in the README and the manual.
  */
 
 import { formatNumber } from './html/number-text.ts';
 import { comparisons, computeRatio } from './html/ratios.ts';
-import type { Point, Results, Run } from './results.ts';
+import { publishedSections, type Point, type Results, type Run } from './results.ts';
 import { computeSpread, type Spread } from './spread.ts';
 
 export interface SummaryTable {
@@ -19,112 +19,84 @@ export interface SummaryTable {
   }[];
 }
 
-/** The connection count that the summary reports. If it was not measured, the nearest measured count is used. */
-const connectionsWanted = 64;
+type Metric = (run: Run) => number | null;
+type Column = readonly [title: string, operation: string, metric: Metric];
+
+export const perSecond: Metric = (run) => run.operationsPerSecond;
+export const cpuMsPer1000: Metric = (run) => run.serverCpuMsPer1000;
+const cpuMs: Metric = (run) => run.serverCpuMsPer1000 && run.serverCpuMsPer1000 / 1_000;
+const p99: Metric = (run) => run.latencyMs.p99;
 
 /** Builds the summary tables: each server's results, and this store's ratios to other servers. Omits tables that have no measurements. */
 export function summarize(results: Results): readonly SummaryTable[] {
-  const { concurrency, latency } = results.sections;
-  if (concurrency === undefined) return [];
-  const connections = nearest(concurrency.points, connectionsWanted);
-  const steady = latency?.points.filter(({ operation }) => operation === 'common rate') ?? [];
-  const at = (server: string, operation: string): Point | undefined =>
-    find(concurrency.points, { server, operation, at: connections });
-  const names = new Map(results.servers.map(({ id, name }) => [id, name]));
-  const rows = results.servers
-    .filter(({ id }) => at(id, 'PUT') !== undefined)
-    .map(({ id, name }) => {
-      const mixed = steady.find(({ server }) => server === id);
-      return {
-        server: id,
-        name,
-        cells: [
-          figure(at(id, 'PUT'), (run) => run.operationsPerSecond),
-          figure(at(id, 'GET'), (run) => run.operationsPerSecond),
-          figure(at(id, 'PUT'), (run) => run.serverCpuMsPer1000),
-          figure(at(id, 'GET'), (run) => run.serverCpuMsPer1000),
-          figure(mixed, (run) => run.latencyMs.p50),
-          figure(mixed, (run) => run.latencyMs.p99),
-        ],
-      };
-    });
-  const ratios = comparisons.flatMap(({ ours, theirs }) => {
-    const cells = ['PUT', 'GET'].map((operation) => computeRatio(at(ours, operation), at(theirs, operation)));
-    if (cells.every((cell) => cell === undefined)) return [];
-    return [
-      { server: undefined, name: `${names.get(ours) ?? ours} ÷ ${names.get(theirs) ?? theirs}`, cells },
-    ];
-  });
-  const rate = `${formatNumber(steady[0]?.runs[0]?.offeredPerSecond ?? 0)} requests/s`;
+  const anyPoint = (operation: string): Point | undefined =>
+    listPoints(results).find((point) => point.operation === operation);
+  const connections = `${anyPoint('PUT')?.at} connections`;
+  const rate = `${formatNumber(anyPoint('common rate')?.runs[0]?.offeredPerSecond ?? 0)} requests/s`;
+  const { at: valueBytes = 0, runs = [] } = anyPoint('sustained SET') ?? {};
+  const seconds = runs.reduce((sum, { durationMs }) => sum + durationMs / 1_000, 0);
   return [
-    {
-      columns: [
-        'server',
-        `PUT/s, ${connections} connections`,
-        `GET/s, ${connections} connections`,
-        'CPU ms per 1,000 PUTs',
-        'CPU ms per 1,000 GETs',
-        `p50 ms at ${rate}`,
-        `p99 ms at ${rate}`,
-      ],
-      rows,
-    },
-    { columns: ['throughput ratio, within each round', 'PUT', 'GET'], rows: ratios },
-    countersOf(results),
-    summarizeLibrary(results, 'queues', ['BullMQ, one worker per node', 'jobs per second', 'CPU ms per job']),
-    summarizeLibrary(results, 'web', [
-      'web server, one connection',
-      'requests per second',
-      'CPU ms per request',
+    tabulate(results, 'server', [
+      [`PUT/s, ${connections}`, 'PUT', perSecond],
+      [`GET/s, ${connections}`, 'GET', perSecond],
+      ['CPU ms per 1,000 PUTs', 'PUT', cpuMsPer1000],
+      ['CPU ms per 1,000 GETs', 'GET', cpuMsPer1000],
+      [`p50 ms at ${rate}`, 'common rate', (run) => run.latencyMs.p50],
+      [`p99 ms at ${rate}`, 'common rate', p99],
+    ]),
+    tabulateRatios(results),
+    tabulate(results, 'atomic updates', [
+      ['INCR/s', 'INCR', perSecond],
+      ['INCR/s, one key', 'INCR of one key', perSecond],
+    ]),
+    tabulate(results, 'BullMQ, one worker per node', [
+      ['jobs per second', 'job', perSecond],
+      ['CPU ms per job', 'job', cpuMs],
+    ]),
+    tabulate(results, 'web server, one connection', [
+      ['requests per second', 'web request', perSecond],
+      ['CPU ms per request', 'web request', cpuMs],
+    ]),
+    tabulate(results, `${formatNumber(seconds)} s of writes, spanning compactions`, [
+      [`SET/s, ${formatNumber(valueBytes)}-byte values`, 'sustained SET', perSecond],
+      ['p99 ms', 'sustained SET', p99],
+      ['slowest write, ms', 'sustained SET', (run) => run.latencyMs.max],
     ]),
   ].filter((table) => table.rows.length > 0);
 }
 
-/** Compares the throughput of SET over many keys with that of INCR, over many keys and on a single key. */
-function countersOf({ servers, sections }: Results): SummaryTable {
-  const points = sections.counters?.points ?? [];
-  const keys = Math.max(0, ...points.map(({ at }) => at));
-  const columns = [
-    { operation: 'SET', at: keys },
-    { operation: 'INCR', at: keys },
-    { operation: 'INCR', at: 1 },
-  ];
-  const rows = servers.flatMap(({ id, name }) => {
-    const found = columns.map((column) => find(points, { server: id, ...column }));
-    if (found.every((point) => point === undefined)) return [];
-    return [
-      { server: id, name, cells: found.map((point) => figure(point, (run) => run.operationsPerSecond)) },
-    ];
-  });
-  const titles = columns.map(
-    ({ operation, at }) => `${operation}/s, ${at === 1 ? 'one key' : `${at.toLocaleString('en-US')} keys`}`,
-  );
-  return { columns: ['atomic updates', ...titles], rows };
+/** The spread of a metric over the runs of a published data point; undefined if that point was not measured. */
+export function findFigure(
+  results: Results,
+  wanted: Pick<Point, 'server' | 'operation'>,
+  metric: Metric,
+): Spread | undefined {
+  return computeSpread(findPoint(results, wanted)?.runs.map(metric) ?? []);
 }
 
-/** The rate and the CPU time of a section with one point per server. */
-function summarizeLibrary(
-  { servers, sections }: Results,
-  section: 'queues' | 'web',
-  columns: readonly string[],
-): SummaryTable {
-  const points = sections[section]?.points ?? [];
-  const rows = servers.flatMap(({ id, name }) => {
-    const point = points.find(({ server }) => server === id);
-    if (point === undefined) return [];
-    const cells = [
-      figure(point, (run) => run.operationsPerSecond),
-      figure(point, (run) => run.serverCpuMsPer1000 && run.serverCpuMsPer1000 / 1000),
-    ];
-    return [{ server: id, name, cells }];
+/** A table with a row for each server that has one of the figures. */
+function tabulate(results: Results, title: string, columns: readonly Column[]): SummaryTable {
+  const rows = results.servers.map(({ id: server, name }) => {
+    const cells = columns.map(([, operation, metric]) => findFigure(results, { server, operation }, metric));
+    return { server, name, cells };
   });
-  return { columns, rows };
+  return { columns: [title, ...columns.map(([heading]) => heading)], rows: rows.filter(isMeasured) };
+}
+
+function tabulateRatios(results: Results): SummaryTable {
+  const names = new Map(results.servers.map(({ id, name }) => [id, name]));
+  const operations = ['PUT', 'GET'];
+  const rows = comparisons.map((pair) => ({
+    server: undefined,
+    name: `${names.get(pair.ours)} ÷ ${names.get(pair.theirs)}`,
+    cells: operations.map((operation) => findRatio(results, pair, operation)),
+  }));
+  return { columns: ['throughput ratio, within each round', ...operations], rows: rows.filter(isMeasured) };
 }
 
 /** Describes the measurement conditions: date, machine, commit, and the CPU load from other programs. */
 export function describeConditions(results: Results): string {
-  const { concurrency, latency, counters, queues, web } = results.sections;
-  const sections = [concurrency, latency, counters, queues, web].filter((section) => section !== undefined);
+  const sections = publishedSections.flatMap((name) => results.sections[name] ?? []);
   const [first] = sections;
   if (first === undefined) return '';
   const { machine } = results;
@@ -152,12 +124,34 @@ function disturbanceOf(points: readonly Point[]): string {
 
 /** Renders the measurement conditions and the tables as Markdown. Each cell shows the median, minimum and maximum. */
 export function summaryMarkdown(results: Results): string {
-  const tables = summarize(results).map(({ columns, rows }) => {
-    const lines = rows.map(({ name, cells }) => `| ${[name, ...cells.map(cellText)].join(' | ')} |\n`);
-    return `| ${columns.join(' | ')} |\n|${'---|'.repeat(columns.length)}\n${lines.join('')}`;
-  });
+  const tables = summarize(results).map(tableMarkdown);
   // One sentence per line, as in the rest of the documentation.
   return [`${describeConditions(results).replaceAll('. ', '.\n')}\n`, ...tables].join('\n');
+}
+
+/** Renders the comparison with Kvrocks as a Markdown table. */
+export function kvrocksMarkdown(results: Results): string {
+  const pair = { ours: 'store-redis', theirs: 'kvrocks' };
+  const names = {
+    PUT: '`SET`',
+    GET: '`GET`',
+    INCR: '`INCR`',
+    ZADD: '`ZADD`',
+    'three-key script': 'three-key script',
+  };
+  const rows = Object.entries(names).map(([operation, name]) => {
+    const rates = [pair.ours, pair.theirs].map((server) =>
+      findFigure(results, { server, operation }, perSecond),
+    );
+    return { server: undefined, name, cells: [...rates, findRatio(results, pair, operation)] };
+  });
+  const columns = ['operation', 'mini-dynamo, per second', 'Kvrocks, per second', 'mini-dynamo ÷ Kvrocks'];
+  return tableMarkdown({ columns, rows });
+}
+
+function tableMarkdown({ columns, rows }: SummaryTable): string {
+  const lines = rows.map(({ name, cells }) => `| ${[name, ...cells.map(cellText)].join(' | ')} |\n`);
+  return `| ${columns.join(' | ')} |\n|${'---|'.repeat(columns.length)}\n${lines.join('')}`;
 }
 
 function cellText(spread: Spread | undefined): string {
@@ -166,21 +160,27 @@ function cellText(spread: Spread | undefined): string {
   return `${formatNumber(spread.median)} (${formatNumber(spread.min)} to ${formatNumber(spread.max)})`;
 }
 
-function figure(point: Point | undefined, of: (run: Run) => number | null): Spread | undefined {
-  return computeSpread((point?.runs ?? []).map(of));
+function isMeasured({ cells }: SummaryTable['rows'][number]): boolean {
+  return cells.some((cell) => cell !== undefined);
 }
 
-function find(
-  points: readonly Point[],
-  wanted: Pick<Point, 'server' | 'operation' | 'at'>,
-): Point | undefined {
-  return points.find(
-    ({ server, operation, at }) =>
-      server === wanted.server && operation === wanted.operation && at === wanted.at,
+function findRatio(
+  results: Results,
+  { ours, theirs }: (typeof comparisons)[number],
+  operation: string,
+): Spread | undefined {
+  return computeRatio(
+    findPoint(results, { server: ours, operation }),
+    findPoint(results, { server: theirs, operation }),
   );
 }
 
-function nearest(points: readonly Point[], wanted: number): number {
-  const values = points.map(({ at }) => at);
-  return values.toSorted((left, right) => Math.abs(left - wanted) - Math.abs(right - wanted))[0] ?? wanted;
+function findPoint(results: Results, wanted: Pick<Point, 'server' | 'operation'>): Point | undefined {
+  return listPoints(results).find(
+    ({ server, operation }) => server === wanted.server && operation === wanted.operation,
+  );
+}
+
+function listPoints({ sections }: Results): readonly Point[] {
+  return publishedSections.flatMap((name) => sections[name]?.points ?? []);
 }

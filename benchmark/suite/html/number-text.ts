@@ -1,4 +1,4 @@
-/** Formats numbers for display: three significant digits, with units for large numbers. */
+/** Formats numbers for display, with units for large numbers. */
 
 import type { Spread } from '../spread.ts';
 
@@ -6,10 +6,10 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 const gibibyte = 1024 * mebibyte;
 
-/** Formats a number with three significant digits, such as `12,300`, `45.6` or `0.0789`. */
+/** Formats a measurement with two significant digits, such as `12,000`, `46` or `0.079`. A third digit would be noise. */
 export function formatNumber(value: number): string {
   if (value === 0) return '0';
-  const rounded = Number(value.toPrecision(3));
+  const rounded = Number(value.toPrecision(2));
   return Math.abs(rounded) >= 1_000 ? rounded.toLocaleString('en-US') : String(rounded);
 }
 
@@ -22,9 +22,11 @@ export function formatCompact(value: number): string {
 
 /** Formats a size in binary units, such as `64 KiB`. */
 export function formatBytes(value: number): string {
-  if (value >= gibibyte) return `${formatNumber(value / gibibyte)} GiB`;
-  if (value >= mebibyte) return `${formatNumber(value / mebibyte)} MiB`;
-  return value >= kibibyte ? `${formatNumber(value / kibibyte)} KiB` : `${formatNumber(value)} B`;
+  const inUnits = (unitBytes: number): string =>
+    (value / unitBytes).toLocaleString('en-US', { maximumSignificantDigits: 3 });
+  if (value >= gibibyte) return `${inUnits(gibibyte)} GiB`;
+  if (value >= mebibyte) return `${inUnits(mebibyte)} MiB`;
+  return value >= kibibyte ? `${inUnits(kibibyte)} KiB` : `${inUnits(1)} B`;
 }
 
 /** Escapes text for an HTML element or attribute. */

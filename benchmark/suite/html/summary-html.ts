@@ -10,7 +10,7 @@ export function summaryHtml(results: Results, legend: Legend): string {
   if (tables.length === 0) return '';
   return [
     '<section id="summary"><h2>At a glance</h2>',
-    '<p>Values of 100 bytes, keys drawn evenly. CPU is that of all processes of a server together. Figures are medians, with the least and the greatest run; they depend on this machine, ratios less so.</p>',
+    '<p>Values of 100 bytes unless stated, keys drawn evenly. CPU is that of all processes of a server together. Figures are medians, with the least and the greatest run; they depend on this machine, ratios less so.</p>',
     `<p>${escapeHtml(describeConditions(results))}</p>`,
     ...tables.map((table) => tableHtml(table, legend)),
     '</section>',

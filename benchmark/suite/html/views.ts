@@ -96,6 +96,20 @@ function putAndGet(
 }
 
 export const views: Readonly<Record<SectionName, SectionView>> = {
+  headline: {
+    title: 'Writes and reads',
+    text: 'Writes alone and reads alone in a closed loop, and then half of each in an open loop at a common rate. Redis clients connect to one node.',
+    axis: { title: 'connections', text: formatCompact },
+    charts: putAndGet('operations per second', { y: perSecond, ...bars }),
+    columns: [throughput, ...latencies, ...costs, neighbours],
+  },
+  compaction: {
+    title: 'Writes during compaction',
+    text: 'Keys are overwritten without a pause until every node has compacted its log. The runs are consecutive intervals of that load.',
+    axis: { title: 'bytes of a value', text: formatBytes },
+    charts: [],
+    columns: [throughput, ...closedTail, ...costs, neighbours],
+  },
   workloads: {
     title: 'YCSB workloads A to F',
     text:
@@ -219,12 +233,10 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     columns: [throughput, ...closedTail, ...costs, neighbours],
   },
   counters: {
-    title: 'Counters beside plain writes',
-    text:
-      '<code>INCR</code> depends on what is there, so the owners of a key agree on each change. <code>SET</code> does not. The Redis protocol, with all connections at ' +
-      'all nodes.',
-    axis: { title: 'keys', text: formatCompact },
-    charts: ['SET', 'INCR'].map((command) => ({
+    title: 'Atomic updates',
+    text: 'In mini-dynamo, the replicas of a key agree on each of these updates by Paxos. All clients connect to one node.',
+    axis: { title: 'connections', text: formatCompact },
+    charts: ['INCR', 'INCR of one key', 'ZADD', 'three-key script'].map((command) => ({
       ...bars,
       title: `${command}: operations per second`,
       shows: does(command),

@@ -9,6 +9,7 @@ import {
   measureAlternately,
   smallValueBytes,
   defaultLoad,
+  usualSettings,
   warmUp,
   type Bench,
   type PointPlan,
@@ -16,10 +17,12 @@ import {
 import { plainRedis, storeHttp, type Contestant } from '../contestants.ts';
 import type { KeyDistribution } from '../key-chooser.ts';
 import type { RunSpec } from '../measure-run.ts';
-import { counts, gets, puts, workloads, type WorkloadName } from '../mix.ts';
+import { gets, puts, workloads, type WorkloadName } from '../mix.ts';
 import type { Point, Section, SectionName } from '../results.ts';
 import { startStore } from '../store-cluster.ts';
 import { zipfTheta } from '../zipf.ts';
+import { measureCounters, measureHeadline } from './commands.ts';
+import { measureCompaction } from './compaction.ts';
 import { measureKeys, singleEtcd, singleStore } from './keys.ts';
 import { measureQueues } from './queues.ts';
 import { measureWeb } from './web.ts';
@@ -27,6 +30,11 @@ import { measureWeb } from './web.ts';
 type Measured = Promise<Pick<Section, 'settings' | 'points'>>;
 
 export const sections: Readonly<Record<SectionName, (bench: Bench) => Measured>> = {
+  headline: measureHeadline,
+  counters: measureCounters,
+  queues: measureQueues,
+  web: measureWeb,
+  compaction: measureCompaction,
   workloads: measureWorkloads,
   latency: measureLatency,
   concurrency: measureConcurrency,
@@ -35,9 +43,6 @@ export const sections: Readonly<Record<SectionName, (bench: Bench) => Measured>>
   pipelining: measurePipelining,
   keys: measureKeys,
   nodes: measureNodes,
-  counters: measureCounters,
-  queues: measureQueues,
-  web: measureWeb,
 };
 
 /** Servers that a section starts for itself. */
@@ -50,8 +55,6 @@ export const sectionServers: Readonly<Partial<Record<SectionName, readonly Conte
 const recordBytes = 1_000;
 /** The open-loop rate, as a fraction of the server's own capacity: busy, but not overloaded. */
 const workloadShare = 0.7;
-/** A request rate that every server can sustain on two cores, so that latencies do not include a growing backlog. */
-const commonPerSecond = 2_000;
 /**
  * The connection count for the value size section. It is lower than usual, because 64 concurrent 1 MiB requests would mostly measure memory
  * copying.
@@ -92,13 +95,6 @@ async function measureLatency(bench: Bench): Measured {
   });
   const closed = await measureAlternately(bench, plans, rounds);
   const points: Point[] = [...closed];
-  const steady = plans.map((plan, index): PointPlan => {
-    const pace = { kind: 'open', perSecond: commonPerSecond } as const;
-    const capacity = Math.max(commonPerSecond, ...closed.slice(index, index + 1).map(medianThroughput));
-    const spec = { ...plan.spec, durationMs: 2 * bench.profile.openRunMs, pace };
-    return { ...plan, operation: 'common rate', at: commonPerSecond / capacity, spec };
-  });
-  points.push(...(await measureAlternately(bench, steady, rounds)));
   for (const share of capacityShares) points.push(...(await measureOpen(bench, plans, closed, share)));
   return { points, settings: { ...usualSettings(bench), operations: 'half reads, half updates' } };
 }
@@ -179,25 +175,6 @@ async function measureNodes(bench: Bench): Measured {
   }
 }
 
-/** Compares an atomic update (`INCR`) with a plain write (`SET`), both over many keys and on one hot key. */
-async function measureCounters(bench: Bench): Measured {
-  const redis = bench.contestants.filter(({ dialog }) => dialog.kind === 'redis');
-  const points: Point[] = [];
-  for (const keys of [bench.profile.keys, 1]) {
-    for (const [operation, mix] of [['SET', puts] as const, ['INCR', counts] as const]) {
-      const spec = { ...defaultLoad(bench), keys, mix };
-      const plans = redis.map((contestant) => ({ contestant, operation, at: keys, spec }));
-      // These unmeasured rounds create the keys and compile the code. The servers take short turns, because V8 may discard the compiled
-      // code of a process that idles for several seconds.
-      const warmUp = plans.map((plan) => ({ ...plan, spec: { ...spec, durationMs: 3 * spec.durationMs } }));
-      if (keys > 1) await measureAlternately(bench, warmUp, (mix === counts ? 4 : 1) * bench.profile.rounds);
-      points.push(...(await measureAlternately(bench, plans, bench.profile.rounds)));
-    }
-  }
-  const { keys: _, ...settings } = usualSettings(bench);
-  return { points, settings };
-}
-
 interface Load extends Omit<PointPlan, 'operation' | 'spec'> {
   readonly spec: Omit<RunSpec, 'mix'>;
   /** The distribution of keys; uniform by default. */
@@ -231,12 +208,4 @@ async function measureOpen(
     return { ...plan, at: share, spec };
   });
   return await measureAlternately(bench, open, openRounds);
-}
-
-function usualSettings({ profile }: Bench): Record<string, string> {
-  return {
-    keys: String(profile.keys),
-    'value bytes': String(smallValueBytes),
-    connections: String(profile.usualConnections),
-  };
 }

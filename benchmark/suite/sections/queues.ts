@@ -11,10 +11,10 @@ import { Queue, Worker, type Job } from 'bullmq';
 
 import { createDeferred } from '../../../src/core/async/deferred.ts';
 import { recordLatency, createLatencyHistogram } from '../../latencies.ts';
-import { runInterleaved, type Bench } from '../bench.ts';
+import { runPublished, type Bench } from '../bench.ts';
 import type { RunningContestant } from '../contestants.ts';
 import { measureLibrary } from '../measure-library.ts';
-import type { Point, Run, Section } from '../results.ts';
+import type { Run, Section } from '../results.ts';
 
 /** The number of concurrent adds, and the concurrency of each worker. */
 const atOnce = 32;
@@ -25,24 +25,25 @@ const ignore = (): void => {};
 let queues = 0;
 
 export async function measureQueues(bench: Bench): Promise<Pick<Section, 'settings' | 'points'>> {
-  const { jobs, rounds } = bench.profile;
+  const { jobs, published } = bench.profile;
   if (jobs === 0) return { points: [], settings: {} };
   const plans = bench.contestants
     .filter(({ dialog, lacksQueues = false }) => dialog.kind === 'redis' && !lacksQueues)
     .map((contestant) => ({ contestant, operation: 'job', at: atOnce }));
-  // Warm up the JIT compiler. These runs are not measured.
-  for (let count = 0; count < 2 * rounds; count++)
-    for (const { contestant } of plans) await measureJobs(contestant, { jobs, round: 0 });
-  const points: Point[] = await runInterleaved(bench, plans, {
-    rounds,
-    run: ({ contestant }, round) => measureJobs(contestant, { jobs, round }),
-  });
-  return { points, settings: { jobs: String(jobs), 'being added, and at each worker': String(atOnce) } };
+  const points = await runPublished(bench, plans, ({ contestant }, round) =>
+    measureJobs(contestant, { jobs, durationMs: published.runMs, round }),
+  );
+  return { points, settings: { 'being added, and at each worker': String(atOnce) } };
 }
 
+/** Adds at least `jobs` jobs, for at least `durationMs`, and waits until the workers have begun all of them. */
 export async function measureJobs(
   { server }: Pick<RunningContestant, 'server'>,
-  { jobs, round }: { readonly jobs: number; readonly round: number },
+  {
+    jobs,
+    durationMs = 0,
+    round,
+  }: { readonly jobs: number; readonly durationMs?: number; readonly round: number },
 ): Promise<Run> {
   const name = `bench-${queues++}`;
   const connections = server.urls.map(({ hostname: host, port }) => ({
@@ -56,26 +57,30 @@ export async function measureJobs(
   const begun = new Set<number>();
   const waited = createLatencyHistogram();
   const done = createDeferred<void>();
+  let isAdding = true;
   // A job can run twice if its worker misses the reply that confirms its completion.
   const work = ({ data }: Job<number>): Promise<void> => {
     if (!begun.has(data)) recordLatency(waited, performance.now() - (addedAtMs[data] ?? 0));
     begun.add(data);
-    if (begun.size === jobs) done.resolve();
+    if (!isAdding && begun.size === addedAtMs.length) done.resolve();
     return Promise.resolve();
   };
   const workers = connections.map((options) =>
     new Worker<number>(name, work, { ...options, concurrency: atOnce }).on('error', ignore),
   );
   await Promise.all(workers.map((worker) => worker.waitUntilReady()));
-  const add = async (): Promise<void> => {
-    while (addedAtMs.length < jobs) {
+  const add = async (endMs: number): Promise<void> => {
+    while (addedAtMs.length < jobs || performance.now() < endMs) {
       const job = addedAtMs.push(performance.now()) - 1;
       await added(adding[job % adding.length], job);
     }
   };
   const run = async (): Promise<number> => {
-    await Promise.all([...Array.from({ length: atOnce }, add), done.promise]);
-    return jobs;
+    const endMs = performance.now() + durationMs;
+    await Promise.all(Array.from({ length: atOnce }, () => add(endMs)));
+    isAdding = false;
+    if (begun.size < addedAtMs.length) await done.promise;
+    return addedAtMs.length;
   };
   const result = await measureLibrary(server, { round, latencies: waited, run });
   await Promise.all([...workers, ...adding].map((each) => each.close()));

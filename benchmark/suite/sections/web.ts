@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 
 import { createLatencyHistogram, recordLatency } from '../../latencies.ts';
-import { runInterleaved, type Bench } from '../bench.ts';
+import { runPublished, type Bench } from '../bench.ts';
 import type { RunningContestant } from '../contestants.ts';
 import { measureLibrary } from '../measure-library.ts';
 import type { Run, Section } from '../results.ts';
@@ -44,18 +44,13 @@ const limiterScript = `local hits = redis.call('INCR', KEYS[1])
 
 /** Measures the section on all servers that speak the Redis protocol. */
 export async function measureWeb(bench: Bench): Promise<Pick<Section, 'settings' | 'points'>> {
-  const { rounds, runMs, serverWarmUpMs } = bench.profile;
+  const durationMs = bench.profile.published.runMs;
   const plans = bench.contestants
     .filter(({ dialog }) => dialog.kind === 'redis')
     .map((contestant) => ({ contestant, operation: 'web request', at: requestsAtOnce }));
-  // The warm-up also creates the sessions. Its turns are short, because V8 discards the compiled code of an idle process.
-  for (let round = 0; round < 2 * rounds; round++)
-    for (const { contestant } of plans)
-      await measureWebRequests(contestant, { durationMs: serverWarmUpMs / 2, round });
-  const points = await runInterleaved(bench, plans, {
-    rounds,
-    run: ({ contestant }, round) => measureWebRequests(contestant, { durationMs: 2 * runMs, round }),
-  });
+  const points = await runPublished(bench, plans, ({ contestant }, round) =>
+    measureWebRequests(contestant, { durationMs, round }),
+  );
   return {
     points,
     settings: { connections: '1', users: String(userCount), 'cached pages': String(pageCount) },
