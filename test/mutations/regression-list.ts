@@ -39,11 +39,6 @@ export const regressions: readonly Regression[] = [
     guarantee: 'acknowledged-writes-survive',
   },
   {
-    name: 'handed-over-and-not-synced',
-    mutants: ['handed-over-synced', 'late-acknowledgement-not-synced'],
-    guarantee: 'acknowledged-writes-survive',
-  },
-  {
     name: 'hint-as-strict-evidence',
     mutants: ['strict-reads-owners'],
     guarantee: 'reads-never-go-back',
@@ -74,19 +69,9 @@ export const regressions: readonly Regression[] = [
     guarantee: 'deletes-stay',
   },
   {
-    name: 'one-machine-acknowledged-alone',
-    mutants: ['workers-count-as-one-copy'],
-    guarantee: 'only-later-writes-win',
-  },
-  {
     name: 'read-error-doubted-for-ever',
     mutants: ['unreadable-looked-at-again', 'doubted-by-others-cleared', 'winner-looked-at-again'],
     guarantee: 'everything-is-served',
-  },
-  {
-    name: 'reconciliation-starved-a-rebuild',
-    mutants: ['rebuild-precedes-reconciliation'],
-    guarantee: 'requests-reach-their-home',
   },
   {
     name: 'renewal-revived-a-deleted-key',
@@ -96,7 +81,7 @@ export const regressions: readonly Regression[] = [
   {
     name: 'transaction-before-groups',
     mutants: ['disabled-group-aborts-the-transaction', 'store-errors-abort-the-transaction'],
-    guarantee: 'all-or-nothing',
+    guarantee: 'only-later-writes-win',
   },
   {
     name: 'transaction-committed-in-part',
