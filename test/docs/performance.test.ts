@@ -9,12 +9,21 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
 import { collectionResultsSchema, collectionsMarkdown } from '../../benchmark/collection-results.ts';
+import { formatNumber } from '../../benchmark/suite/html/number-text.ts';
 import { findExternalReferences, reportHtml } from '../../benchmark/suite/html/write-report.ts';
 import { readResults } from '../../benchmark/suite/results-file.ts';
-import { summaryMarkdown } from '../../benchmark/suite/summary.ts';
+import { publishedSections, type Point } from '../../benchmark/suite/results.ts';
+import {
+  cpuMsPer1000,
+  findFigure,
+  kvrocksMarkdown,
+  perSecond,
+  summaryMarkdown,
+} from '../../benchmark/suite/summary.ts';
 
 const page = new URL('../../docs/reference/performance.md', import.meta.url);
 const readme = new URL('../../README.md', import.meta.url);
+const comparison = new URL('../../docs/guides/comparison.md', import.meta.url);
 const goingLive = new URL('../../docs/operations/production.md', import.meta.url);
 const highAvailability = new URL('../../docs/operations/high-availability.md', import.meta.url);
 const benchmarks = new URL('../../benchmark/README.md', import.meta.url);
@@ -27,6 +36,46 @@ const reportBytesMax = 1024 * 1024;
 const results = readResults(fileURLToPath(new URL('results.json', folder)));
 assert.ok(results !== undefined);
 const isUpdate = process.argv.includes('--update');
+
+const medianOf = (operation: string, metric: typeof perSecond): number =>
+  findFigure(results, { server: 'store-redis', operation }, metric)?.median ??
+  assert.fail(`${operation} was not measured`);
+
+test('all results come from one commit, without uncommitted changes', () => {
+  const commits = new Set(Object.values(results.sections).map(({ commit }) => commit));
+  assert.match([...commits].join(', '), /^[\da-f]+$/);
+});
+
+test('each published figure covers at least 30 s', () => {
+  for (const name of publishedSections) {
+    const points: readonly Point[] = results.sections[name]?.points ?? [];
+    assert.notEqual(points.length, 0, `${name} was not measured`);
+    for (const { server, operation, runs } of points) {
+      const totalMs = runs.reduce((sum, { durationMs }) => sum + durationMs, 0);
+      assert.ok(totalMs >= 30_000, `${operation} of ${server} ran for ${totalMs} ms`);
+    }
+  }
+});
+
+test('every node compacted its log during the sustained writes', () => {
+  const counts = results.sections.compaction?.settings['compactions by node'] ?? '';
+  assert.deepEqual(
+    counts.split(', ').map((count) => Number(count) > 0),
+    [true, true, true],
+  );
+});
+
+test('the comparison with Kvrocks has the figures of the results file', () => {
+  const table = /^\| operation \| mini-dynamo, .*\n(?:\|.*\n)+/m;
+  const text = readFileSync(comparison, 'utf8');
+  const expected = kvrocksMarkdown(results);
+  if (isUpdate)
+    writeFileSync(
+      comparison,
+      text.replace(table, () => expected),
+    );
+  else assert.equal(table.exec(text)?.[0], expected);
+});
 
 test('docs/reference/performance.md has the figures of the results file', () => {
   const text = readFileSync(page, 'utf8');
@@ -54,10 +103,9 @@ test('benchmark/README.md has the figures of collections as they were measured',
 });
 
 test('the README has the newest figures', () => {
-  const [, writes, reads] =
-    /^\| mini-dynamo, HTTP \| ([\d,]+).*?\| ([\d,]+)/m.exec(summaryMarkdown(results)) ?? [];
-  const [, updates] =
-    /^\| atomic updates .*\n.*\n\| mini-dynamo.*?\|.*?\| ([\d,]+)/m.exec(summaryMarkdown(results)) ?? [];
+  const [writes, reads, updates] = ['PUT', 'GET', 'INCR'].map((operation) =>
+    formatNumber(medianOf(operation, perSecond)),
+  );
   const figures = /(\*\*Speed\*\*: )[\d,]+( durable writes or )[\d,]+( reads .*, and )[\d,]+/;
   const text = readFileSync(readme, 'utf8');
   const expected = text.replace(figures, `$1${writes}$2${reads}$3${updates}`);
@@ -80,10 +128,9 @@ test("the README's failover table is the manual's, and shows no lost write", () 
 });
 
 test('docs/operations/production.md states the throughput of one core', () => {
-  const [, ...costs] =
-    /^\| mini-dynamo, HTTP \|.*?\|.*?\| ([\d.]+).*?\| ([\d.]+)/m.exec(summaryMarkdown(results)) ?? [];
-  // Milliseconds of CPU time for a thousand requests.
-  const [writes, reads] = costs.map((cost) => `${Math.floor(1_000 / Number(cost))},000`);
+  const [writes, reads] = ['PUT', 'GET'].map((operation) =>
+    formatNumber(1e6 / medianOf(operation, cpuMsPer1000)),
+  );
   const figures = /(For each CPU core that it uses, the cluster handles about )[\d,]+( writes or )[\d,]+/;
   const text = readFileSync(goingLive, 'utf8');
   const expected = text.replace(figures, `$1${writes}$2${reads}`);
