@@ -70,7 +70,6 @@ export const pointSchema = z.strictObject({
 export const publishedSections = ['headline', 'counters', 'queues', 'web', 'compaction'] as const;
 
 export const sectionNames = [
-  ...publishedSections,
   'workloads',
   'latency',
   'concurrency',
@@ -79,6 +78,8 @@ export const sectionNames = [
   'pipelining',
   'keys',
   'nodes',
+  // These leave different keys on each server, which would skew the scans of YCSB.
+  ...publishedSections,
 ] as const;
 
 const sectionSchema = z.strictObject({

@@ -60,7 +60,7 @@ export function summarize(results: Results): readonly SummaryTable[] {
     tabulate(results, `${formatNumber(seconds)} s of writes, spanning compactions`, [
       [`SET/s, ${formatNumber(valueBytes)}-byte values`, 'sustained SET', perSecond],
       ['p99 ms', 'sustained SET', p99],
-      ['slowest write, ms', 'sustained SET', (run) => run.latencyMs.max],
+      ['slowest write of each run, ms', 'sustained SET', (run) => run.latencyMs.max],
     ]),
   ].filter((table) => table.rows.length > 0);
 }

@@ -45,6 +45,7 @@ const dots = { yKind: 'log', mark: 'dot' } as const;
 const bars = { yKind: 'linear', mark: 'bar' } as const;
 
 const throughput: Column = { title: 'operations/s', figure: perSecond };
+const offered: Column = { title: 'offered/s', figure: (run) => run.offeredPerSecond ?? null };
 const cpu: Column = { title: 'server CPU ms per 1,000', figure: serverCpu };
 const latencies: readonly Column[] = [
   { title: 'p50 ms', figure: p50 },
@@ -101,7 +102,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     text: 'Writes alone and reads alone in a closed loop, and then half of each in an open loop at a common rate. Redis clients connect to one node.',
     axis: { title: 'connections', text: formatCompact },
     charts: putAndGet('operations per second', { y: perSecond, ...bars }),
-    columns: [throughput, ...latencies, ...costs, neighbours],
+    columns: [offered, throughput, ...latencies, ...costs, neighbours],
   },
   compaction: {
     title: 'Writes during compaction',
@@ -151,7 +152,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
       { ...lines, title: 'p99 in ms, by operations per second', shows: isOpen, y: p99, x: rateAxis },
     ],
     columns: [
-      { title: 'offered/s', figure: (run) => run.offeredPerSecond ?? null },
+      offered,
       throughput,
       ...latencies,
       { title: 'waiting at most', figure: (run) => run.backlogMax ?? null },
