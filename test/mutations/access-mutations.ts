@@ -109,7 +109,7 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-guesses-counted',
     guarantee: 'an address that guesses passwords has to wait',
     file: 'src/frontends/access/password-checker.ts',
-    find: 'if (!isValid) this.#failures.add(address);',
+    find: 'if (!isValid && isGuess) this.#failures.add(address);',
     replace: '',
     tests: [passwords],
   },

@@ -20,6 +20,8 @@ export interface Credentials {
   readonly name: string | undefined;
   /** The password or token. */
   readonly secret: string;
+  /** Whether another user's token logs in as its owner. The named user wins if the token is also that user's password. */
+  readonly acceptsAnyToken?: boolean;
 }
 
 export type LoginResult =
@@ -64,20 +66,30 @@ export class PasswordChecker {
       return { kind: 'authenticated', user: tokenUser };
     if (name === undefined) return invalidLogin;
     const user = users.findByName(name);
+    const tokenLogin: LoginResult | undefined =
+      tokenUser !== undefined && credentials.acceptsAnyToken === true
+        ? {
+            kind: 'authenticated',
+            user: user !== undefined && user.token === tokenUser.token ? user : tokenUser,
+          }
+        : undefined;
+    if (tokenLogin !== undefined && user?.password === undefined) return tokenLogin;
+    // A valid token is not a guess, so it neither counts as a failure nor is blocked.
+    const isGuess = tokenLogin === undefined;
     const hash = user?.password ?? dummyHash;
     if (hash === undefined) return invalidLogin;
     const digest = createHmac('sha256', this.#hmacKey)
       .update(JSON.stringify([name, hash.text, secret]))
       .digest('base64');
     const findCached = (): LoginResult | undefined => {
-      if (this.#invalidDigests.has(digest)) return invalidLogin;
+      if (this.#invalidDigests.has(digest)) return tokenLogin ?? invalidLogin;
       return user !== undefined && this.#validDigests.has(digest)
         ? { kind: 'authenticated', user }
         : undefined;
     };
     const checkBlocked = (): LoginResult | undefined => {
       const waitMs = this.#failures.remainingBlockMs(address);
-      return waitMs > 0 ? { kind: 'blocked', waitMs } : undefined;
+      return isGuess && waitMs > 0 ? { kind: 'blocked', waitMs } : undefined;
     };
     const earlyResult = findCached() ?? checkBlocked();
     if (earlyResult !== undefined) return earlyResult;
@@ -93,7 +105,7 @@ export class PasswordChecker {
           if ((findCached() ?? checkBlocked()) !== undefined) return;
           const isValid = (await verifyPassword(secret, hash)) && user !== undefined;
           cacheDigest(isValid ? this.#validDigests : this.#invalidDigests, digest);
-          if (!isValid) this.#failures.add(address);
+          if (!isValid && isGuess) this.#failures.add(address);
         })
         .finally(() => this.#pendingChecks.delete(checkId));
       this.#pendingChecks.set(checkId, check);
@@ -108,7 +120,7 @@ export function decodeSecret(bytes: Buffer = Buffer.alloc(0)): string {
 }
 
 /** A generated token has no white space or quotes, so any around it come from the file that holds it. */
-function findTokenUser(users: Users, secret: string): User | undefined {
+export function findTokenUser(users: Users, secret: string): User | undefined {
   const user = users.findByTokenHash(hashToken(secret));
   if (user !== undefined) return user;
   const token = secret.trim().replace(/^(["'])(.*)\1$/, '$2');

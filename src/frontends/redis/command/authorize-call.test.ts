@@ -256,7 +256,7 @@ test('every failed login as default gets the same hint about user names', async 
   ]);
   for (const users of [createUsers(rights), withDefault]) {
     access.users = users;
-    for (const login of ['AUTH alice-token', 'AUTH default wrong', 'HELLO 3 AUTH default alice-token'])
+    for (const login of ['AUTH wrong', 'AUTH default wrong', 'HELLO 3 AUTH default wrong'])
       replies.add(await say(login));
   }
   const [reply = ''] = replies;

@@ -1,7 +1,7 @@
 /** `AUTH`: authenticates a connection. Users are defined in the nodes file, see `docs/operations/security.md#users`. */
 
 import type { Access } from '../../access/access.ts';
-import { decodeSecret } from '../../access/password-checker.ts';
+import { decodeSecret, findTokenUser } from '../../access/password-checker.ts';
 import { defaultUser, type User } from '../../access/users.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, formatForError, syntaxError, type Args } from '../command/command-args.ts';
@@ -27,7 +27,7 @@ export const loginCommands: readonly Command[] = [
   defineCommand(
     'auth [username] password',
     'connection fast loading stale 1.0.0 noscript allow_busy needs:none secret',
-    'Authenticates as a user, or as `default` if no name is given.',
+    'Authenticates as a user. Without a name, a token logs in as its owner, and a password as `default`.',
     {
       needsConnection: true,
       run: (session, args) => {
@@ -39,14 +39,15 @@ export const loginCommands: readonly Command[] = [
 ];
 
 /**
- * Authenticates with a user name and password, or with only a password as the user `default`. Throws `CommandError` if the credentials are
- * wrong.
+ * Authenticates with a user name and password, with only a token as its owner, or with only a password as the user `default`. The name
+ * `default` counts as none, because `HELLO` needs a name. Throws `CommandError` if the credentials are wrong.
  */
 export function logIn(session: LoginClient, args: Args): Reply | Promise<Reply> {
   const { access } = session.server;
   const { users } = access;
   const name = args.length === 1 ? defaultUser : decodeSecret(args[0]);
-  if (users === undefined || users.anonymous !== undefined) {
+  const secret = decodeSecret(args.at(-1));
+  if (users === undefined || (users.anonymous !== undefined && findTokenUser(users, secret) === undefined)) {
     if (args.length === 1) {
       throw new CommandError(
         'ERR AUTH <password> called without any password configured for the default user. ' +
@@ -59,7 +60,7 @@ export function logIn(session: LoginClient, args: Args): Reply | Promise<Reply> 
     }
   }
   if (users === undefined) throw wrongPasswordError(name);
-  const login = access.login(users, { name, secret: decodeSecret(args.at(-1)) }, session.host);
+  const login = access.login(users, { name, secret, acceptsAnyToken: name === defaultUser }, session.host);
   const toReply = (result: Awaited<typeof login>): Reply => {
     switch (result.kind) {
       case 'authenticated':
