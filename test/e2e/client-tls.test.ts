@@ -70,6 +70,9 @@ describe('nodes that speak TLS with clients and with each other', () => {
     const page = await fetch(`http://${host}:${portOf('n1')}/kv/cart/1`);
     assert.equal(page.status, 400);
     assert.match(await page.text(), /speaks TLS only: connect with https:\/\//);
+    const isLogged = async (): Promise<boolean> =>
+      (await readFile(logPathOf(cluster.dataDirectory('n1')), 'utf8')).includes('tls.required');
+    assert.ok(await waitUntil(isLogged, { timeoutMs: waitTimeoutMs }));
   });
 
   test('each next step works that a command names when --addr lacks TLS', async () => {

@@ -120,3 +120,18 @@ test('a refused client cannot connect by resuming its session', async (context) 
   const again = encrypted(port, { session: resumed });
   assert.match(await answerTo(again, 'GET'), /^refused/);
 });
+
+test('refused plaintext clients are logged with the remedy, once a minute for each address', () => {
+  const observer = new RecordingObserver();
+  let [nowMs, refusals] = [0, 0];
+  const clock = Object.assign(new SystemClock(), { monotonicNow: () => nowMs });
+  const files = { ca: at('ca.crt'), cert: at('node.crt'), key: at('node.key') };
+  const credentials = new TlsCredentials({ files, names: undefined, clock, observer });
+  const clientTls = new ClientTls({ credentials, requiresClientCertificate: false, clock, observer });
+  const { accept } = clientTls.logRefusals({ matches: () => true, accept: () => void refusals++ });
+  for (; nowMs < 120_000; nowMs += 1_000)
+    for (const remoteAddress of ['10.0.0.8', '10.0.0.9']) accept({ remoteAddress } as Socket);
+  assert.equal(refusals, 240);
+  assert.equal(observer.messages('tls.required').length, 4);
+  assert.match(observer.messages('tls.required').join(), /connect with rediss:.* or use the proxy/);
+});

@@ -26,9 +26,14 @@ export interface ClientTlsOptions {
   readonly observer: Observer;
 }
 
+const plaintextMessage =
+  "refused a client without TLS: connect with rediss:// or https:// and trust the cluster's CA, also for sentinels, " +
+  'or use the proxy that adds TLS (docs/operations/one-url.md)';
+
 export class ClientTls {
   readonly #options: ClientTlsOptions;
   readonly #logThrottle = new LogThrottle();
+  readonly #plaintextThrottle = new LogThrottle();
 
   constructor(options: ClientTlsOptions) {
     this.#options = options;
@@ -66,6 +71,20 @@ export class ClientTls {
       accept: (socket: Socket) => acceptor.accept(socket),
       acceptsPaused: true,
     };
+  }
+
+  /** Wraps a handler that refuses plaintext clients, so that they are logged. Many clients report only a closed connection. */
+  logRefusals(refusal: PortProtocol): PortProtocol {
+    const { clock, observer } = this.#options;
+    const accept: PortProtocol['accept'] = (socket) => {
+      const address = socket.remoteAddress ?? 'an unknown address';
+      const nowMs = clock.monotonicNow();
+      // The throttle never repeats a text, but an operator who tries again later should find a new line.
+      if (this.#plaintextThrottle.shouldLog(address, `minute ${Math.floor(nowMs / 60_000)}`, nowMs))
+        observer.log('warn', 'tls.required', plaintextMessage, { address });
+      return refusal.accept(socket);
+    };
+    return { ...refusal, accept };
   }
 
   #onFailed(address: string, reason: string): void {
