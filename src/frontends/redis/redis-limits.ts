@@ -46,10 +46,10 @@ export const batchCpuMsMax = 50;
 export const batchOpenMsMax = 500;
 
 /**
- * The maximum number of `SCAN` pages that one script may read, because the script is rerun for each page. The limit does not apply to
- * listing a single key group.
+ * The maximum number of `SCAN` pages that are fetched for one script, which holds them in memory. Under half of them are fetched ahead in
+ * vain, so every script can read 100. The limit does not apply to listing a single key group.
  */
-export const scriptScanPagesMax = 100;
+export const scriptScanPagesMax = 200;
 
 /** The memory overhead of each argument, in addition to its length. */
 export const argumentOverheadBytes = 64;

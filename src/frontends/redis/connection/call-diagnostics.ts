@@ -3,6 +3,7 @@
 import type { RequestExplanation } from '../../../core/latency/request-timeline.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import { extractKeys, type Call } from '../command/command.ts';
+import { tooManyListingsReply } from '../engine/script-listings.ts';
 import type { ErrorReply, Reply } from '../protocol/reply.ts';
 import {
   isStoreFault,
@@ -87,7 +88,8 @@ export function recordCall(session: Session, finished: FinishedCall): void {
     recent.recordFailure(classifyFailure(error, reply, getCall()), () =>
       toFinishedRequest(session, finished),
     );
-  if (error !== undefined && code === overLimitCode) recordOverLimit(session, error, finished);
+  if (error !== undefined && (code === overLimitCode || isOverListingLimit(error)))
+    recordOverLimit(session, error, finished);
   // Record the writer even if the outcome is unknown or a script has failed, since the write may have been applied.
   if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN' || reply.isFromScript === true)) {
     if (token !== undefined) activity.recordWriter(token, session.label);
@@ -103,8 +105,13 @@ function listKeyUses(session: Session, { transaction, reply, getCall }: Finished
     : listTransactionKeys(session, transaction, reply);
 }
 
+/** This limit has the code `ERR`, unlike the others. */
+function isOverListingLimit({ text, isFromScript }: ErrorReply): boolean {
+  return isFromScript !== true && text === tooManyListingsReply.text;
+}
+
 function recordOverLimit(session: Session, { text }: ErrorReply, finished: FinishedCall): void {
-  const message = String(redactSecrets(Buffer.from(text.slice(overLimitCode.length + 1, refusalLengthMax))));
+  const message = String(redactSecrets(Buffer.from(text.slice(text.indexOf(' ') + 1, refusalLengthMax))));
   recordRefusal(session, { event: 'redis.limit-exceeded', code: overLimitCode, message }, finished);
 }
 

@@ -1,10 +1,11 @@
 /** `SCAN` and `KEYS` in scripts whose keys are in no key group. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { parseReply } from '../../../../test/support/redis/command-keys.ts';
-import { call, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { call, startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { RedisOperation } from '../engine/operation.ts';
 
 const deleteMatching = `
   redis.call('INCR', 'runs')
@@ -48,12 +49,55 @@ test('a script lists only keys that its user may read', async (context) => {
   assert.deepEqual(await call(client, `EVAL "return redis.call('KEYS', '*')" 1 cart/1`), ['cart/1']);
 });
 
-test('a script that lists keys endlessly is stopped, and changes nothing', async (context) => {
+test('a script that lists keys endlessly is stopped and logged, and changes nothing', async (context) => {
   const harness = await startRedisHarness(context);
   const endless = "redis.call('SET', KEYS[1], 1) for n = 1, 1e9 do redis.call('KEYS', n) end";
   assert.match(
     String(parseReply(await harness.call('EVAL', endless, '1', 'k'))),
-    /^-ERR a script may list at most 100 pages/,
+    /^-ERR a script may list at most 200 pages/,
   );
   assert.equal(await harness.call('EXISTS', 'k'), ':0\r\n');
+  assert.match(
+    harness.logged.join('\n'),
+    /redis\.limit-exceeded refused a request: a script may list at most/,
+  );
+});
+
+async function startWithKeys(context: TestContext, count: number): Promise<RedisHarness> {
+  const harness = await startRedisHarness(context);
+  for (let from = 0; from < count; from += 500)
+    await harness.call(
+      'MSET',
+      ...Array.from({ length: 500 }, (_, index) => [`wp:${from + index}`, 'x']).flat(),
+    );
+  return harness;
+}
+
+/** Counts the keys of at most `ARGV[1]` pages. */
+const countPages = `
+  local cursor, found = '0', 0
+  for _ = 1, tonumber(ARGV[1]) do
+    local page = redis.call('SCAN', cursor, 'MATCH', 'wp:*')
+    cursor, found = page[1], found + #page[2]
+    if cursor == '0' then break end
+  end
+  return found`;
+
+test('the reruns of a scanning script grow with the logarithm of its pages, which keep their size [slow]', async (context) => {
+  const harness = await startWithKeys(context, 12_000);
+  const { mock } = context.mock.method(RedisOperation.prototype, 'start');
+  assert.equal(await harness.call('EVAL_RO', countPages, '0', '1000'), ':12000\r\n');
+  assert.ok(mock.callCount() <= 10, `${mock.callCount()} runs`);
+  assert.equal(await harness.call('EVAL', countPages, '0', '20'), ':2000\r\n');
+});
+
+test('pages that are fetched ahead leave a script 100 pages, also at unrelated cursors [slow]', async (context) => {
+  const harness = await startWithKeys(context, 1_000);
+  const sample = `
+    for start = 1, 33 do
+      local cursor = string.format('%.0f', start * 2^57)
+      for _ = 1, 3 do cursor = redis.call('SCAN', cursor)[1] end
+    end
+    return 1`;
+  assert.equal(await harness.call('EVAL', sample, '0'), ':1\r\n');
 });
