@@ -1,10 +1,12 @@
 /** `mini-dynamo init`: writes a folder for each machine of a production cluster, and prints what to copy and run. */
 
+import { existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { basename, join, resolve } from 'node:path';
 
 import { Command, Option } from 'commander';
 
+import { errorMessageOf } from '../../core/errors.ts';
 import { credentialsVariable } from '../../program/api-client/credentials.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import {
@@ -15,6 +17,13 @@ import {
   replaceCa,
 } from '../init/cluster-folder.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
+import { proxyUrl } from '../init/proxy-config.ts';
+import {
+  installProxyScript,
+  newProxyConfigFile,
+  proxyConfigFile,
+  updateProxyFiles,
+} from '../init/proxy-files.ts';
 import { withExamples } from '../options/command-options.ts';
 import { parseList } from '../options/prefix-list.ts';
 import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
@@ -24,6 +33,7 @@ interface InitOptions {
   readonly add?: boolean;
   readonly renew?: boolean;
   readonly newCa?: boolean;
+  readonly proxy?: boolean;
   readonly name?: string;
   readonly san: readonly string[];
   readonly redisUnordered?: readonly unknown[];
@@ -40,7 +50,7 @@ const fullValidityMs = 364 * 86_400_000;
 export const initCommand = withExamples(
   new Command('init')
     .description('write a folder for each machine: nodes file, certificates, users and systemd unit')
-    .argument('<folder>', 'the output folder; existing files are never overwritten')
+    .argument('<folder>', 'the output folder; your edits are never overwritten')
     .argument('[machines...]', 'name=address of each machine; the default port is 9001')
     .option('--name <name>', 'the name of the cluster (default: the name of the folder)')
     .addOption(
@@ -59,6 +69,12 @@ export const initCommand = withExamples(
         'name',
         'san',
       ]),
+    )
+    .addOption(
+      new Option(
+        '--proxy',
+        'write or update the files of the proxy that gives applications one URL',
+      ).conflicts(['add', 'renew', 'newCa', 'name', 'san', 'redisUnordered', 'appFlush', 'appMonitor']),
     )
     .option(
       '--san <host>',
@@ -105,6 +121,17 @@ function addUnorderedPrefixes(text: string, previous: readonly unknown[] = []): 
 
 async function init(folder: string, args: readonly string[], options: InitOptions): Promise<void> {
   const hosts = options.san.map(parseHost);
+  if (options.proxy === true) {
+    if (args.length > 0)
+      throw new UsageFailure(
+        '--proxy is for an existing folder, and takes no machines. A new cluster gets its proxy without it.',
+      );
+    if (!existsSync(join(folder, 'ca.crt')))
+      throw new UsageFailure(
+        `${folder} has no ca.crt: specify the folder that init created for this cluster.`,
+      );
+    return await updateProxy(folder);
+  }
   if (options.newCa === true) {
     if (args.length > 0)
       throw new UsageFailure('--new-ca applies to the whole cluster, and takes no machines.');
@@ -113,7 +140,7 @@ async function init(folder: string, args: readonly string[], options: InitOption
       `${join(folder, 'ca.crt')} now has a new CA, followed by the former one unless that has expired.`,
     );
     printLine(
-      'Give this file to all machines and clients before you renew the certificates: docs/operations/runbooks.md#replace-the-ca',
+      'Give this file to all machines, clients and proxies before you renew the certificates: docs/operations/runbooks.md#replace-the-ca',
     );
     return;
   }
@@ -142,8 +169,27 @@ async function init(folder: string, args: readonly string[], options: InitOption
     if (isIPv4(host) && !args.some((arg) => arg.includes(host)))
       printDiagnostic(`The address of ${name} is read as ${host}.`);
   }
-  if (options.add === true) await add(folder, machines, hosts);
-  else await initCluster(folder, machines, { ...options, hosts });
+  if (options.add !== true) return await initCluster(folder, machines, { ...options, hosts });
+  await add(folder, machines, hosts);
+  printLine('');
+  // The machine's folder is complete, and `--add` cannot be repeated.
+  await updateProxy(folder).catch((error: unknown) =>
+    printDiagnostic(
+      `${proxyConfigFile} was not updated: ${errorMessageOf(error)}\nThen run: ${formatCommandLine('init', folder, '--proxy')}`,
+    ),
+  );
+}
+
+async function updateProxy(folder: string): Promise<void> {
+  if ((await updateProxyFiles(folder)) === 'conflict') {
+    printDiagnostic(
+      `${join(folder, proxyConfigFile)} has been edited, so it is kept, but it is out of date. ` +
+        `Repeat your edits in ${newProxyConfigFile}, and rename that file to ${proxyConfigFile}.`,
+    );
+  }
+  printLine(`Redis applications connect to ${proxyUrl}, with the TOKEN in app.token.`);
+  printLine('To install or update the proxy for that URL on their machines, which need HAProxy, run:\n');
+  printLine(`  sh ${shellQuote(join(folder, installProxyScript))} APPLICATION-HOST...`);
 }
 
 async function initCluster(
@@ -181,6 +227,8 @@ async function initCluster(
   printLine(
     `\nThen write the first key:\n\n  ${credentialsVariable}="app:$(cat ${shellQuote(join(folder, 'app.token'))})" ${putCommand}`,
   );
+  printLine('');
+  await updateProxy(folder);
   if (machines.length < 3)
     printDiagnostic('With fewer than three machines, requests fail whenever a machine is down.');
 }

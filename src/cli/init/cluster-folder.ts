@@ -1,10 +1,11 @@
 /**
- * The folder that `init` writes. Files are never overwritten: a renewal moves the old certificates to a subfolder.
+ * The folder that `init` writes. This module overwrites no file: a renewal moves the old certificates to a subfolder.
  *
  *   ca.key                           the CA's private key, never copied to a machine
  *   ca.crt, nodes.json, users.json   for commands that run in this folder, and for machines that are added
  *   admin.env, app.token, monitor.token
  *   install-all.sh                   installs the first machines over ssh
+ *   proxy.cfg, install-proxy.sh, …   for the machines of applications (`proxy-files.ts`)
  *   <machine>/                       everything that this machine needs, with install.sh
  *   retired.<time>/                  certificates and keys from before a renewal, or before a new CA
  */
@@ -44,7 +45,8 @@ type SharedFiles = Readonly<Record<'nodes.json' | 'users.json' | 'ca.crt' | 'adm
 /** The name of the script that installs all machines of a new cluster. */
 export const installAllScript = 'install-all.sh';
 
-const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
+/** The package's scripts and units, which `init` copies. */
+export const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
 /** The minimum partition count. The count cannot be changed later, so even the minimum is enough for dozens of machines. */
 const partitionsMin = 256;
 const partitionsPerMachine = 32;
@@ -200,6 +202,18 @@ export async function replaceCa(folder: string): Promise<void> {
   const paths = ['ca.crt', ...(await listMachineNames(folder)).map((name) => `${name}/ca.crt`)];
   const caBundle = [cert, ...previousCerts].join('');
   await replaceFiles(folder, { ...Object.fromEntries(paths.map((path) => [path, caBundle])), 'ca.key': key });
+}
+
+/** The machines in the folder's nodes file, and those that were added: each of these is listed only in its own nodes file. */
+export async function listMachines(folder: string): Promise<readonly Machine[]> {
+  const readListed = async (path: string): Promise<readonly Machine[]> =>
+    parseMachinesFromFile(await readText(folder, path), join(folder, path));
+  const machines = [...(await readListed('nodes.json'))];
+  for (const name of await listMachineNames(folder)) {
+    const hasName = (machine: Machine): boolean => machine.name === name;
+    if (!machines.some(hasName)) machines.push(...(await readListed(`${name}/nodes.json`)).filter(hasName));
+  }
+  return machines;
 }
 
 /** Writes `files`, and moves those that they replace to a subfolder. */
@@ -405,7 +419,8 @@ function matchesKey(cert: string, key: string): boolean {
   }
 }
 
-async function readText(folder: string, path: string): Promise<string> {
+/** Reads a file with LF line endings. Throws `UsageFailure`. */
+export async function readText(folder: string, path: string): Promise<string> {
   try {
     // Git and editors on Windows may convert line endings to CRLF, and a shell would treat the CR as part of a command.
     return (await readFile(join(folder, path), 'utf8')).replaceAll('\r\n', '\n');
