@@ -28,8 +28,8 @@ export interface Application {
   /** The key of its set; its name by default. */
   readonly key?: string;
   readonly subscribes: boolean;
-  /** Set if it connects to HAProxy, and not to sentinels. */
-  readonly isProxied?: true;
+  /** Set if it connects to HAProxy with the file from `init`, or with `deploy/haproxy.cfg`. With the former, it prints `disconnected`. */
+  readonly proxy?: 'one URL' | 'pass-through';
   /** Set if it routes by key, as in cluster mode. Its channel, and the prefix of its key, is then `VICTIM_TAG`: a hash tag of the node that will fail. */
   readonly isClusterMode?: true;
 }
@@ -111,12 +111,28 @@ export const applications: readonly Application[] = [
     isClusterMode: true,
   },
   {
+    name: 'ioredis with one URL',
+    language: 'node',
+    files: ['one-url.mjs'],
+    packages: ['ioredis'],
+    subscribes: true,
+    proxy: 'one URL',
+  },
+  {
+    name: 'redis-py with one URL',
+    language: 'python',
+    files: ['one_url.py'],
+    packages: ['redis'],
+    subscribes: true,
+    proxy: 'one URL',
+  },
+  {
     name: 'ioredis via HAProxy',
     language: 'node',
     files: ['haproxy.mjs'],
     packages: ['ioredis'],
     subscribes: true,
-    isProxied: true,
+    proxy: 'pass-through',
   },
   {
     name: 'Valkey GLIDE via HAProxy',
@@ -124,7 +140,7 @@ export const applications: readonly Application[] = [
     files: ['glide.mjs', 'glide-client.mjs'],
     packages: ['@valkey/valkey-glide'],
     subscribes: true,
-    isProxied: true,
+    proxy: 'pass-through',
   },
   {
     name: 'Celery via HAProxy',
@@ -133,7 +149,7 @@ export const applications: readonly Application[] = [
     template: 'celery_jobs.py',
     packages: ['celery'],
     subscribes: true,
-    isProxied: true,
+    proxy: 'pass-through',
   },
 ];
 

@@ -6,37 +6,23 @@
  * is read back. The case runs in a network namespace of its own, and exchanges JSON files with its caller.
  */
 
-import assert from 'node:assert/strict';
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { Redis } from 'ioredis';
-
-import { slotOf } from '../../src/core/ring/partitioner.ts';
-import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { FaultNetwork } from '../e2e/faults/fault-network.ts';
 import {
   exitWithParent,
   isInNetworkNamespace,
   runInNetworkNamespace,
 } from '../e2e/faults/network-namespace.ts';
 import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
-import type { CommandLine, InstalledApplication } from './install.ts';
-import { prepareMachine, hostOf, initialize, machines, ports, repository, type System } from './servers.ts';
-
-/** The faults of the master alone. */
-export const masterFaults = ['kill', 'freeze', 'cable'] as const;
-/** `quorum` kills the master and a second machine, and `isolation` kills both other machines. Each lasts `faultMsMin`. */
-export const faults = [...masterFaults, 'quorum', 'isolation'] as const;
-export type Fault = (typeof faults)[number];
-
-/** Whether the fault takes two of the three machines, so that no application has to work until it ends. */
-export const losesQuorum = (fault: Fault): boolean => fault === 'quorum' || fault === 'isolation';
+import { injectors, losesQuorum, proxyRiseMs, type Fault } from './faults.ts';
+import type { InstalledApplication } from './install.ts';
+import { hostOf, initialize, machines, ports, repository, type System } from './servers.ts';
+import { Program, Site, victim } from './site.ts';
 
 export interface Case {
   readonly system: System;
@@ -57,6 +43,8 @@ export interface Outcome {
   readonly lost: number;
   /** How often it has had to restart its worker. */
   readonly restarts: number;
+  /** With one URL: its lost connections, and the nodes that the proxy has marked down, after the repair or during a burst. */
+  readonly disruptions?: number;
   /** Why the application has not recovered by itself; absent if it has. */
   readonly failure?: string;
   /** The end of its other output. */
@@ -75,41 +63,6 @@ export async function runCase(given: Case): Promise<readonly Outcome[]> {
   }
 }
 
-const [victim] = machines;
-const failingMachines: Readonly<Record<Fault, readonly string[]>> = {
-  kill: [victim],
-  freeze: [victim],
-  cable: [victim],
-  quorum: machines.slice(0, 2),
-  isolation: machines.slice(1),
-};
-const publishEveryMs = 250;
-/** Matches the stack traces of Java, Node and Python, which would push everything else out of a log. */
-const stackFrame = /^(?:\s|$)/;
-
-/** A child process. Its lines go to `onLine`, or to its log if that returns false. */
-class Program {
-  readonly child: ChildProcess;
-  log = '';
-
-  constructor([program, ...words]: CommandLine, cwd: string, onLine = (_line: string): boolean => false) {
-    // Linux shares the CPU equally among sessions. With a session each, the applications' start does not starve the nodes.
-    const child = (this.child = spawn(program, words, { cwd, env: childEnvironment(), detached: true }));
-    for (const stream of [child.stdout, child.stderr]) {
-      createInterface(stream).on('line', (line) => {
-        if (!onLine(line) && !stackFrame.test(line))
-          this.log = `${this.log}${new Date().toISOString().slice(14, 21)} ${line.slice(0, 300)}\n`.slice(
-            -6_000,
-          );
-      });
-    }
-  }
-
-  get hasExited(): boolean {
-    return this.child.exitCode !== null || this.child.signalCode !== null;
-  }
-}
-
 /** A running application, and what it has reported. */
 class Observed {
   readonly application: InstalledApplication;
@@ -117,6 +70,7 @@ class Observed {
   /** The wall-clock times at which each write began and was acknowledged, and at which messages arrived. */
   readonly writes: { readonly beganMs: number; readonly atMs: number }[] = [];
   readonly messages: number[] = [];
+  readonly disconnects: number[] = [];
   restarts = 0;
   failure: string | undefined;
 
@@ -124,6 +78,7 @@ class Observed {
     this.application = application;
     this.program = new Program(application.command, folder, (line) => {
       if (line === 'restarted') return ++this.restarts > 0;
+      if (line === 'disconnected') return this.disconnects.push(Date.now()) > 0;
       if (line === 'heard') return this.messages.push(Date.now()) > 0;
       return (
         /^wrote \d+$/.test(line) && this.writes.push({ beganMs: Number(line.slice(6)), atMs: Date.now() }) > 0
@@ -140,150 +95,18 @@ class Observed {
   }
 }
 
-class Site {
-  readonly #given: Case;
-  readonly #folder: string;
-  readonly #network = new FaultNetwork(machines);
-  readonly #login: object;
-  readonly #tls: object;
-  readonly #commands = new Map<string, readonly CommandLine[]>();
-  readonly #programs = new Map<string, readonly Program[]>();
-
-  constructor(given: Case, folder: string, password: string, ca: string) {
-    [this.#given, this.#folder] = [given, folder];
-    this.#login = { username: 'app', password };
-    this.#tls = { ca };
-    for (const machine of machines)
-      this.#commands.set(machine, prepareMachine(given.system, machine, folder, password));
-  }
-
-  start(machine: string): void {
-    const inside = this.#network.commandOf(machine);
-    const lines = this.#commands.get(machine) ?? [];
-    this.#programs.set(
-      machine,
-      lines.map((line) => new Program([...inside, ...line], join(this.#folder, machine))),
-    );
-  }
-
-  inject(): void {
-    if (this.#given.fault === 'cable') this.#setLink('down');
-    else this.#signal(this.#given.fault === 'freeze' ? 'SIGSTOP' : 'SIGKILL');
-  }
-
-  repair(): void {
-    if (this.#given.fault === 'cable') this.#setLink('up');
-    else if (this.#given.fault === 'freeze') this.#signal('SIGCONT');
-    else for (const machine of failingMachines[this.#given.fault]) this.start(machine);
-  }
-
-  /** Waits until all sentinels know each other and two replicas, and agree on a master. Resolves to the master's host. */
-  async settled(): Promise<string> {
-    let views: readonly string[] = [];
-    const hosts = (): readonly (string | undefined)[] =>
-      views.map(
-        (view) => /^name,mymaster,ip,([\d.]+),.*,flags,master,.*,num-other-sentinels,2,/.exec(view)?.[1],
-      );
-    const isSettled = async (): Promise<boolean> => {
-      const viewOf = async (machine: string): Promise<string> =>
-        String(
-          await Promise.all(
-            ['MASTER', 'REPLICAS'].map((word) =>
-              this.call(hostOf(machine), ports.sentinel, 'SENTINEL', word, 'mymaster'),
-            ),
-          ),
-        );
-      views = await Promise.all(machines.map(viewOf));
-      const hasReplicas = views.every((view) => view.match(/master-link-status,ok/g)?.length === 2);
-      return hasReplicas && hosts().every((host) => host !== undefined && host === hosts()[0]);
-    };
-    if (await waitUntil(isSettled, { timeoutMs: waitTimeoutMs, intervalMs: 500 })) return hosts()[0] ?? '';
-    const logs = [...this.#programs.values()].flat().map(({ log }) => log);
-    throw new Error(`the sentinels don't agree:\n${[...views, ...logs].join('\n')}`);
-  }
-
-  /** Forces a failover of mini-dynamo, and resolves to the master's host after it. */
-  async failOver(): Promise<string> {
-    const [, username, password] = (await readFile(join(this.#folder, 'admin.env'), 'utf8'))
-      .trim()
-      .split(/[=:]/);
-    const admin = this.connect(hostOf(victim), ports.sentinel, { username, password });
-    await admin.call('SENTINEL', 'FAILOVER', 'mymaster').catch(console.error);
-    admin.disconnect();
-    return await this.settled();
-  }
-
-  /** Finds a hash tag that cluster-mode clients send to the machine that will fail. */
-  async findVictimTag(): Promise<string> {
-    const ranges = (await this.call(hostOf(victim), ports.client, 'CLUSTER', 'SLOTS')) as [
-      number,
-      number,
-      [string],
-    ][];
-    const tags = Array.from({ length: 100 }, (_, index) => `{${index}}`);
-    const isAtVictim = (tag: string): boolean =>
-      ranges.find(([, to]) => slotOf(Buffer.from(tag)) <= to)?.[2][0] === hostOf(victim);
-    return tags.find(isAtVictim) ?? assert.fail(`${victim} has no slots`);
-  }
-
-  /** Publishes at every machine, without failover of its own. A gap in a subscriber's messages is thus that subscriber's own. */
-  publish(channel: string): void {
-    const publishers = machines.map((machine) =>
-      this.connect(hostOf(machine), ports.client, {
-        enableOfflineQueue: false,
-        retryStrategy: () => 500,
-        socketTimeout: 2_000,
-      }),
-    );
-    setInterval(() => {
-      // In Redis, only a message that is published at the master reaches all servers. In mini-dynamo, any does.
-      for (const publisher of this.#given.system === 'redis' ? publishers : publishers.slice(-1))
-        publisher.publish(channel, 'text').catch(() => {});
-    }, publishEveryMs);
-  }
-
-  connect(host: string, port: number, options: object = {}): Redis {
-    const login = port === ports.client ? this.#login : {};
-    const settings = {
-      protocol: 2,
-      retryStrategy: null,
-      enableReadyCheck: false,
-      commandTimeout: 10_000,
-    } as const;
-    return new Redis({ host, port, tls: this.#tls, ...settings, ...login, ...options }).on('error', () => {});
-  }
-
-  /** Sends one command on a new connection. Resolves to the reply or to the error. */
-  async call(host: string, port: number, command: string, ...words: string[]): Promise<unknown> {
-    const redis = this.connect(host, port);
-    return await redis
-      .call(command, ...words)
-      .catch((error: unknown) => error)
-      .finally(() => redis.disconnect());
-  }
-
-  #signal(signal: NodeJS.Signals): void {
-    for (const machine of failingMachines[this.#given.fault])
-      for (const { child } of this.#programs.get(machine) ?? []) child.kill(signal);
-  }
-
-  /** Sets the state of the switch's port, so that the machine loses its carrier, and no packet reports the failure. */
-  #setLink(state: 'up' | 'down'): void {
-    execFileSync('ip', ['link', 'set', victim, state]);
-  }
-}
-
 async function runInFolder(given: Case, folder: string): Promise<readonly Outcome[]> {
   const password = initialize(folder);
   const ca = join(folder, 'ca.crt');
   Object.assign(process.env, {
     REDIS_PASSWORD: password,
+    REDIS_URL: `redis://app:${password}@127.0.0.1:${ports.proxy}`,
     LOSES_QUORUM: String(losesQuorum(given.fault)),
     MINI_DYNAMO_CA: ca,
     NODE_EXTRA_CA_CERTS: ca,
     PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin`,
   });
-  const site = new Site(given, folder, password, await readFile(ca, 'utf8'));
+  const site = new Site(given.system, folder, password, await readFile(ca, 'utf8'));
   for (const machine of machines) site.start(machine);
   await site.settled();
   site.publish('news');
@@ -295,7 +118,7 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
     });
   }
   const all = given.applications
-    .filter(({ isProxied, isClusterMode }) => !isProxied && !isClusterMode)
+    .filter(({ proxy, isClusterMode }) => proxy === undefined && !isClusterMode)
     .map((application) => new Observed(application, folder));
   const allWork = async (when: string, withinMs: number): Promise<void> => {
     const sinceMs = Date.now();
@@ -322,8 +145,12 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
     master = await site.failOver();
     await allWork('after SENTINEL FAILOVER', waitTimeoutMs);
   }
-  const proxied = given.applications.filter(({ isProxied }) => isProxied);
-  if (proxied.length > 0) await startHaproxy(folder);
+  const proxied = given.applications.filter(({ proxy }) => proxy !== undefined);
+  if (proxied.some(({ proxy }) => proxy === 'pass-through'))
+    await startHaproxy(join(repository, 'deploy', 'haproxy.cfg'));
+  const markdowns = proxied.some(({ proxy }) => proxy === 'one URL')
+    ? await startHaproxy(join(folder, 'proxy.cfg'))
+    : [];
   const clustered = given.applications.filter(({ isClusterMode }) => isClusterMode);
   const tag = clustered.length > 0 ? await site.findVictimTag() : '';
   process.env['VICTIM_TAG'] = tag;
@@ -332,38 +159,51 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
   await allWork('before the fault', waitTimeoutMs);
 
   const faultAtMs = Date.now();
-  site.inject();
+  const repair = await injectors[given.fault](site);
   if (losesQuorum(given.fault)) await sleep(given.faultMsMin);
   else {
     await Promise.all([allWork('during the fault', given.faultMsMax), sleep(given.faultMsMin)]);
     await allWork('during the fault', given.faultMsMax);
   }
-  site.repair();
+  // A burst is no fault of a node, so nobody may be disconnected during it either.
+  const calmFromMs = given.fault === 'burst' ? faultAtMs : Date.now();
+  await repair();
   const master = await site.settled();
+  if (proxied.length > 0) await sleep(proxyRiseMs);
   await allWork('after the repair', given.faultMsMax);
   const endMs = Date.now();
   return await Promise.all(
     all.map((each) =>
-      outcomeOf(each, { faultAtMs, endMs }, (key) =>
+      outcomeOf(each, { faultAtMs, calmFromMs, endMs, markdowns }, (key) =>
         site.call(master, ports.client, 'SMEMBERS', each.application.isClusterMode ? tag + key : key),
       ),
     ),
   );
 }
 
-/** Starts HAProxy with the shipped configuration. Throws if it refuses that configuration. */
-async function startHaproxy(folder: string): Promise<void> {
+/** Starts HAProxy, and resolves to a growing list of the times at which it marks a node down. Throws if it refuses the configuration. */
+async function startHaproxy(configPath: string): Promise<readonly number[]> {
+  const markdowns: number[] = [];
   const haproxy = new Program(
-    ['haproxy', '-db', '-n', '100', '-f', join(repository, 'deploy', 'haproxy.cfg')],
-    folder,
+    ['haproxy', '-db', '-n', '4000', '-f', configPath],
+    '/',
+    (line) => /Server mini-dynamo\/\S+ is DOWN/.test(line) && markdowns.push(Date.now()) > 0,
   );
   await sleep(1_000);
   if (haproxy.hasExited) throw new Error(haproxy.log);
+  return markdowns;
 }
 
 async function outcomeOf(
-  { application, program, writes, messages, restarts, failure }: Observed,
-  { faultAtMs, endMs }: { readonly faultAtMs: number; readonly endMs: number },
+  { application, program, writes, messages, disconnects, restarts, failure }: Observed,
+  {
+    faultAtMs,
+    calmFromMs,
+    endMs,
+    markdowns,
+  }: Readonly<Record<'faultAtMs' | 'calmFromMs' | 'endMs', number>> & {
+    readonly markdowns: readonly number[];
+  },
   membersOf: (key: string) => Promise<unknown>,
 ): Promise<Outcome> {
   const { name, key = name, subscribes } = application;
@@ -385,6 +225,9 @@ async function outcomeOf(
     commandGapMs: longestGapMs(writes.map(({ atMs }) => atMs)),
     ...(subscribes && { messageGapMs: longestGapMs(messages) }),
     restarts,
+    ...(application.proxy === 'one URL' && {
+      disruptions: [...disconnects, ...markdowns].filter((atMs) => atMs > calmFromMs).length,
+    }),
     acknowledged: acknowledged.length,
     lost: acknowledged.filter((time) => !stored.has(time)).length,
     ...(failure !== undefined && { failure }),

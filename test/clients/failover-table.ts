@@ -8,6 +8,8 @@
  * Python, Go, a JDK with Maven, Sidekiq and HAProxy, and installs the clients itself.
  *
  * `--faults quorum,isolation` takes two machines away for 20 s. A client must then recover afterwards, whatever its gap.
+ *
+ * `--one-url` prints the table for the proxy from `init`, which has more faults and stricter bars. The hung disk needs strace.
  */
 
 import { parseArgs } from 'node:util';
@@ -15,31 +17,46 @@ import { parseArgs } from 'node:util';
 import { describeCpus } from '../../benchmark/suite/machine.ts';
 import { checkNamespaceSupport } from '../e2e/faults/network-namespace.ts';
 import { applications } from './applications.ts';
-import { faults, losesQuorum, masterFaults, runCase, type Fault, type Outcome } from './failover-case.ts';
+import { runCase, type Outcome } from './failover-case.ts';
+import { faults, losesQuorum, masterFaults, proxyFaults, type Fault } from './faults.ts';
 import { install } from './install.ts';
 import { systems } from './servers.ts';
 
 type Result = Outcome & { readonly fault: Fault };
 
-/** Celery's gap can exceed 15 s with Redis Sentinel too, so its row via HAProxy has to meet that bar instead. */
-const gapMsMaxOf = (name: string): number => (name === 'Celery' ? 30_000 : 15_000);
+const oneUrlNames = applications.filter(({ proxy }) => proxy === 'one URL').map(({ name }) => name);
+const oneUrlGapsMsMax: Partial<Record<Fault, number>> = {
+  kill: 1_000,
+  restart: 1_000,
+  limp: 10_000,
+};
+const gapFields = ['commandGapMs', 'messageGapMs'] as const;
 const durations = { faultMsMin: 20_000, faultMsMax: 60_000 };
 
 const { values } = parseArgs({
   options: {
     latest: { type: 'boolean', default: false },
-    only: { type: 'string', default: applications.map(({ name }) => name).join() },
-    faults: { type: 'string', default: masterFaults.join() },
+    'one-url': { type: 'boolean', default: false },
+    only: { type: 'string' },
+    faults: { type: 'string' },
     server: { type: 'string', default: systems[0] },
     rounds: { type: 'string', default: '1' },
     verbose: { type: 'boolean', default: false },
   },
 });
 const [system = systems[0]] = choose('--server', values.server, systems);
-const chosenFaults = choose('--faults', values.faults, faults);
+const chosenFaults = choose(
+  '--faults',
+  values.faults ?? (values['one-url'] ? proxyFaults : masterFaults).join(),
+  faults,
+);
 const names = choose(
   '--only',
-  values.only,
+  values.only ??
+    applications
+      .map(({ name }) => name)
+      .filter((name) => oneUrlNames.includes(name) === values['one-url'])
+      .join(),
   applications.map(({ name }) => name),
 );
 const rounds = Number(values.rounds);
@@ -51,8 +68,8 @@ if (problem !== undefined) refuse(problem);
 
 // HAProxy's health check is one of mini-dynamo, and Redis with sentinels has no cluster mode.
 const chosen = applications.filter(
-  ({ name, isProxied, isClusterMode }) =>
-    names.includes(name) && !((isProxied ?? isClusterMode) && system === 'redis'),
+  ({ name, proxy, isClusterMode }) =>
+    names.includes(name) && !((proxy !== undefined || isClusterMode) && system === 'redis'),
 );
 const installed = await install(chosen, values.latest ? 'latest' : 'pinned');
 const results: Result[] = [];
@@ -69,33 +86,74 @@ for (let round = 1; round <= rounds; round++) {
 
 const { cpu, cores } = describeCpus();
 console.log(`${system}, worst of ${rounds} on ${cores} cores of ${cpu}. The longest gap in seconds:\n`);
-const titles = ['commands', 'subscriber'].flatMap((what) => chosenFaults.map((fault) => `${what}: ${fault}`));
-console.log(
-  `| client | version | ${titles.join(' | ')} | lost writes |\n|${'---|'.repeat(titles.length + 3)}`,
-);
-for (const { name, versions } of installed) {
-  const own = results.filter((result) => result.name === name);
-  const gaps = (['commandGapMs', 'messageGapMs'] as const).flatMap((field) =>
-    chosenFaults.map((fault) =>
-      cellOf(own.flatMap((result) => (result.fault === fault ? (result[field] ?? []) : []))),
-    ),
-  );
-  const lost = own.reduce((sum, result) => sum + result.lost, 0);
-  console.log(
-    `| [${name}](#${name.toLowerCase().replaceAll(' ', '-')}) | ${versions.join(', ')} | ${gaps.join(' | ')} | ${lost} |`,
-  );
-}
+if (values['one-url']) printByFault();
+else printByClient();
 const missed = results.filter(missesBar);
-for (const { name, fault, failure = 'see the table' } of missed)
+for (const { name, fault, failure = 'see its figures above' } of missed)
   console.log(`\n${name} misses the bar at "${fault}": ${failure}`);
 process.exitCode = missed.length > 0 ? 1 : 0;
 
-function missesBar({ name, fault, failure, lost, commandGapMs, messageGapMs = 0 }: Result): boolean {
+function missesBar({
+  name,
+  fault,
+  failure,
+  lost,
+  commandGapMs,
+  messageGapMs = 0,
+  disruptions = 0,
+}: Result): boolean {
   if (failure !== undefined || lost > 0) return true;
-  return !losesQuorum(fault) && Math.max(commandGapMs, messageGapMs) >= gapMsMaxOf(name);
+  return (
+    !losesQuorum(fault) &&
+    (disruptions > 0 || Math.max(commandGapMs, messageGapMs) >= gapMsMaxOf(name, fault))
+  );
 }
 
-function cellOf(gapsMs: readonly number[]): string {
+function gapMsMaxOf(name: string, fault: Fault): number {
+  if (oneUrlNames.includes(name)) return oneUrlGapsMsMax[fault] ?? 5_000;
+  // Celery's gap can exceed 15 s with Redis Sentinel too, so its row via HAProxy has to meet that bar instead.
+  return name === 'Celery' ? 30_000 : 15_000;
+}
+
+function printByClient(): void {
+  const titles = ['commands', 'subscriber'].flatMap((what) =>
+    chosenFaults.map((fault) => `${what}: ${fault}`),
+  );
+  const rows = installed.map(({ name, versions }) => [
+    `[${name}](#${name.toLowerCase().replaceAll(' ', '-')})`,
+    versions.join(', '),
+    ...gapFields.flatMap((field) => chosenFaults.map((fault) => formatGap(name, fault, field))),
+    countLost((result) => result.name === name),
+  ]);
+  printTable(['client', 'version', ...titles, 'lost writes'], rows);
+}
+
+function printByFault(): void {
+  const titles = installed.flatMap(({ name, versions }) => [
+    name.replace('with one URL', versions.join()),
+    'its subscriber',
+  ]);
+  const rows = chosenFaults.map((fault) => [
+    fault,
+    ...installed.flatMap(({ name }) => gapFields.map((field) => formatGap(name, fault, field))),
+    countLost((result) => result.fault === fault),
+  ]);
+  printTable(['fault', ...titles, 'lost writes'], rows);
+}
+
+function printTable(titles: readonly string[], rows: readonly (readonly (string | number)[])[]): void {
+  console.log(`| ${titles.join(' | ')} |\n|${'---|'.repeat(titles.length)}`);
+  for (const cells of rows) console.log(`| ${cells.join(' | ')} |`);
+}
+
+function countLost(matches: (result: Result) => boolean): number {
+  return results.filter(matches).reduce((sum, { lost }) => sum + lost, 0);
+}
+
+function formatGap(name: string, fault: Fault, field: (typeof gapFields)[number]): string {
+  const gapsMs = results.flatMap((result) =>
+    result.name === name && result.fault === fault ? (result[field] ?? []) : [],
+  );
   return gapsMs.length === 0 ? '–' : (Math.max(...gapsMs) / 1_000).toFixed(1);
 }
 

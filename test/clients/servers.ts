@@ -15,7 +15,7 @@ export const systems = ['mini-dynamo', 'redis'] as const;
 export type System = (typeof systems)[number];
 
 export const machines = ['store-1', 'store-2', 'store-3'] as const;
-export const ports = { client: 9001, sentinel: 26_379 } as const;
+export const ports = { client: 9001, sentinel: 26_379, proxy: 6380 } as const;
 export const hostOf = (machine: string): string => `10.0.0.${machine.slice(-1)}`;
 
 export const repository = join(import.meta.dirname, '..', '..');

@@ -8,7 +8,8 @@ import { existsSync } from 'node:fs';
 import { before, describe, test } from 'node:test';
 
 import { applications } from '../clients/applications.ts';
-import { masterFaults, runCase } from '../clients/failover-case.ts';
+import { runCase } from '../clients/failover-case.ts';
+import { masterFaults } from '../clients/faults.ts';
 import { install, type InstalledApplication } from '../clients/install.ts';
 import { missing, systemOnly, unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { serverPath } from './failover/documented-proxies.ts';
@@ -30,7 +31,7 @@ describe("the manual's clients, with TLS and users", { skip: whySkipped() }, () 
   before(async () => {
     installed = await install(
       applications.filter(
-        ({ language, isProxied }) => language === 'node' || (language === 'python' && !isProxied),
+        ({ language, proxy }) => language === 'node' || (language === 'python' && proxy !== 'pass-through'),
       ),
       'pinned',
     );
