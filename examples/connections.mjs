@@ -1,4 +1,4 @@
-// The connections of express-shop.mjs to one server. The migration guide replaces this file, and nothing else, to move to a cluster.
+// The connections of express-shop.mjs to one URL. The migration guide changes REDIS_URL, and nothing else, to move to a cluster.
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 

@@ -143,7 +143,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        flags: ['', '--latest', '--only Celery --faults quorum,isolation']
+        flags: ['', '--latest', '--one-url', '--only Celery --faults quorum,isolation']
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare
@@ -164,3 +164,6 @@ jobs:
       - run: node scripts/test/install-test-tools.mjs --applications
       - name: Whole applications, compared with Redis
         run: npx node test/applications/application-table.ts
+      - name: Applications moved by the migration guide
+        if: ${{ !cancelled() }}
+        run: npm run package && npx node test/e2e/runbooks.ts applications mini-dynamo-*.tgz

@@ -28,6 +28,8 @@ const isForNightly = process.argv.includes('--nightly');
 const isForApplications = process.argv.includes('--applications');
 const timeoutMs = 900_000;
 const binFolder = '/usr/local/bin';
+const symfonyComponents = ['cache', 'lock', 'messenger', 'redis-messenger'];
+const phpPackages = ['php-cli', 'php-redis', ...symfonyComponents.map((name) => `php-symfony-${name}`)];
 
 /** The Debian packages that have no service, each with a check that it is there. @type {Record<string, () => boolean>} */
 const packages = {
@@ -63,6 +65,9 @@ const packages = {
   ...(isForApplications && {
     'default-jdk-headless': () => hasProgram('javac'),
     maven: () => hasProgram('mvn'),
+    ...Object.fromEntries(
+      phpPackages.map((name) => [name, () => existsSync(`/var/lib/dpkg/info/${name}.list`)]),
+    ),
   }),
 };
 /** The programs to copy, each with the packages that may have it. Since Debian 13 and Ubuntu 26.04, promtool is a package of its own. */
@@ -85,6 +90,7 @@ const condaPrograms = {
     rclone: 'rclone',
   }),
   ...(isForNightly && { 'kube-apiserver': 'kubernetes-server' }),
+  ...(isForApplications && { gitea: 'gitea=1.25', 'oauth2-proxy': 'oauth2-proxy=7.15' }),
 };
 const pinnedRedis = 'redis-server=7.4.7';
 const pinnedKvrocks = { name: 'kvrocks=2.14', folder: '/opt/mini-dynamo-tests/kvrocks-2.14' };

@@ -37,8 +37,8 @@ describe('the manual', { skip, concurrency: true }, () => {
 });
 
 test(
-  'the migration guide moves a shop under traffic, which survives a killed master and a lost quorum, and moves it back',
-  { skip: skip || withoutProgram('redis-cli') || withoutReferenceRedis() },
+  'the migration guide moves a shop under traffic, which survives a killed master and a lost quorum with one URL and with Sentinel, and moves it back',
+  { skip: skip || withoutProgram('redis-cli', 'haproxy') || withoutReferenceRedis() },
   (context) => runRunbooks(context, 'migration'),
 );
 

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { repositoryRoot } from '../run-command.ts';
 import { eventually } from './manual.ts';
+import { applicationHost, enterApplicationMachine } from './migration-guide.ts';
 
 const customerCount = 3;
 /** Each visit lengthens the customers' pauses by this much until the next step, so that a slow machine does not get much more data. */
@@ -41,7 +42,7 @@ export class Shop {
   /** Starts the shop with this source of `connections.mjs`. Customers keep coming from then on, also while the shop is stopped. */
   async start(connections: string, variables: Readonly<Record<string, string>>): Promise<void> {
     writeFileSync(join(this.folder, 'connections.mjs'), connections);
-    const child = spawn(process.execPath, ['shop.mjs'], {
+    const child = spawn('nsenter', [enterApplicationMachine, process.execPath, 'shop.mjs'], {
       cwd: this.folder,
       env: { ...variables, SESSION_SECRET: 'secret' },
     });
@@ -88,7 +89,7 @@ export class Shop {
     path: string,
     cookie = '',
   ): Promise<{ readonly body: unknown; readonly cookie: string }> {
-    const response = await fetch(`http://127.0.0.1:3000${path}`, { method, headers: { cookie } });
+    const response = await fetch(`http://${applicationHost}:3000${path}`, { method, headers: { cookie } });
     const text = await response.text();
     assert.ok(response.ok, `status ${response.status}: ${text}`);
     return { body: JSON.parse(text), cookie: response.headers.get('set-cookie')?.split(';')[0] ?? '' };

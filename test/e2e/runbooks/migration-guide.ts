@@ -1,0 +1,139 @@
+/** The steps of docs/guides/migrating-from-redis.md, typed as they are written, on emulated machines. The caller runs the application. */
+
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+import { pinnedRedisFolder } from '../../../scripts/test/environment.mjs';
+import { serverPath } from '../failover/documented-proxies.ts';
+import { patientTiming } from '../wait-timeout.ts';
+import { admin, Machines } from './machines.ts';
+import { eventually, readCodeBlocks } from './manual.ts';
+
+const page = 'guides/migrating-from-redis.md';
+const ids = ['store-1', 'store-2', 'store-3'];
+const [create = '', enter = '', addGroup = ''] = readCodeBlocks(page, '2. Create the cluster', 3);
+
+export const applicationMachine = 'app-1';
+export const applicationHost = '10.0.0.5';
+/** The argument of `nsenter` that gives a program the network of the application's machine. */
+export const enterApplicationMachine = `--net=/run/netns/${applicationMachine}`;
+/** The command that the guide's plan proposes for the shop. */
+export const addGroupCommand = addGroup;
+
+export class MigrationGuide {
+  readonly machines = new Machines([...ids, 'old', applicationMachine]);
+  /** Resolves to the output of `follow` when it exits with status 0. */
+  #following = Promise.resolve('');
+
+  constructor(packageFile: string) {
+    copyFileSync(packageFile, this.machines.pathOn(admin, '/root/mini-dynamo.tgz'));
+    copyFileSync(serverPath('haproxy'), this.machines.pathOn(applicationMachine, '/usr/local/bin/haproxy'));
+  }
+
+  get token(): string {
+    return this.machines.read(admin, '/root/shop/app.token').trim();
+  }
+
+  formatOldUrl(database: number): string {
+    return `redis://${this.machines.hostOf('old')}:6379/${database}`;
+  }
+
+  formatNewUrl(database: number): string {
+    return readCodeBlocks(page, 'With one URL', 1, 'text')
+      .join('')
+      .replace(/2\n$/, String(database))
+      .replace('TOKEN', this.token);
+  }
+
+  async startRedis(): Promise<void> {
+    const settings = ['--save', '', '--protected-mode', 'no', '--repl-diskless-sync-delay', '0'];
+    spawn('nsenter', ['--net=/run/netns/old', join(pinnedRedisFolder, 'redis-server'), ...settings], {
+      cwd: this.machines.pathOn('old', '/var/lib'),
+      stdio: 'ignore',
+    });
+    await eventually(() => this.machines.run(admin, 'redis-cli -h old ping'));
+  }
+
+  plan(): Promise<string> {
+    return this.machines.run(admin, readCodeBlocks(page, '1. Check', 1).join(''));
+  }
+
+  async create(): Promise<void> {
+    const bePatient = `find shop -name nodes.json -exec sed -i '1a "timing": ${JSON.stringify(patientTiming)},' {} +`;
+    await this.machines.run(admin, create.replace('\n', `\n${bePatient}\n`));
+    await eventually(async () => {
+      const table = await this.machines.run(admin, enter);
+      assert.equal(table.match(/^store-\d +\S+ +yes +yes /gm)?.length, 3, table);
+    });
+  }
+
+  async copy(): Promise<void> {
+    const [follow = '', check = ''] = readCodeBlocks(page, '3. Copy', 2);
+    this.#following = this.type(`echo $$ > /run/follow.pid\nexec 2> /run/follow.log ${follow}`);
+    await this.#waitForLag(/ s behind/);
+    await eventually(async () => {
+      // A busy machine can delay a copy, and so shift its expiry time, by more than the second that the check allows.
+      const report = await this.type(`${check.trim()} || true`);
+      assert.match(report, /^(?:.* has a different expiry time .*\n)*[1-9]\d+ keys are equal/);
+    });
+  }
+
+  installProxy(): Promise<string> {
+    return this.type(readCodeBlocks(page, 'With one URL', 1).join(''));
+  }
+
+  /** The application must be stopped. Afterwards, Redis is unreachable. */
+  async cutOver(): Promise<void> {
+    const { machines } = this;
+    await this.#waitForLag(/^0\.0 s behind/);
+    process.kill(Number(machines.read(admin, '/run/follow.pid')), 'SIGINT');
+    assert.match(await this.#following, /The cluster has caught up with the server\./);
+    machines.setLink('old', 'down');
+  }
+
+  /** The application must be stopped. Afterwards, all nodes are down. */
+  async rollBack(): Promise<void> {
+    const [save = '', load = ''] = readCodeBlocks(page, '6. Roll back', 2);
+    this.machines.setLink('old', 'up');
+    await this.type(save);
+    assert.match(await this.type(load), /^OK\n[^]*^errors: 0,/m);
+    for (const id of ids) await this.#kill(id);
+  }
+
+  /** Kills the node that the sentinels name, and returns its id. */
+  async killMaster(): Promise<string> {
+    const question = ids
+      .map(
+        (id) => `redis-cli --tls --cacert ca.crt -h ${id} -p 26379 sentinel get-master-addr-by-name mymaster`,
+      )
+      .join(' || ');
+    const master = await eventually(async () => {
+      const answer = await this.type(question);
+      const id =
+        ids.find((candidate) => answer.startsWith(`${this.machines.hostOf(candidate)}\n`)) ??
+        assert.fail(answer);
+      await this.machines.run(id, 'systemctl is-active --quiet mini-dynamo');
+      return id;
+    });
+    await this.#kill(master);
+    return master;
+  }
+
+  async #kill(id: string): Promise<void> {
+    await this.machines.run(id, 'systemctl kill --signal KILL mini-dynamo');
+  }
+
+  async #waitForLag(pattern: RegExp): Promise<void> {
+    await eventually(async () => {
+      const log = this.machines.read(admin, '/run/follow.log');
+      assert.match(log.trim().split('\n').at(-1) ?? '', pattern, log);
+    });
+  }
+
+  /** Types a block into a new terminal. It leaves out `status`, which fails while a node is down. */
+  type(block: string): Promise<string> {
+    return this.machines.run(admin, enter.replace('mini-dynamo status\n', '') + block);
+  }
+}
