@@ -15,7 +15,13 @@ import { treeThresholdBytes } from '../../src/replica/pages/tree-pages.ts';
 import { parseReply } from '../support/redis/command-keys.ts';
 import { oneOf, randomCall, type Vocabulary } from '../support/redis/random-calls.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
-import { multibulk, startRedisHarness } from '../support/redis/test-harness.ts';
+import {
+  call as sendCall,
+  multibulk,
+  RawRedisClient,
+  startRedisHarness,
+} from '../support/redis/test-harness.ts';
+import { harmlessSteps, runWatchRace, seenSteps, unseenSteps } from '../support/redis/watch-races.ts';
 
 type Call = readonly string[];
 
@@ -334,5 +340,25 @@ test(
 
     const lists = await send([['command', 'list', 'filterby', 'pattern', 'x[gi]*']]);
     assert.deepEqual(comparable(lists[0]?.[0], 'smembers'), comparable(lists[1]?.[0], 'smembers'));
+  },
+);
+
+test(
+  'Redis ends the races of WATCH as test/simulation/watched-keys.test.ts expects of a cluster',
+  { skip },
+  async (t) => {
+    const watcher = await connectToReferenceRedis(t);
+    const [, port] = (await sendCall(watcher, 'CONFIG GET port')) as string[];
+    const other = new RawRedisClient(Number(port));
+    const clients = {
+      watcher: { call: (request: string) => sendCall(watcher, request) },
+      other: { call: (request: string) => sendCall(other, request) },
+    };
+    try {
+      for (const [index, race] of [...seenSteps, ...unseenSteps, ...harmlessSteps].entries())
+        assert.equal(await runWatchRace(clients, `k${index}:`, race), harmlessSteps.includes(race), race);
+    } finally {
+      other.close();
+    }
   },
 );

@@ -206,6 +206,20 @@ export function valueTime(stored: VersionWithHistory): HlcTime {
   return first ?? stored;
 }
 
+/**
+ * The timestamp of the key's last value, even if that has expired or was deleted; undefined if the version shows none.
+ *
+ * For a tombstone, this is the version that the delete replaced. It is an upper bound, since a history does not tell a value from another
+ * tombstone. A plain delete has no history.
+ */
+export function lastValueTime(
+  stored: VersionWithHistory & { readonly tombstone: boolean },
+): HlcTime | undefined {
+  if (!stored.tombstone) return lastWriteTime(stored);
+  const { history } = stored;
+  return splitAncestors(history).chain[history?.isRewrite === true ? 1 : 0];
+}
+
 /** Whether `dot` identifies `stored` itself, or an earlier version whose value `stored` has rewritten unchanged. */
 export function hasSameValueAs(stored: VersionWithHistory, dot: Dot): boolean {
   if (compareDots(stored, dot) === 0) return true;

@@ -19,10 +19,10 @@ import {
   nextHistory,
   hasSameValueAs,
   extendedAncestorsMax,
+  lastValueTime,
   lastWriteTime,
   type History,
   type Proposal,
-  type WriteTimes,
 } from '../../core/record/history.ts';
 import { encodeLegacyFields } from '../../core/record/legacy-fields.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
@@ -33,7 +33,12 @@ import type { VersionFields } from '../../core/record/record-fields.ts';
 import type { Takeover } from '../../core/record/tagged-fields.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import { createCurrentValue, type Mutation, type CurrentValue } from '../requests/api/update-request.ts';
+import {
+  createCurrentValue,
+  type Mutation,
+  type CurrentValue,
+  type RecordTimes,
+} from '../requests/api/update-request.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { PrepareResult } from './paxos-phases.ts';
 
@@ -168,9 +173,9 @@ export class KeyState {
       : lastWriteTime(this.#base);
   }
 
-  get writeTimes(): WriteTimes {
+  get writeTimes(): RecordTimes {
     const valueWritten = this.#isChanged ? this.#valueWriteTime : this.#base?.history?.valueWritten;
-    return { written: this.#lastWriteTime, valueWritten };
+    return { written: this.#lastWriteTime, valueWritten, lastValue: this.#base && lastValueTime(this.#base) };
   }
 
   /** Whether `mutation` restores a version older than the last write of the key. Such a change must have no effect. */

@@ -165,6 +165,7 @@ export class KeyView {
     this.values = Object.assign((key: Uint8Array) => this.#getValue(key), {
       keysAfter,
       fingerprint: getRecordValue.fingerprint,
+      writeTimesOf: getRecordValue.writeTimesOf,
     });
   }
 

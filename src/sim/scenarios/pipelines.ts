@@ -8,10 +8,12 @@ import { defaultTiming } from '../../core/config.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { checkConnectionOrder } from '../checkers/connection-order.ts';
 import { checkHealthyRequestsSucceed } from '../checkers/healthy-requests-succeed.ts';
+import type { Violation } from '../checkers/violation.ts';
 import { PipelineWorkload } from '../clients/pipelines/pipeline-workload.ts';
 import { latencyMicrosMax } from '../clients/sim-client.ts';
 import { SimRedis } from '../clients/sim-redis.ts';
 import { StoreErrorInjector } from '../clients/store-error-injector.ts';
+import { runWatchRaces } from '../clients/watch-races.ts';
 import { SimRandom } from '../kernel/sim-random.ts';
 import { healthyLink } from '../network/link-conditions.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
@@ -36,7 +38,7 @@ export const pipelines: Scenario = {
 
 export const healthyPipelines: Scenario = {
   name: 'healthy-pipelines',
-  coveragePoints: ['pipelines.locks'],
+  coveragePoints: ['pipelines.locks', 'pipelines.watchRaces'],
   adaptPlan: (basePlan, random) => ({
     ...adaptPlan(basePlan, random),
     scenario: 'healthy-pipelines',
@@ -114,6 +116,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
   if (!(await retryWithoutLoss(cluster, () => workload.loadFunctions())))
     errors.push('the function library could not be loaded');
   await workload.subscribe();
+  let watchViolations: readonly Violation[] = [];
   const sendBursts = async (): Promise<void> => {
     for (let sent = 0; sent < plan.workload.operationsPerClient; sent += requestsPerBurst) {
       await world.sleep(random.between(0, plan.workload.pauseMicrosMax));
@@ -126,6 +129,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     }
     storeErrors.isEnabled = false;
     await workload.sendRewrites();
+    watchViolations = await runWatchRaces(world, cluster, redis);
   };
   const isHealthy = plan.scenario === healthyPipelines.name;
   const faults = await runWithFaults(context, sendBursts);
@@ -139,6 +143,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
         ? checkConnectionOrder(workload)
         : toViolations('changes-come-to-rest', errors)),
       ...(isHealthy ? checkHealthyRequestsSucceed(requests) : []),
+      ...watchViolations,
     ],
     operations: requests.length,
     acknowledged: world.coverage.read('pipelines.acknowledged'),

@@ -214,12 +214,14 @@ class WaiterQueue {
     this.#newWaiters.clear();
     let newestVersion: VersionFingerprint | undefined;
     let candidates = this.#firstCheckWaiters;
+    let foundKey: Uint8Array | undefined;
     const result = await runOperation(server, [], {
       mode: 'dry run',
       keys: [this.key],
       options: { quorumMode: 'strict' },
       onRead: (read) => {
         newestVersion = newestVersionOf(read);
+        if (read.kind === 'found') foundKey = toStoredKey(server.database, this.key);
         const version = `${read.kind} ${newestVersion === undefined ? '' : formatDot(newestVersion.dot)}`;
         if (version !== this.#lastVersion) candidates = this.#waiters;
         this.#lastVersion = version;
@@ -235,7 +237,10 @@ class WaiterQueue {
     });
     if ('kind' in result) return this.#retryOrFail(result, isTemporary(result));
     this.failure = undefined;
-    for (const [waiter, reply] of result.replies) this.#unblock(waiter, reply);
+    for (const [waiter, reply] of result.replies) {
+      if (foundKey !== undefined) waiter.session.missingKeys?.markSeen(foundKey);
+      this.#unblock(waiter, reply);
+    }
     // By now, the queue of another key may have served some of these clients, or have a pop in flight for them.
     const batch = result.batch.filter(
       (waiter) =>

@@ -209,8 +209,9 @@ export class RequestRunner {
 
   /** Runs a request that has started, or runs it again once it has memory. */
   run(pending: PendingRequest): void {
-    // Only an operation can answer for the empty key (engine/empty-key.ts).
-    const isPlain = pending.plainAccess !== undefined && pending.keyLength > 0;
+    // Only an operation can answer for the empty key (engine/empty-key.ts), or report a watched key that it sees.
+    const isPlain =
+      pending.plainAccess !== undefined && pending.keyLength > 0 && this.#session.missingKeys === undefined;
     const { tracking, batcher } = this.#session.server;
     const isTracked = tracking.size > 0 && tracking.getState(this.#session) !== undefined;
     // A batched read that found no memory runs again as an operation, which can wait.

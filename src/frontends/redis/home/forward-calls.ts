@@ -161,6 +161,7 @@ async function sendBatch(
   if (response.kind !== 'answered') return operations.map(() => toFailureReply(response));
   const { header: responseHeader, parts: responseParts } = decodeForwarded<ResponseHeader>(response.content);
   if (responseHeader.holders !== undefined) session.recordAckCount(responseHeader.holders);
+  for (const name of responseHeader.seenKeys ?? []) session.missingKeys?.names.delete(name);
   const replies = decodeReplies(
     responseParts.slice(0, responseParts.length - responseHeader.changed.length),
     responseHeader.scriptErrors,
@@ -189,9 +190,11 @@ export function encodeOperations(
     mode: session.declaredMode,
     deadlineMs: session.clientDeadlineMs,
     rights: users && (session.resolveUser(users)?.rights ?? noRights),
+    missingKeys: session.missingKeys && [...session.missingKeys.names],
     steps: operations.map(({ calls, watched }) => ({
       words: calls.map(({ args }) => args.length),
       ...(watched && { watched: watched.map(({ dot }) => (dot === undefined ? null : formatDot(dot))) }),
+      missingAt: watched?.length === 0 ? undefined : watched?.map(({ missingAt }) => missingAt ?? null),
     })),
   };
   const parts = operations.flatMap(({ calls, watched = [] }) => [

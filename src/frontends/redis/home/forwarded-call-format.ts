@@ -5,6 +5,7 @@
  * A response's parts are the replies, already encoded for the client.
  */
 
+import type { HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
 import type { User } from '../../access/users.ts';
 import type { DeclaredMode } from '../cluster/declared-mode.ts';
 import type { ProtocolVersion } from '../protocol/reply.ts';
@@ -25,6 +26,8 @@ export interface RequestHeader {
   readonly rights: User['rights'] | undefined;
   /** The client's `X-Counts-Until`; null if that is invalid. Earlier releases ignore it. */
   readonly deadlineMs?: number | null | undefined;
+  /** The client's `MissingKeys`. Earlier releases ignore them. */
+  readonly missingKeys?: readonly string[] | undefined;
   readonly steps: readonly OperationHeader[];
 }
 
@@ -34,6 +37,8 @@ interface OperationHeader {
   readonly words: readonly number[];
   /** The version id of each watched key, or null if the key did not exist. Present only for a transaction. */
   readonly watched?: readonly (string | null)[];
+  /** The `missingAt` of each watched key. Earlier releases ignore it. */
+  readonly missingAt?: readonly (HlcTime | null)[] | undefined;
 }
 
 /** The header of a response. If there are fewer replies than the request has `steps`, the remaining calls were not started. */
@@ -47,4 +52,6 @@ export interface ResponseHeader {
   readonly changed: readonly string[];
   /** The indexes of the parts that are errors of scripts. Earlier releases omit the field. */
   readonly scriptErrors?: readonly number[];
+  /** Those of the request's `missingKeys` that the calls have seen exist. Earlier releases omit the field. */
+  readonly seenKeys?: readonly string[] | undefined;
 }

@@ -286,3 +286,31 @@ function untilWaiting({ node }: RedisHarness, isWaiting = true): Promise<void> {
   const isWatched = (): boolean => [...node.watchers].some(({ name }) => /^(?:list|set)$/.test(name));
   return until(() => isWatched() === isWaiting);
 }
+
+test('EXEC fails if a forwarded command has seen a key that was missing at WATCH', async (t) => {
+  const { us, eu } = await startRegions(t);
+  const client = await us.connect();
+  await call(client, 'READWRITE');
+  for (const [write, read, expected] of [
+    ['SET k 1', 'GET k', null],
+    ['SET k 1', 'GETDEL k', null],
+    ['SET other 1', 'MGET k other', ['OK']],
+  ] as const) {
+    await call(client, 'WATCH k');
+    await sendAll(eu, write);
+    await call(client, read);
+    await sendAll(eu, 'UNLINK k');
+    for (const request of ['MULTI', 'SET done 1']) await call(client, request);
+    assert.deepEqual(await call(client, 'EXEC'), expected, read);
+  }
+  assert.equal(
+    (await sendAll(us, 'WATCH p', 'SET p 1', 'UNLINK p', 'MULTI', 'SET p 2', 'EXEC')).at(-1),
+    null,
+  );
+});
+
+test('WATCH works on a connection that reads from the home region', async (t) => {
+  const { us } = await startRegions(t);
+  const replies = await sendAll(us, 'SET k 1', 'READWRITE', 'WATCH k', 'SET k 2', 'MULTI', 'SET k 3', 'EXEC');
+  assert.equal(replies.at(-1), null);
+});

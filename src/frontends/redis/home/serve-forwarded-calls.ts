@@ -21,6 +21,7 @@ import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, measureReply, type Reply } from '../protocol/reply.ts';
 import { runCall } from '../engine/run-call.ts';
 import { Session, type DatabaseContext } from '../session.ts';
+import { MissingKeys } from '../transactions/missing-keys.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import { BlockedClients } from '../blocking/blocked-clients.ts';
 import { callsService, type ResponseHeader, type RequestHeader } from './forwarded-call-format.ts';
@@ -58,6 +59,7 @@ export function serveForwardedCalls(server: DatabaseContext): void {
       holders: session.takeMinAckCount(),
       changed: changed.map(([, dot]) => formatDot(dot)),
       scriptErrors: findScriptErrors(results),
+      seenKeys: header.missingKeys?.filter((name) => session.missingKeys?.names.has(name) === false),
     };
     const keys = changed.map(([name]) => Buffer.from(name, 'latin1'));
     return encodeForwarded({ header: responseHeader, parts: [...replies, ...keys] });
@@ -87,6 +89,7 @@ export class ForwardedSessions {
     });
     session.protocol = header.protocol;
     session.declaredMode = header.mode;
+    session.missingKeys = header.missingKeys && new MissingKeys(header.missingKeys);
     session.user = header.rights && server.access.users?.findByName(header.rights.name);
     client.onGone = () => session.onDisconnect();
     if (client.isDisconnected) session.onDisconnect();
@@ -150,7 +153,7 @@ export function decodeCalls(
   const args = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
   let end = 0;
   const takeArgs = (count: number): Args => args.slice(end, (end += count));
-  return steps.map(({ words: argCounts, watched }) => {
+  return steps.map(({ words: argCounts, watched, missingAt }) => {
     const keys = takeArgs(watched?.length ?? 0);
     const calls = argCounts.map(takeArgs);
     const toCall = (callArgs: Args): Call => ({ command: lookupCommand(callArgs), args: callArgs });
@@ -166,6 +169,7 @@ export function decodeCalls(
     const watchedKeys = watched.map((dot, index) => ({
       key: keys[index] ?? emptyBuffer,
       dot: parseDot(dot ?? ''),
+      missingAt: missingAt?.[index] ?? undefined,
     }));
     return {
       listCalls,

@@ -134,7 +134,7 @@ export function unwrapPage(outcome: ScanOutcome): KeyPage {
   throw new CommandError(formatStoreError(outcome.code, outcome.message));
 }
 
-/** Returns the keys that are live (neither deleted nor expired) and that match the pattern, if one is given. */
+/** Returns the keys that are live (neither deleted nor expired) and that match the pattern, if one is given. `WATCH` counts all live keys as seen. */
 export function filterLiveKeys(
   session: Session,
   entries: readonly KeyEntry[],
@@ -143,6 +143,7 @@ export function filterLiveKeys(
   const nowMs = session.server.wallNow();
   return entries.flatMap(({ key, fingerprint }) => {
     if (readsAsDeleted(fingerprint, nowMs)) return [];
+    session.missingKeys?.markSeen(session.toStoredKey(key));
     return pattern === undefined || matchesGlob(pattern, key) ? [key] : [];
   });
 }

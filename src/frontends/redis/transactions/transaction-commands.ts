@@ -1,13 +1,16 @@
 /** `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. */
 
+import type { HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
 import type { Dot } from '../../../core/record/dot.ts';
+import { newestVersionOf } from '../../../replica/requests/api/request-outcomes.ts';
 import type { Command } from '../command/command.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
-import type { OpenTransaction, Session } from '../session.ts';
+import type { OpenTransaction, Session, WatchedKey } from '../session.ts';
 import { distinct, mapInBatches } from '../engine/key-batches.ts';
 import { crossGroupError } from '../engine/operation-handles.ts';
 import { runOperation } from '../engine/operation.ts';
+import { MissingKeys } from './missing-keys.ts';
 import { Transaction } from './transaction.ts';
 
 export const transactionCommands: readonly Command[] = [
@@ -31,10 +34,13 @@ export const transactionCommands: readonly Command[] = [
     {
       bypassesMulti: true,
       run: (session, _args, request) => {
-        const { watched } = session;
+        const { watched, missingKeys } = session;
         const transaction = takeTransaction(session, 'EXEC');
         if (watched instanceof CommandError) throw watched;
-        return transaction.runAndRecord(session, request, watched);
+        const wasSeen = ({ key, dot }: WatchedKey): boolean =>
+          dot === undefined && missingKeys?.has(session.toStoredKey(key)) === false;
+        const expected = watched?.map((each) => (wasSeen(each) ? { key: each.key, dot: unreadDot } : each));
+        return transaction.runAndRecord(session, request, expected);
       },
     },
   ),
@@ -62,21 +68,24 @@ export const transactionCommands: readonly Command[] = [
     'Forgets the watched keys.',
     {
       run: (session) => {
-        session.watched = undefined;
+        session.unwatch();
         return okReply;
       },
     },
   ),
 ];
 
-/** The watched version of a key that `WATCH` could not read. No key ever has this version. */
+/** The watched version of a key that `WATCH` could not read, or that is known to have changed. No key ever has this version. */
 const unreadDot: Dot = { wallMs: 0, counter: 0, actor: 'unread' };
+
+/** Allows for a writer whose clock is behind. A tombstone that some replicas have purged is much older. */
+const writerLagMs = 1_000;
 
 function takeTransaction(session: Session, name: string): OpenTransaction {
   const { transaction } = session;
   if (transaction === undefined) throw new CommandError(`ERR ${name} without MULTI`);
   session.transaction = undefined;
-  session.watched = undefined;
+  session.unwatch();
   return transaction;
 }
 
@@ -94,17 +103,26 @@ async function watch(session: Session, args: readonly Buffer[]): Promise<Reply> 
   const newKeys = keys.slice(watched.length);
   // If a read fails, the keys count as changed. Unlike the refusal above, this does not fail a client that repeats the `WATCH`.
   session.watched = [...watched, ...newKeys.map((key) => ({ key, dot: unreadDot }))];
-  const newWatchedKeys = await mapInBatches(newKeys, async (key) => {
-    const result = await runOperation(session.server, [session], {
-      mode: 'dry run',
-      keys: [key],
-      work: ({ dot }) => ({ key, dot }),
-    });
-    if ('kind' in result) throw new CommandError(result.text);
-    return result;
-  });
+  const newWatchedKeys = await mapInBatches(newKeys, (key) => readWatchedKey(session, key));
+  for (const { key, dot } of newWatchedKeys)
+    if (dot === undefined) (session.missingKeys ??= new MissingKeys()).add(session.toStoredKey(key));
   session.watched = [...watched, ...newWatchedKeys];
   return okReply;
+}
+
+async function readWatchedKey(session: Session, key: Buffer): Promise<WatchedKey> {
+  let missingAt: HlcTime = { wallMs: session.server.wallNow() - writerLagMs, counter: 0 };
+  const result = await runOperation(session.server, [session], {
+    mode: 'dry run',
+    keys: [key],
+    onRead: (read) => {
+      missingAt = newestVersionOf(read)?.dot ?? missingAt;
+      return read;
+    },
+    work: ({ dot }): WatchedKey => (dot === undefined ? { key, dot, missingAt } : { key, dot }),
+  });
+  if ('kind' in result) throw new CommandError(result.text);
+  return result;
 }
 
 function checkWatchable(session: Session, keys: readonly Buffer[]): CommandError | undefined {

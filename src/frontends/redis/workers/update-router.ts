@@ -129,10 +129,11 @@ class UpdateRouter {
 
   /**
    * A tracking client must get the invalidations for its own writes before their replies, or with `NOLOOP` not at all. Only the local path
-   * knows what to do with a client that has left, and makes a request wait for reply memory.
+   * knows what to do with a client that has left, makes a request wait for reply memory, and reports the watched keys that it sees.
    */
   #mayForward(): boolean {
-    const { server, isDisconnected } = this.#session;
+    const { server, isDisconnected, missingKeys } = this.#session;
+    if (missingKeys !== undefined) return false;
     const isTracking = server.tracking.size > 0 && server.tracking.getState(this.#session) !== undefined;
     return !isTracking && !isDisconnected && !server.replyBudget.isOverdrawn;
   }

@@ -197,7 +197,12 @@ export interface UpdateInput extends KeyValues {
    */
   readonly fingerprint?: (() => string | undefined) | undefined;
   /** Returns when a key was last written, even if it has no value now. Works only for whole records, not for keys inside a key group. */
-  readonly writeTimesOf?: (key: Uint8Array) => WriteTimes | undefined;
+  readonly writeTimesOf?: ((key: Uint8Array) => RecordTimes | undefined) | undefined;
+}
+
+export interface RecordTimes extends WriteTimes {
+  /** The `lastValueTime` (core/record/history.ts) of the stored version. */
+  readonly lastValue?: HlcTime | undefined;
 }
 
 /** The result of a change function on several keys, with at most one `Mutation` per key. */
