@@ -8,6 +8,7 @@
 import { findFirstKey } from './command-keys.ts';
 import type { Failure } from './attempt-failure.ts';
 import type { ClientSession, ClientResponse } from './failover.ts';
+import { findMissingReads, type MissingRead } from './missing-reads.ts';
 import type { CommandOptions } from './options.ts';
 import { createRedirectError, StoreError, type StoreErrorOutcome } from './store-error.ts';
 import { encodeBase64, decodeBase64 } from './value-encoding.ts';
@@ -59,14 +60,32 @@ export function splitOptions(
 export async function runCommand(
   session: ClientSession,
   args: readonly unknown[],
-  { signal, timeoutMs, as, block }: CommandOptions,
+  options: CommandOptions,
   node?: ClientResponse['node'],
+): Promise<CommandReply> {
+  const reads = readCommands.has(parseCommandName(args)) ? findMissingReads(session, args) : [];
+  try {
+    return await sendCommand(session, args, options, node, reads);
+  } catch (error) {
+    // The setting `redisTransactions` may forbid a transaction on the keys of a command that is allowed on its own.
+    if (reads.length === 0 || !(error instanceof StoreError) || error.code !== 'CROSSSLOT') throw error;
+    return await sendCommand(session, args, options, node, []);
+  }
+}
+
+/** If there are `missingReads`, the command shares a transaction with an `EXISTS` of their keys. */
+async function sendCommand(
+  session: ClientSession,
+  args: readonly unknown[],
+  { signal, timeoutMs, as, block }: CommandOptions,
+  node: ClientResponse['node'] | undefined,
+  missingReads: readonly MissingRead[],
 ): Promise<CommandReply> {
   const name = parseCommandName(args);
   const key = findFirstKey(name, args);
   const isRead = readCommands.has(name);
   const extractFailure = (response: ClientResponse): Failure | undefined => {
-    const reply = parseReply(response);
+    const reply = extractReply(response, missingReads);
     if (reply === undefined) return { error: createRedirectError(response.status), isRetryable: false };
     if (!isErrorReply(reply)) return undefined;
     const outcome = isRead ? undefined : classifyWriteError(name, args.length - 1, reply.error);
@@ -75,7 +94,12 @@ export async function runCommand(
     if (scriptPattern.test(name.replace(/_ro$/, ''))) error.message = reply.error;
     return { error, isRetryable: transientPattern.test(error.code) && error.outcome !== 'unknown' };
   };
-  const body = JSON.stringify({ commands: [args.map(encodeArgument)] });
+  const probe = ['EXISTS', ...new Set(missingReads.map((read) => read.key))];
+  const body = JSON.stringify(
+    missingReads.length === 0
+      ? { commands: [args.map(encodeArgument)] }
+      : { commands: [args.map(encodeArgument), probe.map(encodeArgument)], together: true },
+  );
   const headers = { 'Content-Type': 'application/json' };
   const finishesAttempt = block === true && !isRead;
   const request = {
@@ -90,7 +114,17 @@ export async function runCommand(
     skipsQueue: block,
     isPublish: name === 'publish' || name === 'spublish',
   };
-  return decodeReply(parseReply(await session.send({ ...request, node, signal, timeoutMs })) ?? null, as);
+  const response = await session.send({ ...request, node, signal, timeoutMs });
+  return decodeReply(extractReply(response, missingReads) ?? null, as);
+}
+
+/** Returns the command's own reply, and marks `missingReads` as seen if any of their keys existed. */
+function extractReply(response: ClientResponse, missingReads: readonly MissingRead[]): JsonReply | undefined {
+  const reply = parseReply(response);
+  if (missingReads.length === 0 || !Array.isArray(reply)) return reply;
+  const [commandReply, existingCount] = reply as readonly JsonReply[];
+  for (const read of missingReads) read.wasSeen ||= existingCount !== 0;
+  return commandReply;
 }
 
 /** The name of a command in lower case. Throws a `TypeError` if it is missing. */

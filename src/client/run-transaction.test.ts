@@ -365,3 +365,20 @@ test('transactions that share a key commit through a replica of that key', () =>
     'members',
   );
 });
+
+test('a transaction runs again if a command has read a declared key that came and went', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  const other = connectThrough(url, fetch);
+  for (const key of ['cart', '{ada}cart']) {
+    const seen: unknown[] = [];
+    await db.transact([key], async (tx) => {
+      if (seen.length === 0) await other.command('HSET', key, 'apples', 1);
+      seen.push(await db.command('HGETALL', key));
+      await other.command('DEL', key);
+      await assert.rejects(db.command('LRANGE', key, 'a', 'b'), { code: 'ERR' });
+      tx.set('order', JSON.stringify(seen.at(-1)));
+    });
+    assert.deepEqual(seen, [['apples', '1'], []]);
+    assert.equal((await db.get('order'))?.value, '[]');
+  }
+});

@@ -10,6 +10,7 @@
 
 import type { ClientSession } from './failover.ts';
 import { encodeKey, uniqueKeys } from './key-path.ts';
+import { trackMissingReads } from './missing-reads.ts';
 import { asNotApplied, readForUpdate, retryOnConflict, type Attempt } from './optimistic-retry.ts';
 import type { RequestOptions, TransactOptions } from './options.ts';
 import type { Key } from './read-result.ts';
@@ -50,6 +51,10 @@ export async function runTransaction<Result>(
     });
     const reads = await Promise.all(keys.map(read));
     const transaction = new BufferedTransaction(reads, options.as);
+    const missingReads = reads.flatMap(({ key, current }) =>
+      current === undefined ? [{ key, wasSeen: false }] : [],
+    );
+    const stopTracking = trackMissingReads(session, missingReads);
     let result: Result;
     try {
       result = await change(transaction);
@@ -66,9 +71,16 @@ export async function runTransaction<Result>(
       return { writtenKeys: [], commit };
     } finally {
       transaction.close();
+      stopTracking();
     }
     transaction.addReads(await Promise.all(transaction.unreadKeys.map(read)));
     const commit = async (): Promise<Outcome<Result>> => {
+      const key = missingReads.find(({ wasSeen }) => wasSeen)?.key;
+      if (key !== undefined)
+        throw new StoreError('CONDITION_FAILED', 'the key was created after it was read', {
+          outcome: 'conflict',
+          key,
+        });
       if (transaction.canSkipCommit) return { result };
       const isValid = !transaction.isChanged && (await isValidInBatch(session, reads, remainingOptions()));
       if (!isValid) await sendCommit(session, transaction, remainingOptions());
