@@ -8,6 +8,14 @@ const hints = 'src/replica/requests/coordinator/write-hints.ts';
 
 export const quorumWriteMutations: readonly Mutation[] = [
   {
+    name: 'w-is-confirmed-after-a-round',
+    guarantee: "a write that runs as a Paxos round is on as many disks as its request's w",
+    file: 'src/replica/requests/confirming-requests.ts',
+    find: 'outcome.acknowledged >= w',
+    replace: 'true',
+    tests: ['src/replica/requests/confirming-requests.test.ts'],
+  },
+  {
     name: 'every-owner-gets-a-hint',
     guarantee: 'a replica that did not acknowledge gets a hint although the quorum was met',
     file: hints,
