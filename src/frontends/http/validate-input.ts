@@ -46,7 +46,10 @@ function describeIssue(issue: z.core.$ZodRawIssue): string {
     case 'invalid_value':
       return `must be one of: ${issue.values.join(', ')}`;
     case 'invalid_format':
-      return `must match ${issue.pattern}`;
+      if (issue.format === 'base64') return 'must be base64 (standard alphabet, padded, without line breaks)';
+      return issue.pattern === undefined
+        ? `must have the format ${issue.format}`
+        : `must match ${issue.pattern}`;
     default:
       return 'not valid';
   }

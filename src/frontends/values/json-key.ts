@@ -57,7 +57,7 @@ export function quoteKey(key: Uint8Array): string {
 /** Decodes padded standard base64. If the text is invalid, throws a `BAD_REQUEST` error that names `field`. */
 export function decodeBase64(text: string, field: string): Uint8Array {
   if (text.length % 4 !== 0 || !base64Pattern.test(text)) {
-    throw badRequest(`${field} is not base64 (standard alphabet, padded)`);
+    throw badRequest(`${field} is not base64 (standard alphabet, padded, without line breaks)`);
   }
   return Buffer.from(text, 'base64');
 }
