@@ -51,3 +51,27 @@ test('a key that starts with -v is not taken for the version option [slow]', asy
   assert.equal((await runCommand(['get', '--addr', url, '--', '-v1'])).stdout, 'kept');
   assert.match((await runCommand(['get', '--version'])).stdout, /^\d+\.\d+\.\d+/);
 });
+
+test('a listed binary key needs --base64, and a literal name keeps its meaning [slow]', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  const run = (...words: string[]): ReturnType<typeof runCommand> => runCommand([...words, '--addr', url]);
+  const [name, key] = ['base64:/w==', Uint8Array.of(255)];
+  await run('put', '--base64', name, 'binary');
+  for (const words of [
+    ['put', name, 'v'],
+    ['get', name],
+    ['delete', name],
+    ['why', name],
+    ['repair', '--key', name],
+  ]) {
+    const { code, stderr } = await run(...words);
+    assert.match(`${code} ${stderr}`, /^1 .*Add --base64/s, words.join(' '));
+  }
+  assert.equal((await run('get', '--base64', name)).stdout, 'binary');
+  await db.put(name, 'literal');
+  await run('delete', name);
+  assert.deepEqual([await db.command('GET', name), await db.command('GET', key)], [null, 'binary']);
+  await run('delete', '--base64', name);
+  await run('put', name, 'literal');
+  assert.deepEqual([await db.command('GET', name), await db.command('GET', key)], ['literal', null]);
+});

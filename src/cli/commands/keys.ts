@@ -24,12 +24,13 @@ import {
   type ClientOptions,
 } from '../options/client-command.ts';
 import { parseHeaderText, parseInteger, withExamples } from '../options/command-options.ts';
+import { base64Option, resolveKey, type KeyOptions } from '../options/key-argument.ts';
 import { describeCause } from '../../program/system-error.ts';
 import { jsonOption, type JsonOptions } from '../options/json-option.ts';
 import { isStdoutOpen, printDiagnostic, printLine, writeBytes } from '../../program/terminal.ts';
 import { formatListedKey } from '../../tools/listed-key.ts';
 
-interface PutOptions extends ClientOptions {
+interface PutOptions extends ClientOptions, KeyOptions {
   readonly file?: string;
   readonly contentType?: string;
   readonly context?: string;
@@ -43,6 +44,7 @@ export const putCommand = withExamples(
   keyCommand('put')
     .description('store a value under a key')
     .argument('<key>', 'the key, as UTF-8')
+    .addOption(base64Option())
     .argument('[value]', 'the value (default: read from --file or standard input)')
     .option('-f, --file <path>', 'store the content of this file; - for the standard input')
     .option(
@@ -96,7 +98,7 @@ async function put(
     throw new UsageFailure('No value given: pass it as an argument, with --file, or on standard input.');
   const reply = await sendKeyRequest(options, {
     method: 'PUT',
-    path: keyPath(Buffer.from(key)),
+    path: keyPath(await resolveKey(key, options)),
     body,
     headers: {
       ...(contentType === undefined ? {} : { 'content-type': contentType }),
@@ -139,6 +141,7 @@ export const getCommand = withExamples(
   keyCommand('get')
     .description('print the value of a key; exit code 1 if the key does not exist')
     .argument('<key>', 'the key, as UTF-8')
+    .addOption(base64Option())
     .option('--r <count>', 'read quorum: replicas that must reply', parseInteger(1, 256))
     .action(get),
   [
@@ -147,13 +150,17 @@ export const getCommand = withExamples(
   ],
 );
 
-async function get(key: string, options: ClientOptions): Promise<void> {
-  const reply = await sendKeyRequest(options, { method: 'GET', path: keyPath(Buffer.from(key)) });
+async function get(key: string, options: ClientOptions & KeyOptions): Promise<void> {
+  const reply = await sendKeyRequest(options, {
+    method: 'GET',
+    path: keyPath(await resolveKey(key, options)),
+  });
   if (reply.status === 404) throw new CommandFailure(`not found: ${key}`);
   await writeBytes(reply.body);
   if (reply.status === 300) {
     const context = reply.header('x-causal-context') ?? '';
-    const replaceCommand = formatClusterCommand(options, 'put', key, '…', '--context', context);
+    const keyArgs = options.base64 === true ? ['--base64', key] : [key];
+    const replaceCommand = formatClusterCommand(options, 'put', ...keyArgs, '…', '--context', context);
     throw new CommandFailure(
       `${key} has several values, all shown here. To replace them with one value: ${replaceCommand}`,
     );
@@ -164,6 +171,7 @@ export const deleteCommand = withExamples(
   keyCommand('delete')
     .description('delete the value under a key; succeeds even if the key does not exist')
     .argument('<key>', 'the key, as UTF-8')
+    .addOption(base64Option())
     .option('--w <count>', 'write quorum: replicas that must acknowledge the delete', parseInteger(1, 256))
     .option(
       '--regions <count>',
@@ -171,11 +179,17 @@ export const deleteCommand = withExamples(
       parseInteger(1, 2),
     )
     .action(deleteKey),
-  [['delete greeting', '']],
+  [
+    ['delete greeting', ''],
+    ['delete --base64 base64:/w==', 'a binary key, as keys prints it'],
+  ],
 );
 
-async function deleteKey(key: string, options: ClientOptions): Promise<void> {
-  const reply = await sendKeyRequest(options, { method: 'DELETE', path: keyPath(Buffer.from(key)) });
+async function deleteKey(key: string, options: ClientOptions & KeyOptions): Promise<void> {
+  const reply = await sendKeyRequest(options, {
+    method: 'DELETE',
+    path: keyPath(await resolveKey(key, options)),
+  });
   printLine(`deleted, version ${reply.header('etag') ?? 'unknown'}`);
 }
 

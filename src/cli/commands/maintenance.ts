@@ -9,6 +9,7 @@
 
 import { errorMessageOf } from '../../core/errors.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import { toKeyFields } from '../../frontends/values/json-key.ts';
 import { createKeepAliveAgent } from '../../program/api-client/node-client.ts';
 import { callRoute, callRouteOrUndefined } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
@@ -17,6 +18,7 @@ import { waitUntil } from '../../program/wait-until.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
+import { base64Option, resolveKey, type KeyOptions } from '../options/key-argument.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { formatBytes, printDiagnostic } from '../../program/terminal.ts';
@@ -31,7 +33,7 @@ interface JobContext {
   readonly result: NodeResult;
 }
 
-interface RepairOptions extends MaintenanceOptions {
+interface RepairOptions extends MaintenanceOptions, KeyOptions {
   readonly partition?: number;
   readonly key?: string;
 }
@@ -44,6 +46,7 @@ export const repairCommand = withExamples(
     .argument('[ids...]', 'run the repair only on these nodes')
     .option('--partition <number>', 'only this partition', parseInteger(0, 0xffff_ffff))
     .option('--key <key>', 'only the partition of this key, as UTF-8')
+    .addOption(base64Option())
     .addOption(jsonOption())
     .action(repair),
   [
@@ -58,8 +61,14 @@ async function repair(ids: readonly string[], options: RepairOptions): Promise<v
   if (partition !== undefined && key !== undefined) {
     throw new UsageFailure('Give --partition or --key, not both.');
   }
+  if (options.base64 === true && key === undefined) throw new UsageFailure('--base64 needs --key.');
   const nodes = await chooseNodes(ids, options);
-  const body = key !== undefined ? { key } : partition !== undefined ? { partition } : {};
+  const body =
+    key !== undefined
+      ? toKeyFields(await resolveKey(key, options))
+      : partition !== undefined
+        ? { partition }
+        : {};
   const problems: string[] = [];
   const results: NodeResult[] = [];
   for (const node of nodes) {
