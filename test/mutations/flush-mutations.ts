@@ -55,4 +55,12 @@ export const flushMutations: readonly Mutation[] = [
     replace: 'false',
     tests,
   },
+  {
+    name: 'later-flush-shares-start',
+    guarantee: 'a flush behind an abandoned one spares the writes since that one began',
+    file: flush,
+    find: 'getAbandonedFlushStartMs(session) ?? Infinity',
+    replace: 'Infinity',
+    tests,
+  },
 ];

@@ -286,6 +286,27 @@ for (const requests of [
     }));
 }
 
+for (const requests of [
+  ['FLUSHDB', 'FLUSHALL'],
+  ['FLUSHDB', 'SELECT 1', 'FLUSHDB', 'SELECT 0'],
+  ['MULTI', 'FLUSHDB', 'FLUSHALL', 'EXEC'],
+]) {
+  const checkSecondFlush = async (world: World, home: Stage, origin: Stage): Promise<void> => {
+    await home.run('MSET a old b old', 'SELECT 1', 'MSET c old d old');
+    const releases = home.holdAllScans();
+    await origin.timeOut([...requests, 'SET seed 1']);
+    await world.sleep(second);
+    await home.run('SET a new', 'SELECT 1', 'SET c new');
+    for (const release of releases) release();
+    assert.equal((await home.waitForLog(2)).length, 2);
+    await world.sleep(second);
+    assert.deepEqual([await home.listKeys(), await home.listKeys(1)], ['a seed', 'c']);
+  };
+
+  test(`the second flush of "${requests.join('; ')}" spares what the abandoned first one spares, and drops no command`, () =>
+    withStage({}, (stage, { world }) => checkSecondFlush(world, stage, stage)));
+}
+
 test('a flush that is forwarded after its client has given up spares later writes [slow]', (context) =>
   withTwoRegions({}, async (regions) => {
     const { eu, us, world } = regions;

@@ -23,6 +23,7 @@ import { runOperation } from '../engine/operation.ts';
 import { deadlineReply, droppedReply, errorToReply } from '../engine/store-replies.ts';
 import { CommandError, okReply, type Reply } from '../protocol/reply.ts';
 import type { DatabaseContext, Session } from '../session.ts';
+import { getAbandonedFlushStartMs, hasClientGivenUp, recordAbandonedFlush } from './abandoned-flushes.ts';
 import { deleteUnchanged, type DeleteOutcome } from './delete-unchanged.ts';
 import { FlushQueue } from './flush-queue.ts';
 import { scanKeyPages } from './key-pages.ts';
@@ -53,7 +54,7 @@ export class Flush {
     this.#server = scope === 'all' ? getDefaultContext(server) : server;
     this.#scope = scope;
     this.#label = scope === 'all' ? 'FLUSHALL' : `FLUSHDB of database ${server.database.index}`;
-    this.#startMs = Math.floor(node.timestampNow());
+    this.#startMs = Math.floor(Math.min(node.timestampNow(), getAbandonedFlushStartMs(session) ?? Infinity));
     // This also notices a pause that has only just ended, which `isAbandoned` does not.
     node.hasPausedSince(presence.stallCountAtSend);
     this.#mayBeLate = this.#isPastDeadline || this.#isNodeDelayed();
@@ -71,6 +72,7 @@ export class Flush {
       throw this.#toIncompleteError(text);
     } finally {
       await this.#leaveBackground();
+      if (hasClientGivenUp(this.#session)) recordAbandonedFlush(this.#session, this.#startMs);
     }
     const { changed, unsupported } = this.#counts;
     const ending =
@@ -160,10 +162,8 @@ export class Flush {
     if (this.#session.isDisconnected) this.#session.presence.onDrop();
   }
 
-  /** A client that has left at once, as `nc` does, counts as waiting until the node drops one of its writes. */
   #hasGivenUp(): boolean {
-    const { isDisconnected, presence } = this.#session;
-    return (isDisconnected && (!presence.hasLeftAtOnce || presence.hasDroppedWrite)) || this.#isPastDeadline;
+    return hasClientGivenUp(this.#session) || this.#isPastDeadline;
   }
 
   get #isPastDeadline(): boolean {
