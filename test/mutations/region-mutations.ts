@@ -417,4 +417,20 @@ export const regionMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/replica/regions/region-fence.test.ts'],
   },
+  {
+    name: 'region-lag-counts-intents',
+    guarantee: 'the lag covers a transaction whose intents are unresolved',
+    file: 'src/replica/regions/region-anti-entropy.ts',
+    find: '({ isIntent }) => isIntent',
+    replace: '() => false',
+    tests: ['src/replica/regions/region-lag.test.ts'],
+  },
+  {
+    name: 'region-lag-awaits-resolution',
+    guarantee: 'the lag covers an intent until its resolution has been compared',
+    file: 'src/replica/regions/compared-times.ts',
+    find: 'else if (upToMs >= resolvedByMs) ',
+    replace: '',
+    tests: ['src/replica/regions/compared-times.test.ts'],
+  },
 ];

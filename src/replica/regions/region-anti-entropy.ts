@@ -16,6 +16,7 @@ import type { NodeId } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { currentReplicas } from '../../core/ring/placement.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
+import { partitionOf } from '../../core/ring/token.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeStatus, RegionLag } from '../../protocol/messages.ts';
 import { BackgroundTask } from '../background-task.ts';
@@ -27,6 +28,7 @@ import type { TreeCompleteness } from '../pages/tree-completeness.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PartitionAuthority } from '../partition-authority.ts';
 import type { RegionReceiver } from './region-receiver.ts';
+import { ComparedTimes } from './compared-times.ts';
 import { HomeSyncProgress } from './home-sync-progress.ts';
 import { regionLimits } from './region-limits.ts';
 import type { ActiveRegion, RegionPeers } from './region-peers.ts';
@@ -54,11 +56,8 @@ export class RegionAntiEntropy {
   readonly #options: RegionAntiEntropyOptions;
   readonly #ownedPartitions: readonly number[];
   readonly #throttle: AntiEntropyThrottle;
-  /**
-   * For each partition, the monotonic time up to which this node has all of the other region's records. There is at most one other region
-   * (`regionsMax`).
-   */
-  readonly #comparedAtMs = new Map<number, number>();
+  /** There is at most one other region (`regionsMax`). */
+  readonly #comparedTimes: ComparedTimes;
   /** When each remote replica last reported an unreadable version, in monotonic time. */
   readonly #incompleteAtMs = new Map<NodeId, number>();
   /** Tracks which replicas of the former home region this node has synced with, while keys move to this region. */
@@ -70,6 +69,7 @@ export class RegionAntiEntropy {
     this.#options = options;
     this.#ownedPartitions = ownedPartitions(placement, config.id).map(({ partition }) => partition);
     this.#homeSync = new HomeSyncProgress(this.#ownedPartitions, config.quorum);
+    this.#comparedTimes = new ComparedTimes(config.timing.clockSkewMsMax);
     this.#throttle = new AntiEntropyThrottle(clock);
     const pauseMs = config.timing.antiEntropyMs;
     this.task = new BackgroundTask({
@@ -94,7 +94,7 @@ export class RegionAntiEntropy {
     // Records with timestamps ahead of the local clock are not fetched yet, so add the other region's clock offset to the lag.
     const nowMs = nodeContext.clock.monotonicNow() + Math.max(0, regions.clockAheadMs);
     const lagsMs = [...this.#assignedPartitions()].map(
-      (partition) => nowMs - (this.#comparedAtMs.get(partition) ?? -Infinity),
+      (partition) => nowMs - this.#comparedTimes.upToMs(partition),
     );
     if (lagsMs.length === 0) return undefined;
     return { ms: Math.max(...lagsMs), partitions: lagsMs.filter((ms) => ms > regionLimits.lagMsMax).length };
@@ -226,12 +226,20 @@ export class RegionAntiEntropy {
       signal,
       isSameIncarnation: () => regions.incarnationOf(peer) === incarnation,
     });
+    const partitionsWithIntents = new Set<number>();
     const session = new AntiEntropySession({
       dependencies: {
         ...this.#options,
         throttle: this.#throttle,
         isExhaustive,
-        storeRecords: (records) => receiver.storeFetched(records, peer),
+        storeRecords: (records) => {
+          for (const { token } of records.filter(({ isIntent }) => isIntent)) {
+            const partition = partitionOf(token, nodeContext.placement.partitions);
+            partitionsWithIntents.add(partition);
+            this.#comparedTimes.recordIntent(partition);
+          }
+          return receiver.storeFetched(records, peer);
+        },
       },
       client,
       signal,
@@ -243,8 +251,10 @@ export class RegionAntiEntropy {
           // A replica that is being rebuilt may lack writes that an intact one has.
           if (peerAuthority !== 'yes' && !region.replicasOf(partition).every((id) => this.#isRebuilding(id)))
             return;
+          if (this.#mayBeCutOff(peer) || partitionsWithIntents.has(partition)) return;
           // The comparison excluded versions younger than `inFlightGraceMs`.
-          if (!this.#mayBeCutOff(peer)) this.#comparedAtMs.set(partition, startedAtMs - inFlightGraceMs);
+          const upToMs = startedAtMs - inFlightGraceMs;
+          this.#comparedTimes.recordComparison(partition, { upToMs, nowMs: clock.monotonicNow() });
         },
         onFetched: (count) => observer.count('regions.fetched', count),
         onRefused: (records) => observer.count('regions.refused', records),

@@ -1,13 +1,28 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { bytes, keyOf, someValue } from '../../../test/support/replica/sim-harness.ts';
+import { bytes, keyOf, kill, someValue } from '../../../test/support/replica/sim-harness.ts';
 import { areInSync, first, withTwoRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { RegionReport } from './regions-api.ts';
 
 function told({ nodes }: SimCluster): readonly RegionReport[] {
   return nodes.flatMap(({ api }) => api?.members.regions.status() ?? []);
+}
+
+/** Writes the keys in one transaction, through the region's first node. */
+async function commit(region: SimCluster, indexes: readonly number[]): Promise<void> {
+  const [key = assert.fail(), ...keys] = indexes.map((index) => keyOf(index));
+  const mutations = [key, ...keys].map((each) => ({
+    key: each,
+    mutation: { kind: 'put', value: someValue } as const,
+  }));
+  const outcome = await first(region).updateKeys({
+    key,
+    keys,
+    decide: () => ({ mutations, result: undefined }),
+  });
+  assert.equal(outcome.kind, 'done');
 }
 
 describe('the replication lag of a region', () => {
@@ -37,6 +52,36 @@ describe('the replication lag of a region', () => {
       }
       regions.heal();
       await until(() => [...told(eu), ...told(us)].every(({ lag }) => lag !== undefined && lag.ms < 4_000));
+    }));
+
+  test('covers an acknowledged transaction whose coordinator has crashed, until all of its keys have arrived [slow]', () =>
+    withTwoRegions({ timing: { requestTimeoutMs: 8_000 } }, async (regions) => {
+      const { eu, us, until, world } = regions;
+      await regions.join();
+      const indexes = Array.from({ length: 20 }, (_, index) => index);
+      await commit(eu, indexes);
+      eu.nodes[0]?.crash(kill);
+      const committedAtMicros = world.scheduler.nowMicros;
+      const ageMs = (): number => (world.scheduler.nowMicros - committedAtMicros) / 1_000;
+      // A peer's part of the lag is as old as its last heartbeat.
+      await until(() => told(us).some(({ localLag }) => (localLag?.ms ?? Infinity) + 1_000 < ageMs()));
+      const reads = await Promise.all(indexes.map((index) => first(us).get({ key: keyOf(index) })));
+      assert.equal(reads.filter(({ kind }) => kind === 'found').length, indexes.length);
+      assert.ok(ageMs() > 8_000, 'the crash has left intents');
+    }));
+
+  test('stays low under steady transactions, so that keys can move [slow]', () =>
+    withTwoRegions({ partitions: 4 }, async (regions) => {
+      const { eu, us, until, world } = regions;
+      await regions.join();
+      await until(() => told(us).every(({ localLag }) => (localLag?.ms ?? Infinity) < 3_000));
+      for (let index = 0; index < 300; index++) {
+        await commit(eu, [0, 1 + (index % 5), 10 + index]);
+        await world.sleep(second / 50);
+        for (const { localLag } of told(us))
+          assert.ok(localLag !== undefined && localLag.ms < 3_000, JSON.stringify(localLag));
+      }
+      await first(eu).members.regions.moveKeys(new Map([['order:', 'us']]));
     }));
 
   test('reflects clocks that are hours behind, and then no keys can move to that region [slow]', () =>

@@ -4,7 +4,6 @@
  * a pair of keys in transactions, and `us` must never apply such a transaction to only one of the keys.
  */
 
-import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { ListOperation } from '../checkers/updates-are-linearizable.ts';
 import type { Violation } from '../checkers/violation.ts';
 import { SimClient } from '../clients/sim-client.ts';
@@ -110,7 +109,7 @@ export class ForcedFailover {
     const areCaughtUp = await us.waitUntil(() => us.nodes.every(isCaughtUp), replicationTimeoutMicros);
     this.#regionPair.partition();
     this.#areTransactionsPaused = !areCaughtUp;
-    if (!areCaughtUp || !keyPair.every((key) => this.#isReplicated(key))) this.#transactionIds.length = 0;
+    if (!areCaughtUp) this.#transactionIds.length = 0;
     for (let attempt = 0; attempt < attemptsMax && !this.#hasFailedOver; attempt++) {
       await world.sleep(retryMicros);
       const outcome = await this.#client.call(random.pick(us.nodes), (api) =>
@@ -124,17 +123,6 @@ export class ForcedFailover {
     if (this.#hasFailedOver) world.coverage.count('home-requests.taken');
     await world.sleep(random.skewed(0, 10_000_000));
     this.#regionPair.heal();
-  }
-
-  /** Whether `us` has the key's latest version. The lag does not show a write intent, which is replicated only once it is resolved. */
-  #isReplicated(key: string): boolean {
-    const { eu, us } = this.#regionPair;
-    const keyBytes = encoder.encode(key);
-    const listDots = (nodes: readonly SimNode[]): Dot[] =>
-      nodes.flatMap(
-        ({ api, store }) => (api && store?.consensusDot(api.partitioner.tokenOf(keyBytes))) ?? [],
-      );
-    return listDots(eu.nodes).every((dot) => listDots(us.nodes).some((copy) => compareDots(copy, dot) >= 0));
   }
 
   /** Checks the final version of each list. Call it once both regions are quiescent. */
