@@ -171,4 +171,20 @@ export const overloadMutations: readonly Mutation[] = [
     replace: '{',
     tests: ['src/frontends/redis/pubsub/pubsub-commands.test.ts'],
   },
+  {
+    name: 'sent-reply-is-released',
+    guarantee: 'a reply does not outlive its reservation',
+    file: 'src/frontends/redis/connection/redis-connection.ts',
+    find: 'head.reply = undefined;',
+    replace: '',
+    tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
+  },
+  {
+    name: 'refused-input-is-released',
+    guarantee: 'a refused upload does not make the node refuse others',
+    file: 'src/frontends/redis/connection/redis-connection.ts',
+    find: 'this.#discardRefusedInput();',
+    replace: '',
+    tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
+  },
 ];

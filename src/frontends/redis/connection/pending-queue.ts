@@ -8,6 +8,8 @@ export class PendingQueue {
   head: PendingRequest | undefined = undefined;
   #tail: PendingRequest | undefined;
   length = 0;
+  /** The number of requests that have left the queue. */
+  shiftCount = 0;
   /** The number of requests that have no reply yet, including those that wait in the scheduler. */
   runningCount = 0;
   /** The total size of those requests. */
@@ -30,6 +32,7 @@ export class PendingQueue {
     // the next major garbage collection.
     head.next = undefined;
     this.length--;
+    this.shiftCount++;
   }
 
   /** Appends a request and marks it as running. */
@@ -59,7 +62,8 @@ export class QueueReplyOrder implements ReplyOrder {
   readonly #pending: PendingRequest;
   readonly #queue: PendingQueue;
   readonly #connection: ReplyConnection;
-  #lastHead: PendingRequest | undefined;
+  /** A count, because a reference to the queue's head would chain each waiting request to all earlier ones, and keep them in memory. */
+  #shiftCountAtWait = 0;
 
   constructor(pending: PendingRequest, queue: PendingQueue, connection: ReplyConnection) {
     this.#pending = pending;
@@ -73,12 +77,12 @@ export class QueueReplyOrder implements ReplyOrder {
 
   whenNext(callback: () => void): void {
     this.#pending.onHeadOfQueue = callback;
-    this.#lastHead = this.#queue.head;
+    this.#shiftCountAtWait = this.#queue.shiftCount;
     this.#connection.onWait();
   }
 
   /** A client that is slow to read counts as progress. It has its own deadline, `unreadReplyTimeoutMs`. */
   hasAdvanced(): boolean {
-    return this.#queue.head !== this.#lastHead || this.#connection.isWriteBlocked();
+    return this.#queue.shiftCount !== this.#shiftCountAtWait || this.#connection.isWriteBlocked();
   }
 }

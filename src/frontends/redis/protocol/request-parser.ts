@@ -147,6 +147,14 @@ export class RequestParser {
     this.#refusal = error;
   }
 
+  /** Releases the buffered input. The parser is unusable afterwards. */
+  discard(): void {
+    this.#releaseChunk();
+    this.#arguments = [];
+    this.#fragments = [];
+    this.#fragmentBytes = this.#requestBytes = 0;
+  }
+
   /** Reads arguments until the request is complete. Returns false if more bytes are needed. */
   #readArguments(): boolean {
     while (this.#remainingArguments > 0) {

@@ -1,0 +1,51 @@
+/** A connection keeps nothing that has left its budget, and nothing in its budget that it will not run. */
+
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+
+import { found, suspendReads } from '../../../../test/support/frontends/suspended-operations.ts';
+import { until } from '../../../../test/support/frontends/test-harness.ts';
+import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { PendingQueue } from './pending-queue.ts';
+
+test('a request lets go of its reply once that is sent, although the rest of its batch is unfinished', async (context) => {
+  const begin = context.mock.method(PendingQueue.prototype, 'begin');
+  const harness = await startRedisHarness(context);
+  const reads = suspendReads(harness.node);
+  const client = await harness.connect();
+  client.send(Buffer.concat([multibulk('GET', 'a'), multibulk('GET', 'b')]));
+  await until(() => reads.length === 2);
+  reads[0]?.complete(found('1'));
+  assert.equal(await client.reply(), '$1\r\n1\r\n');
+  const [request] = begin.mock.calls.at(-2)?.arguments ?? assert.fail();
+  assert.equal(request.reply, undefined);
+  reads[1]?.complete(found('2'));
+  assert.equal(await client.reply(), '$1\r\n2\r\n');
+});
+
+for (const [name, requests] of [
+  ['upload', [multibulk('SET', 'a', 'x'.repeat(900_000))]],
+  [
+    'transaction',
+    [
+      multibulk('MULTI'),
+      ...Array<Buffer>(90).fill(multibulk('SET', 'a', 'x'.repeat(10_000))),
+      multibulk('EXEC'),
+    ],
+  ],
+] as const) {
+  test(`a refused ${name} leaves the request budget while its connection lingers, and does not run`, async (context) => {
+    const limits = { requestBytesTotalMax: 500_000, lingerMs: 600_000 };
+    const harness = await startRedisHarness(context, { valueBytesMax: 1 << 20, limits });
+    const [refused, other] = [await harness.connect(), await harness.connect()];
+    refused.socket.allowHalfOpen = true;
+    refused.send(Buffer.concat(requests));
+    await once(refused.socket, 'end');
+    other.send(Buffer.concat([multibulk('SET', 'b', 'x'.repeat(400_000)), multibulk('GET', 'a')]));
+    const reply = await other.reply();
+    refused.socket.destroy();
+    assert.equal(reply, '+OK\r\n');
+    assert.equal(await other.reply(), '$-1\r\n');
+  });
+}
