@@ -114,6 +114,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left'
           help: docs/operations/troubleshooting.md#alerts
+      - alert: MiniDynamoMemoryNearLimit
+        expr: process_resident_memory_bytes / mini_dynamo_memory_limit_bytes > 0.85
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit'
+          help: docs/operations/troubleshooting.md#alerts
       - alert: MiniDynamoBackupOld
         # One alert for the cluster, even if it never had a backup. A nightly backup may take two hours longer than usual.
         expr: time() - max by (job, namespace) (mini_dynamo_last_backup_timestamp_seconds) > 26 * 3600

@@ -10,6 +10,7 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { LatencyHistogram } from '../core/latency/latency-histogram.ts';
 import type { ProcessStats } from '../frontends/http/monitoring/metric-table.ts';
+import { readProcessMemory } from '../frontends/memory/process-memory.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import { readDiskSpace } from './disk/disk-space.ts';
 
@@ -69,6 +70,8 @@ export class ProcessMeter {
 
   async read(): Promise<Omit<ProcessStats, 'connections' | 'version'>> {
     const { rss, heapUsed, external } = process.memoryUsage();
+    // Read each time, because the limit of a running container can be raised.
+    const { totalBytes } = readProcessMemory();
     const now = this.#readCpu();
     const [oldest = now] = this.#readings;
     return {
@@ -77,6 +80,7 @@ export class ProcessMeter {
       cpuSeconds: now.cpuMs / 1_000,
       recentCpu: (now.cpuMs - oldest.cpuMs) / Math.max(1, now.atMs - oldest.atMs),
       residentBytes: rss,
+      memoryLimitBytes: totalBytes === Infinity ? undefined : Math.floor(totalBytes),
       heapBytes: heapUsed,
       externalBytes: external,
       eventLoopDelays: this.#eventLoopDelays,

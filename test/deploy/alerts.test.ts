@@ -41,6 +41,8 @@ const healthy = {
   last_backup_timestamp_seconds: always(-22 * 3_600),
   disk_free_bytes: always(20),
   disk_size_bytes: always(100),
+  process_resident_memory_bytes: always(80),
+  memory_limit_bytes: always(100),
   peer_certificate_expires_timestamp_seconds: always(20 * day),
   client_certificate_expires_timestamp_seconds: always(20 * day),
 };
@@ -127,6 +129,11 @@ const faults: readonly Fault[] = [
     labels: { region: 'us' },
     summary: 'Region us has a replication lag of 10m 0s',
   },
+  {
+    alert: 'MemoryNearLimit',
+    told: { process_resident_memory_bytes: always(90) },
+    summary: 'n1 uses 90% of its memory limit',
+  },
   { alert: 'DiskNearlyFull', told: { disk_free_bytes: always(9) }, summary: 'n1 has 9B of disk left' },
   {
     alert: 'BackupOld',
@@ -194,5 +201,5 @@ function testOf({ alert, told, labels = { instance: 'n1' }, summary }: Fault): o
 /** `ready{operation="write"}` with its whole name, at n1. */
 function seriesOf(name: string): string {
   const [metric = '', labels = '}'] = name.split('{');
-  return `mini_dynamo_${metric}{instance="n1",${labels}`;
+  return `${metric.startsWith('process_') ? '' : 'mini_dynamo_'}${metric}{instance="n1",${labels}`;
 }

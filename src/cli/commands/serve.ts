@@ -47,6 +47,8 @@ import { logPathOf } from '../../server/local-cluster/node-log.ts';
 import { SighupHandler } from '../../server/sighup-handler.ts';
 import { LogFile } from '../../server/log-file.ts';
 import { createLogObserver, logFormats, logLevels } from '../../server/log-observer.ts';
+import { readCgroupLimitBytes } from '../../frontends/memory/cgroup-limit.ts';
+import { warnOfLowMemoryLimit } from '../../server/memory-check.ts';
 import { tuneHeap } from '../../program/process-flags.ts';
 import {
   resolveServeSettings,
@@ -193,6 +195,7 @@ async function runServer(options: ServeOptions): Promise<void> {
   exitOnUncaughtErrors(observer);
   if (isWorker && settings.workerCount > 1) return await serveAsWorker(settings, context);
   for (const warning of settings.warnings) observer.log('warn', 'config.suspicious', warning);
+  warnOfLowMemoryLimit(observer, { limitBytes: readCgroupLimitBytes(), workerCount: settings.workerCount });
   if (settings.workerCount > 1) {
     const { serveWorkers } = await import('../../server/serve-workers.ts');
     process.exit(await serveWorkers(settings, context, (address) => printFirstSteps(settings, address)));

@@ -32,6 +32,7 @@ import { listProblems, type MemberReport } from '../output/status-problems.ts';
 import { inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import { formatAdvisedCommand, formatAdvisedDevCommand } from '../status/advised-command.ts';
 import { LookupProcess } from '../status/lookup-process.ts';
+import { memoryWarnings } from '../status/memory-warnings.ts';
 import { redisFileWarnings } from '../status/redis-files.ts';
 import { surveyCluster, type Survey } from '../status/survey.ts';
 import { logPathOf } from '../../server/local-cluster/node-log.ts';
@@ -92,7 +93,11 @@ async function status(given: InspectOptions & JsonOptions, command: Command): Pr
   // This command has probed each node itself, so its own advice on an unresponsive node is more exact.
   const causes = findings.filter(({ kind }) => kind !== 'unresponsive-node');
   const problems = listProblems(rows, causes, Date.now());
-  const warnings = [...redisFileWarnings(survey, options), ...problems.warnings];
+  const warnings = [
+    ...memoryWarnings(traffic?.nodes ?? []),
+    ...redisFileWarnings(survey, options),
+    ...problems.warnings,
+  ];
   const formatCommand = (...args: readonly string[]): string =>
     dev === undefined
       ? formatAdvisedCommand({ ...options, isAdmin }, ...args)

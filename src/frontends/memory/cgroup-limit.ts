@@ -4,8 +4,9 @@ import { readFileSync } from 'node:fs';
 
 /** The lowest memory limit of this process's cgroup and its ancestors, in bytes; `Infinity` if there is none. */
 export function readCgroupLimitBytes(): number {
-  // Without a limit, Node reports 0, undefined or 2^64, depending on its version.
-  return Math.min(process.constrainedMemory() || Infinity, findAncestorLimitBytes(readIfPresent));
+  // Without a limit, Node reports 0, undefined or 2^64, depending on its version, and cgroup v1 reports almost 2^63.
+  const bytes = Math.min(process.constrainedMemory() || Infinity, findAncestorLimitBytes(readIfPresent));
+  return bytes > Number.MAX_SAFE_INTEGER ? Infinity : bytes;
 }
 
 /** The lowest limit among the ancestors, under cgroup v1 or v2. `read` returns an empty string for a missing file. */

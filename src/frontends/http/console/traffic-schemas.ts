@@ -39,6 +39,10 @@ function createHotKeysSchema(valueDescription: string) {
 const resourcesSchema = z.object({
   cpu: z.number().describe('CPU use in the last few seconds; 1 is one core'),
   memory_bytes: z.number().describe('resident memory'),
+  memory_limit_bytes: z
+    .number()
+    .exactOptional()
+    .describe("the cgroup's memory limit, divided by the number of workers"),
   data_bytes: z.number(),
   disk_free_bytes: z.number().nullable(),
   disk_size_bytes: z.number().nullable(),

@@ -21,6 +21,8 @@ export interface ProcessStats {
   /** The CPU use of the last few seconds; 1 is one core. */
   readonly recentCpu: number;
   readonly residentBytes: number;
+  /** This process's share of the cgroup's memory limit, if there is one. */
+  readonly memoryLimitBytes?: number | undefined;
   readonly heapBytes: number;
   readonly externalBytes: number;
   /** The longest delay of the event loop in each second. */
@@ -431,6 +433,12 @@ const machineMetrics: readonly Metric[] = [
     type: 'gauge',
     help: 'Resident memory size of the process.',
     read: ({ process }) => process?.residentBytes,
+  },
+  {
+    name: 'mini_dynamo_memory_limit_bytes',
+    type: 'gauge',
+    help: "The cgroup's memory limit, divided by the number of workers. Absent without a limit.",
+    read: ({ process }) => process?.memoryLimitBytes,
   },
   {
     name: 'nodejs_heap_size_used_bytes',

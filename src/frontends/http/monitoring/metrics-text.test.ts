@@ -19,6 +19,7 @@ const processStats: ProcessStats = {
   cpuSeconds: 12.5,
   recentCpu: 0.5,
   residentBytes: 300,
+  memoryLimitBytes: 512,
   heapBytes: 200,
   externalBytes: 100,
   connections: 9,

@@ -239,6 +239,7 @@ export async function buildReport(
         : {
             cpu: roundToPrecision(process.recentCpu),
             memory_bytes: process.residentBytes,
+            ...(process.memoryLimitBytes !== undefined && { memory_limit_bytes: process.memoryLimitBytes }),
             data_bytes: logBytes + snapshotBytes,
             disk_free_bytes: process.disk?.freeBytes ?? null,
             disk_size_bytes: process.disk?.sizeBytes ?? null,

@@ -1,0 +1,16 @@
+/** Warns of members that are close to the memory limit of their cgroup. That slows no request, so it is not among the nodes' findings. */
+
+import type { TrafficPage } from '../../frontends/http/console/traffic-schemas.ts';
+
+/** The same as in the alert `MiniDynamoMemoryNearLimit`. */
+const usedShareMax = 0.85;
+
+/** One line for each such member. A member without a limit, or of a release that reports none, has no line. */
+export function memoryWarnings(members: TrafficPage['nodes']): readonly string[] {
+  return members.flatMap(({ id, resources }) => {
+    const { memory_bytes: usedBytes = 0, memory_limit_bytes: limitBytes = Infinity } = resources ?? {};
+    if (usedBytes <= usedShareMax * limitBytes) return [];
+    const usage = `${Math.round((100 * usedBytes) / limitBytes)} % of its memory limit of ${Math.round(limitBytes / 2 ** 20)} MiB`;
+    return `${id}: uses ${usage}, and may be killed. Raise the limit of its container or service`;
+  });
+}
