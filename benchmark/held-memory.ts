@@ -3,7 +3,7 @@
  * times at once. If it is refused, a bisection then approaches the largest size that is accepted, at which the costs in
  * src/frontends/redis/memory/held-memory.ts must cover the commit too.
  *
- * Exits with 1 if the node dies, if its resident memory exceeds the rule of the manual, or if a request gets an unexpected error.
+ * Exits with 1 if the node dies, if its resident memory exceeds the peak that the manual names, or if a request gets an unexpected error.
  *
  *   npx node benchmark/held-memory.ts
  *   npx node benchmark/held-memory.ts --only 'ZADD|MULTI' --heap 512 --bisections 0
@@ -26,7 +26,7 @@ const { values: options } = parseArgs({
     only: { type: 'string', default: '' },
   },
 });
-/** The manual asks for this much memory, as a multiple of the heap limit. */
+/** The manual names this peak of memory, as a multiple of the heap limit. */
 const residentFactorMax = 3.5;
 const mebibyte = 2 ** 20;
 

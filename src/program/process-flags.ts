@@ -3,28 +3,35 @@
 import { extname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 
+import { readProcessMemory, type ProcessMemory } from '../frontends/memory/process-memory.ts';
+import { isMemoryScarce } from '../frontends/memory/write-budgets.ts';
+
 /**
  * Small, fixed semi-spaces for programs that measure a node's memory: they reach their full size at once, so their growth is not counted.
  * Other nodes size theirs from their memory (`semi-space.ts`).
  */
 export const fixedSemiSpaceFlags: readonly string[] = ['--max-semi-space-size=8'];
 
-export const runtimeHeapFlags: readonly string[] = [
-  // Lets the heap and its external buffers grow to four times the live data between full collections, trading memory for CPU time. With
-  // V8's default, a few 4 MiB values per second trigger several full collections per second on each node.
-  '--heap-growing-percent=300',
-  // Per-request objects often survive one young-generation collection, so V8 would start to allocate them directly in the old generation
-  // (pretenuring). Each such object would then keep its whole request alive until a full collection. With pretenuring, this takes a tenth
-  // of the CPU time of an atomic update.
-  '--no-allocation-site-pretenuring',
-];
+/** The flags that `tuneHeap` sets. */
+export function chooseRuntimeHeapFlags(memory: ProcessMemory = readProcessMemory()): readonly string[] {
+  return [
+    // Lets the heap and its external buffers grow to four times the live data between full collections, trading memory for CPU time. With
+    // V8's default, a few 4 MiB values per second trigger several full collections per second on each node. But a small container
+    // has no room for that much garbage.
+    `--heap-growing-percent=${isMemoryScarce(memory) ? 50 : 300}`,
+    // Per-request objects often survive one young-generation collection, so V8 would start to allocate them directly in the old generation
+    // (pretenuring). Each such object would then keep its whole request alive until a full collection. With pretenuring, this takes a tenth
+    // of the CPU time of an atomic update.
+    '--no-allocation-site-pretenuring',
+  ];
+}
 
 /**
- * Applies `runtimeHeapFlags`. These flags are internal to V8, so some V8 versions may not support them. They are set at run time, where an
+ * Tunes the garbage collector. These flags are internal to V8, so some V8 versions may not support them. They are set at run time, where an
  * unknown flag only prints an error. On the command line, it would stop Node from starting.
  */
 export function tuneHeap(): void {
-  for (const flag of runtimeHeapFlags) setFlagsFromString(flag);
+  for (const flag of chooseRuntimeHeapFlags()) setFlagsFromString(flag);
 }
 
 /**

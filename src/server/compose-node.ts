@@ -4,6 +4,7 @@
  */
 
 import { StoreError } from '../core/errors.ts';
+import { computeQueueBudgetBytes } from '../frontends/memory/write-budgets.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { isTracingEnabled, startTracing } from '../platform/open-telemetry.ts';
 import { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
@@ -15,6 +16,7 @@ import { zlibChecksum } from '../platform/zlib-checksum.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { DynamoNode } from '../replica/node.ts';
 import { NodeProcess } from '../replica/node-process.ts';
+import { storageLimits } from '../storage/storage-limits.ts';
 import { StoreCaches } from '../storage/caches/store-caches.ts';
 import { convertClassicLevel } from './classic-level/conversion.ts';
 import { openLogStore } from '../storage/log-store.ts';
@@ -88,6 +90,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     partitioner,
     durability,
     valueBytesMax,
+    queueBytesMax: computeQueueBudgetBytes({ fullBytes: storageLimits.logQueueBytesMax, valueBytesMax }),
     onFailed: onFatal,
     caches,
   };

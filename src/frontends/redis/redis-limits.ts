@@ -1,7 +1,8 @@
 /** Resource limits for Redis clients: per request, per connection, and for all connections together. */
 
 import { clientLimits } from '../client-limits.ts';
-import { heapLimitBytes } from '../memory/process-memory.ts';
+import { readProcessMemory, type ProcessMemory } from '../memory/process-memory.ts';
+import { computeRequestBudgetBytes } from '../memory/write-budgets.ts';
 
 export interface RequestLimits {
   /** Maximum length of a line: an inline command, or the header of an array or bulk string. */
@@ -55,7 +56,13 @@ export const scriptScanPagesMax = 200;
 export const argumentOverheadBytes = 64;
 
 /** The limits for a node that accepts values of up to `valueBytesMax`. */
-export function computeRedisLimits(valueBytesMax: number): RedisLimits {
+export function computeRedisLimits(
+  valueBytesMax: number,
+  memory: ProcessMemory = readProcessMemory(),
+): RedisLimits {
+  const { bodyBytesInFlightMax } = clientLimits;
+  const requestBytesTotalMax = computeRequestBudgetBytes(valueBytesMax, memory);
+  const fullBudgetWeight = Math.min(6, Math.round((6 * bodyBytesInFlightMax) / memory.heapBytes));
   return {
     lineBytesMax: clientLimits.redisLineBytesMax,
     argumentsMax: clientLimits.redisArgumentsMax,
@@ -66,11 +73,9 @@ export function computeRedisLimits(valueBytesMax: number): RedisLimits {
     ),
     pipelineMax: clientLimits.clientPipelineMax,
     outputBytesMax: clientLimits.clientOutputBytesMax,
-    requestBytesTotalMax: clientLimits.bodyBytesInFlightMax,
-    queuedBytesWeight: Math.max(
-      1,
-      Math.min(6, Math.round((6 * clientLimits.bodyBytesInFlightMax) / heapLimitBytes())),
-    ),
+    requestBytesTotalMax,
+    // The room for queued commands depends on the heap, so it does not shrink with the budget.
+    queuedBytesWeight: Math.max(1, (fullBudgetWeight * requestBytesTotalMax) / bodyBytesInFlightMax),
     unreadReplyTimeoutMs: clientLimits.clientReadStallMs,
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,

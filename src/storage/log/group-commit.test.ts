@@ -261,6 +261,7 @@ describe('group commit', () => {
       checksum: () => 0,
       syncsEachBatch: true,
       segmentBytesMax: storageLimits.segmentBytesDefault,
+      queueBytesMax: storageLimits.logQueueBytesMax / 2,
       write: async () => {
         await gate.promise;
         return { segment, offset: 0 };
@@ -268,7 +269,7 @@ describe('group commit', () => {
       onDurable: () => settled++,
       onFailed: () => assert.fail('nothing fails here'),
     });
-    const length = storageLimits.logQueueBytesMax / 4;
+    const length = storageLimits.logQueueBytesMax / 8;
     const payload = { source: new Uint8Array(length), start: 0, end: length };
     const append = (): unknown => commit.append(recordKind, new Uint8Array(0), payload, 'may-overtake');
     for (let count = 0; count < 3; count++) append();

@@ -42,6 +42,8 @@ export interface GroupCommitOptions<Entry, Rows> {
    * one segment's worth of space into which to copy live entries.
    */
   readonly segmentBytesMax: number;
+  /** `storageLimits.logQueueBytesMax` by default. */
+  readonly queueBytesMax?: number | undefined;
   readonly reserve: Pick<LogReserve, 'isInUse'>;
   /** Writes a batch, or rejects with a `StoreError`. */
   readonly write: (batch: Batch<Entry, Rows>) => Promise<BatchLocation>;
@@ -82,7 +84,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
 
   /**
    * Appends an entry to a queued batch. If `ordering` is `in-order`, the entry goes to the end of the queue, so that it overtakes no other
-   * entry. Throws `OVERLOADED` if the queue would exceed `storageLimits.logQueueBytesMax`.
+   * entry. Throws `OVERLOADED` if the queue would exceed `queueBytesMax`.
    */
   append(
     kind: number,
@@ -133,13 +135,14 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     return true;
   }
 
-  /** Throws `OVERLOADED` if adding `bytes` to the queue would exceed `storageLimits.logQueueBytesMax`. */
+  /** Throws `OVERLOADED` if adding `bytes` to the queue would exceed `queueBytesMax`. */
   #checkCapacity(bytes: number): void {
+    const { queueBytesMax = storageLimits.logQueueBytesMax } = this.#options;
     // An empty queue accepts an entry of any size.
-    if (this.#queueBytes === 0 || this.#queueBytes + bytes <= storageLimits.logQueueBytesMax) return;
+    if (this.#queueBytes === 0 || this.#queueBytes + bytes <= queueBytesMax) return;
     throw new StoreError(
       'OVERLOADED',
-      `the log's write queue is full (${this.#queueBytes + bytes} bytes, limit ${storageLimits.logQueueBytesMax}); try again shortly`,
+      `the log's write queue is full (${this.#queueBytes + bytes} bytes, limit ${queueBytesMax}); try again shortly`,
       { retryable: true },
     );
   }
