@@ -60,7 +60,7 @@ describe('the replication lag of a region', () => {
       await regions.join();
       const indexes = Array.from({ length: 20 }, (_, index) => index);
       await commit(eu, indexes);
-      eu.nodes[0]?.crash(kill);
+      kill(eu.nodes[0]);
       const committedAtMicros = world.scheduler.nowMicros;
       const ageMs = (): number => (world.scheduler.nowMicros - committedAtMicros) / 1_000;
       // A peer's part of the lag is as old as its last heartbeat.
