@@ -187,4 +187,12 @@ export const overloadMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
   },
+  {
+    name: 'orphaned-write-stays-in-budget',
+    guarantee: 'a large write does not outlive its place in the request budget',
+    file: 'src/frontends/redis/connection/redis-connection.ts',
+    find: 'this.#chargeOrphans();',
+    replace: '',
+    tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
+  },
 ];

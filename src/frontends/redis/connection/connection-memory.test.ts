@@ -4,7 +4,11 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 
-import { found, suspendReads } from '../../../../test/support/frontends/suspended-operations.ts';
+import {
+  found,
+  suspendReads,
+  suspendWrites,
+} from '../../../../test/support/frontends/suspended-operations.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { PendingQueue } from './pending-queue.ts';
@@ -22,6 +26,21 @@ test('a request lets go of its reply once that is sent, although the rest of its
   assert.equal(request.reply, undefined);
   reads[1]?.complete(found('2'));
   assert.equal(await client.reply(), '$1\r\n2\r\n');
+});
+
+test('a large write stays in the request budget until it ends, even if its connection is reset', async (context) => {
+  const harness = await startRedisHarness(context, { valueBytesMax: 1 << 20 });
+  const { stats } = harness.frontend;
+  const writes = suspendWrites(harness.node);
+  const client = await harness.connect();
+  client.send(Buffer.concat(['SET', 'APPEND'].map((name) => multibulk(name, 'a', 'x'.repeat(100_000)))));
+  await until(() => writes.length === 1 && stats.requestBytes > 200_000);
+  client.socket.resetAndDestroy();
+  // The second write has not started, and never will.
+  await until(() => stats.requestBytes < 200_000);
+  assert.ok(stats.requestBytes > 100_000);
+  writes[0]?.complete();
+  await until(() => stats.requestBytes === 0);
 });
 
 for (const [name, requests] of [
