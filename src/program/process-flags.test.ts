@@ -8,7 +8,7 @@ import { chooseHeapOptions } from './semi-space.ts';
 test('only a process with less than 896 MiB collects its garbage sooner', () => {
   const chooseGrowth = (mebibytes: number): string | undefined =>
     chooseRuntimeHeapFlags({ heapBytes: 2 ** 29, totalBytes: mebibytes * 2 ** 20 })[0]?.split('=')[1];
-  assert.deepEqual([895, 896, Infinity].map(chooseGrowth), ['50', '300', '300']);
+  assert.deepEqual([895, 896, Infinity].map(chooseGrowth), ['30', '300', '300']);
 });
 
 test('this runtime knows the flags that a node is started with', () => {

@@ -18,7 +18,7 @@ export function chooseRuntimeHeapFlags(memory: ProcessMemory = readProcessMemory
     // Lets the heap and its external buffers grow to four times the live data between full collections, trading memory for CPU time. With
     // V8's default, a few 4 MiB values per second trigger several full collections per second on each node. But a small container
     // has no room for that much garbage.
-    `--heap-growing-percent=${isMemoryScarce(memory) ? 50 : 300}`,
+    `--heap-growing-percent=${isMemoryScarce(memory) ? 30 : 300}`,
     // Per-request objects often survive one young-generation collection, so V8 would start to allocate them directly in the old generation
     // (pretenuring). Each such object would then keep its whole request alive until a full collection. With pretenuring, this takes a tenth
     // of the CPU time of an atomic update.

@@ -25,12 +25,12 @@ function listBudgets(total: number, valueBytesMax = 8 * mebibyte): readonly numb
 test('the write budgets have their full size from 896 MiB, and shrink below', () => {
   for (const total of [896, 1_024, 2_048, Infinity]) assert.deepEqual(listBudgets(total), [256, 160, 96]);
   assert.deepEqual(listBudgets(768), [192, 120, 72]);
-  assert.deepEqual(listBudgets(512), [64, 66, 66]);
+  assert.deepEqual(listBudgets(512), [66, 66, 66]);
 });
 
 test('however low the memory limit, the budgets have room for the largest write', () => {
-  assert.deepEqual(listBudgets(128, mebibyte), [34, 66, 66]);
-  assert.deepEqual(listBudgets(128, 60 * mebibyte), [82, 160, 96]);
+  assert.deepEqual(listBudgets(128, mebibyte), [66, 66, 66]);
+  assert.deepEqual(listBudgets(128, 60 * mebibyte), [126, 160, 96]);
 });
 
 test('a smaller budget admits the largest transaction, and no more queued commands than the heap allows', () => {
@@ -38,5 +38,5 @@ test('a smaller budget admits the largest transaction, and no more queued comman
     const { requestBytesTotalMax, queuedBytesWeight } = computeRedisLimits(8 * mebibyte, toMemory(total));
     return Math.floor(requestBytesTotalMax / queuedBytesWeight / mebibyte);
   };
-  assert.deepEqual([256, 512, 768, Infinity].map(measureRoom), [34, 51, 51, 51]);
+  assert.deepEqual([256, 512, 768, Infinity].map(measureRoom), [51, 51, 51, 51]);
 });

@@ -22,12 +22,15 @@ export function isMemoryScarce({ totalBytes }: ProcessMemory = readProcessMemory
   return totalBytes < otherBytes + fullBudgetsBytes;
 }
 
-/** One protocol's budget for received requests that have no reply yet. It always admits the largest request, even as base64. */
+/**
+ * One protocol's budget for received requests that have no reply yet. It has room for a lone pipeline, which can have one request of the
+ * largest size running, and one waiting.
+ */
 export function computeRequestBudgetBytes(
   valueBytesMax: number,
   memory: ProcessMemory = readProcessMemory(),
 ): number {
-  const largestBytes = Math.max(clientLimits.redisRequestBytesMax, Math.ceil((valueBytesMax * 4) / 3));
+  const largestBytes = 2 * Math.max(clientLimits.redisRequestBytesMax, valueBytesMax + slackBytes);
   return scale({ fullBytes: clientLimits.bodyBytesInFlightMax, largestBytes }, memory.totalBytes);
 }
 
