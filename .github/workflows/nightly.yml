@@ -96,6 +96,26 @@ jobs:
       - if: ${{ !cancelled() }}
         run: npx node benchmark/held-memory.ts
 
+  containers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        arguments:
+          - --limit 256 --only '^SET of 2 MB'
+          - --limit 512
+          - --limit 2048 --seconds 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
+          cache: npm
+      - run: make install && npm run --silent build
+      - name: Bursts kill no node in a memory cgroup
+        run: sudo env "PATH=$PATH" node benchmark/container-memory.ts --parent /sys/fs/cgroup ${{ matrix.arguments }}
+
   regions:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
