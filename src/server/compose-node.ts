@@ -4,7 +4,7 @@
  */
 
 import { StoreError } from '../core/errors.ts';
-import { computeQueueBudgetBytes } from '../frontends/memory/write-budgets.ts';
+import { computeQueueBudgetBytes, isMemoryScarce } from '../frontends/memory/write-budgets.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { isTracingEnabled, startTracing } from '../platform/open-telemetry.ts';
 import { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
@@ -91,6 +91,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     durability,
     valueBytesMax,
     queueBytesMax: computeQueueBudgetBytes({ fullBytes: storageLimits.logQueueBytesMax, valueBytesMax }),
+    tailBytes: isMemoryScarce() ? storageLimits.logTailBytesScarce : storageLimits.logTailBytes,
     onFailed: onFatal,
     caches,
   };

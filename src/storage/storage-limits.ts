@@ -25,6 +25,8 @@ export const storageLimits = {
    * grows with the log, up to this size.
    */
   logTailBytes: 24 * mebibyte,
+  /** The same in a small container. Older entries come from the page cache, which the kernel can reclaim. */
+  logTailBytesScarce: 8 * mebibyte,
   /**
    * Group commit delays the next fsync by `commitDelayMs` if at least `commitDelayArrivalsMin` clients are writing concurrently. The delay
    * collects more writes, which saves fsyncs and reply messages. There is no delay if a log write takes less than `commitDelayWriteMsMin`.

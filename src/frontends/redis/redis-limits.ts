@@ -2,7 +2,7 @@
 
 import { clientLimits } from '../client-limits.ts';
 import { readProcessMemory, type ProcessMemory } from '../memory/process-memory.ts';
-import { computeRequestBudgetBytes } from '../memory/write-budgets.ts';
+import { computeRequestBudgetBytes, isMemoryScarce } from '../memory/write-budgets.ts';
 
 export interface RequestLimits {
   /** Maximum length of a line: an inline command, or the header of an array or bulk string. */
@@ -22,6 +22,8 @@ export interface RedisLimits extends RequestLimits {
   readonly requestBytesTotalMax: number;
   /** How many times the commands queued by `MULTI` count toward that limit. They take heap, so they count more if the heap is small. */
   readonly queuedBytesWeight: number;
+  /** How many more times a running atomic update counts toward that limit, for the old values and the proposals that it holds. */
+  readonly updateCopies: number;
   /** How long a client may leave its replies unread before it is disconnected. */
   readonly unreadReplyTimeoutMs: number;
   /** How long a client may pause in the middle of a request before it is disconnected. */
@@ -76,6 +78,7 @@ export function computeRedisLimits(
     requestBytesTotalMax,
     // The room for queued commands depends on the heap, so it does not shrink with the budget.
     queuedBytesWeight: Math.max(1, (fullBudgetWeight * requestBytesTotalMax) / bodyBytesInFlightMax),
+    updateCopies: isMemoryScarce(memory) ? 2 : 0,
     unreadReplyTimeoutMs: clientLimits.clientReadStallMs,
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,

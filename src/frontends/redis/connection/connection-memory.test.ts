@@ -43,6 +43,25 @@ test('a large write stays in the request budget until it ends, even if its conne
   await until(() => stats.requestBytes === 0);
 });
 
+for (const [valueBytes, expectedBytes] of [
+  [100_000, 300_000],
+  [400_000, 500_000],
+] as const) {
+  test(`with its copies, an atomic update of ${valueBytes} bytes counts as ${expectedBytes}`, async (context) => {
+    const limits = { updateCopies: 2, requestBytesMax: 500_000 };
+    const harness = await startRedisHarness(context, { valueBytesMax: 1 << 20, limits });
+    const { stats } = harness.frontend;
+    const writes = suspendWrites(harness.node);
+    const client = await harness.connect();
+    client.send(Buffer.concat([multibulk('SET', 'a', ''), multibulk('APPEND', 'a', 'x'.repeat(valueBytes))]));
+    await until(() => writes.length === 1 && stats.commandsProcessed === 2);
+    assert.equal(stats.requestBytes - (stats.requestBytes % 10_000), expectedBytes);
+    writes[0]?.complete();
+    await client.replies(2);
+    await until(() => stats.requestBytes === 0);
+  });
+}
+
 for (const [name, requests] of [
   ['upload', [multibulk('SET', 'a', 'x'.repeat(900_000))]],
   [
