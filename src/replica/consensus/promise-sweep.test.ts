@@ -11,6 +11,27 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
+import { AtomicUpdates } from './atomic-updates.ts';
+
+test('the promises of large records are all cleared, but only a few at a time', (context) => {
+  const settle = context.mock.method(AtomicUpdates.prototype, 'settle');
+  const wrapStore = (store: Store): Store => withOverrides(store, { recordBytes: () => 4 * 2 ** 20 });
+  return withSimCluster({ wrapStore }, async (harness) => {
+    const { node, nodes, world, slowDown } = harness;
+    const keys = Array.from({ length: 60 }, (_, index) => keyOf(index))
+      .filter((key) => node(1).placementOf(key).owners[0] === id(1))
+      .slice(0, 5);
+    const dot = { wallMs: node(1).wallNow(), counter: 0, actor: 'n9.gone' };
+    const store = nodes[0]?.store ?? assert.fail();
+    await store.prepare(keys.map((key) => encodeRecord({ key, dot }, crc32, murmur3)));
+    slowDown(1, 100);
+    await until(harness, () => settle.mock.callCount() > 0);
+    assert.equal(settle.mock.callCount(), 2);
+    await until(harness, () => settle.mock.callCount() === 5);
+    await world.sleep(2_000_000);
+    assert.deepEqual(await store.storedPromises(5), []);
+  });
+});
 
 test('the cluster record changes immediately, even while a replica fails to clear a promise', () => {
   let isRefusing = false;

@@ -24,7 +24,7 @@ import type { NodeContext } from '../node-context.ts';
 
 export class PromiseSweep {
   readonly #nodeContext: NodeContext;
-  readonly #store: Pick<Store, 'storedPromises' | 'removePromise' | 'hints'>;
+  readonly #store: Pick<Store, 'storedPromises' | 'removePromise' | 'hints' | 'recordBytes'>;
   readonly #task: BackgroundTask;
   /**
    * When this node first saw each promise, in monotonic time. The ballot does not give the age of a promise, because the proposer's clock
@@ -35,7 +35,7 @@ export class PromiseSweep {
 
   constructor(options: {
     readonly nodeContext: NodeContext;
-    readonly store: Pick<Store, 'storedPromises' | 'removePromise' | 'hints'>;
+    readonly store: Pick<Store, 'storedPromises' | 'removePromise' | 'hints' | 'recordBytes'>;
   }) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
@@ -56,7 +56,7 @@ export class PromiseSweep {
   }
 
   async #sweep(signal: AbortSignal): Promise<number> {
-    const { clock, config, observer, consensus, replica, homes } = this.#nodeContext;
+    const { clock, config, observer, replica, homes } = this.#nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
     const storedPromises = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
     const isRelevant = (promise: StoredRecord): boolean =>
@@ -73,11 +73,12 @@ export class PromiseSweep {
         this.#firstSeenMs.get(promiseId(promise)) ?? nowMs,
       ]),
     );
-    const overduePromises = relevantPromises.filter((promise) =>
+    const duePromises = relevantPromises.filter((promise) =>
       this.#isDue(promise, nowMs - (this.#firstSeenMs.get(promiseId(promise)) ?? nowMs)),
     );
-    if (overduePromises.length > 0) observer.count('agreement.claims-abandoned', overduePromises.length);
-    await Promise.all(overduePromises.map((promise) => consensus.settle(promise, requestTimeoutMs, signal)));
+    if (duePromises.length > 0) observer.count('agreement.claims-abandoned', duePromises.length);
+    for (const batch of this.#splitBySize(duePromises))
+      if (!signal.aborted) await this.#settle(batch, signal);
     if (homes?.mustClearPromises !== true) return requestTimeoutMs;
     // With a sloppy quorum, a write may exist only on one replica and in a hint. So before keys are handed over to another region, all
     // hints must have been delivered.
@@ -90,6 +91,23 @@ export class PromiseSweep {
     )
       homes.onPromisesCleared();
     return heartbeatMs;
+  }
+
+  /** A round holds each replica's copy of its record, outside every memory budget. So only a few large records are rewritten at once. */
+  *#splitBySize(promises: readonly StoredRecord[]): Generator<readonly StoredRecord[]> {
+    let [start, bytes] = [0, 0];
+    for (const [index, { token }] of promises.entries()) {
+      bytes += this.#store.recordBytes(token);
+      if (bytes < replicaLimits.largeWriteBytesMax && index < promises.length - 1) continue;
+      yield promises.slice(start, index + 1);
+      [start, bytes] = [index + 1, 0];
+    }
+  }
+
+  async #settle(overduePromises: readonly StoredRecord[], signal: AbortSignal): Promise<void> {
+    const { consensus, config } = this.#nodeContext;
+    const { requestTimeoutMs } = config.timing;
+    await Promise.all(overduePromises.map((promise) => consensus.settle(promise, requestTimeoutMs, signal)));
   }
 
   /**
