@@ -191,7 +191,7 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'orphaned-write-stays-in-budget',
     guarantee: 'a large write does not outlive its place in the request budget',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'this.#chargeOrphans();',
+    find: 'this.#orphans = new OrphanedRequests(this.#queue, this.#context);',
     replace: '',
     tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
   },

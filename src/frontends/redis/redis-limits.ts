@@ -22,8 +22,8 @@ export interface RedisLimits extends RequestLimits {
   readonly requestBytesTotalMax: number;
   /** How many times the commands queued by `MULTI` count toward that limit. They take heap, so they count more if the heap is small. */
   readonly queuedBytesWeight: number;
-  /** How many more times a running atomic update counts toward that limit, for the old values and the proposals that it holds. */
-  readonly updateCopies: number;
+  /** How many times a running request counts. An atomic update also holds old values and proposals, and even `SET` can become one. */
+  readonly runningBytesWeight: number;
   /** How long a client may leave its replies unread before it is disconnected. */
   readonly unreadReplyTimeoutMs: number;
   /** How long a client may pause in the middle of a request before it is disconnected. */
@@ -78,7 +78,7 @@ export function computeRedisLimits(
     requestBytesTotalMax,
     // The room for queued commands depends on the heap, so it does not shrink with the budget.
     queuedBytesWeight: Math.max(1, (fullBudgetWeight * requestBytesTotalMax) / bodyBytesInFlightMax),
-    updateCopies: isMemoryScarce(memory) ? 2 : 0,
+    runningBytesWeight: isMemoryScarce(memory) ? 3 : 1,
     unreadReplyTimeoutMs: clientLimits.clientReadStallMs,
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,

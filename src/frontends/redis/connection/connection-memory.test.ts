@@ -48,7 +48,7 @@ for (const [valueBytes, expectedBytes] of [
   [400_000, 500_000],
 ] as const) {
   test(`with its copies, an atomic update of ${valueBytes} bytes counts as ${expectedBytes}`, async (context) => {
-    const limits = { updateCopies: 2, requestBytesMax: 500_000 };
+    const limits = { runningBytesWeight: 3, requestBytesMax: 500_000 };
     const harness = await startRedisHarness(context, { valueBytesMax: 1 << 20, limits });
     const { stats } = harness.frontend;
     const writes = suspendWrites(harness.node);

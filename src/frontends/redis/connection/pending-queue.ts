@@ -1,7 +1,6 @@
 /** The requests of a connection whose replies have not been sent, in the order of those replies. */
 
 import type { ReplyOrder } from '../../memory/reservation.ts';
-import { requestKinds } from '../pipeline/order-rules.ts';
 import type { PendingRequest } from './pending-request.ts';
 
 export class PendingQueue {
@@ -15,8 +14,6 @@ export class PendingQueue {
   runningCount = 0;
   /** The total size of those requests. */
   runningBytes = 0;
-  /** The part of `runningBytes` that belongs to atomic updates. */
-  updateBytes = 0;
 
   push(pending: PendingRequest): void {
     if (this.#tail === undefined) this.head = pending;
@@ -44,7 +41,6 @@ export class PendingQueue {
     pending.isRunning = true;
     this.runningCount++;
     this.runningBytes += pending.requestBytes;
-    if (pending.isWrite && pending.kind !== requestKinds.plainWrite) this.updateBytes += pending.requestBytes;
   }
 
   /** Marks a request as finished. Its reply may still have to wait for earlier replies. */
@@ -52,7 +48,6 @@ export class PendingQueue {
     pending.isRunning = false;
     this.runningCount--;
     this.runningBytes -= pending.requestBytes;
-    if (pending.isWrite && pending.kind !== requestKinds.plainWrite) this.updateBytes -= pending.requestBytes;
   }
 }
 
