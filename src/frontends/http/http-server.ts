@@ -15,6 +15,7 @@ import type { RedisGateway } from '../operations/redis-gateway.ts';
 import { createNodeAccess } from '../operations/execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import { getProcessReplyBudget, type ReplyBudget } from '../memory/reply-budget.ts';
+import { computeRequestBudgetBytes } from '../memory/write-budgets.ts';
 import { createRequestHistory, type RequestHistory } from '../recent/request-history.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
@@ -123,7 +124,8 @@ export function createHttpFrontend(options: {
   const { node, config, observer, wallNow = () => node.wallNow() } = options;
   const settings = withDefaults(options, wallNow);
   const { valueBytesMax, access, history, replyBudget } = settings;
-  const bodyBytesInFlightMax = config.limits?.bodyBytesInFlightMax ?? clientLimits.bodyBytesInFlightMax;
+  const bodyBytesInFlightMax =
+    config.limits?.bodyBytesInFlightMax ?? computeRequestBudgetBytes(valueBytesMax);
   const load: FrontendLoad = { requests: 0, outputBytes: 0, bodyBytes: 0, stopping: false };
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
   const store = createNodeAccess(node, wallNow);
