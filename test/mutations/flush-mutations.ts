@@ -63,4 +63,12 @@ export const flushMutations: readonly Mutation[] = [
     replace: 'Infinity',
     tests,
   },
+  {
+    name: 'forwarded-flush-shares-start',
+    guarantee: 'a flush behind an abandoned one spares later writes in another region too',
+    file: 'src/frontends/redis/home/forward-calls.ts',
+    find: 'abandonedFlushStartMs: getAbandonedFlushStartMs(session),',
+    replace: '',
+    tests,
+  },
 ];

@@ -17,6 +17,11 @@ import {
 import { waitUntilVisible, type WrittenKey } from '../../forwarding/read-your-writes.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
 import { extractKeys, type Call } from '../command/command.ts';
+import {
+  getAbandonedFlushStartMs,
+  hasClientGivenUp,
+  recordAbandonedFlush,
+} from '../keys/abandoned-flushes.ts';
 import { errorReply, integerReply, type Reply } from '../protocol/reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { formatStoreError, writeErrorToReply } from '../engine/store-replies.ts';
@@ -151,13 +156,15 @@ async function sendBatch(
     calls.flatMap(({ command, args }) => extractKeys(command, args)),
   );
   const storedKey = session.toStoredKey(key ?? Buffer.alloc(0));
+  const flushStartMs = operations.some(hasFlush) ? node.timestampNow() : undefined;
   const response = await node.members.regions.home.send(operations[0]?.region ?? '', {
     service: callsService,
     key: node.groupOf(storedKey) ?? storedKey,
     content: encodeForwarded(encodeOperations(session, operations)),
-    signal: signal ?? (operations.some(hasFlush) ? session.watchGiveUp() : undefined),
+    signal: signal ?? (flushStartMs === undefined ? undefined : session.watchGiveUp()),
     timeoutMs: signal === undefined ? undefined : blockTimeoutMsMax,
   });
+  if (flushStartMs !== undefined && hasClientGivenUp(session)) recordAbandonedFlush(session, flushStartMs);
   if (response.kind !== 'answered') return operations.map(() => toFailureReply(response));
   const { header: responseHeader, parts: responseParts } = decodeForwarded<ResponseHeader>(response.content);
   if (responseHeader.holders !== undefined) session.recordAckCount(responseHeader.holders);
@@ -188,6 +195,7 @@ export function encodeOperations(
     database: server.database.index,
     protocol: session.protocol,
     mode: session.declaredMode,
+    abandonedFlushStartMs: getAbandonedFlushStartMs(session),
     deadlineMs: session.clientDeadlineMs,
     rights: users && (session.resolveUser(users)?.rights ?? noRights),
     missingKeys: session.missingKeys && [...session.missingKeys.names],

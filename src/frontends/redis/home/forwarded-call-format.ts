@@ -16,6 +16,8 @@ export interface RequestHeader {
   /** The client's unique id. */
   readonly client: number;
   readonly database: number;
+  /** The start that the connection's flushes share (keys/abandoned-flushes.ts). Releases before 0.10.0 ignore it. */
+  readonly abandonedFlushStartMs?: number | undefined;
   readonly protocol: ProtocolVersion;
   /** The mode that the client has declared. Earlier releases ignore it. */
   readonly mode?: DeclaredMode | undefined;

@@ -17,6 +17,7 @@ import type { Call } from '../command/command.ts';
 import { lookupCommand } from '../command/command-table.ts';
 import { ConnectionlessCalls, type ConnectionlessCall } from '../connection/connectionless-calls.ts';
 import { DatabaseContexts } from '../databases/database-contexts.ts';
+import { recordAbandonedFlush } from '../keys/abandoned-flushes.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, measureReply, type Reply } from '../protocol/reply.ts';
 import { runCall } from '../engine/run-call.ts';
@@ -91,6 +92,8 @@ export class ForwardedSessions {
     session.declaredMode = header.mode;
     session.missingKeys = header.missingKeys && new MissingKeys(header.missingKeys);
     session.user = header.rights && server.access.users?.findByName(header.rights.name);
+    if (typeof header.abandonedFlushStartMs === 'number')
+      recordAbandonedFlush(session, header.abandonedFlushStartMs);
     client.onGone = () => session.onDisconnect();
     if (client.isDisconnected) session.onDisconnect();
     return session;

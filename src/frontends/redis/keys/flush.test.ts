@@ -305,6 +305,13 @@ for (const requests of [
 
   test(`the second flush of "${requests.join('; ')}" spares what the abandoned first one spares, and drops no command`, () =>
     withStage({}, (stage, { world }) => checkSecondFlush(world, stage, stage)));
+
+  test(`the second flush of "${requests.join('; ')}" from another region spares later writes too [slow]`, () =>
+    withTwoRegions({}, async (regions) => {
+      const { eu, us, world } = regions;
+      await regions.join();
+      await checkSecondFlush(world, new Stage(world, eu.nodes), new Stage(world, us.nodes));
+    }));
 }
 
 test('a flush that is forwarded after its client has given up spares later writes [slow]', (context) =>
