@@ -59,7 +59,7 @@ export class ServingGate {
     this.#reevaluate();
     if (this.#isReady) return;
     this.#isWaitingForPeers = true;
-    gate.close();
+    gate.close('no-peers');
     this.#cancelTimer = this.#options.clock.startTimer(replicaLimits.firstContactMsMax, () => this.#open());
   }
 
@@ -104,13 +104,13 @@ export class ServingGate {
 
   /** Holds client requests during a placement change. */
   pause(): void {
-    this.#admissionGate?.close();
+    this.#admissionGate?.close('switching');
   }
 
   /** Called when this node has entered the next epoch. Admits the waiting clients, and passes the queued peer requests to `onFrame`. */
   resume(onFrame: (from: PeerIdentity, frame: Uint8Array) => void): void {
     if (!this.#isReady) this.#reevaluate();
-    this.#admissionGate?.open();
+    this.#admissionGate?.open('switching');
     for (const { from, frame } of this.#deferredRequests.splice(0)) onFrame(from, frame);
   }
 
@@ -145,6 +145,6 @@ export class ServingGate {
     if (!this.#isWaitingForPeers) return;
     this.#isWaitingForPeers = false;
     this.#firstContact.resolve();
-    this.#admissionGate?.open();
+    this.#admissionGate?.open('no-peers');
   }
 }

@@ -79,8 +79,8 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'own-pause-refuses-nobody',
     guarantee: 'a node refuses no client because of its own stall',
     file: 'src/replica/requests/admission/admission-gate.ts',
-    find: 'const ignoresWaitLimit = wasPaused || this.#closeDepth > 0;',
-    replace: 'const ignoresWaitLimit = this.#closeDepth > 0;',
+    find: 'const ignoresWaitLimit = wasPaused || this.#closures.length > 0;',
+    replace: 'const ignoresWaitLimit = this.#closures.length > 0;',
     tests: ['src/replica/requests/admission/admission-gate.test.ts'],
   },
   {

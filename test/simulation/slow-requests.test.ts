@@ -115,10 +115,10 @@ test('overload: every kind of request waits for admission', (context) =>
     await harness.connect(harness.machine(1)).call('GET plain');
     const gate = mock.calls[0]?.this as AdmissionGate;
     for (const [index, [send]] of requests.entries()) {
-      gate.close();
+      gate.close('switching');
       const sending = send(harness, harness.machine(1));
       await harness.world.sleep(300 * millisecond);
-      gate.open();
+      gate.open('switching');
       const { reason, queuedMs } = await sending;
       assert.deepEqual([reason, Math.round(queuedMs / 100)], ['overload', 3], `request ${index}`);
     }
@@ -129,10 +129,10 @@ test('overload: reads that share one read of their key group all get its wait', 
     const { mock } = context.mock.method(AdmissionGate.prototype, 'tryEnter');
     await harness.connect(harness.machine(1)).call('SET {group}a 1');
     const gate = mock.calls[0]?.this as AdmissionGate;
-    gate.close();
+    gate.close('switching');
     const reads = ['a', 'b', 'c'].map((key) => overRedis(`GET {group}${key}`)(harness, harness.machine(1)));
     await harness.world.sleep(300 * millisecond);
-    gate.open();
+    gate.open('switching');
     for (const { reason } of await Promise.all(reads)) assert.equal(reason, 'overload');
   }));
 

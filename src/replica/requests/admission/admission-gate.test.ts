@@ -344,3 +344,17 @@ for (const [hasLeftAtOnce, ahead, expected] of [
     assert.equal(presence.hasDroppedWrite, expected !== 'started');
   });
 }
+
+test('a request that times out at a closed gate is refused for the reason that still holds', async () => {
+  const { clock, gate, wait, outcomes, settle } = createHarness(1);
+  gate.close('no-peers');
+  gate.close('switching');
+  for (const reason of ['no-peers', 'switching'] as const) {
+    wait('request');
+    clock.advance(2 * longTimeoutMs);
+    await settle();
+    assert.deepEqual(outcomes.splice(0), [`request ${reason}`]);
+    gate.open(reason);
+  }
+  assert.ok(gate.tryEnter());
+});

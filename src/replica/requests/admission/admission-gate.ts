@@ -36,12 +36,15 @@ export type Admission =
    * - `too-late`: the request timed out in the queue.
    * - `full`: the queue is full.
    * - `client-gone`: the client has closed its connection.
-   * - `no-peers`: the request timed out while the gate was closed (see `close`).
+   * - a `Closure`: the request timed out while the gate was closed for that reason.
    * - `stopping`: the node is stopping.
    */
   | { readonly kind: 'refused'; readonly reason: RefusalReason; readonly waitedMs: number };
 
-export type RefusalReason = 'too-late' | 'full' | 'client-gone' | 'no-peers' | 'stopping';
+export type RefusalReason = 'too-late' | 'full' | 'client-gone' | Closure | 'stopping';
+
+/** Why the gate is closed: the node has yet to reach its peers, or it is switching to another placement. */
+type Closure = 'no-peers' | 'switching';
 
 export interface AdmissionStatus {
   /** The concurrency limit, and the numbers of requests in flight and queued. */
@@ -98,8 +101,8 @@ export class AdmissionGate {
   #queue: QueuedRequest[] = [];
   #headIndex = 0;
   #cancelSweep: CancelTimer | undefined;
-  /** The number of `close` calls that `open` has yet to undo. */
-  #closeDepth = 0;
+  /** The reasons of the `close` calls that `open` has yet to undo, oldest first. */
+  readonly #closures: Closure[] = [];
   #isStopping = false;
   // The current measurement window, and the average of the previous one.
   #windowEndsMs = 0;
@@ -150,15 +153,15 @@ export class AdmissionGate {
   }
 
   /** Suspends admission: all requests are queued until each call of `close` is undone by a call of `open`. */
-  close(): void {
-    this.#closeDepth++;
+  close(reason: Closure): void {
+    this.#closures.push(reason);
     this.#effectiveLimit = 0;
   }
 
   /** Undoes one `close`. Once all have been undone, admission resumes, starting with the queued requests. */
-  open(): void {
-    this.#closeDepth--;
-    if (this.#closeDepth > 0) return;
+  open(reason: Closure): void {
+    this.#closures.splice(this.#closures.indexOf(reason), 1);
+    if (this.#closures.length > 0) return;
     this.#effectiveLimit = this.#adaptiveLimit.value;
     this.#admitWaiting(this.#clock.monotonicNow());
   }
@@ -228,7 +231,7 @@ export class AdmissionGate {
     this.#clientTimeoutMs += timeoutDecayWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
     this.#averageMs = this.#sampleCount === 0 ? undefined : this.#sampledTotalMs / this.#sampleCount;
     this.#adaptiveLimit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightPeak });
-    if (this.#closeDepth === 0) this.#effectiveLimit = this.#adaptiveLimit.value;
+    if (this.#closures.length === 0) this.#effectiveLimit = this.#adaptiveLimit.value;
     this.#windowEndsMs = nowMs + replicaLimits.admissionWindowMs;
     this.#inFlightPeak = this.#inFlightCount;
     this.#servedCount = 0;
@@ -265,7 +268,7 @@ export class AdmissionGate {
     }
     if (nowMs < waiter.deadlineMs && waiter.queuedAtMs > queuedAfterMs) return true;
     this.#observer.count('admission.refused.late');
-    refuse(waiter, this.#closeDepth > 0 ? 'no-peers' : 'too-late', nowMs);
+    refuse(waiter, this.#closures[0] ?? 'too-late', nowMs);
     return false;
   }
 
@@ -303,7 +306,7 @@ export class AdmissionGate {
     this.#cancelSweep = undefined;
     const nowMs = this.#clock.monotonicNow();
     const wasPaused = nowMs - dueMs > replicaLimits.admissionSweepMs;
-    const ignoresWaitLimit = wasPaused || this.#closeDepth > 0;
+    const ignoresWaitLimit = wasPaused || this.#closures.length > 0;
     const queuedAfterMs = ignoresWaitLimit ? undefined : nowMs - replicaLimits.admissionWaitMsMax;
     const waiting = this.#queue.slice(this.#headIndex);
     this.#queue = waiting.filter((waiter) => this.#keepOrRefuse(waiter, nowMs, queuedAfterMs));

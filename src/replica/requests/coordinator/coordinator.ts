@@ -463,6 +463,10 @@ function createAdmissionRefusals(
       code: 'OVERLOADED',
       message: `${nodeId} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), so the request was not executed. ${advice}`,
     },
+    switching: {
+      code: 'NOT_READY',
+      message: `${nodeId} is switching to a new cluster configuration; the request was not executed. ${advice}`,
+    },
     'client-gone': clientGoneRefusal,
     stopping: { code: 'STOPPING', message: `${nodeId} is stopping; try another node` },
   };
