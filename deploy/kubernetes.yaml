@@ -17,6 +17,7 @@ kind: ConfigMap
 metadata:
   name: mini-dynamo
 data:
+  # For the backup job. The nodes read the annotation nodes-file in the StatefulSet instead.
   # The ids are the names of the pods.
   nodes.json: |
     {
@@ -122,8 +123,32 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: mini-dynamo }
       annotations:
-        # Changed settings restart the pods.
-        checksum/nodes-file: "a2fad4f7e927b05f"
+        # Each pod has its own copy, so changed settings reach only the pods that the rollout has replaced.
+        nodes-file: |
+          {
+            "groups": [
+              "{}",
+              "bull:"
+            ],
+            "n": 3,
+            "nodes": [
+              {
+                "addr": "mini-dynamo-0.mini-dynamo:9001",
+                "id": "mini-dynamo-0"
+              },
+              {
+                "addr": "mini-dynamo-1.mini-dynamo:9001",
+                "id": "mini-dynamo-1"
+              },
+              {
+                "addr": "mini-dynamo-2.mini-dynamo:9001",
+                "id": "mini-dynamo-2"
+              }
+            ],
+            "partitions": 256,
+            "r": 2,
+            "w": 2
+          }
     spec:
       # How long `preStop` may wait for the others.
       terminationGracePeriodSeconds: 300
@@ -138,11 +163,11 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          # A machine with two nodes would take two copies of a key with it.
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: { app.kubernetes.io/name: mini-dynamo }
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: mini-dynamo
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -192,6 +217,8 @@ spec:
           # Ready while most keys are available. A plain `/ready` needs all keys, so two lost pods of five would empty the Services.
           readinessProbe:
             httpGet: { path: '/ready?keys=most', port: node }
+            # DNS may give the previous pod's address for 30 s, and a proxy then needs two checks. Until then, no other pod may be evicted.
+            initialDelaySeconds: 35
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
@@ -199,6 +226,8 @@ spec:
               exec:
                 # Waits until the others can do without this node, unless it has exited. It asks its own pod, so the name in
                 # a certificate is not checked. The first pause lets the Services stop sending new connections.
+                # Waiting is useless if the quorums need every node, or if the Services are gone, as after an uninstall.
+                # A missing name counts only while DNS knows the API server, because a failing DNS may deny every name.
                 command:
                   - sh
                   - -c
@@ -207,7 +236,15 @@ spec:
                     until node -e '
                       require("http")
                         .get({ host: "127.0.0.1", port: 9001, path: "/spare", rejectUnauthorized: false })
-                        .on("response", (reply) => process.exit(reply.statusCode === 200 ? 0 : 1))
+                        .on("response", async (reply) => {
+                          if (reply.statusCode === 200 || (await require("stream/consumers").json(reply)).possible === false) process.exit(0);
+                          const lookUp = (name) => require("dns/promises").lookup(name).then(() => "found", ({ code }) => code);
+                          for (let round = 0; round < 2; round++) {
+                            if ((await lookUp("kubernetes.default.svc")) !== "found") process.exit(1);
+                            if ((await lookUp("mini-dynamo-clients")) !== "ENOTFOUND") process.exit(1);
+                          }
+                          process.exit(0);
+                        })
                         .on("error", (error) => process.exit(error.code === "ECONNREFUSED" ? 0 : 1))
                     '; do sleep 1; done
           resources:
@@ -221,10 +258,12 @@ spec:
             # The root is read-only, and `import` and `follow` spool snapshots to a temporary file.
             - { name: tmp, mountPath: /tmp }
             - { name: config, mountPath: /etc/mini-dynamo, readOnly: true }
+            # Replaces the image's demo file, so that `kubectl exec` needs no `--config`.
+            - { name: config, mountPath: /app/nodes.json, subPath: nodes.json, readOnly: true }
       volumes:
         - { name: tmp, emptyDir: {} }
         - name: config
-          configMap: { name: mini-dynamo }
+          downwardAPI: { items: [{ path: nodes.json, fieldRef: { fieldPath: "metadata.annotations['nodes-file']" } }] }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -283,6 +322,8 @@ spec:
               volumeMounts:
                 - { name: backups, mountPath: /backups }
                 - { name: config, mountPath: /etc/mini-dynamo, readOnly: true }
+                # Replaces the image's demo file, so that `kubectl exec` needs no `--config`.
+                - { name: config, mountPath: /app/nodes.json, subPath: nodes.json, readOnly: true }
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: mini-dynamo-backup }

@@ -1,4 +1,4 @@
-/** The Helm chart. `test/e2e/runbooks.test.ts` starts what it renders, and `api-server-check.ts` gives that to an API server. */
+/** The Helm chart. `kubernetes/main.ts` runs it on a real cluster. */
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -274,7 +274,7 @@ test(
 test('fullnameOverride replaces the name of the release everywhere', { skip }, () => {
   const overridden = render([...allFeatureArgs, '--set', 'fullnameOverride=store'], 'shop.prod');
   const named = render(allFeatureArgs, 'store');
-  assert.equal(overridden.replaceAll(', app.kubernetes.io/part-of: mini-dynamo', ''), named);
+  assert.equal(overridden.replaceAll(/,?\s+app\.kubernetes\.io\/part-of: mini-dynamo/g, ''), named);
   assert.equal(render([...allFeatureArgs, '--set', 'fullnameOverride=store'], 'store'), named);
   assert.throws(() => render([], 'shop.prod'), /must not contain a dot: set fullnameOverride/);
   assert.throws(() => render([], 's'.repeat(46)), /at most 45 characters/);

@@ -4,6 +4,7 @@ kind: ConfigMap
 metadata:
   name: {{ include "mini-dynamo.name" . }}
 data:
+  # For the backup job. The nodes read the annotation nodes-file in the StatefulSet instead.
   # The ids are the names of the pods.
   nodes.json: |
     {{- include "mini-dynamo.nodesFile" . | nindent 4 }}
