@@ -30,6 +30,15 @@ test('the commands of the Dockerfile build an image whose node starts, without d
     });
     assert.equal(tracing.status, 0, `the packages for tracing load: ${tracing.stderr}`);
 
+    for (const [name, ...args] of [
+      ['machines', 'a=10.0.0.1'],
+      ['pods', '--kubernetes', 'default'],
+    ] as const) {
+      const command = path.join(application, 'deploy/image/mini-dynamo');
+      const init = spawnSync(command, ['init', name, ...args], { cwd: folder, encoding: 'utf8' });
+      assert.equal(init.status, 0, `init works in the image: ${init.stderr}`);
+    }
+
     const data = path.join(folder, 'data');
     const [port = 0] = await findFreePorts(1);
     const here = (words: readonly string[]): string[] =>

@@ -17,13 +17,10 @@ import {
   replaceCa,
 } from '../init/cluster-folder.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
+import { planRelease, readRelease } from '../init/kubernetes-release.ts';
+import { addPods, createRelease, updateSecrets } from '../init/kubernetes-steps.ts';
 import { proxyUrl } from '../init/proxy-config.ts';
-import {
-  installProxyScript,
-  newProxyConfigFile,
-  proxyConfigFile,
-  updateProxyFiles,
-} from '../init/proxy-files.ts';
+import { installProxyScript, proxyConfigFile, updateProxyFiles } from '../init/proxy-files.ts';
 import { withExamples } from '../options/command-options.ts';
 import { parseList } from '../options/prefix-list.ts';
 import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
@@ -34,6 +31,8 @@ interface InitOptions {
   readonly renew?: boolean;
   readonly newCa?: boolean;
   readonly proxy?: boolean;
+  readonly kubernetes?: string;
+  readonly appNamespace?: readonly string[];
   readonly name?: string;
   readonly san: readonly string[];
   readonly redisUnordered?: readonly unknown[];
@@ -76,6 +75,17 @@ export const initCommand = withExamples(
         'write or update the files of the proxy that gives applications one URL',
       ).conflicts(['add', 'renew', 'newCa', 'name', 'san', 'redisUnordered', 'appFlush', 'appMonitor']),
     )
+    .addOption(
+      new Option(
+        '--kubernetes <namespace>',
+        'write Secrets and Helm values for this namespace; the machines are pods (default: three)',
+      ).conflicts(['add', 'renew', 'newCa', 'proxy']),
+    )
+    .option(
+      '--app-namespace <namespace>',
+      "with --kubernetes, where the application's Secret goes; can be repeated",
+      (text: string, previous: readonly string[] = []) => [...previous, ...text.trim().split(/[\s,]+/)],
+    )
     .option(
       '--san <host>',
       'an additional host name for the certificates, such as a load balancer; can be repeated',
@@ -106,6 +116,7 @@ export const initCommand = withExamples(
     .action(init),
   [
     ['init shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3', 'a new cluster'],
+    ['init shop --kubernetes default', 'a new cluster in Kubernetes'],
     ['init shop --add store-4=10.0.0.4', 'add a machine'],
     ['init shop --renew', 'renew the certificates for a year'],
   ],
@@ -121,41 +132,78 @@ function addUnorderedPrefixes(text: string, previous: readonly unknown[] = []): 
 
 async function init(folder: string, args: readonly string[], options: InitOptions): Promise<void> {
   const hosts = options.san.map(parseHost);
+  const { kubernetes: namespace, appNamespace: appNamespaces = [] } = options;
+  if (namespace !== undefined) {
+    const { release, pods } = planRelease(args, { namespace, appNamespaces });
+    const clusterName = chooseClusterName(folder, options);
+    return await createRelease(folder, release, { ...options, clusterName, machines: pods, hosts });
+  }
+  if (appNamespaces.length > 0)
+    throw new UsageFailure(
+      '--app-namespace needs --kubernetes. For an existing folder, see docs/operations/kubernetes.md#secrets',
+    );
+  const isExisting = options.add ?? options.renew ?? options.newCa ?? options.proxy ?? false;
+  const release = isExisting ? await readRelease(folder) : undefined;
   if (options.proxy === true) {
-    if (args.length > 0)
-      throw new UsageFailure(
-        '--proxy is for an existing folder, and takes no machines. A new cluster gets its proxy without it.',
-      );
-    if (!existsSync(join(folder, 'ca.crt')))
-      throw new UsageFailure(
-        `${folder} has no ca.crt: specify the folder that init created for this cluster.`,
-      );
-    return await updateProxy(folder);
+    checkProxyArguments(folder, args);
+    if (release === undefined) await updateProxy(folder);
+  } else if (options.newCa === true) {
+    await createNewCa(folder, args);
+  } else if (options.renew === true) {
+    const renewed = await renew(folder, { args, hosts });
+    if (release === undefined) {
+      printLine('Install them with these commands:\n');
+      for (const machine of renewed) printInstallCommands(folder, machine, []);
+    }
+  } else {
+    return await (release === undefined
+      ? writeMachines(folder, args, { ...options, hosts })
+      : addPods(folder, release, { args, hosts }));
   }
-  if (options.newCa === true) {
-    if (args.length > 0)
-      throw new UsageFailure('--new-ca applies to the whole cluster, and takes no machines.');
-    await replaceCa(folder);
-    printLine(
-      `${join(folder, 'ca.crt')} now has a new CA, followed by the former one unless that has expired.`,
+  if (release !== undefined) await updateSecrets(folder, release);
+}
+
+function checkProxyArguments(folder: string, args: readonly string[]): void {
+  if (args.length > 0)
+    throw new UsageFailure(
+      '--proxy is for an existing folder, and takes no machines. A new cluster gets its proxy without it.',
     );
-    printLine(
-      'Give this file to all machines, clients and proxies before you renew the certificates: docs/operations/runbooks.md#replace-the-ca',
+  if (!existsSync(join(folder, 'ca.crt')))
+    throw new UsageFailure(`${folder} has no ca.crt: specify the folder that init created for this cluster.`);
+}
+
+async function createNewCa(folder: string, args: readonly string[]): Promise<void> {
+  if (args.length > 0)
+    throw new UsageFailure('--new-ca applies to the whole cluster, and takes no machines.');
+  await replaceCa(folder);
+  printLine(
+    `${join(folder, 'ca.crt')} now has a new CA, followed by the former one unless that has expired.`,
+  );
+  printLine(
+    'Give this file to all machines, clients and proxies before you renew the certificates: docs/operations/runbooks.md#replace-the-ca',
+  );
+}
+
+async function renew(
+  folder: string,
+  { args, hosts }: Readonly<Record<'args' | 'hosts', readonly string[]>>,
+): Promise<readonly Machine[]> {
+  const { machines, expiresAtMs } = await renewCertificates(folder, args, hosts);
+  printLine(
+    `The new certificates are valid until ${new Date(expiresAtMs).toISOString().slice(0, 10)}. No restart is needed.`,
+  );
+  if (expiresAtMs < Date.now() + fullValidityMs)
+    printDiagnostic(
+      'The CA expires on that day. Replace it before: docs/operations/runbooks.md#replace-the-ca',
     );
-    return;
-  }
-  if (options.renew === true) {
-    const { machines: renewed, expiresAtMs } = await renewCertificates(folder, args, hosts);
-    printLine(
-      `The new certificates are valid until ${new Date(expiresAtMs).toISOString().slice(0, 10)}. Install them with these commands; no restart is needed:\n`,
-    );
-    for (const machine of renewed) printInstallCommands(folder, machine, []);
-    if (expiresAtMs < Date.now() + fullValidityMs)
-      printDiagnostic(
-        'The CA expires on that day. Replace it before: docs/operations/runbooks.md#replace-the-ca',
-      );
-    return;
-  }
+  return machines;
+}
+
+async function writeMachines(
+  folder: string,
+  args: readonly string[],
+  options: InitOptions & { readonly hosts: readonly string[] },
+): Promise<void> {
   if (folder.includes('=') || args.length === 0) {
     const example = `${formatCommandLine('init')} shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3`;
     throw new UsageFailure(`Specify a folder followed by the machines, for example: ${example}`);
@@ -169,8 +217,8 @@ async function init(folder: string, args: readonly string[], options: InitOption
     if (isIPv4(host) && !args.some((arg) => arg.includes(host)))
       printDiagnostic(`The address of ${name} is read as ${host}.`);
   }
-  if (options.add !== true) return await initCluster(folder, machines, { ...options, hosts });
-  await add(folder, machines, hosts);
+  if (options.add !== true) return await initCluster(folder, machines, options);
+  await add(folder, machines, options.hosts);
   printLine('');
   // The machine's folder is complete, and `--add` cannot be repeated.
   await updateProxy(folder).catch((error: unknown) =>
@@ -181,15 +229,20 @@ async function init(folder: string, args: readonly string[], options: InitOption
 }
 
 async function updateProxy(folder: string): Promise<void> {
-  if ((await updateProxyFiles(folder)) === 'conflict') {
-    printDiagnostic(
-      `${join(folder, proxyConfigFile)} has been edited, so it is kept, but it is out of date. ` +
-        `Repeat your edits in ${newProxyConfigFile}, and rename that file to ${proxyConfigFile}.`,
-    );
-  }
+  (await updateProxyFiles(folder)).forEach(printDiagnostic);
   printLine(`Redis applications connect to ${proxyUrl}, with the TOKEN in app.token.`);
   printLine('To install or update the proxy for that URL on their machines, which need HAProxy, run:\n');
   printLine(`  sh ${shellQuote(join(folder, installProxyScript))} APPLICATION-HOST...`);
+}
+
+function chooseClusterName(folder: string, { name }: { readonly name?: string | undefined }): string {
+  const clusterName = name ?? basename(resolve(folder));
+  if (!/^[A-Za-z0-9._-]{1,64}$/.test(clusterName)) {
+    throw new UsageFailure(
+      `${JSON.stringify(clusterName)} is not a valid cluster name: give --name with 1 to 64 letters, digits, ".", "_" or "-".`,
+    );
+  }
+  return clusterName;
 }
 
 async function initCluster(
@@ -203,12 +256,7 @@ async function initCluster(
     appMonitor = false,
   }: InitOptions & { readonly hosts: readonly string[] },
 ): Promise<void> {
-  const clusterName = name ?? basename(resolve(folder));
-  if (!/^[A-Za-z0-9._-]{1,64}$/.test(clusterName)) {
-    throw new UsageFailure(
-      `${JSON.stringify(clusterName)} is not a valid cluster name: give --name with 1 to 64 letters, digits, ".", "_" or "-".`,
-    );
-  }
+  const clusterName = chooseClusterName(folder, { name });
   await createCluster(folder, { clusterName, machines, hosts, redisUnordered, appFlush, appMonitor });
   printLine(
     `${folder} now contains a folder for each machine of the cluster ${clusterName}, and these secrets:\n`,

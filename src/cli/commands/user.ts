@@ -23,6 +23,7 @@ import { resolvePermissions } from '../../config/users-schema.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { promptSecret } from '../../program/secret-input.ts';
+import { updateUserSecrets } from '../init/kubernetes-files.ts';
 import { updateMachineUsers } from '../init/machine-users.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { formatTable, printDiagnostic, printLine } from '../../program/terminal.ts';
@@ -125,8 +126,9 @@ async function addUser(rawName: string, options: AddOptions): Promise<void> {
     return new Map(current.users).set(name, user);
   });
   if (token !== undefined) printLine(token);
+  const podSteps = (await updateUserSecrets(usersFile.path, { name, token }))?.join('\n');
   printDiagnostic(
-    `${name} was saved to ${usersFile.path}. Copy the file to the other machines. Nodes reload it within seconds.`,
+    `${name} was saved to ${usersFile.path}. ${podSteps ?? 'Copy the file to the other machines. Nodes reload it within seconds.'}`,
   );
   const notes = await updateMachineUsers(usersFile.path, (copy) => new Map(copy.users).set(name, user));
   notes.forEach(printDiagnostic);
@@ -193,8 +195,9 @@ async function removeUser(rawName: string, { from: nodesFile }: { readonly from:
         `If that is intended, delete "users" from ${nodesFile} and restart the nodes.`,
     );
   });
+  const podSteps = (await updateUserSecrets(path, { name }))?.join('\n');
   printDiagnostic(
-    `${name} was removed. Copy the changed file to the other machines. Nodes reload it within seconds.`,
+    `${name} was removed. ${podSteps ?? 'Copy the changed file to the other machines. Nodes reload it within seconds.'}`,
   );
   (await updateMachineUsers(path, withoutUser)).forEach(printDiagnostic);
 }

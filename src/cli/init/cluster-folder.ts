@@ -6,6 +6,7 @@
  *   admin.env, app.token, monitor.token
  *   install-all.sh                   installs the first machines over ssh
  *   proxy.cfg, install-proxy.sh, …   for the machines of applications (`proxy-files.ts`)
+ *   secrets.yaml, values.yaml, …     for Kubernetes, instead of the scripts (`kubernetes-files.ts`)
  *   <machine>/                       everything that this machine needs, with install.sh
  *   retired.<time>/                  certificates and keys from before a renewal, or before a new CA
  */
@@ -62,6 +63,7 @@ export async function createCluster(
     redisUnordered = [],
     appFlush = false,
     appMonitor = false,
+    isForPods = false,
   }: {
     readonly clusterName: string;
     readonly machines: readonly Machine[];
@@ -71,6 +73,8 @@ export async function createCluster(
     /** Whether the user `app` may flush. This also turns on `redisFlush`. */
     readonly appFlush?: boolean;
     readonly appMonitor?: boolean;
+    /** Whether the machines are pods, which need no scripts or units. */
+    readonly isForPods?: boolean;
   },
 ): Promise<void> {
   const nodesText = formatNodesFile(clusterName, machines, { redisUnordered, redisFlush: appFlush });
@@ -102,12 +106,17 @@ export async function createCluster(
     'app.token': `${app}\n`,
     'monitor.token': `${monitor}\n`,
     // Names and hosts need no quoting (`machines.ts`).
-    [installAllScript]:
-      (await readText(deployFolder, installAllScript)) +
-      machines.map(({ name, address }) => `install_machine ${name} ${address.host}\n`).join(''),
+    ...(!isForPods && {
+      [installAllScript]:
+        (await readText(deployFolder, installAllScript)) +
+        machines.map(({ name, address }) => `install_machine ${name} ${address.host}\n`).join(''),
+    }),
   };
   for (const machine of machines)
-    Object.assign(files, await buildMachineFiles(machine, { shared, ca, hosts, allMachines: machines }));
+    Object.assign(
+      files,
+      await buildMachineFiles(machine, { shared, ca, hosts, allMachines: machines, isForPods }),
+    );
   await writeNewFiles(folder, files);
 }
 
@@ -116,6 +125,7 @@ export async function addMachines(
   folder: string,
   machines: readonly Machine[],
   hosts: readonly string[],
+  { isForPods = false } = {},
 ): Promise<void> {
   const ca = await readCa(folder);
   const nodesPath = join(folder, 'nodes.json');
@@ -146,6 +156,7 @@ export async function addMachines(
       hosts: [...sharedAltNames, ...hosts],
       joinAddress,
       allMachines,
+      isForPods,
     };
     Object.assign(files, await buildMachineFiles(machine, options));
   }
@@ -236,9 +247,13 @@ async function buildMachineFiles(
     readonly joinAddress?: Address;
     /** All machines of the cluster, this one included. */
     readonly allMachines: readonly Machine[];
+    readonly isForPods: boolean;
   },
 ): Promise<Files> {
   const { shared, ca, hosts, joinAddress, allMachines } = options;
+  const certificate = certFiles(name, await issueCertificate(ca, name, [name, address.host, ...hosts]));
+  // The nodes file records the pod's address.
+  if (options.isForPods) return { ...certificate, [`${name}/nodes.json`]: shared['nodes.json'] };
   const isHostName = isIP(address.host) === 0;
   const sentinelAddress = formatAddress({
     host: address.host,
@@ -271,7 +286,7 @@ async function buildMachineFiles(
   };
   return {
     ...Object.fromEntries(Object.entries(machineFiles).map(([file, text]) => [`${name}/${file}`, text])),
-    ...certFiles(name, await issueCertificate(ca, name, [name, address.host, ...hosts])),
+    ...certificate,
   };
 }
 

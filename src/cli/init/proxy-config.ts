@@ -23,7 +23,7 @@ export const proxyUrl = `redis://app:TOKEN@${proxyAddress}`;
 const checksumPrefix = '# init updates this file only while it has this checksum: ';
 
 /** Formats the configuration for HAProxy 2.4 or newer. It expects `ca.crt` in its own folder. */
-export function formatProxyConfig(machines: readonly Machine[]): string {
+export function formatProxyConfig(machines: readonly Machine[], { isSidecar = false } = {}): string {
   // The nodes choose the first healthy id as the next master, so with this order the proxy's own choice is the same.
   const sorted = machines.toSorted((left, right) => (left.name < right.name ? -1 : 1));
   const servers = sorted.map(formatServer).join('');
@@ -31,7 +31,7 @@ export function formatProxyConfig(machines: readonly Machine[]): string {
     ({ name }) => `  use-server ${name} if { srv_is_up(mini-dynamo-master/${name}) }\n`,
   );
   return withChecksum(`# One URL for the applications on this machine: ${proxyUrl}
-# Install it with install-proxy.sh. See docs/operations/one-url.md.
+# To install it, see docs/operations/${isSidecar ? 'kubernetes' : 'one-url'}.md.
 global
   # ca.crt is beside this file.
   default-path config
@@ -64,7 +64,7 @@ listen mini-dynamo
   option redispatch 1
   option httpchk GET /ready?keys=most
   default-server fall 2 rise 2 on-marked-down shutdown-sessions
-${masterRules.join('')}${servers}${formatBackups(sorted.filter(hasHostName))}
+${masterRules.join('')}${servers}${isSidecar ? '' : formatBackups(sorted.filter(hasHostName))}
 # Carries no traffic. "DOWN" here only means "not the master", whose run id is the SHA-1 of its name.
 backend mini-dynamo-master
   option tcp-check

@@ -63,7 +63,7 @@ test('no edit is overwritten, and the printed steps end the conflict', { skip },
   assert.match(init('--add', 'c=10.0.0.3'), /has been edited, so it is kept/);
   assert.deepEqual([listServers(), listServers('proxy.cfg.new')], ['a,b', 'a,b,c']);
   appendFileSync(at('proxy.cfg.new'), '# mine\n');
-  assert.throws(() => init('--proxy'), /proxy\.cfg\.new has been edited/);
+  assert.match(init('--proxy'), /proxy\.cfg\.new has been edited/);
   renameSync(at('proxy.cfg.new'), at('proxy.cfg'));
   assert.doesNotMatch(init('--proxy'), /edited/);
   for (const file of ['proxy.cfg', 'install-proxy.sh'])
