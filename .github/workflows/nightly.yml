@@ -62,6 +62,26 @@ jobs:
         if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
         run: SEEDS=50 MINI_DYNAMO_TESTS=all npx node --test test/simulation/joint-rollbacks.test.ts
 
+  # The runner has Docker, kind and kubectl.
+  kubernetes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - name: A cluster of five machines, with the images of this commit and of the last release
+        run: |
+          sudo sysctl fs.inotify.max_user_instances=1024
+          kind create cluster --name chart --config test/deploy/kubernetes/kind.yaml --wait 5m
+          docker build --tag mini-dynamo:current .
+          release=$(npx node --print "require('./test/support/releases/release-list.ts').releases.at(-1).commit")
+          git archive "$release" | docker build --tag mini-dynamo:previous -
+          kind load docker-image --name chart mini-dynamo:current mini-dynamo:previous
+      - name: The commands of the Kubernetes page
+        run: npx node test/deploy/kubernetes/main.ts --context kind-chart --image mini-dynamo:current --previous-image mini-dynamo:previous
+
   deployment:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -71,10 +91,6 @@ jobs:
           # The former releases come from the history.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - name: The chart at a real API server
-        run: |
-          sudo env "PATH=$PATH" node scripts/test/install-test-tools.mjs --nightly
-          npx node test/deploy/api-server-check.ts
       - name: The runbooks, which only root can run with a service user
         run: |
           sudo git config --global --add safe.directory "$PWD"

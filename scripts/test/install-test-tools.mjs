@@ -89,7 +89,6 @@ const condaPrograms = {
     restic: 'restic',
     rclone: 'rclone',
   }),
-  ...(isForNightly && { 'kube-apiserver': 'kubernetes-server' }),
   ...(isForApplications && { gitea: 'gitea=1.25', 'oauth2-proxy': 'oauth2-proxy=7.15' }),
 };
 const pinnedRedis = 'redis-server=7.4.7';

@@ -51,7 +51,6 @@ const podSchema = z.object({
     }),
   ),
 });
-export type Pod = z.infer<typeof podSchema>;
 
 const template = z.object({ template: z.object({ metadata: z.unknown(), spec: podSchema }) });
 const schemas = {

@@ -24,17 +24,11 @@ const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-runbooks-'));
 let packageName: string | undefined;
 after(() => rmSync(folder, { recursive: true }));
 
-// Both mostly wait.
-describe('the manual', { skip, concurrency: true }, () => {
-  test('go live, add, replace and reinstall a machine, restore, rotate certificates, replace the CA, add a user, rotate a password, upgrade', (context) =>
-    runRunbooks(context, 'machines'));
-
-  test(
-    'the rendered chart installs, grows to five pods, makes a backup, restores it, and shrinks to three',
-    { skip: skip || withoutProgram('helm') },
-    (context) => runRunbooks(context, 'pods'),
-  );
-});
+test(
+  'go live, add, replace and reinstall a machine, restore, rotate certificates, replace the CA, add a user, rotate a password, upgrade',
+  { skip },
+  (context) => runRunbooks(context, 'machines'),
+);
 
 test(
   'the migration guide moves a shop under traffic, which survives a killed master and a lost quorum with one URL and with Sentinel, and moves it back',

@@ -1,7 +1,7 @@
 /**
  * Runs the commands in the operations manual verbatim, in an isolated network namespace. Requires root.
  *
- *   node test/e2e/runbooks.ts machines|pods|migration|applications PACKAGE.tgz
+ *   node test/e2e/runbooks.ts machines|migration|applications PACKAGE.tgz
  *   node test/e2e/runbooks.ts upgrade PACKAGE.tgz EARLIER-PACKAGE.tgz
  */
 
@@ -14,7 +14,6 @@ exitWithParent();
 process.umask(0o022);
 const [where, present = '', former = ''] = process.argv.slice(2);
 const { machines, stages } =
-  (where === 'pods' && new (await import('./runbooks/in-pods.ts')).PodRunbook(present)) ||
   (where === 'migration' && new (await import('./runbooks/from-redis.ts')).MigrationRunbook(present)) ||
   (where === 'applications' && new (await import('./runbooks/by-url.ts')).ApplicationsRunbook(present)) ||
   (where === 'upgrade' &&
