@@ -140,6 +140,14 @@ export const redisMutations: readonly Mutation[] = [
     tests: ['test/simulation/watched-keys.test.ts'],
   },
   {
+    name: 'watch-repeated-delete',
+    guarantee: 'deletes of a missing watched key do not abort EXEC',
+    file: 'src/core/record/history.ts',
+    find: 'if (history?.valueWritten !== undefined) return undefined;',
+    replace: '',
+    tests: ['src/replica/consensus/key-state.test.ts'],
+  },
+  {
     name: 'watch-seen-by-worker',
     guarantee: 'no other worker sees a watched key on behalf of a client',
     file: 'src/frontends/redis/workers/update-router.ts',

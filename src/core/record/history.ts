@@ -207,16 +207,25 @@ export function valueTime(stored: VersionWithHistory): HlcTime {
 }
 
 /**
+ * Marks the history of a tombstone that replaces no value, by stating the default of `valueWritten`. Rewrites preserve the mark, and only
+ * `lastValueTime` notices it. An adopted delete stays unmarked, because the mere presence of the field matters beside `takeover`.
+ */
+export function markRepeatedDelete(history: History, dot: Dot): History {
+  return history.takeover === undefined ? { ...history, valueWritten: history.written ?? dot } : history;
+}
+
+/**
  * The timestamp of the key's last value, even if that has expired or was deleted; undefined if the version shows none.
  *
- * For a tombstone, this is the version that the delete replaced. It is an upper bound, since a history does not tell a value from another
- * tombstone. A plain delete has no history.
+ * For a tombstone, this is the version that the delete replaced. A plain delete has no history, and a repeated delete hides the value.
+ * The result is an upper bound, since replayed hints and earlier releases do not mark repeated deletes.
  */
 export function lastValueTime(
   stored: VersionWithHistory & { readonly tombstone: boolean },
 ): HlcTime | undefined {
   if (!stored.tombstone) return lastWriteTime(stored);
   const { history } = stored;
+  if (history?.valueWritten !== undefined) return undefined;
   return splitAncestors(history).chain[history?.isRewrite === true ? 1 : 0];
 }
 

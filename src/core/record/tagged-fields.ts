@@ -26,7 +26,7 @@ export interface TaggedFields {
    * round rewrites an unchanged value; see `lastWriteTime`.
    */
   readonly written?: HlcTime | undefined;
-  /** The time at which a client last wrote the value itself. Set if only the expiry has been updated since then. */
+  /** The time at which a client last wrote the value itself. Set if only the expiry has been updated since then, and by `markRepeatedDelete`. */
   readonly valueWritten?: HlcTime | undefined;
   /**
    * The ballot of the last multi-key transaction that the value depends on. After a forced failover, a region may have received only part

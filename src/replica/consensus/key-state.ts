@@ -21,6 +21,7 @@ import {
   extendedAncestorsMax,
   lastValueTime,
   lastWriteTime,
+  markRepeatedDelete,
   type History,
   type Proposal,
 } from '../../core/record/history.ts';
@@ -126,6 +127,8 @@ export class KeyState {
   /** Whether the base expired so long ago that a rewrite stores a tombstone in its place. */
   readonly #isPastExpiryHorizon: boolean;
   #isChanged = false;
+  /** Whether the base or any update has given the key a value. */
+  #hasHadValue: boolean;
   /** The value's original write time, if the last update was an import. */
   #originalWriteTime: HlcTime | undefined;
   /** The time at which the value was written, if the last update changed only its expiry (W5). */
@@ -141,6 +144,7 @@ export class KeyState {
     this.#base = isUnreadable ? undefined : newest;
     this.#isUnreadable = isUnreadable;
     this.#current = isUnreadable ? new UnreadableValue() : toCurrentValue(newest, nowMs, pages);
+    this.#hasHadValue = this.#current !== undefined;
     this.#dot = this.#base?.version.dot;
     this.#isPastExpiryHorizon = newest !== undefined && (newest.isStub || isExpiredBy(newest, horizonMs));
   }
@@ -202,6 +206,7 @@ export class KeyState {
       this.#current = this.#lastPut = undefined;
       return;
     }
+    this.#hasHadValue = true;
     const { contentType = '', expiresAtMs = 0 } = mutation;
     const value = mutation.kind === 'put' ? mutation.value : noBytes;
     const trees = mutation.kind === 'put' ? undefined : mutation.trees;
@@ -225,14 +230,22 @@ export class KeyState {
     const ancestorCountMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
     const allowsLongHistory = content.isTree !== true && placement.level >= featureLevels.longHistories;
     const historyLimit = allowsLongHistory ? { dot, isContended: this.isContended } : ancestorCountMax;
-    const history =
-      placement.level >= featureLevels.recordFields
-        ? (this.#copyHistory(historyLimit, transaction) ?? this.#buildHistory(historyLimit, transaction))
-        : encodeLegacyFields(this.#buildHistory(historyLimit, transaction), ancestorCountMax);
+    let history: History;
+    if (placement.level < featureLevels.recordFields)
+      history = encodeLegacyFields(this.#buildHistory(historyLimit, transaction), ancestorCountMax);
+    else if (this.#isRepeatedDelete)
+      history = markRepeatedDelete(this.#buildHistory(historyLimit, transaction), dot);
+    else
+      history = this.#copyHistory(historyLimit, transaction) ?? this.#buildHistory(historyLimit, transaction);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyView(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     const record = encodeRecord(fields, format.checksum, key.token);
     return { record, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
+  }
+
+  /** Whether the updates only delete a key that was deleted or expired already. */
+  get #isRepeatedDelete(): boolean {
+    return this.#isChanged && !this.#hasHadValue && this.#base !== undefined;
   }
 
   /** The shortcut for an update that sets no tagged field. */

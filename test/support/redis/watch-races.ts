@@ -49,15 +49,24 @@ export const unseenSteps: readonly string[] = [
   'INCR @ | UNLINK @',
   'SET @ 1 | RENAME @ @2',
   'SET @ 1 | DEL @ | COPY @ @2',
+  'DEL @ | DEL @ | SET @ 1 | DEL @',
   'SET @ 1 | DEL @ | >WATCH @ | SET @ 2 | DEL @',
 ];
 
-/** The key stays missing. A delete after another Paxos round is left out: its tombstone looks like that of a value (`lastValueTime`). */
+/** The key stays missing. */
 export const harmlessSteps: readonly string[] = [
   '>GET @ | >HGETALL @ | >LPOP @ | >KEYS @*',
   'SET @2 1 | >MGET @ @2 | >KEYS @* | DEL @2',
   'DEL @',
   '>DEL @',
+  'DEL @ | DEL @',
+  '>DEL @ | >DEL @ | >DEL @',
+  'UNLINK @ | DEL @ | UNLINK @',
+  'SET @ 1 XX | DEL @',
+  'DEL @ | DEL @ | COPY @ @2 | COPY @ @2',
+  'SUNIONSTORE @ @2 | SUNIONSTORE @ @2',
+  'MULTI | DEL @ | SET @2 1 | EXEC | MULTI | DEL @ | SET @2 2 | EXEC',
+  'SET @ 1 | DEL @ | >WATCH @ | DEL @ | DEL @',
   'UNLINK @ | UNLINK @',
   'SET @ 1 XX | EXPIRE @ 10 | HDEL @ f | LPOP @',
   'MULTI | GET @ | SET @2 1 | EXEC | MULTI | GET @ | SET @2 2 | EXEC',
