@@ -67,10 +67,17 @@ export async function runCommand(
   try {
     return await sendCommand(session, args, options, node, reads);
   } catch (error) {
-    // The setting `redisTransactions` may forbid a transaction on the keys of a command that is allowed on its own.
-    if (reads.length === 0 || !(error instanceof StoreError) || error.code !== 'CROSSSLOT') throw error;
+    if (reads.length === 0 || !isRefusedAsTransaction(error)) throw error;
     return await sendCommand(session, args, options, node, []);
   }
+}
+
+/** The setting `redisTransactions`, or the limit on keys, may forbid a transaction with a command that is allowed on its own. */
+function isRefusedAsTransaction(error: unknown): boolean {
+  return (
+    error instanceof StoreError &&
+    (error.code === 'CROSSSLOT' || /at most \d+ keys atomically/.test(error.message))
+  );
 }
 
 /** If there are `missingReads`, the command shares a transaction with an `EXISTS` of their keys. */

@@ -382,3 +382,9 @@ test('a transaction runs again if a command has read a declared key that came an
     assert.equal((await db.get('order'))?.value, '[]');
   }
 });
+
+test('a command on a declared, missing key may read more keys than a transaction can [slow]', async (t) => {
+  const { db } = await startClientHarness(t);
+  const keys = Array.from({ length: 10_000 }, (_, index) => `k${index}`);
+  assert.equal(await db.transact(['k0'], () => db.command('EXISTS', ...keys), { timeoutMs: 60_000 }), 0);
+});
