@@ -107,6 +107,8 @@ export class PaxosPhases {
     let firstRefusal: Refusal | undefined;
     const promiseTally = new AckTallies(replicaSet, this.quorums.prepare);
     const readableTally = new AckTallies(replicaSet, this.quorums.prepare);
+    // The key has fewer replicas than the quorum, as after a forced removal or while n is being raised.
+    if (!promiseTally.canBeMet()) return Promise.resolve(undefined);
     let newest: StoredRecord | undefined;
     let newestConsensus: StoredRecord | undefined;
     let newestIntent: StoredRecord | undefined;
