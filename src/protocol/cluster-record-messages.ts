@@ -9,7 +9,7 @@
  * Otherwise they would drop its new fields and vote for the rest, and one version could exist with two different contents.
  */
 
-import type { NodeId } from '../core/config.ts';
+import type { NodeId, QuorumSettings } from '../core/config.ts';
 import type { Ballot, Proposal, Voter } from '../core/ring/ballot.ts';
 import { firstLevel } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
@@ -43,6 +43,8 @@ export interface ClusterRecordReply extends Omit<Voter, 'id'> {
   readonly hears: readonly NodeId[];
   /** The sender's software version; earlier releases leave it out. */
   readonly program?: string | undefined;
+  /** The sender's N, R and W; releases before 0.10.0 leave them out. */
+  readonly quorum?: QuorumSettings | undefined;
   /** Whether the sender is configured for manual upgrades, in which only an operator raises the compatibility level. */
   readonly awaitsOperator?: boolean;
   /** The highest ballot that the sender has promised. */
@@ -95,7 +97,7 @@ function encodeRecordReply(header: MessageHeader, reply: ClusterRecordReply): Ui
 function decodeRecordReply(bytes: Uint8Array): ClusterRecordReply {
   const fields = readJsonObject(bodyReader(bytes));
   const { record, disk, isFirstDisk, isTaken, hears, program, awaitsOperator } = fields;
-  const { promised, ballot, accepted } = fields;
+  const { promised, ballot, accepted, quorum } = fields;
   if (typeof disk !== 'string') throw invalidFrame('a cluster record reply has no disk id');
   return {
     kind: 'record',
@@ -104,6 +106,7 @@ function decodeRecordReply(bytes: Uint8Array): ClusterRecordReply {
     isTaken: isTaken === true,
     hears: Array.isArray(hears) ? hears.filter((id: unknown) => typeof id === 'string').filter(isNodeId) : [],
     ...(typeof program === 'string' ? { program } : {}),
+    ...(quorum === undefined ? {} : { quorum: parseQuorum(quorum) }),
     ...(awaitsOperator === true ? { awaitsOperator } : {}),
     ...(record === undefined ? {} : { record: parseWithEnvelope(record) }),
     ...(promised === undefined ? {} : { promised: parseBallot(promised) }),
@@ -158,4 +161,10 @@ function parseBallot(value: unknown): Ballot {
 
 function isInteger(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value);
+}
+
+function parseQuorum(value: unknown): QuorumSettings {
+  const { n, r, w } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  if (typeof n === 'number' && typeof r === 'number' && typeof w === 'number') return { n, r, w };
+  throw invalidFrame('a cluster record reply has invalid quorums');
 }

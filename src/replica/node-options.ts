@@ -46,7 +46,7 @@ export interface NodeOptions {
   readonly onPeerLog: OnPeerLogLength;
   readonly members: Pick<
     MembershipOptions,
-    'file' | 'initialRecord' | 'ownAddresses' | 'diskIdOf' | 'adoptedClusterId' | 'onRemoved'
+    'file' | 'initialRecord' | 'ownAddresses' | 'diskIdOf' | 'adoptedClusterId' | 'onRemoved' | 'onFatal'
   > & {
     /** Called before this node switches to a new cluster record. */
     readonly onClusterRecord: (record: ClusterRecord) => void;

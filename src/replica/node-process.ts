@@ -31,6 +31,7 @@ import {
 import { ownedPartitions } from '../core/ring/owned-partitions.ts';
 import { computePlacement } from '../core/ring/placement.ts';
 import type { RegionNode } from '../core/ring/regions.ts';
+import { countReplicas, refuseLowN } from '../core/ring/replication-factor.ts';
 import { checkPartitioner } from '../storage/node-files/partitioner-marker.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { PeerAdmission, PeerInfo, PeerEndpoint, Transport } from '../ports/transport.ts';
@@ -92,7 +93,7 @@ export interface NodeEnvironment extends Pick<
     /** The other members. */
     readonly peers: readonly PeerEndpoint[];
   }) => IncarnationNetwork;
-  /** Called when the process must exit, because another process has the same node id or the next incarnation can't start. */
+  /** Called when the process must exit, because its node id is in use, its `n` is too low, or the next incarnation can't start. */
   readonly onFatal: (reason: string) => void;
   /** Called when the process must exit because the node has left the cluster or was removed. Defaults to `onFatal`. */
   readonly onRemoved?: (reason: string) => void;
@@ -296,6 +297,7 @@ export class NodeProcess {
       },
     );
     const record = clusterFile.state?.record ?? initialRecord;
+    refuseLowN(config.quorum, countReplicas(record), `the settings of ${config.id}`);
     clusterIdentity.applyRecord(record);
     lineage.applyRecord(record);
     await this.#saveAuthoritativePartitions(record);
@@ -325,6 +327,7 @@ export class NodeProcess {
         initialRecord,
         ownAddresses: this.#environment.ownAddresses,
         onRemoved: (reason) => void this.#leave(reason),
+        onFatal,
         diskIdOf: (peer) => knownPeers.get(peer)?.log.generation,
         adoptedClusterId: () => clusterIdentity.id,
         onClusterRecord: (next) => {

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isNodeId } from '../../core/config.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { countCopies, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { isRaisingN } from '../../core/ring/replication-factor.ts';
 import { HostResolver } from '../../platform/network/host-resolver.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { silentObserver } from '../../ports/observer.ts';
@@ -148,7 +149,8 @@ function adviseOnAddresses({ isSingleNode, nodeId, nodes }: BackupPlan, contacte
 
 /** The nodes of one attempt. */
 interface BackupPlan {
-  readonly cluster: RouteReply<'GET /debug/cluster'>;
+  /** The number of members that hold each acknowledged write. */
+  readonly writeQuorum: number;
   /** The node that was contacted, whichever of its workers replied. */
   readonly nodeId: string;
   readonly isSingleNode: boolean;
@@ -169,9 +171,11 @@ async function planBackup(
   const seed = { name: options.node ?? formatAddress(address), address };
   const cluster = await callRoute(seed, 'GET /debug/cluster');
   const isSingleNode = options.node !== undefined && options.all !== true;
-  const seedOnly = { cluster, nodeId: cluster.id, isSingleNode, nodes: [seed], canSpare: () => false };
-  if (cluster.members.length === 1) return seedOnly;
-  const record = await fetchRecord(seed);
+  const record = cluster.members.length === 1 ? undefined : await fetchRecord(seed);
+  // Until a raise of n is complete, the data has only the copies of the former W, which is unknown.
+  const writeQuorum = record !== undefined && isRaisingN(record, cluster.quorum) ? 1 : cluster.quorum.w;
+  const seedOnly = { writeQuorum, nodeId: cluster.id, isSingleNode, nodes: [seed], canSpare: () => false };
+  if (record === undefined) return seedOnly;
   const seedMember = record.members.find(({ id }) => id === cluster.id);
   const nodeId = seedMember?.node ?? cluster.id;
   if (isSingleNode) {
@@ -193,11 +197,10 @@ async function planBackup(
   const members = await locateMembers(seed, cluster, { ...options, record, resolver });
   const downIds = members.filter(({ isDown }) => isDown).map(({ id }) => id);
   const canSpare = (ids: readonly string[]): boolean =>
-    countCopies(record, [...new Set([...downIds, ...ids])].filter(isNodeId), cluster.quorum.n) <
-    cluster.quorum.w;
+    countCopies(record, [...new Set([...downIds, ...ids])].filter(isNodeId), cluster.quorum.n) < writeQuorum;
   if (!canSpare([])) {
     throw new TooFewCopies(
-      `${downIds.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
+      `${downIds.join(' and ')} ${downIds.length === 1 ? 'is' : 'are'} down, and may hold the only copies of acknowledged writes. Start ${downIds.length === 1 ? 'it' : 'them'} before taking a backup.`,
     );
   }
   if (!canSpare(skippedIds)) {
@@ -207,7 +210,7 @@ async function planBackup(
   }
   if (downIds.length > 0) printDiagnostic(`Skipping nodes that are down: ${downIds.join(', ')}.`);
   const nodes = members.filter(({ id, isDown }) => !isDown && !skippedIds.includes(id)).map(requireAddress);
-  return { cluster, nodeId, isSingleNode, nodes, canSpare };
+  return { writeQuorum, nodeId, isSingleNode, nodes, canSpare };
 }
 
 interface LocatedMember {
@@ -233,7 +236,7 @@ interface BackupReport {
 
 async function tryBackup(
   folder: string,
-  { cluster, isSingleNode, nodes }: BackupPlan,
+  { writeQuorum, isSingleNode, nodes }: BackupPlan,
   options: JsonOptions & { readonly waitUntilMs: number },
 ): Promise<BackupReport> {
   const {
@@ -244,7 +247,7 @@ async function tryBackup(
   } = await takeBackup({
     folder,
     nodes,
-    writeQuorum: cluster.quorum.w,
+    writeQuorum,
     mustBeComplete: !isSingleNode,
     waitUntilMs: options.waitUntilMs,
     onWait: (reason) => printDiagnostic(`${reason} Waiting for up to ${waitMinutesMax} minutes.`),

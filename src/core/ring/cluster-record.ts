@@ -92,7 +92,7 @@ export type ClusterRecordHeader = Pick<ClusterRecord, 'version' | 'id' | 'level'
  * How far a forced recovery advances the version. This is more than the number of versions that the lost members could create while they
  * are unreachable.
  */
-const recoveryVersionJump = 1_024;
+export const recoveryVersionJump = 1_024;
 
 /** Maximum length of `Regions.formerNodes`: several times the maximum cluster size. */
 const formerNodesMax = 1_024;

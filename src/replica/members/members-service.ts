@@ -24,6 +24,13 @@ import {
 } from '../../core/ring/cluster-record.ts';
 import { findActiveActiveOverlap } from '../../core/ring/home-transfer.ts';
 import { withStartTimes, type SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
+import {
+  checkMemberQuorums,
+  countReplicas,
+  isRaisingN,
+  mayDifferInN,
+  type QuorumReports,
+} from '../../core/ring/replication-factor.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { MembersApi, MemberStatus, RemovedMember } from '../node-api.ts';
 import type { HintGuard } from '../regions/failover-hints.ts';
@@ -146,8 +153,10 @@ export class MembersService implements MembersApi {
 
   async apply(options: { readonly version: number; readonly acceptLoss: boolean }): Promise<ClusterRecord> {
     const { membership, config, isUp } = this.#options;
+    const reports = await this.#fetchQuorums();
     return await membership.change((record) => {
       const next = applyPlan(record, config, options);
+      checkMemberQuorums({ record, next }, config, reports);
       const plan = planRebalance(record, config);
       if (!hasVoterMajority(plan, isUp)) {
         const voters = listVoters(plan);
@@ -174,6 +183,11 @@ export class MembersService implements MembersApi {
           'can hand over their data. Start the missing nodes, or accept the loss',
       );
     });
+  }
+
+  async #fetchQuorums(): Promise<QuorumReports> {
+    const { membership, config } = this.#options;
+    return mayDifferInN(this.record, config.quorum) ? await membership.queryPeers() : new Map();
   }
 
   async cancel(): Promise<ClusterRecord> {
@@ -238,7 +252,12 @@ export class MembersService implements MembersApi {
     if (aliveIds.length > 0)
       throw badRequest(`can't declare nodes lost while they are still reachable: ${aliveIds.join(', ')}`);
     if (lostIds.includes(config.id)) throw badRequest(`${config.id} can't declare itself lost`);
-    return await membership.forceRecord(removeLostMembers(this.record, lostIds, config.quorum.n));
+    const { record } = this;
+    // A raise of n is left to the next plan, which checks the members and copies the data first.
+    const replicaCount = isRaisingN(record, config.quorum)
+      ? countReplicas({ owners: record.owners })
+      : config.quorum.n;
+    return await membership.forceRecord(removeLostMembers(record, lostIds, replicaCount));
   }
 }
 

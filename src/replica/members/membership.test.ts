@@ -99,6 +99,7 @@ class Cluster {
         return Promise.resolve();
       },
       onRemoved: (reason) => this.gone.push(reason),
+      onFatal: (reason) => assert.fail(reason),
     });
     this.members.set(id, membership);
     return membership;

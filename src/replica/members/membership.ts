@@ -39,6 +39,7 @@ import {
   type ClusterRecord,
 } from '../../core/ring/cluster-record.ts';
 import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import { countReplicas, describeLowN } from '../../core/ring/replication-factor.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
@@ -91,6 +92,8 @@ export interface MembershipOptions {
   readonly resetFloors?: () => Promise<void>;
   /** Called when this node has left the cluster, or was removed. */
   readonly onRemoved: (reason: string) => void;
+  /** Called when this node must exit, but remains a member. */
+  readonly onFatal: (reason: string) => void;
 }
 
 /** Staggers automatic changes: before proposing one, each live member waits this many heartbeats longer than the previous live member. */
@@ -170,7 +173,7 @@ export class Membership {
     } as const;
     switch (request.step) {
       case 'ask':
-        return { ...reply, record: this.#record };
+        return { ...reply, record: this.#record, quorum: config.quorum };
       case 'tell':
         void this.#learn(request.record);
         return { ...reply, isTaken: true };
@@ -387,6 +390,7 @@ export class Membership {
         observer.count('members.came-back');
         observer.log('warn', 'members.removed', message);
       }
+      if (this.#exitIfNIsLow(record)) return;
       const placement = toPlacement(record, config.quorum.n);
       // A new or restored region must fetch all its data. Only the floors of a restored one are valid for that data.
       const needsFullSync = record.regions?.beganEmpty === true && this.#record.regions?.beganEmpty !== true;
@@ -428,6 +432,16 @@ export class Membership {
       const message = `switched to version ${version} of the cluster record, at compatibility level ${level}; members: ${members}`;
       observer.log('info', 'members.changed', message, { version, level, ...(id && { clusterId: id }) });
     }
+  }
+
+  /** Returns true if this node exits. An owner that stays on the former record is harmless, since the new owners must fetch from it. */
+  #exitIfNIsLow(record: ClusterRecord): boolean {
+    const { config, onFatal } = this.#options;
+    const problem = describeLowN(config.quorum, countReplicas(record), `the settings of ${config.id}`);
+    if (problem === undefined) return false;
+    this.#stopController.abort();
+    onFatal(problem);
+    return true;
   }
 
   /** Retries `save` until it succeeds. Requests are blocked until the record is on disk. */

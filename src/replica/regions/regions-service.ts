@@ -35,6 +35,7 @@ import {
   type PrefixHome,
 } from '../../core/ring/regions.ts';
 import type { StoredData } from '../../core/ring/region-link.ts';
+import { isRaisingN } from '../../core/ring/replication-factor.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { ScanCursor } from '../../storage/store.ts';
 import type { Membership } from '../members/membership.ts';
@@ -138,6 +139,8 @@ export class RegionsService implements RegionsApi {
     const problem = findLinkProblem(this.offer(), remoteRegion);
     if (problem !== undefined)
       throw badRequest(`${localName} and ${name} can't be connected as regions: ${problem}`);
+    if (isRaisingN(membership.record, this.#options.config.quorum))
+      throw badRequest(`n was raised in ${localName}: first apply the plan that adds the copies`);
     this.#assertMembersInSync();
     if (isEmpty && !acceptLoss) await this.#assertEmpty(localName);
     const {

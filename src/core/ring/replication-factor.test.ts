@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { defaultQuorum, type NodeId } from '../config.ts';
+import {
+  addMembers,
+  applyPlan,
+  createInitialRecord,
+  removeLostMembers,
+  stageChanges,
+  type ClusterMember,
+  type ClusterRecord,
+} from './cluster-record.ts';
+import { checkMemberQuorums, isRaisingN, refuseHighN } from './replication-factor.ts';
+
+const id = (number: number): NodeId => `n${number}` as NodeId;
+const member = (number: number): ClusterMember => ({
+  id: id(number),
+  weight: 1,
+  zone: '',
+  address: '',
+  clients: '',
+  disk: '',
+});
+const config = { id: id(1), quorum: defaultQuorum, quorumMode: 'sloppy' } as const;
+const regions = { here: 'eu', home: 'eu', others: [] };
+
+function found(memberCount: number, replicas = memberCount): ClusterRecord {
+  return createInitialRecord([1, 2, 3].slice(0, memberCount).map(member), { partitions: 8, replicas });
+}
+
+function startPlan(record: ClusterRecord): ClusterRecord {
+  return applyPlan(record, config, { version: record.version, acceptLoss: false });
+}
+
+/** Lets n4 and n5 join, and checks the next plan. n5 runs a release that reports no quorums. */
+function growWithEarlierRelease(base: ClusterRecord): void {
+  const record = addMembers(base, [4, 5].map(member));
+  const reports = new Map(
+    record.members.map((peer) => [peer.id, peer.id === 'n5' ? {} : { quorum: defaultQuorum }]),
+  );
+  checkMemberQuorums({ record, next: startPlan(record) }, config, reports);
+}
+
+test('n does not rise while a member runs an earlier release, whether or not the keys were spread before', () => {
+  const withReplacedFounder = { ...found(1), founding: 7 };
+  for (const record of [found(1), found(2), found(3, 1), found(3, 2), withReplacedFounder])
+    assert.throws(() => growWithEarlierRelease(record), /but n5 runs a release before 0\.10\.0\./);
+});
+
+test('a cluster that has shrunk grows back even with an earlier release', () => {
+  const afterRemoval = startPlan(stageChanges(found(3), new Map([[id(3), { go: 'remove' }]]), defaultQuorum));
+  for (const record of [afterRemoval, removeLostMembers(found(3), [id(2), id(3)], 3)]) {
+    assert.equal(isRaisingN(record, defaultQuorum), false);
+    assert.doesNotThrow(() => growWithEarlierRelease(record));
+  }
+});
+
+test('n rises only to three, and only without regions', () => {
+  refuseHighN(defaultQuorum, found(3, 1), 'nodes.json');
+  assert.throws(
+    () => refuseHighN({ n: 4, r: 3, w: 3 }, found(3, 1), 'nodes.json'),
+    /keeps 1 copy .* only rise to 3/,
+  );
+  assert.throws(
+    () => refuseHighN(defaultQuorum, { ...found(3, 2), regions }, 'nodes.json'),
+    /without regions/,
+  );
+  assert.throws(() => growWithEarlierRelease({ ...found(1), regions }), /more than one region/);
+});

@@ -1,0 +1,122 @@
+/**
+ * Relates a node's `n` to the number of copies in the cluster record.
+ *
+ * Quorums that are meant for fewer copies than there are don't overlap, so a node whose `n` is below the copies never serves. A higher `n`
+ * is safe: the node's quorums are only too large, until the next plan adds the copies. That is how `n` is raised, and how a cluster that
+ * has shrunk below `n` members grows back.
+ */
+
+import { defaultQuorum, type NodeConfig, type NodeId, type QuorumSettings } from '../config.ts';
+import { StoreError } from '../errors.ts';
+import {
+  createInitialRecord,
+  listVoters,
+  recoveryVersionJump,
+  type ClusterRecord,
+} from './cluster-record.ts';
+
+export const raiseRunbook = 'docs/operations/runbooks.md#grow-to-three-copies';
+
+/** The replies of the members that are up. Releases before 0.10.0 don't report their quorums. */
+export type QuorumReports = ReadonlyMap<NodeId, { readonly quorum?: QuorumSettings | undefined } | undefined>;
+
+/** The number of copies of each key, or the higher number that a change in progress leads to. */
+export function countReplicas({ owners, next }: Pick<ClusterRecord, 'owners' | 'next'>): number {
+  return [...owners, ...(next?.owners ?? [])].reduce((max, { length }) => Math.max(max, length), 0);
+}
+
+/** Says why a node with this `n` must not serve; undefined if it may. `source` names the origin of `n`, such as a file. */
+export function describeLowN(
+  { n }: QuorumSettings,
+  replicaCount: number,
+  source: string,
+): string | undefined {
+  if (n >= replicaCount) return undefined;
+  return `${formatMismatch(n, replicaCount, source)}: give this node the n, r and w of the other nodes`;
+}
+
+/** Throws `CONFIG_INVALID` with the reason from `describeLowN`, if there is one. */
+export function refuseLowN(quorum: QuorumSettings, replicaCount: number, source: string): void {
+  const problem = describeLowN(quorum, replicaCount, source);
+  if (problem !== undefined) throw new StoreError('CONFIG_INVALID', problem);
+}
+
+/** Throws `CONFIG_INVALID` if `n` was raised above three, or in one of several regions, which must all have the same `n`. */
+export function refuseHighN({ n }: QuorumSettings, record: ClusterRecord, source: string): void {
+  const mayRise = n <= defaultQuorum.n && record.regions === undefined;
+  if (n <= countReplicas(record) || mayRise || isOnAllOwners(record)) return;
+  throw new StoreError(
+    'CONFIG_INVALID',
+    `${formatMismatch(n, countReplicas(record), source)}: once a member has joined or left, n can only rise to ${defaultQuorum.n}, and only without regions`,
+  );
+}
+
+/** Whether `n` was raised, and the owners don't have the new copies yet. The data was then written with smaller quorums. */
+export function isRaisingN(record: ClusterRecord, { n, w }: Pick<QuorumSettings, 'n' | 'w'>): boolean {
+  return countReplicas({ owners: record.owners }) < n && !mayHaveShrunk(record, w);
+}
+
+/** Whether the members of this cluster can be running with different values of `n`. */
+export function mayDifferInN(record: ClusterRecord, { n }: QuorumSettings): boolean {
+  return countReplicas(record) < Math.max(n, defaultQuorum.n);
+}
+
+/**
+ * Throws `BAD_REQUEST` unless all members are set up for the owners in `next`, which this node has computed from its own `n`. A raise
+ * needs a report from each of them, because an earlier release would follow the change with any `n`.
+ */
+export function checkMemberQuorums(
+  { record, next }: { readonly record: ClusterRecord; readonly next: ClusterRecord },
+  { id: ownId, quorum }: Pick<NodeConfig, 'id' | 'quorum'>,
+  reports: QuorumReports,
+): void {
+  const isRaise = countReplicas(next) > countReplicas(record) && isRaisingN(record, quorum);
+  if (isRaise && record.regions !== undefined)
+    throw new StoreError('BAD_REQUEST', 'n cannot rise while there is more than one region');
+  const problems = next.members.flatMap(({ id, node = id, wish }) => {
+    if (id === ownId || wish?.go === 'remove') return [];
+    const report = reports.get(id);
+    if (report === undefined) return isRaise ? [`${node} does not answer`] : [];
+    if (report.quorum === undefined) return isRaise ? [`${node} runs a release before 0.10.0`] : [];
+    const reported = formatQuorum(report.quorum);
+    const differs = isRaise ? reported !== formatQuorum(quorum) : report.quorum.n !== quorum.n;
+    return differs ? [`${node} has ${reported}`] : [];
+  });
+  if (problems.length === 0) return;
+  throw new StoreError(
+    'BAD_REQUEST',
+    `${ownId} has ${formatQuorum(quorum)} as its n/r/w, but ${[...new Set(problems)].join(', and ')}. ` +
+      `First run all nodes with this release, and with the same n, r and w in their files: ${raiseRunbook}`,
+  );
+}
+
+/** Formats a number of copies, as in `1 copy`. */
+export function formatCopies(count: number): string {
+  return count === 1 ? '1 copy' : `${count} copies`;
+}
+
+/** Whether the copies may be missing for lack of members. The record does not store `n`, so this is true unless the record rules it out. */
+function mayHaveShrunk(record: ClusterRecord, w: number): boolean {
+  if (!isOnAllOwners(record)) return false;
+  const voters = listVoters(record);
+  // Only a forced recovery leaves fewer members than a write needs.
+  if (voters.length < w && record.version <= recoveryVersionJump) return false;
+  const owners = record.members.filter(({ id }) => voters.includes(id));
+  const ifFoundedByOwners = createInitialRecord(owners, {
+    partitions: record.owners.length,
+    replicas: owners.length,
+  });
+  return ifFoundedByOwners.founding !== record.founding;
+}
+
+function isOnAllOwners({ owners }: ClusterRecord): boolean {
+  return countReplicas({ owners }) === listVoters({ owners }).length;
+}
+
+function formatMismatch(n: number, replicaCount: number, source: string): string {
+  return `n is ${n} in ${source}, but this cluster keeps ${formatCopies(replicaCount)} of each key`;
+}
+
+function formatQuorum({ n, r, w }: QuorumSettings): string {
+  return `${n}/${r}/${w}`;
+}
