@@ -18,6 +18,7 @@ import { formatAddress, type Address } from '../program/address.ts';
 import type { NodesFile } from './nodes-schema.ts';
 import { engineWarnings } from './cluster-settings.ts';
 import { hasWorkers, expandWorkers, validateWorkers, workerCount } from './worker-members.ts';
+import { describeAtomicRisk } from '../replica/operator/atomic-availability.ts';
 
 /** Returns an error message for each contradiction in the file. */
 export function findContradictions(file: NodesFile): string[] {
@@ -173,6 +174,8 @@ export function collectWarnings(file: NodesFile): string[] {
   if (r + w <= n) {
     warnings.push(`r + w is ${r + w}, not above n (${n}): a read may miss an acknowledged write`);
   }
+  const atomicRisk = describeAtomicRisk({ n, r, w });
+  if (atomicRisk !== undefined) warnings.push(atomicRisk);
   if (file.partitions !== undefined && file.vnodes !== undefined) {
     warnings.push('vnodes is ignored because partitions is set');
   }

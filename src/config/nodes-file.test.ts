@@ -319,6 +319,11 @@ test('a quorum that may miss its own writes is allowed with a warning', () => {
   assert.match(settings.warnings.join(), /r \+ w is 3, not above n \(3\)/);
 });
 
+test('quorums with which only atomic updates need every replica are allowed with a warning', () => {
+  assert.match(read({ r: 1, w: 3 }).warnings.join(), /atomic updates need all 3 replicas/);
+  assert.deepEqual(read({ n: 1, r: 1, w: 1 }).warnings, []);
+});
+
 test('groups reach the nodes, and those that join', () => {
   const settings = read({ groups: ['{}', ''] });
   const [{ id } = { id: '' as never }] = settings.nodes;

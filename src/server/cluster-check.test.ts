@@ -19,7 +19,7 @@ import { resolveServeSettings, type ServeSettings } from './serve-settings.ts';
 
 const resolver = new HostResolver({ clock: new SystemClock(), observer: silentObserver });
 
-test('n may change only until the membership first changes', async (t) => {
+test('after the first membership change, n can neither fall nor rise above three', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'cluster-check-'));
   t.after(() => rm(folder, { recursive: true }));
   const settingsFor = async (n: number, nodes = 3): Promise<ServeSettings> => {
@@ -92,4 +92,34 @@ test('a removed node starts again only if a majority still counts it as a member
   await checkCluster(disk, settings, resolver);
   rings.n3 = { ...alone, cluster_id: shop };
   await assert.rejects(checkCluster(disk, settings, resolver), /n1 is no longer a member of the cluster/);
+});
+
+test('a node does not start if the other members have added more copies than its n', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'cluster-check-'));
+  t.after(() => rm(folder, { recursive: true }));
+  const ring = { founding: 0, epoch: 5, replicas: 2, partitions_per_node: { n1: 16, n2: 16 } };
+  const server = createServer((_, response) => response.end(JSON.stringify(ring)));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  const nodes = [1, (server.address() as AddressInfo).port].map((port, index) => ({
+    id: `n${index + 1}`,
+    addr: `127.0.0.1:${port}`,
+  }));
+  const config = join(folder, 'nodes.json');
+  await writeFile(config, JSON.stringify({ nodes, partitions: 16, n: 2 }));
+  const settings = await resolveServeSettings(
+    { id: 'n1', config, dataDir: folder, logFormat: 'text', logLevel: 'info' },
+    { listen: () => assert.fail(), peerListen: () => assert.fail(), cores: 1 },
+  );
+  ring.founding = createInitialRecord(settings.nodes.map(toClusterMember), {
+    partitions: 16,
+    replicas: 2,
+  }).founding;
+  const disk = new FileDisk({ root: folder });
+  await checkCluster(disk, settings, resolver);
+  ring.replicas = 3;
+  await assert.rejects(
+    checkCluster(disk, settings, resolver),
+    /n is 2 in .*nodes\.json, but this cluster keeps 3 copies/,
+  );
 });

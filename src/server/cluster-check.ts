@@ -5,12 +5,13 @@
  *   the other members first. If none replies, the node starts, since the whole cluster may be starting. The node also starts if a majority
  *   still lists it as a member. In that case, any members that removed it are a minority that has split off into a separate cluster.
  *   Replies with a different cluster id are ignored.
- * - The replication factor `n` is fixed after the first membership change. A node with a different `n` would compute the wrong replicas for
- *   its keys.
+ * - The replication factor `n` must suit the copies in the cluster record (core/ring/replication-factor.ts), and those that the other
+ *   members have added since.
  */
 
 import { StoreError } from '../core/errors.ts';
-import { hasVoterMajority, createInitialRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import { hasVoterMajority, createInitialRecord } from '../core/ring/cluster-record.ts';
+import { countReplicas, refuseHighN, refuseLowN } from '../core/ring/replication-factor.ts';
 import type { HostResolver } from '../platform/network/host-resolver.ts';
 import type { Disk } from '../ports/disk.ts';
 import { FormerMemberError } from '../replica/node-process.ts';
@@ -19,7 +20,6 @@ import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { callRouteOrUndefined } from '../program/api-client/typed-request.ts';
 import type { RouteReply } from '../program/api-client/routes.ts';
 import { toClusterMember, toClusterNodes } from '../config/record-nodes.ts';
-import { joinFileName } from './join-cluster.ts';
 import type { ServeSettings } from './serve-settings.ts';
 
 type RingReply = RouteReply<'GET /debug/ring'>;
@@ -34,12 +34,14 @@ export async function checkCluster(
   const clusterFile = await ClusterFile.open(disk);
   // If the removal is already recorded on disk, `NodeProcess` refuses to start.
   if (clusterFile.state?.gone !== undefined) return;
-  if (clusterFile.state?.record !== undefined) checkReplicationFactor(clusterFile.state.record, settings);
   const { partitions, quorum } = config;
   const record =
     clusterFile.state?.record ??
     joinRecord ??
     createInitialRecord(nodes.map(toClusterMember), { partitions, replicas: quorum.n });
+  const source = settings.fileSettings?.path ?? `the settings of ${config.id}`;
+  refuseLowN(quorum, countReplicas(record), source);
+  refuseHighN(quorum, record, source);
   const hasNodeState = (await disk.list('')).some(({ name }) => name === nodeStatePath);
   // A directory that has been used names its partition count itself. A restored one has only the cluster record.
   if (!hasNodeState) checkPartitionCount({ file: partitions, cluster: record.owners.length });
@@ -58,6 +60,10 @@ export async function checkCluster(
   );
   const isMemberIn = (ring: RingReply | undefined): boolean =>
     ring?.partitions_per_node[config.id] !== undefined;
+  const [newestRing] = clusterRings
+    .flatMap((ring) => (ring !== undefined && ring.epoch > record.version ? [ring] : []))
+    .toSorted((left, right) => right.epoch - left.epoch);
+  if (isMemberIn(newestRing)) refuseLowN(quorum, newestRing?.replicas ?? 0, source);
   const ringWithoutNode = clusterRings.find(
     (ring) =>
       ring !== undefined &&
@@ -80,21 +86,6 @@ export async function checkCluster(
 function majorityClusterId(rings: readonly (RingReply | undefined)[]): string | null {
   const ids = rings.map((ring) => ring?.cluster_id ?? null);
   return ids.find((id) => ids.filter((other) => other === id).length > ids.length / 2) ?? null;
-}
-
-function checkReplicationFactor(
-  { owners: replicaSets }: ClusterRecord,
-  { config, nodesFile }: ServeSettings,
-): void {
-  const replicationFactor = Math.max(...replicaSets.map(({ length }) => length));
-  const { n } = config.quorum;
-  // If fewer than n members own partitions, each of them stores a copy of every key.
-  if (replicationFactor === Math.min(n, new Set(replicaSets.flat()).size)) return;
-  throw new StoreError(
-    'CONFIG_INVALID',
-    `n is ${n} in ${nodesFile ?? joinFileName}, but this cluster keeps ${replicationFactor} copies of each key: ` +
-      'n cannot change once a member has joined or left',
-  );
 }
 
 /** A store with another count than the cluster's would apply each partition's tombstone floor to the keys of other partitions. */

@@ -222,3 +222,14 @@ test('a node that is refused leaves its data directory as it was', async (t) => 
   await assert.rejects(serve({ listen }), /n4 can't join, because .* does not respond/);
   assert.deepEqual(await readdir(folder), []);
 });
+
+test("a node whose n is below the cluster's copies does not join", async (t) => {
+  const { member, folder, serve } = await setUp(t);
+  const config = await writeNodesFile(folder, { n: 1, r: 1, w: 1 });
+  await assert.rejects(
+    serve({ listen, config }),
+    /n is 1 in the nodes file, but this cluster keeps 3 copies/,
+  );
+  assert.equal(member.node.members.record.members.length, 3);
+  assert.equal((await serve({ listen })).fileSettings?.path, join(folder, 'joined.json'));
+});

@@ -12,11 +12,12 @@
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 
+import type { NodeConfig } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { latestLevel } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../core/ring/cluster-record-json.ts';
-import type { PartitionerSettings } from '../core/ring/partitioner.ts';
+import { refuseLowN } from '../core/ring/replication-factor.ts';
 import { clusterIdHeader, supportedLevelHeader } from '../frontends/http/admin/joining-members.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile, clusterFilePath, getClusterId } from '../storage/node-files/cluster-file.ts';
@@ -91,12 +92,12 @@ export async function joinCluster(
     /** The node's certificate files for peer TLS; undefined if peer TLS is off. */
     readonly certificate: PeerTlsSettings | undefined;
     /** The settings in the node's nodes file; undefined if it has none. */
-    readonly fileConfig: PartitionerSettings | undefined;
+    readonly fileConfig: Pick<NodeConfig, 'partitioner' | 'quorum'> | undefined;
   },
 ): Promise<JoinState> {
   const { seed, zone, dataDirectory, certificate, fileConfig } = options;
   await requireCertificateFiles(certificate);
-  if (fileConfig !== undefined) await checkSeedPartitioner(seed, fileConfig);
+  if (fileConfig !== undefined) await checkFileAgainstSeed(seed, fileConfig);
   const members = workers.map((worker) => {
     const { disk: _, ...member } = toClusterMember(worker);
     return { ...member, zone };
@@ -123,12 +124,13 @@ export async function joinCluster(
   return joinState;
 }
 
-/** Throws `CONFIG_INVALID` if the seed's cluster has another partitioner. The join request reports a seed that fails. */
-async function checkSeedPartitioner(
+/** Throws `CONFIG_INVALID` if the seed's cluster has another partitioner, or more copies than `n`. The join request reports a seed that fails. */
+async function checkFileAgainstSeed(
   seed: Address,
-  { partitioner = 'murmur3' }: PartitionerSettings,
+  { partitioner = 'murmur3', quorum }: Pick<NodeConfig, 'partitioner' | 'quorum'>,
 ): Promise<void> {
   const ring = await callRouteOrUndefined(seed, 'GET /ring');
+  refuseLowN(quorum, ring?.replicas[0]?.length ?? 0, 'the nodes file');
   if (ring === undefined || ring.partitioner === partitioner) return;
   throw new StoreError(
     'CONFIG_INVALID',

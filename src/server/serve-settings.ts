@@ -5,7 +5,7 @@
  * runs as a single-node cluster.
  */
 
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 
 import { isNodeId, type Durability, type NodeConfig, type NodeId } from '../core/config.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
@@ -38,6 +38,8 @@ import { toClusterNodes, emptyFileNodes } from '../config/record-nodes.ts';
 import { hasData, joinCluster, readJoinStateFromDisk, readJoinFile, type JoinState } from './join-cluster.ts';
 import { workerDirectory } from './worker-folders.ts';
 import { expandWorkers, validateWorkers } from '../config/worker-members.ts';
+import { listComparableSettings } from '../config/comparable-settings.ts';
+import type { FileSettings } from '../frontends/http/monitoring/status-summary.ts';
 
 export interface ServeOptions {
   readonly id?: string;
@@ -94,6 +96,8 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   readonly dataDirectory: string;
   /** The path of the nodes file, which is watched for changes to the users; undefined if the node has no nodes file. */
   readonly nodesFile: string | undefined;
+  /** Undefined if the node has neither a nodes file nor `joined.json`. */
+  readonly fileSettings: FileSettings | undefined;
   /** True for a single node without a nodes file. */
   readonly isStandalone: boolean;
 }
@@ -413,6 +417,8 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
     peerTls: resolvePeerTls(node, settings.peerTls, options),
     tls: settings.tls && resolveTlsPaths(settings.tls, node),
     nodesFile: path,
+    fileSettings:
+      path === undefined ? undefined : { path: resolve(path), values: listComparableSettings(settings) },
     warnings: [
       ...settings.warnings,
       ...engineWarnings(options.engine).map((warning) => `--engine: ${warning}`),

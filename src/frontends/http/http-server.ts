@@ -51,6 +51,7 @@ import { serveForwardedTransaction, type TransactionServices } from './keys/tran
 import type { ClientTlsStatus, PeerTlsStatus, PersistencePaths } from './monitoring/status-routes.ts';
 import { withPermissionRecheck } from './kv/long-poll-exchange.ts';
 import { StallBacklog } from '../operations/stall-backlog.ts';
+import type { FileSettings } from './monitoring/status-summary.ts';
 
 export interface HttpFrontendConfig {
   readonly valueBytesMax: number;
@@ -66,6 +67,8 @@ export interface HttpFrontendConfig {
   readonly processStats?: () => Promise<ProcessStats>;
   /** Returns the paths of Redis's files in the data directory, if the cluster has no keys; none by default. */
   readonly listRedisFiles?: () => Promise<readonly string[]>;
+  /** What the node has read from its settings file, for `/debug/peers`. */
+  readonly fileSettings?: FileSettings | undefined;
   /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   readonly loopbackNames?: readonly string[] | undefined;
   /** The origins allowed to make cross-origin requests, normalised by `parseOrigin`; none by default. */

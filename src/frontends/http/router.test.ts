@@ -55,6 +55,16 @@ test('ready says which quorum cannot be met', async (t) => {
   assert.deepEqual(JSON.parse(reply.body.toString()), node.currentReadiness);
 });
 
+test('a node that only atomic updates need may be restarted, with a warning', async (t) => {
+  const { request, node } = await startHarness(t);
+  const ring = { ...node.ring(), quorum: { n: 3, r: 1, w: 1 } };
+  node.ring = () => ring;
+  const { status, body } = await request('GET', '/spare');
+  const { warning, ...fields } = JSON.parse(body.toString()) as { readonly warning: string };
+  assert.deepEqual([status, fields], [200, { spare: true, possible: true, waiting_for: [] }]);
+  assert.match(warning, /atomic updates need all 3 replicas/);
+});
+
 test('a node reports whether it may be restarted, and what it is waiting for', async (t) => {
   const { request, node } = await startHarness(t);
   const yes = await request('GET', '/spare');

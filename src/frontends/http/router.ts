@@ -56,6 +56,7 @@ import {
   type PersistencePaths,
 } from './monitoring/status-routes.ts';
 import { readPendingInput } from '../operations/stall-backlog.ts';
+import type { FileSettings } from './monitoring/status-summary.ts';
 
 export interface RouterOptions {
   readonly node: FrontendNodeApi;
@@ -74,6 +75,7 @@ export interface RouterOptions {
   readonly componentCounters: () => Readonly<Record<string, number>>;
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
   readonly listRedisFiles: () => Promise<readonly string[]>;
+  readonly fileSettings?: FileSettings | undefined;
   readonly peerClient: PeerHttpClient;
   readonly backupSnapshots: BackupCopyStore | undefined;
   readonly joinConfig: JoinConfig;

@@ -10,6 +10,7 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { countJointly } from '../../core/ring/quorum.ts';
 import { countMachines } from '../../core/ring/placement-machines.ts';
 import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
+import { atomicQuorum } from './atomic-availability.ts';
 
 export interface Readiness {
   /** True if clients should use this node. Stays true when disks are full, because writes would then fail through any other node too. */
@@ -80,8 +81,14 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
       `at least one partition has only ${authoritativeCountMin} of ${n} replicas up and in sync, and a read needs ${r}`,
     );
   }
+  const copyCount = getReplicaSet(placement, 0).before.length;
+  if (copyCount < r && copyCount < memberIds.length)
+    reasons.push(`keys have ${copyCount} of ${n} copies until a rebalance has added the others`);
   if (unreachableHome !== undefined) reasons.push(`the home region, ${unreachableHome}, is unreachable`);
   if (replicas < w) reasons.push(`only ${replicas} of the required ${w} nodes can store a write`);
+  const atomicCount = atomicQuorum(config.quorum);
+  if (canRead && canWrite && writableReplicasMin < atomicCount)
+    reasons.push(`atomic updates need ${atomicCount} of ${n} replicas, and fail for some or all keys`);
   if (
     countMachines(liveMembers, placement.machines) === 1 &&
     countMachines(memberIds, placement.machines) > 1

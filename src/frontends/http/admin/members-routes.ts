@@ -25,6 +25,7 @@ import {
   type RebalancePlan,
 } from '../../../core/ring/cluster-record.ts';
 import { toCliRecord, serializeClusterRecord } from '../../../core/ring/cluster-record-json.ts';
+import { countReplicas } from '../../../core/ring/replication-factor.ts';
 import type { MembersApi, MemberStatus, NodeApi, RemovedMember } from '../../../replica/node-api.ts';
 import { cachesSchema } from '../../schemas/caches-schema.ts';
 import { siblingListSchema, siblingsToJson } from '../../schemas/siblings-schema.ts';
@@ -445,6 +446,7 @@ function planJson(node: NodeApi): object {
     }),
     endangered: plan.endangered,
     crowded: countMultiMovePartitions(record, plan),
+    replicas: countReplicas(plan),
   };
 }
 

@@ -153,7 +153,7 @@ function findNodeFaults(members: readonly MemberTraffic[]): readonly Finding[] {
 
 function findNodeFault({ id: node, isUp, report }: MemberTraffic): readonly Finding[] {
   if (report === undefined) {
-    const remedy = `Start ${node}, and read its log for why it exited. If its process is running, check whether it is paused or cut off from the network.`;
+    const remedy = `Start ${node}, and read its log for why it exited. If its process is running, check whether it is paused, has other settings than its peers, or is cut off from the network.`;
     return isUp ? [] : [{ kind: 'unresponsive-node', node, summary: `${node} does not respond.`, remedy }];
   }
   if (!report.slow_disk) return [];

@@ -8,6 +8,7 @@
 import type { NodeId } from '../../../core/config.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { limits } from '../../../core/limits.ts';
+import { countReplicas } from '../../../core/ring/replication-factor.ts';
 import type { FloorStatus, NodeApi } from '../../../replica/node-api.ts';
 import type { StoreStatus } from '../../../storage/store.ts';
 import { cachesJson } from '../admin/cache-settings.ts';
@@ -29,6 +30,8 @@ import { summarizeCollection } from '../../values/collection-summary.ts';
 import { ScrapedFindings } from './scraped-findings.ts';
 import type { Finding } from '../console/traffic-schemas.ts';
 import { whyJson } from './why-json.ts';
+import { describeAtomicRisk } from '../../../replica/operator/atomic-availability.ts';
+import type { FileSettings } from './status-summary.ts';
 
 /** The paths of this node's data files, for `/debug/persist` and `/debug/hints`. */
 export interface PersistencePaths {
@@ -67,6 +70,8 @@ export interface StatusOptions {
   readonly processStats: (() => Promise<ProcessStats>) | undefined;
   /** Returns the paths of Redis's files in the data directory, if the cluster has no keys. */
   readonly listRedisFiles: () => Promise<readonly string[]>;
+  /** What the node has read from its settings file, for `/debug/peers`. */
+  readonly fileSettings?: FileSettings | undefined;
 }
 
 export function statusRoutes(
@@ -86,7 +91,13 @@ export function statusRoutes(
     route('GET /spare', 'none', async () => {
       const { isSafe, isPossible, waitingFor, isLimping } = await node.operator.checkSafeToStop();
       return json(
-        { spare: isSafe, possible: isPossible, waiting_for: waitingFor, ...(isLimping && { limping: true }) },
+        {
+          spare: isSafe,
+          possible: isPossible,
+          waiting_for: waitingFor,
+          warning: describeAtomicRisk(node.ring().quorum),
+          ...(isLimping && { limping: true }),
+        },
         isSafe ? 200 : 503,
       );
     }),
@@ -136,6 +147,7 @@ export function statusRoutes(
     route('GET /debug/peers', 'monitor', ({ exchange }) =>
       json({
         ...peersJson(node, peerTls?.(), clientTls),
+        settings: options.fileSettings,
         users_digest: access.users === undefined ? null : digestUsers(access.users, exchange.user),
       }),
     ),
@@ -261,6 +273,7 @@ function ringJson(node: NodeApi, key: Uint8Array | undefined): Record<string, un
     partitions,
     partitioner: node.partitioner.name,
     quorum,
+    replicas: countReplicas(node.members.record),
     founding: node.members.record.founding,
     cluster_id: node.members.record.id ?? null,
     removed: node.members.record.removed?.map(({ id }) => id) ?? [],

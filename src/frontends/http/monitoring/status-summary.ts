@@ -166,12 +166,18 @@ export function repairWarnings(
   return warnings;
 }
 
+const fileSettingsSchema = z.object({ path: z.string(), values: z.record(z.string(), z.string()) });
+/** The nodes file or `joined.json` of a node, and what it set when the node started. Each value is JSON. */
+export type FileSettings = z.infer<typeof fileSettingsSchema>;
+
 export const peersSchema = z.object({
   id: z.string(),
   tls: z.object({ mode: z.string(), certificate_expires_ms: z.number() }).nullable(),
   client_tls: z.object({ certificate_expires_ms: z.number() }).nullish(),
   /** See `digestUsers`; null if authentication is off. Releases before 0.9.0 omit it. */
   users_digest: z.string().nullish(),
+  /** Releases before 0.10.0 omit it, and so does a node without a file. */
+  settings: fileSettingsSchema.optional(),
   peers: z.array(
     z.object({
       id: z.string(),

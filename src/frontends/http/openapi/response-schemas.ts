@@ -100,6 +100,8 @@ export const planSchema = z.object({
   ),
   endangered: z.array(z.number()),
   crowded: z.number(),
+  /** The copies of each key under the plan. Releases before 0.10.0 omit it. */
+  replicas: z.number().optional(),
 });
 export type PlanPage = z.infer<typeof planSchema>;
 
@@ -136,6 +138,8 @@ export const safeToStopSchema = z.object({
   /** False if waiting will not make it safe to stop the node. */
   possible: z.boolean(),
   waiting_for: z.array(z.string()),
+  /** Present if atomic updates fail without this node, which `spare` ignores. */
+  warning: z.string().optional(),
   /** Present if the node has stepped down as limping. No other node is safe to stop before it. */
   limping: z.boolean().optional(),
 });

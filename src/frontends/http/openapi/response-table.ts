@@ -141,6 +141,8 @@ export const responseTable = {
     founding: z.number(),
     cluster_id: z.string().nullable().default(null),
     quorum: z.object({ n: z.number(), r: z.number(), w: z.number() }).optional(),
+    /** The copies of each key, with those that are being added. Releases before 0.10.0 omit it. */
+    replicas: z.number().optional(),
     partitions_per_node: z.record(z.string(), z.number()),
     /** Removed members that may still return to hand off records that no other node has. */
     removed: z.array(z.string()).default([]),
