@@ -113,7 +113,7 @@ test('each cause that blocks the tombstone floor, a restart or writes gets its o
     ],
     [{ hints: { count: 1, last_error: 'refused' } }, /mini-dynamo health$/],
     [{ regions: { others: [{ name: 'us', problem: 'silent' }] } }, /region us.*mini-dynamo regions$/],
-    [{ safeToStop: { spare: false, possible: false, waiting_for: [] } }, /lower r or w/],
+    [{ safeToStop: { spare: false, possible: false, waiting_for: [] } }, /add machines until there are 3/],
     [{ peers: { id: 'n1', tls, peers: [] } }, /Renew the certificates/],
     [{ load: { queued: 4 } }, /add nodes, or workers/],
     [{ floor: { partitions: [{ partition: 1, floor_ms: 0, reason: 'other' }] } }, /Run status again/],

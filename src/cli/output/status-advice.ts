@@ -4,6 +4,8 @@
  * The advice depends only on structured fields of the `/debug` replies, never on the wording of their messages.
  */
 
+import { defaultQuorum } from '../../core/config.ts';
+import { raiseRunbook } from '../../core/ring/replication-factor.ts';
 import { isFault } from '../../frontends/http/console/finding-kinds.ts';
 import { remedies } from '../../frontends/http/console/remedies.ts';
 import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
@@ -18,6 +20,7 @@ import {
 import type { RequestFailure } from '../../program/api-client/node-client.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 import type { SafeToStopReply } from '../../program/api-client/safe-to-stop.ts';
+import { listRejectedSettings } from './status-settings.ts';
 
 type ClusterMember = RouteReply<'GET /cluster'>['members'][number];
 
@@ -40,6 +43,7 @@ export interface MemberState {
   readonly cluster?:
     | {
         readonly changing: boolean;
+        readonly record?: unknown;
         readonly members: readonly (Pick<ClusterMember, 'id' | 'node'> & Partial<ClusterMember>)[];
       }
     | undefined;
@@ -92,7 +96,7 @@ export function statusAdvice(
   causes: readonly Finding[] = [],
 ): readonly string[] {
   // Any other advice, such as to remove an unreachable node, could cost one side its data.
-  const divergence = divergenceAdvice(members) ?? clusterIdAdvice(members);
+  const divergence = divergenceAdvice(members) ?? clusterIdAdvice(members) ?? settingsAdvice(members);
   if (divergence !== undefined) return [divergence];
   const reachability = reachabilityAdvice(members, command, causes);
   const perMember = members.flatMap((member) => [
@@ -162,6 +166,12 @@ function clusterIdAdvice(members: readonly MemberState[]): string | undefined {
     'Nodes with different cluster ids never merge. Check their addresses and data directories. If those are right, empty nodes have ' +
     'founded a cluster of their own, so choose one side: docs/operations/diverged-nodes.md#keeping-one-side'
   );
+}
+
+function settingsAdvice(members: readonly MemberState[]): string | undefined {
+  const names = listRejectedSettings(members);
+  if (names.length === 0) return undefined;
+  return `Give all nodes the same ${names.join(' and ')} in their files, and restart those whose file you have edited.`;
 }
 
 function hasBlockers({ floor, safeToStop }: MemberState): boolean {
@@ -388,15 +398,29 @@ function maintenanceAdvice(
     ...(regions?.others ?? []).flatMap(({ name, problem }) =>
       problem === '' ? [] : [`Reconnect region ${name}, or remove it. Details: ${command('regions')}`],
     ),
-    ...(safeToStop?.possible === false
-      ? [
-          'Every restart makes requests fail, because the quorums need all nodes: add nodes, or lower r or w in the nodes file.',
-        ]
-      : []),
+    ...(safeToStop?.possible === false ? [adviseOnTightQuorums({ ring, cluster }, command)] : []),
     ...(certificateWarnings(id, peers, nowMs).length > 0
       ? ['Renew the certificates: docs/operations/runbooks.md#rotate-certificates.']
       : []),
   ];
+}
+
+/** Never advises an `r` or `w` below a majority, with which atomic updates need more replicas instead of fewer. */
+function adviseOnTightQuorums(
+  { ring, cluster }: Pick<MemberState, 'ring' | 'cluster'>,
+  command: CommandFormatter,
+): string {
+  const problem = 'Every restart makes requests fail, because the quorums need all nodes';
+  const { n, r, w } = ring?.quorum ?? defaultQuorum;
+  const majority = Math.floor(n / 2) + 1;
+  if (n < defaultQuorum.n)
+    return `${problem}: use at least three machines, and raise n to 3 (${raiseRunbook}).`;
+  if (Math.max(r, w) === n) return `${problem}: set r and w to ${majority} in every nodes file.`;
+  if (cluster?.changing === true)
+    return `${problem}: wait for the membership change in progress. To monitor it: ${command('members')}`;
+  return new Set(cluster?.members.map(({ node }) => node)).size < n
+    ? `${problem}: add machines until there are ${n}.`
+    : `${problem}: apply the plan that gives each key its ${n} copies. To see it: ${command('plan')}`;
 }
 
 function overloadAdvice({ id, load }: MemberState): readonly string[] {

@@ -1,29 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { member } from '../../../test/support/frontends/member-report.ts';
 import { listProblems, type MemberReport } from './status-problems.ts';
 
-const ok = { kind: 'ok' } as const;
 const refused = {
   kind: 'no-reply',
   message: 'connection refused',
   isConnected: false,
   failure: 'refused',
 } as const;
-
-function member(id: string, changes: Partial<MemberReport> = {}): MemberReport {
-  return {
-    id,
-    node: id,
-    isUp: true,
-    state: 'up',
-    isLimping: false,
-    health: ok,
-    readiness: ok,
-    storage: {},
-    ...changes,
-  };
-}
 
 const dead = member('n3', { isUp: false, state: 'down', health: refused, readiness: refused });
 

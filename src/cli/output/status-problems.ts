@@ -16,6 +16,8 @@ import {
 } from '../../frontends/http/monitoring/status-summary.ts';
 import type { ProbeResult } from '../../program/api-client/health-check.ts';
 import type { Liveness, MemberState } from './status-advice.ts';
+import { describeAtomicRisk } from '../../replica/operator/atomic-availability.ts';
+import { describeDifferentSettings, describeZoneRisks, listRejectedSettings } from './status-settings.ts';
 
 /** All that `status` knows of one member. */
 export interface MemberReport extends MemberState {
@@ -79,12 +81,18 @@ export function listProblems(
   ];
   const isCauseKnown =
     findings.length > 0 || members.some(({ state }) => state === 'slow' || state === 'silent');
-  const memberWarnings = mergeAlike(members, ({ id, peers, requests, regions }) => [
+  const memberWarnings = mergeAlike(members, ({ id, peers, requests, regions, ring }) => [
+    ...describeQuorums(id, ring),
     ...describeUnknownNodes(id, regions?.unknown_nodes),
     ...certificateWarnings(id, peers, nowMs),
     ...requestWarnings(id, requests, { isCauseKnown }),
   ]);
-  const warnings = [...describeDifferentUsers(members), ...memberWarnings];
+  const warnings = [
+    ...describeDifferentUsers(members),
+    ...describeDifferentSettings(members),
+    ...describeZoneRisks(members),
+    ...memberWarnings,
+  ];
   return causes.length + findings.length > 0
     ? { causes, consequences: symptoms, warnings }
     : { causes, consequences: [], warnings: [...symptoms, ...warnings] };
@@ -108,7 +116,10 @@ function mergeAlike(
 function describeSplits(members: readonly MemberReport[]): readonly string[] {
   if (members.some(({ peers }) => peers?.peers.some(({ diverged }) => diverged !== undefined)))
     return ["the nodes have diverged into two sides, which reject each other's connections"];
-  if (new Set(members.flatMap(({ ring }) => ring?.cluster_id ?? [])).size < 2) return [];
+  if (new Set(members.flatMap(({ ring }) => ring?.cluster_id ?? [])).size < 2)
+    return listRejectedSettings(members).map(
+      (name) => `nodes that differ in ${name} reject each other's connections`,
+    );
   const memberships = members.flatMap(({ id, ring }) =>
     ring?.cluster_id ? `${id} is in ${ring.cluster_id}` : [],
   );
@@ -162,6 +173,11 @@ function listRegionProblems(members: readonly MemberReport[]): ReadonlyMap<strin
   const scope =
     problems.length < reports.length ? ` (as seen by ${problems.map(({ id }) => id).join(', ')})` : '';
   return new Map(problems.map(({ name, problem }) => [name, problem + scope]));
+}
+
+function describeQuorums(id: string, ring: MemberReport['ring']): readonly string[] {
+  const risk = ring?.quorum && describeAtomicRisk(ring.quorum);
+  return risk === undefined ? [] : [`${id}: ${risk}`];
 }
 
 function describeUnknownNodes(id: string, unknownIds: readonly string[] = []): readonly string[] {
