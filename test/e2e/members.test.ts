@@ -188,7 +188,7 @@ test(
     await hasBegun(applying);
     await cluster.kill('n2');
     await cluster.start('n2');
-    assert.match(outputOf(['apply'], await applying.result), /^Done after \d+ s\.$/m);
+    assert.match(outputOf(['apply'], await applying.result), / compact n1 n2 n3.*\nDone after \d+ s\.$/m);
 
     const leaving = await succeeds('leave', 'n1');
     await assertNamed('n3');

@@ -7,6 +7,7 @@ import { basename, join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 
 import { errorMessageOf } from '../../core/errors.ts';
+import { raiseRunbook } from '../../core/ring/replication-factor.ts';
 import { credentialsVariable } from '../../program/api-client/credentials.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import {
@@ -16,6 +17,7 @@ import {
   renewCertificates,
   replaceCa,
 } from '../init/cluster-folder.ts';
+import { formatCopiesAdvice } from '../init/copies-advice.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { planRelease, readRelease } from '../init/kubernetes-release.ts';
 import { addPods, createRelease, updateSecrets } from '../init/kubernetes-steps.ts';
@@ -278,7 +280,9 @@ async function initCluster(
   printLine('');
   await updateProxy(folder);
   if (machines.length < 3)
-    printDiagnostic('With fewer than three machines, requests fail whenever a machine is down.');
+    printDiagnostic(
+      `With fewer than three machines, requests fail whenever a machine is down. More machines help only once n is raised: ${raiseRunbook}`,
+    );
 }
 
 async function add(folder: string, machines: readonly Machine[], hosts: readonly string[]): Promise<void> {
@@ -286,6 +290,8 @@ async function add(folder: string, machines: readonly Machine[], hosts: readonly
   printLine(`${folder} now contains a folder for ${machines.map(({ name }) => name).join(', ')}.`);
   printPrerequisites();
   for (const machine of machines) printInstallCommands(folder, machine, [packageFile]);
+  const copiesAdvice = await formatCopiesAdvice(folder);
+  if (copiesAdvice !== undefined) printLine(`\n${copiesAdvice}`);
   const configArgs = ['--config', join(folder, 'nodes.json')];
   printLine(
     '\nA new machine owns no data after it joins. Plan a rebalance, or have the new machine replace an old one:\n',

@@ -11,7 +11,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
 import {
+  describeFewCopies,
   isEmptyPlan,
+  listRelievedNodes,
   formatClusterId,
   formatLevel,
   formatMembersTable,
@@ -117,6 +119,13 @@ async function apply(version: number, options: ApplyOptions): Promise<void> {
     printText(
       options,
       `${node} has left: its process exits automatically, and its data is no longer needed.`,
+    );
+  }
+  const relievedNodes = listRelievedNodes(plan);
+  if (relievedNodes.length > 0) {
+    printText(
+      options,
+      `Moved data takes up disk space until it is compacted. Once KEYS in "status" has fallen, run: ${formatClusterCommand(options, 'compact', ...relievedNodes)}`,
     );
   }
   printText(options, `Done after ${Math.round((performance.now() - startedMs) / 1000)} s.`);
@@ -288,6 +297,8 @@ async function showPlan(admin: ClusterAdminClient, options: MembersOptions): Pro
     );
     return;
   }
+  const copiesWarning = describeFewCopies(plan);
+  if (copiesWarning !== undefined) printDiagnostic(copiesWarning);
   const leavesAtOnce = ({ wish: stagedChange, owns }: PlanPage['members'][number]): boolean =>
     stagedChange?.go === 'leave' && owns === 0;
   for (const { id } of plan.members.filter(leavesAtOnce))

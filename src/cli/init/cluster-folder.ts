@@ -368,7 +368,8 @@ function formatObject(lines: readonly string[]): string {
   return `{\n  ${lines.join(',\n  ')}\n}\n`;
 }
 
-function formatList(entries: readonly unknown[]): string {
+/** Formats the value of `nodes`, with one entry per line. */
+export function formatList(entries: readonly unknown[]): string {
   return `[\n    ${entries.map(formatInlineJson).join(',\n    ')}\n  ]`;
 }
 
@@ -387,7 +388,7 @@ function checkListed({ name, address }: Machine, listedMachines: readonly Machin
 }
 
 /** The names of the machines that have a folder. */
-async function listMachineNames(folder: string): Promise<readonly string[]> {
+export async function listMachineNames(folder: string): Promise<readonly string[]> {
   return (await readdir(folder))
     .filter((name) => existsSync(join(folder, `${certPathStem(name)}.crt`)))
     .toSorted();

@@ -3,7 +3,9 @@ import { test } from 'node:test';
 
 import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
 import {
+  describeFewCopies,
   isEmptyPlan,
+  listRelievedNodes,
   formatLevel,
   formatMembersTable,
   formatPlanSummary,
@@ -158,4 +160,42 @@ test('the text for a removed member says what happens if it returns', () => {
     'n4 was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.',
     'n5 was removed but is running again. It will hand over 1200 records and then exit.',
   ]);
+});
+
+/** Each row has a member's id, the partitions that it owns, and those that it will own. A member that will own none leaves. */
+function planMoves(moving: number, ...rows: readonly (readonly [string, number, number])[]): PlanPage {
+  const members = rows.map(([id, owns, plannedCount]) => ({
+    id,
+    node: id.slice(0, 2),
+    owns,
+    will_own: plannedCount,
+    wish: plannedCount === 0 ? { go: 'leave' as const } : null,
+  }));
+  return {
+    version: 3,
+    changing: false,
+    moving,
+    copies: 12,
+    bytes: null,
+    members,
+    endangered: [],
+    crowded: 0,
+  };
+}
+
+test('a plan says so if three machines keep fewer than three copies', () => {
+  const three = planMoves(0, ['n1', 4, 4], ['n2', 4, 4], ['n3', 4, 4]);
+  assert.match(describeFewCopies({ ...three, replicas: 2 }) ?? '', /^These 3 machines keep only 2 copies/);
+  const two = planMoves(3, ['n1', 3, 4], ['n1-2', 3, 4], ['n2', 3, 4], ['n3', 3, 0]);
+  for (const other of [three, { ...three, replicas: 3 }, { ...two, replicas: 1 }])
+    assert.equal(describeFewCopies(other), undefined);
+});
+
+test('the nodes to compact are those that give up partitions and stay', () => {
+  assert.deepEqual(
+    listRelievedNodes(planMoves(4, ['n1', 4, 2], ['n1-2', 4, 2], ['n2', 4, 4], ['n3', 0, 4])),
+    ['n1'],
+  );
+  assert.deepEqual(listRelievedNodes(planMoves(6, ['n1', 6, 0], ['n2', 6, 12])), []);
+  assert.deepEqual(listRelievedNodes(planMoves(2, ['n1', 6, 6], ['n2', 6, 6])), ['n1', 'n2']);
 });

@@ -1,8 +1,10 @@
 /** Formats the output of the commands `members`, `plan` and `apply`. */
 
+import { defaultQuorum } from '../../core/config.ts';
 import { featureLevels } from '../../core/ring/cluster-level.ts';
 import { formatPartitions } from '../../core/ring/cluster-record.ts';
 import { formatDuration } from '../../core/text/format-duration.ts';
+import { formatCopies, raiseRunbook } from '../../core/ring/replication-factor.ts';
 import { formatBytes, formatTable } from '../../program/terminal.ts';
 import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
 
@@ -180,6 +182,32 @@ export function planWarnings({
             'fetched the data.',
         ]),
   ];
+}
+
+/** A warning if the plan leaves fewer than three copies on enough machines for three. */
+export function describeFewCopies({ replicas: replicaCount, members }: PlanPage): string | undefined {
+  const { size } = new Set(members.filter(isStaying).map(({ node }) => node));
+  if (replicaCount === undefined || replicaCount >= defaultQuorum.n || size < defaultQuorum.n)
+    return undefined;
+  return `These ${size} machines keep only ${formatCopies(replicaCount)} of each key, because n is ${replicaCount}. To raise it: ${raiseRunbook}`;
+}
+
+/** The nodes that give up partitions, but stay in the cluster. */
+export function listRelievedNodes({ members, moving: movingCount }: PlanPage): readonly string[] {
+  const netGain = members.reduce(
+    (sum, { owns, will_own: plannedCount }) => sum + Math.max(0, plannedCount - owns),
+    0,
+  );
+  // Members can also trade partitions, as after a change of zones. The plan does not say which of them do.
+  const hasTrades = movingCount > netGain;
+  const relieved = members.filter(
+    (member) => isStaying(member) && member.owns > (hasTrades ? 0 : member.will_own),
+  );
+  return [...new Set(relieved.toSorted(byId).map(({ node }) => node))];
+}
+
+function isStaying({ wish: stagedChange }: PlanPage['members'][number]): boolean {
+  return stagedChange?.go === undefined && stagedChange?.replaced_by === undefined;
 }
 
 /** Describes the progress of a membership change; empty if none is in progress. */
