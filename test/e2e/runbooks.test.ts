@@ -36,6 +36,13 @@ test(
   (context) => runRunbooks(context, 'migration'),
 );
 
+describe('the runbook for three copies', { skip, concurrency: true }, () => {
+  for (const count of ['1', '2']) {
+    test(`leads from ${count} to 3 machines, which have all data without the first`, (context) =>
+      runRunbooks(context, 'growth', count));
+  }
+});
+
 describe('the runbooks for an upgrade and its rollback', { skip, concurrency: true }, () => {
   for (const release of supportedReleases) {
     test(`work from the package of ${release.commit}`, { skip: withoutRelease(release) }, async (context) =>

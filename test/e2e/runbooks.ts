@@ -2,6 +2,7 @@
  * Runs the commands in the operations manual verbatim, in an isolated network namespace. Requires root.
  *
  *   node test/e2e/runbooks.ts machines|migration|applications PACKAGE.tgz
+ *   node test/e2e/runbooks.ts growth PACKAGE.tgz 1|2
  *   node test/e2e/runbooks.ts upgrade PACKAGE.tgz EARLIER-PACKAGE.tgz
  */
 
@@ -16,6 +17,8 @@ const [where, present = '', former = ''] = process.argv.slice(2);
 const { machines, stages } =
   (where === 'migration' && new (await import('./runbooks/from-redis.ts')).MigrationRunbook(present)) ||
   (where === 'applications' && new (await import('./runbooks/by-url.ts')).ApplicationsRunbook(present)) ||
+  (where === 'growth' &&
+    new (await import('./runbooks/to-three-copies.ts')).GrowthRunbook(present, Number(former))) ||
   (where === 'upgrade' &&
     new (await import('./runbooks/from-release.ts')).ReleaseRunbook({ present, former })) ||
   new (await import('./runbooks/on-machines.ts')).MachineRunbook(present);

@@ -97,14 +97,15 @@ export class MachineRunbook {
   }
 
   async #add(): Promise<void> {
-    const [install = '', plan = '', apply = ''] = readCodeBlocks(
+    const [install = '', plan = '', apply = '', compact = ''] = readCodeBlocks(
       'operations/runbooks.md',
       'Add a machine',
-      3,
+      4,
     );
     await this.#app.writingDuring(this.#members, async () => {
       await this.#type(install);
       await this.#change({ plan, apply }, [...this.#members, 'store-4']);
+      await eventually(() => this.#type(compact));
     });
     await this.#app.check(this.#members);
   }
