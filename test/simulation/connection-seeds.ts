@@ -19,6 +19,7 @@ import { partialFailover } from '../../src/sim/scenarios/partial-failover.ts';
 import { healthyPipelines, pipelines } from '../../src/sim/scenarios/pipelines.ts';
 import { regions } from '../../src/sim/scenarios/regions.ts';
 import { sickNodes } from '../../src/sim/scenarios/sick-nodes.ts';
+import { sleepingMachines } from '../../src/sim/scenarios/sleeping-machines.ts';
 
 const { values } = parseArgs({
   options: {
@@ -33,6 +34,7 @@ const names = [
   healthyPipelines,
   hungDisks,
   sickNodes,
+  sleepingMachines,
   jobQueues,
   healthyJobQueues,
   mixedWrites,

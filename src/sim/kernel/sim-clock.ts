@@ -27,6 +27,8 @@ export class SimClockHardware {
   readonly uptimeMs: number;
   /** Whether timers and ticks are late by a random amount. Measurements of latency turn this off. */
   hasJitter = true;
+  /** The time that the timers and the monotonic clock have missed while the machine slept (`machine-sleep.ts`). */
+  readonly missedMicros = { timers: 0, monotonic: 0 };
 
   constructor(options: {
     readonly scheduler: Scheduler;
@@ -107,19 +109,28 @@ export class SimClock implements Clock {
   }
 
   monotonicNow(): number {
-    return this.#hardware.uptimeMs + this.#hardware.localMicros() / 1000;
+    const hardware = this.#hardware;
+    return hardware.uptimeMs + (hardware.localMicros() - hardware.missedMicros.monotonic) / 1000;
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
     const latenessMicros = this.#drawJitterMicros(timerLatenessMicrosMax);
     // The conversion for clock drift rounds its result, so add one microsecond to keep the timer from firing early.
     const delayMicros = this.#hardware.toTrueMicros(Math.max(0, delayMs) * 1000 + 1) + latenessMicros;
-    const cancel = this.#scheduler.after(delayMicros, () => {
+    const { missedMicros } = this.#hardware;
+    const dueMicros = this.#scheduler.nowMicros + delayMicros;
+    const missedBeforeMicros = missedMicros.timers;
+    const onDue = (): void => {
       this.#scope.enter(() => {
         // A timer that became due while the process was paused can still be cancelled by an earlier queued callback.
-        if (this.#timers.delete(cancel)) callback();
+        if (!this.#timers.has(cancel)) return;
+        const atMicros = dueMicros + this.#hardware.toTrueMicros(missedMicros.timers - missedBeforeMicros);
+        if (atMicros > this.#scheduler.nowMicros) cancelEvent = this.#scheduler.at(atMicros, onDue);
+        else if (this.#timers.delete(cancel)) callback();
       });
-    });
+    };
+    let cancelEvent = this.#scheduler.after(delayMicros, onDue);
+    const cancel = (): void => cancelEvent();
     this.#timers.add(cancel);
     return () => {
       if (this.#timers.delete(cancel)) cancel();

@@ -33,11 +33,14 @@ export function runWorld<Result>(
     readonly coverage?: Coverage;
     readonly otherRelease?: OtherRelease | undefined;
     readonly onViolation?: ReportViolation | undefined;
+    /** Extends the limit on virtual time, for a run in which machines sleep. */
+    readonly sleepMicrosMax?: number | undefined;
   },
   body: (world: World) => Promise<Result>,
 ): SimulationResult<Result> {
   const world = new SimulatedWorld({ ...options, drain: findWorkingDrain() });
   const { scheduler } = world;
+  const deadlineMicros = virtualMicrosMax + (options.sleepMicrosMax ?? 0);
   const unhandledRejections: unknown[] = [];
   // Holds the outcome of the flow; empty until the flow has settled.
   const outcomes: (
@@ -55,7 +58,7 @@ export function runWorld<Result>(
         const isDone = (): boolean => outcomes.length > 0 || unhandledRejections.length > 0;
         const shouldPause = (): boolean => isDone() || world.hasWaiters;
         for (;;) {
-          const stopReason = scheduler.run({ until: shouldPause, deadlineMicros: virtualMicrosMax });
+          const stopReason = scheduler.run({ until: shouldPause, deadlineMicros });
           if (stopReason !== 'done') {
             const rule =
               'A run must finish within an hour of virtual time. It may await only simulated events, not real I/O or a promise ' +

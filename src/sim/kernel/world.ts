@@ -40,7 +40,7 @@ export interface World {
   waitForEventEnd(): Promise<void>;
 }
 
-/** The limit on a run's virtual time: one hour, which is more than any scenario needs. */
+/** The limit on a run's virtual time: one hour, which is more than any scenario needs while its machines are awake. */
 export const virtualMicrosMax = 3_600 * 1_000_000;
 
 export class SimulatedWorld implements World {

@@ -57,7 +57,7 @@ const byScenario = groupBy(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
   test(`seeds draw ${name} with every kind of cluster and workload that it supports`, () => {
-    const expected = /pipelines|job-queues|hung-disks|sick-nodes/.test(name)
+    const expected = /pipelines|job-queues|hung-disks|sick-nodes|sleeping-machines/.test(name)
       ? pipelineExpectations
       : expectations;
     const missing = expected

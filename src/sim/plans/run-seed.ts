@@ -57,10 +57,10 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   const onViolation =
     otherRelease === undefined ? (violation: Violation): void => void brokenRules.push(violation) : undefined;
   try {
+    const { runScenario, sleepMicrosMax } = getScenario(plan.scenario);
     const { result, traceHash, virtualMicros } = runWorld(
-      { seed, narrator, traceLog, coverage, otherRelease, onViolation },
-      (world) =>
-        getScenario(plan.scenario).runScenario({ world, plan, openStore: createStoreOpener(plan), history }),
+      { seed, narrator, traceLog, coverage, otherRelease, onViolation, sleepMicrosMax },
+      (world) => runScenario({ world, plan, openStore: createStoreOpener(plan), history }),
     );
     assert(
       coverage.read('agreement.bugs') === 0,

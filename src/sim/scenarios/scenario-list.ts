@@ -21,6 +21,7 @@ import type { Scenario } from './scenario.ts';
 import { settingsChange } from './settings-change.ts';
 import { siblings } from './siblings.ts';
 import { sickNodes } from './sick-nodes.ts';
+import { sleepingMachines } from './sleeping-machines.ts';
 import { smallDisks } from './small-disks.ts';
 
 /**
@@ -36,6 +37,7 @@ const choices: readonly {
   { scenario: healthyPipelines, oneIn: 10, randomLabel: 'healthy pipelines' },
   { scenario: hungDisks, oneIn: 32, randomLabel: 'hung disks' },
   { scenario: sickNodes, oneIn: 32, randomLabel: 'sick' },
+  { scenario: sleepingMachines, oneIn: 32, randomLabel: 'waking' },
   { scenario: jobQueues, oneIn: 32, randomLabel: 'job queues' },
   { scenario: healthyJobQueues, oneIn: 32, randomLabel: 'healthy job queues' },
   { scenario: longOutage, oneIn: 12, randomLabel: 'long outage' },

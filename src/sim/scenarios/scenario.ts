@@ -14,6 +14,8 @@ export interface Scenario {
    * cover too little to prove anything.
    */
   readonly coveragePoints: readonly string[];
+  /** How long the scenario's machines may sleep in all. It is added to the limit on a run's virtual time. */
+  readonly sleepMicrosMax?: number;
   /** Adapts the random plan that was generated from the seed to this scenario. `random` serves any further choices. */
   readonly adaptPlan: (basePlan: SwarmPlan, random?: SimRandom) => SwarmPlan;
   readonly runScenario: (run: ScenarioRun) => Promise<ScenarioReport>;
