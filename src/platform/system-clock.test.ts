@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { testClockContract, testTimerPunctuality } from '../../test/support/ports/clock-contract.ts';
-import type { TimeSource } from './delay-queue.ts';
+import { nodeTimeSource, type TimeSource } from './delay-queue.ts';
+import { SuspendedTime } from './suspended-time.ts';
 import { SystemClock } from './system-clock.ts';
 
 testClockContract('SystemClock', (body) => body(new SystemClock()));
@@ -42,4 +43,22 @@ test('a timer beyond the range of Node is split: Node would fire it at once', as
   cancel();
   process.off('warning', onWarning);
   assert.deepEqual(warnings, []);
+});
+
+test('the monotonic time counts a suspend, but no jump of the wall clock or of the uptime alone', (context) => {
+  let [wallMs, uptimeLeadMs] = [1e12, 5_000];
+  const wallClock = context.mock.method(Date, 'now', () => wallMs);
+  const clock = new SystemClock({ ...nodeTimeSource, now: () => 0 }, new SuspendedTime(() => uptimeLeadMs));
+  const readings = [
+    { wallGapMs: 15_000, uptimeGapMs: 15_000 },
+    { wallGapMs: 60_000, uptimeGapMs: 0 },
+    { wallGapMs: 300, uptimeGapMs: 1e9 },
+  ].map(({ wallGapMs, uptimeGapMs }) => {
+    wallMs += wallGapMs;
+    uptimeLeadMs += uptimeGapMs;
+    clock.wallNow();
+    return clock.monotonicNow();
+  });
+  wallClock.mock.restore();
+  assert.deepEqual(readings, [15_000, 15_000, 15_300]);
 });

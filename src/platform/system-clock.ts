@@ -3,10 +3,13 @@
  *
  * Node's timers round their start time to a whole millisecond, so they may fire up to 1 ms early. With a delay above 2^31 ms they fire
  * immediately. The `Clock` interface guarantees that a timer never fires early, so an early timer is re-armed for the remaining time.
+ *
+ * The monotonic time includes a suspend from the next reading of the wall clock on. Timers do not count it.
  */
 
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import { DelayQueue, nodeTimeSource, type TimeSource } from './delay-queue.ts';
+import { SuspendedTime, suspendMsMin } from './suspended-time.ts';
 
 /** The longest delay that `setTimeout` supports. */
 const nodeDelayMsMax = 2 ** 31 - 1;
@@ -19,17 +22,23 @@ const queuedDelayMsMax = 4_096;
 export class SystemClock implements Clock {
   readonly #queues = new Map<number, DelayQueue>();
   readonly #time: TimeSource;
+  readonly #suspended: SuspendedTime;
+  #lastWallMs = Date.now();
 
-  constructor(time = nodeTimeSource) {
+  constructor(time = nodeTimeSource, suspended = new SuspendedTime()) {
+    this.#suspended = suspended;
     this.#time = time;
   }
 
   wallNow(): number {
-    return Date.now();
+    const wallMs = Date.now();
+    if (wallMs - this.#lastWallMs > suspendMsMin) this.#suspended.onWallGap(wallMs - this.#lastWallMs);
+    this.#lastWallMs = wallMs;
+    return wallMs;
   }
 
   monotonicNow(): number {
-    return this.#time.now();
+    return this.#time.now() + this.#suspended.totalMs;
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
