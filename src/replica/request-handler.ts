@@ -119,8 +119,13 @@ export class RequestHandler {
           return;
         }
       }
+      const nowMs = clock.monotonicNow();
+      if (request.kind === 'ping') {
+        nodeClock.freezeDetector.onPing(from.id, header, nowMs);
+        requestAge.onPing(from.id, header, nowMs);
+      }
       // Measure the transit time of heartbeats too, so that a baseline is known even when there is little other traffic.
-      const ageMs = requestAge.measure(from.id, header, clock.monotonicNow());
+      const ageMs = requestAge.measure(from.id, header, nowMs);
       if (hasTrait(request, 'expires') && ageMs > request.timeoutMs + ageErrorMs) {
         observer.count('requests.expired');
         return;

@@ -3,6 +3,8 @@
 import type { Mutation } from './mutation.ts';
 
 const ofLeases = ['src/replica/peers/clock/majority-clock.test.ts'];
+const ofSleeps = ['src/sim/scenarios/sleeping-machines.test.ts'];
+const ofFreezes = ['src/replica/peers/clock/freeze-detector.test.ts'];
 const ofSetBack = ['src/replica/peers/clock/clocks-set-back.test.ts'];
 
 export const clockMutations: readonly Mutation[] = [
@@ -182,5 +184,85 @@ export const clockMutations: readonly Mutation[] = [
     find: '      await reservation;\n',
     replace: '',
     tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
+  },
+  {
+    name: 'wake-pings-reveal-freeze',
+    guarantee: 'a node of an idle cluster notices its freeze (B6)',
+    file: 'src/replica/request-handler.ts',
+    find: 'nodeClock.freezeDetector.onPing(from.id, header, nowMs);',
+    replace: '',
+    tests: ofSleeps,
+  },
+  {
+    name: 'wake-timestamps-reveal-freeze',
+    guarantee: 'a node notices a freeze of any length (B6)',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'this.freezeDetector.onFutureTimestamp(peer, this.monotonicNow);',
+    replace: '',
+    tests: ofFreezes,
+  },
+  {
+    name: 'wake-forgets-readings',
+    guarantee: 'a lock that is granted after a freeze has one holder (B6)',
+    file: 'src/replica/peers/clock/majority-clock.ts',
+    find: 'this.#offsets.clear();',
+    replace: '',
+    tests: ofSleeps,
+  },
+  {
+    name: 'wake-ignores-stale-pongs',
+    guarantee: 'a pong that waited through a freeze is no clock reading (B6)',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'if (this.freezeDetector.isStaleProbe(sentAtMs)) return;',
+    replace: '',
+    tests: ofFreezes,
+  },
+  {
+    name: 'wake-probes-at-once',
+    guarantee: 'a thawed node knows the time after one round trip (B6)',
+    file: 'src/replica/peers/peer-liveness.ts',
+    find: 'this.heartbeat.announce([])',
+    replace: 'undefined',
+    tests: ofSleeps,
+  },
+  {
+    name: 'wake-freeze-is-a-stall',
+    guarantee: 'a write that was abandoned during a freeze replaces no newer one (B6)',
+    file: 'src/replica/requests/admission/stall-detector.ts',
+    find: 'this.#freezeDetector.freezeCount > this.#seenFreezeCount',
+    replace: 'false',
+    tests: ofSleeps,
+  },
+  {
+    name: 'wake-wrong-clock-counts-once',
+    guarantee: 'a wrong clock does not look like pause after pause (B6)',
+    file: 'src/replica/peers/clock/freeze-detector.ts',
+    find: 'if (state.wasInStep) this',
+    replace: 'this',
+    tests: ofFreezes,
+  },
+  {
+    name: 'wake-counts-suspends',
+    guarantee: 'locks and sessions last after all nodes were suspended (B7)',
+    file: 'src/platform/system-clock.ts',
+    find: ' + this.#suspended.totalMs',
+    replace: '',
+    tests: ['src/platform/system-clock.test.ts'],
+  },
+  {
+    name: 'wake-ping-resets-baseline',
+    guarantee: 'requests succeed within seconds of a pause (B8)',
+    file: 'src/replica/request-handler.ts',
+    find: 'requestAge.onPing(from.id, header, nowMs);',
+    replace: '',
+    tests: ofSleeps,
+  },
+  {
+    name: 'wake-late-ping-keeps-baseline',
+    guarantee: 'a late Paxos request gets no vote behind a late ping (B8)',
+    file: 'src/replica/peers/rpc/request-age.ts',
+    find: '> sinceProbeMs + ageErrorMs',
+    replace: '> ageErrorMs',
+    tests: ['src/replica/peers/rpc/request-age.test.ts'],
   },
 ];

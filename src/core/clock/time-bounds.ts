@@ -57,7 +57,7 @@ export function ttlStartMs({ latestMs }: TimeBounds): number {
   if (latestMs < Infinity) return latestMs;
   throw new StoreError(
     'NOT_READY',
-    'an atomic update with a TTL needs clock readings from a majority of the nodes, but too few have replied since this node started',
+    'an atomic update with a TTL needs clock readings from a majority of the nodes, but too few have replied since this node started or woke',
   );
 }
 

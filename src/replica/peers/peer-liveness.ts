@@ -142,7 +142,9 @@ export class PeerLiveness {
   /** Starts the transport, and handles its events. Those of other regions' nodes go to `RegionPeers`. */
   listen(transport: Transport): Promise<void> {
     const { clock, services, membership } = this.#dependencies;
-    const { regions } = services();
+    const { regions, nodeClock } = services();
+    // In a large cluster, the regular heartbeats would take seconds to replace the clock readings.
+    nodeClock.freezeDetector.subscribe(() => this.heartbeat.announce([]));
     return transport.start({
       onFrame: (from, frame) =>
         regions.isRemoteNode(from) ? regions.onFrame(from, frame) : this.#onFrame(from, frame),
@@ -183,6 +185,7 @@ export class PeerLiveness {
     this.health.onConnected(peer, this.#dependencies.clock.monotonicNow());
     this.history.onConnected(peer, this.#dependencies.clock.monotonicNow());
     this.suspicion.onConnected(peer.id);
+    this.#dependencies.services().nodeClock.freezeDetector.onConnected(peer.id, peer);
     const wasLagging = this.lag.isLagging(peer.id);
     this.lag.onConnected(peer, this.#dependencies.clock.monotonicNow());
     // A vote from before a restart or a long outage must not reach the peer.
@@ -217,7 +220,8 @@ export class PeerLiveness {
 
   #onPong(peer: NodeId, { sharedHash, status }: Pong, sentAtMs: number): void {
     const { clock, epochState, membership, master } = this.#dependencies;
-    const { nodeClock, keyWatch, serving } = this.#dependencies.services();
+    const { nodeClock, keyWatch, serving, requestAge } = this.#dependencies.services();
+    requestAge.onPong(peer, sentAtMs);
     const isBusy = status?.masterView?.lag?.isBusy === true;
     this.lag.onPong(peer, { sentAtMs, nowMs: clock.monotonicNow() }, { isBusy });
     if (status !== undefined) {

@@ -43,6 +43,7 @@ export class MajorityClock {
   heartbeatsPerReading = 1;
   readonly #timing: ClockTiming;
   readonly #offsets = new Map<NodeId, ClockOffset>();
+  #hasHadReading = false;
   #voters: ClockVoters = { peers: [], hasSelf: true };
   #previousVoters: { readonly voters: ClockVoters; readonly untilMs: number }[] = [];
   /**
@@ -60,7 +61,7 @@ export class MajorityClock {
   setVoters(voters: ClockVoters, monotonicMs: number): void {
     if (voters.hasSelf === this.#voters.hasSelf && voters.peers.join() === this.#voters.peers.join()) return;
     this.#previousVoters = this.#previousVoters.filter(({ untilMs }) => untilMs > monotonicMs);
-    if (this.#offsets.size > 0)
+    if (this.#hasHadReading)
       this.#previousVoters.push({ voters: this.#voters, untilMs: monotonicMs + previousVotersGraceMs });
     this.#voters = voters;
     this.#cachedBounds = undefined;
@@ -76,6 +77,13 @@ export class MajorityClock {
     // Discard the earlier upper bounds. They were computed without this peer's clock, so they may be far too high.
     if (!this.#offsets.has(peer)) this.#recentUpperBounds.length = 0;
     this.#offsets.set(peer, offset);
+    this.#hasHadReading = true;
+    this.#cachedBounds = undefined;
+  }
+
+  /** Called after a freeze (B6), since the readings would then start a TTL in the past. */
+  forgetReadings(): void {
+    this.#offsets.clear();
     this.#cachedBounds = undefined;
   }
 

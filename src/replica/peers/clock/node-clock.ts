@@ -40,6 +40,7 @@ import {
   planClockStart,
   shortWaitMsMax,
 } from './clock-start.ts';
+import { FreezeDetector } from './freeze-detector.ts';
 import { MajorityClock } from './majority-clock.ts';
 import { MemberClocks } from './member-clocks.ts';
 import { heartbeatsPerRotation } from '../liveness/probe-schedule.ts';
@@ -87,6 +88,7 @@ export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | '
 }
 
 export class NodeClock {
+  readonly freezeDetector: FreezeDetector;
   readonly #clock: Clock;
   readonly #observer: Observer | undefined;
   readonly #hybridClock: HybridLogicalClock;
@@ -140,6 +142,8 @@ export class NodeClock {
     const toleranceMs = options.clockSkewMsMax / 2;
     this.#memberClocks = new MemberClocks({ memberCount, toleranceMs });
     this.#majorityClock = new MajorityClock({ ...defaultTiming, ...options });
+    this.freezeDetector = new FreezeDetector(options.clockSkewMsMax);
+    this.freezeDetector.subscribe(() => this.#majorityClock.forgetReadings());
   }
 
   /** Applies the members, partition owners and compatibility level of a new cluster record. */
@@ -380,8 +384,10 @@ export class NodeClock {
   /** Like `observe`, for a peer's highest timestamp. */
   observePeer(peer: NodeId, timestamp: HlcTime): boolean {
     const wallMs = this.wallNow;
-    if (this.#exceedsSkew(timestamp.wallMs, wallMs))
+    if (this.#exceedsSkew(timestamp.wallMs, wallMs)) {
       this.#memberClocks.recordFutureTimestamp(peer, timestamp.wallMs);
+      this.freezeDetector.onFutureTimestamp(peer, this.monotonicNow);
+    }
     return this.observe(timestamp, wallMs);
   }
 
@@ -402,14 +408,17 @@ export class NodeClock {
 
   /** Records a peer's machine time, and its confirmed timestamp if it sent one. The request was sent at `sentAtMs`, in monotonic time. */
   recordPeerTime(peer: NodeId, wallMs: number, sentAtMs: number, confirmedMs = 0): void {
+    if (this.freezeDetector.isStaleProbe(sentAtMs)) return;
     const isBeyondLimit = this.isTooFarAhead({ wallMs: confirmedMs });
     this.#confirmedMs = Math.max(this.#confirmedMs, confirmedMs);
     // Use the next millisecond, which exceeds every timestamp in the confirmed millisecond, whatever its counter.
     if (isBeyondLimit) this.observe({ wallMs: confirmedMs + 1, counter: 0 });
-    if (this.#exceedsSkew(wallMs, this.wallNow)) this.#memberClocks.recordFutureReading(peer, wallMs);
+    const [clusterMs, nowMs] = [this.wallNow, this.monotonicNow];
+    if (this.#exceedsSkew(wallMs, clusterMs)) this.#memberClocks.recordFutureReading(peer, wallMs);
+    this.freezeDetector.onPong(peer, { aheadMs: wallMs - clusterMs, roundTripMs: nowMs - sentAtMs });
     this.#majorityClock.recordReading(
       peer,
-      this.#memberClocks.recordReading(peer, wallMs, { sentAtMs, nowMs: this.monotonicNow }),
+      this.#memberClocks.recordReading(peer, wallMs, { sentAtMs, nowMs }),
     );
   }
 

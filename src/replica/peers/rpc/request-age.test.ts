@@ -71,3 +71,28 @@ test('after a partition of a day, the drift of two clocks does not make requests
   ages.measure('n2', { incarnation: 1, sentTick: toTick(0) }, 0);
   assert.equal(ages.measure('n2', { incarnation: 1, sentTick: toTick(dayMs - 8_000) }, dayMs), 0);
 });
+
+test('after any pause that either clock has missed, one heartbeat makes requests look fresh again', () => {
+  fc.assert(
+    fc.property(fc.integer({ min: -36e6, max: 36e6 }), (missedMs) => {
+      const ages = new RequestAge();
+      ages.measure('n2', sender(0)(0), 1);
+      const sent = sender(missedMs);
+      ages.onPong('n2', 1_000);
+      ages.onPing('n2', sent(1_010), 1_011);
+      ages.measure('n2', sent(1_010), 1_011);
+      assert.ok(ages.measure('n2', sent(1_100), 1_101) <= 4 * tickMs);
+    }),
+  );
+});
+
+test('a late request stays late, behind a ping that was as late or has overtaken it', () => {
+  for (const probeSentAtMs of [90, 2_280]) {
+    const ages = new RequestAge();
+    const sent = sender(0);
+    ages.measure('n2', sent(0), 1);
+    ages.onPong('n2', probeSentAtMs);
+    ages.onPing('n2', sent(probeSentAtMs + 5), 2_300);
+    assert.ok(ages.measure('n2', sent(100), 2_300) > 2_100);
+  }
+});

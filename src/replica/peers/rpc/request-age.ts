@@ -8,6 +8,9 @@
  *
  * The baseline covers only the current and the previous one-minute window, so that it adapts to clock drift. Ages up to 524 s can be
  * measured. Beyond that the tick count wraps around, so the message looks recent and is served as usual.
+ *
+ * A pause can spoil the baseline, so that every later request looks expired: the sender's clock may have missed the pause, or a message may
+ * have waited until its age wrapped around. Heartbeats repair it (B8 in docs/internals/clocks-and-rebuilds.md).
  */
 
 /** The length of a tick. Messages carry monotonic time as a 16-bit tick count. */
@@ -24,6 +27,11 @@ export function toTick(monotonicMs: number): number {
   return Math.floor(monotonicMs / tickMs) & tickMask;
 }
 
+interface SentMessage {
+  readonly incarnation: number;
+  readonly sentTick: number;
+}
+
 interface Baseline {
   /** The sender's incarnation. A restart resets its monotonic clock, which invalidates the baseline. */
   readonly incarnation: number;
@@ -38,13 +46,24 @@ interface Baseline {
 
 export class RequestAge {
   readonly #baselines = new Map<string, Baseline>();
+  /** When the probe was sent that each peer has answered last. */
+  readonly #answeredProbesMs = new Map<string, number>();
+
+  onPong(sender: string, probeSentAtMs: number): void {
+    this.#answeredProbesMs.set(sender, probeSentAtMs);
+  }
+
+  /**
+   * Call it before `measure`. A ping that follows a pong is younger than the pong's probe. If it measures older, the baseline is wrong.
+   * Other requests prove nothing: large ones are overtaken, and those of the next epoch are deferred.
+   */
+  onPing(sender: string, ping: SentMessage, nowMs: number): void {
+    const sinceProbeMs = nowMs - (this.#answeredProbesMs.get(sender) ?? -Infinity);
+    if (this.measure(sender, ping, nowMs) > sinceProbeMs + ageErrorMs) this.#baselines.delete(sender);
+  }
 
   /** The queueing delay of a message in milliseconds; 0 for the first message of an incarnation. */
-  measure(
-    sender: string,
-    message: { readonly incarnation: number; readonly sentTick: number },
-    nowMs: number,
-  ): number {
+  measure(sender: string, message: SentMessage, nowMs: number): number {
     const { incarnation, sentTick } = message;
     const offsetTicks = (toTick(nowMs) - sentTick) & tickMask;
     let baseline = this.#baselines.get(sender);
@@ -67,6 +86,6 @@ export class RequestAge {
 }
 
 /** Subtracts two 16-bit tick counts, allowing for wraparound. The result is signed. */
-function subtractTicks(left: number, right: number): number {
+export function subtractTicks(left: number, right: number): number {
   return ((left - right) << 16) >> 16;
 }

@@ -15,6 +15,7 @@
 
 import { yieldToEventLoop, sleep, type CancelTimer, type Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
+import type { FreezeDetector } from '../../peers/clock/freeze-detector.ts';
 import {
   findDropCause,
   mayHaveSentBefore,
@@ -34,13 +35,19 @@ const eofWaitTicks = 3;
 /** The length of the period after a stall during which writes are delayed. */
 const postStallPeriodMs = 5_000;
 
+interface StallDetectorOptions {
+  readonly clock: Clock;
+  readonly observer: Observer;
+  /** Reports the pauses that neither clock shows (B6 in docs/internals/clocks-and-rebuilds.md). */
+  readonly nodeClock?: { readonly freezeDetector: Pick<FreezeDetector, 'freezeCount'> };
+}
+
 export class StallDetector {
   readonly #clock: Clock;
   readonly #observer: Observer;
-  /**
-   * When this process was last seen running, by the monotonic and the wall clock. Only the wall clock reveals that the machine was
-   * suspended.
-   */
+  readonly #freezeDetector: Pick<FreezeDetector, 'freezeCount'>;
+  #seenFreezeCount: number;
+  /** When this process was last seen running, by the monotonic and the wall clock. Either may miss a pause. */
   #lastSeenMs: number;
   #lastSeenWallMs: number;
   #stallEndedAtMs = Number.NEGATIVE_INFINITY;
@@ -52,9 +59,11 @@ export class StallDetector {
   #cancelCheck: CancelTimer = () => undefined;
   #isWatchingSave = false;
 
-  constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Observer }) {
+  constructor({ clock, observer, nodeClock }: StallDetectorOptions) {
     this.#clock = clock;
     this.#observer = observer;
+    this.#freezeDetector = nodeClock?.freezeDetector ?? { freezeCount: 0 };
+    this.#seenFreezeCount = this.#freezeDetector.freezeCount;
     this.#lastSeenMs = clock.monotonicNow();
     this.#lastSeenWallMs = clock.wallNow();
     this.#scheduleCheck();
@@ -158,11 +167,13 @@ export class StallDetector {
   }
 
   #checkForStall(): void {
-    const nowMs = this.#clock.monotonicNow();
     const wallMs = this.#clock.wallNow();
-    const gapMs = Math.max(nowMs - this.#lastSeenMs, wallMs - this.#lastSeenWallMs);
+    const nowMs = this.#clock.monotonicNow();
+    const wasFrozen = this.#freezeDetector.freezeCount > this.#seenFreezeCount;
+    const gapMs = wasFrozen ? Infinity : Math.max(nowMs - this.#lastSeenMs, wallMs - this.#lastSeenWallMs);
     this.#lastSeenMs = nowMs;
     this.#lastSeenWallMs = wallMs;
+    this.#seenFreezeCount = this.#freezeDetector.freezeCount;
     if (gapMs < stallMsMin) return;
     this.#observer.count('standstills');
     this.#stallCountAtPause = this.#stallCount + 1;

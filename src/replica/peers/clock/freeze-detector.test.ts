@@ -1,0 +1,137 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { bytes, second, someValue, withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
+import type { NodeId } from '../../../core/config.ts';
+import { sleepMachines } from '../../../sim/machine-sleep.ts';
+import { toTick } from '../rpc/request-age.ts';
+import { FreezeDetector } from './freeze-detector.ts';
+
+const peer = 'n2' as NodeId;
+
+/** A detector and its one peer, after some heartbeats. */
+class Pair {
+  readonly detector = new FreezeDetector(500);
+  /** The monotonic clocks. */
+  nowMs = 0;
+  peerMs = 123_456;
+
+  constructor() {
+    this.detector.onConnected(peer, { incarnation: 1, life: 1 });
+    this.exchangeHeartbeats(4);
+  }
+
+  exchangeHeartbeats(
+    count: number,
+    { aheadMs = 0, timestampAheadMs = 0, delayMs = 1, peerRate = 1 } = {},
+  ): void {
+    for (let index = 0; index < count; index++) {
+      this.nowMs += 500;
+      this.peerMs += 500 * peerRate;
+      if (Math.max(aheadMs, timestampAheadMs) > 500) this.detector.onFutureTimestamp(peer, this.nowMs);
+      this.detector.onPong(peer, { aheadMs, roundTripMs: delayMs + 1 });
+      this.ping(delayMs);
+    }
+  }
+
+  ping(delayMs = 1): void {
+    this.detector.onPing(peer, { sentTick: toTick(this.peerMs - delayMs) }, this.nowMs);
+  }
+}
+
+test('the pings that waited through a freeze reveal it once', () => {
+  const pair = new Pair();
+  for (const freezeCount of [1, 2]) {
+    for (let index = 0; index < 20; index++) {
+      pair.peerMs += 500;
+      pair.ping();
+      assert.equal(pair.detector.freezeCount, freezeCount);
+    }
+    pair.exchangeHeartbeats(4);
+  }
+});
+
+test('future timestamps count once, until the clocks have agreed again', () => {
+  for (const fault of [{ aheadMs: 600_000 }, { timestampAheadMs: 600_000 }]) {
+    const pair = new Pair();
+    for (const freezeCount of [1, 2]) {
+      pair.exchangeHeartbeats(20, fault);
+      assert.equal(pair.detector.freezeCount, freezeCount);
+      pair.exchangeHeartbeats(2);
+    }
+  }
+});
+
+test('a clock that hovers at the limit of the skew counts once', () => {
+  const pair = new Pair();
+  for (let index = 0; index < 20; index++)
+    pair.exchangeHeartbeats(3, { aheadMs: index % 2 === 0 ? 510 : 490 });
+  assert.equal(pair.detector.freezeCount, 1);
+});
+
+const harmless: Record<string, (pair: Pair) => void> = {
+  'a clock that runs 10 % fast': (pair) => pair.exchangeHeartbeats(5_000, { peerRate: 1.1 }),
+  'a clock that runs 10 % slow': (pair) => pair.exchangeHeartbeats(5_000, { peerRate: 0.9 }),
+  'a slow link that recovers': (pair) => pair.exchangeHeartbeats(10, { delayMs: 1_400 }),
+  'a backlog of late pings': (pair) => {
+    for (let delayMs = 5_000; delayMs > 0; delayMs -= 500) pair.ping(delayMs);
+  },
+  "a peer's own freeze of ten minutes": (pair) => void (pair.nowMs += 600_000),
+  'the drift of an hour without contact': (pair) => {
+    pair.nowMs += 3_600_000;
+    pair.peerMs += 3_603_000;
+  },
+  "a peer's restart": (pair) => {
+    pair.peerMs += 5_000;
+    pair.detector.onConnected(peer, { incarnation: 2, life: 2 });
+  },
+};
+
+for (const [title, happen] of Object.entries(harmless)) {
+  test(`${title} is no freeze`, () => {
+    const pair = new Pair();
+    happen(pair);
+    pair.exchangeHeartbeats(5);
+    assert.equal(pair.detector.freezeCount, 0);
+  });
+}
+
+test('after a timestamp has revealed a freeze, a pong that waited through it starts no TTL in the past', () =>
+  withSimCluster({}, async ({ world, cluster, machine, node }) => {
+    const [n1, n2, n3] = [machine(1), machine(2), machine(3)];
+    cluster.network.block(n3.id, n1.id, 'hold');
+    await world.sleep(0.6 * second);
+    // No ping reveals the freeze: n3's are held with its pong, and n2's are lost.
+    cluster.network.block(n2.id, n1.id);
+    await sleepMachines(world, [n1], {
+      kind: 'freeze',
+      durationMicros: 0.7 * second,
+      wallLateMicros: 9 * second,
+    });
+    for (const { id } of [n2, n3]) cluster.network.block(n1.id, id);
+    cluster.network.unblock(n2.id, n1.id);
+    await node(2).put({ key: bytes('key'), value: someValue });
+    await world.sleep(1_000);
+    assert.equal(node(1).timeBounds().latestMs, Infinity);
+    cluster.network.unblock(n3.id, n1.id);
+    await world.sleep(0.1 * second);
+    assert.equal(node(1).timeBounds().latestMs, Infinity);
+  }));
+
+test('a wall clock that stays wrong does not look like pause after pause [slow]', async () => {
+  for (const nodes of [2, 3]) {
+    for (const offsetMs of [-3_600_000, -700, -505, 505, 700, 3_600_000]) {
+      await withSimCluster({ nodes, quorum: { n: nodes, r: 2, w: 2 } }, async ({ world, machine, node }) => {
+        const writeForSeconds = async (seconds: number): Promise<number> => {
+          for (let index = 0; index < 5 * seconds; index++) {
+            await node(1 + (index % nodes)).put({ key: bytes('key'), value: someValue });
+            await world.sleep(second / 5);
+          }
+          return world.coverage.read('standstills');
+        };
+        machine(1).hardware.jump(offsetMs);
+        const stallCount = await writeForSeconds(2);
+        assert.equal(await writeForSeconds(8), stallCount, `${nodes} nodes, ${offsetMs} ms`);
+      });
+    }
+  }
+});
