@@ -23,11 +23,12 @@ export class SystemClock implements Clock {
   readonly #queues = new Map<number, DelayQueue>();
   readonly #time: TimeSource;
   readonly #suspended: SuspendedTime;
-  #lastWallMs = Date.now();
+  #lastWallMs: number;
 
   constructor(time = nodeTimeSource, suspended = new SuspendedTime()) {
     this.#suspended = suspended;
     this.#time = time;
+    this.#lastWallMs = Date.now();
   }
 
   wallNow(): number {
@@ -38,7 +39,9 @@ export class SystemClock implements Clock {
   }
 
   monotonicNow(): number {
-    return this.#time.now() + this.#suspended.totalMs;
+    const { totalMs } = this.#suspended;
+    // The sum would allocate a number, dozens of times for each request.
+    return totalMs === 0 ? this.#time.now() : this.#time.now() + totalMs;
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {

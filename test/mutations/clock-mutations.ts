@@ -245,7 +245,7 @@ export const clockMutations: readonly Mutation[] = [
     name: 'wake-counts-suspends',
     guarantee: 'locks and sessions last after all nodes were suspended (B7)',
     file: 'src/platform/system-clock.ts',
-    find: ' + this.#suspended.totalMs',
+    find: ' + totalMs',
     replace: '',
     tests: ['src/platform/system-clock.test.ts'],
   },
