@@ -259,7 +259,7 @@ export const membersMutations: readonly Mutation[] = [
     name: 'raise-n-apply-checks-members',
     guarantee: 'n rises only once every member has the new quorums',
     file: 'src/replica/members/members-service.ts',
-    find: 'checkMemberQuorums({ record, next }, config, reports);',
+    find: 'checkMemberQuorums({ record, next, otherRegions: regions.peers.clusterRecords }, config, reports);',
     replace: '',
     tests: ['src/replica/members/raising-n.test.ts'],
   },

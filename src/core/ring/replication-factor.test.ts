@@ -39,7 +39,7 @@ function growWithEarlierRelease(base: ClusterRecord): void {
   const reports = new Map(
     record.members.map((peer) => [peer.id, peer.id === 'n5' ? {} : { quorum: defaultQuorum }]),
   );
-  checkMemberQuorums({ record, next: startPlan(record) }, config, reports);
+  checkMemberQuorums({ record, next: startPlan(record), otherRegions: [] }, config, reports);
 }
 
 test('n does not rise while a member runs an earlier release, whether or not the keys were spread before', () => {

@@ -20,6 +20,13 @@ export const raiseRunbook = 'docs/operations/runbooks.md#grow-to-three-copies';
 /** The replies of the members that are up. Releases before 0.10.0 don't report their quorums. */
 export type QuorumReports = ReadonlyMap<NodeId, { readonly quorum?: QuorumSettings | undefined } | undefined>;
 
+interface PlannedChange {
+  readonly record: ClusterRecord;
+  readonly next: ClusterRecord;
+  /** The records of the other regions, as far as they are known. */
+  readonly otherRegions: readonly ClusterRecord[];
+}
+
 /** The number of copies of each key, or the higher number that a change in progress leads to. */
 export function countReplicas({ owners, next }: Pick<ClusterRecord, 'owners' | 'next'>): number {
   return [...owners, ...(next?.owners ?? [])].reduce((max, { length }) => Math.max(max, length), 0);
@@ -66,11 +73,14 @@ export function mayDifferInN(record: ClusterRecord, { n }: QuorumSettings): bool
  * needs a report from each of them, because an earlier release would follow the change with any `n`.
  */
 export function checkMemberQuorums(
-  { record, next }: { readonly record: ClusterRecord; readonly next: ClusterRecord },
+  { record, next, otherRegions }: PlannedChange,
   { id: ownId, quorum }: Pick<NodeConfig, 'id' | 'quorum'>,
   reports: QuorumReports,
 ): void {
-  const isRaise = countReplicas(next) > countReplicas(record) && isRaisingN(record, quorum);
+  const addsCopies = countReplicas(next) > countReplicas(record);
+  // A region that has shrunk to its founders after a raise looks as it did before. But regions are connected with the same n.
+  const isSharedN = otherRegions.some((other) => countReplicas(other) === quorum.n);
+  const isRaise = addsCopies && !isSharedN && isRaisingN(record, quorum);
   if (isRaise && record.regions !== undefined)
     throw new StoreError('BAD_REQUEST', 'n cannot rise while there is more than one region');
   const problems = next.members.flatMap(({ id, node = id, wish }) => {

@@ -152,11 +152,11 @@ export class MembersService implements MembersApi {
   }
 
   async apply(options: { readonly version: number; readonly acceptLoss: boolean }): Promise<ClusterRecord> {
-    const { membership, config, isUp } = this.#options;
+    const { membership, config, isUp, regions } = this.#options;
     const reports = await this.#fetchQuorums();
     return await membership.change((record) => {
       const next = applyPlan(record, config, options);
-      checkMemberQuorums({ record, next }, config, reports);
+      checkMemberQuorums({ record, next, otherRegions: regions.peers.clusterRecords }, config, reports);
       const plan = planRebalance(record, config);
       if (!hasVoterMajority(plan, isUp)) {
         const voters = listVoters(plan);

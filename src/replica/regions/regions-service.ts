@@ -52,7 +52,10 @@ export interface RegionsServiceOptions {
   readonly config: NodeConfig;
   readonly membership: Membership;
   readonly members: Pick<MembersApi, 'settings'>;
-  readonly peers: Pick<RegionPeers, 'status' | 'forwarder' | 'wallNow' | 'clockAheadMs' | 'listUnknownNodes'>;
+  readonly peers: Pick<
+    RegionPeers,
+    'status' | 'forwarder' | 'wallNow' | 'clockAheadMs' | 'listUnknownNodes' | 'clusterRecords'
+  >;
   readonly isUp: (node: NodeId) => boolean;
   readonly statusOf: (node: NodeId) => NodeStatus | undefined;
   readonly scan: (from: ScanPosition) => Promise<ScanOutcome>;
