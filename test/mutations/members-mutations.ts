@@ -272,6 +272,14 @@ export const membersMutations: readonly Mutation[] = [
     tests: ['src/core/ring/replication-factor.test.ts'],
   },
   {
+    name: 'raise-n-from-one-copy',
+    guarantee: 'a single copy gets no others while a member may still decide alone',
+    file: 'src/core/ring/replication-factor.ts',
+    find: 'isRaise || (addsCopies && countReplicas(record) === 1)',
+    replace: 'isRaise',
+    tests: ['src/core/ring/replication-factor.test.ts'],
+  },
+  {
     name: 'raise-n-low-node-exits',
     guarantee: 'a node never switches to more copies than its n',
     file: 'src/replica/members/membership.ts',

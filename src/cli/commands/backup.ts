@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isNodeId } from '../../core/config.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { countCopies, type ClusterRecord } from '../../core/ring/cluster-record.ts';
-import { isRaisingN } from '../../core/ring/replication-factor.ts';
+import { countWriteCopies } from '../../core/ring/replication-factor.ts';
 import { HostResolver } from '../../platform/network/host-resolver.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { silentObserver } from '../../ports/observer.ts';
@@ -172,8 +172,7 @@ async function planBackup(
   const cluster = await callRoute(seed, 'GET /debug/cluster');
   const isSingleNode = options.node !== undefined && options.all !== true;
   const record = cluster.members.length === 1 ? undefined : await fetchRecord(seed);
-  // Until a raise of n is complete, the data has only the copies of the former W, which is unknown.
-  const writeQuorum = record !== undefined && isRaisingN(record, cluster.quorum) ? 1 : cluster.quorum.w;
+  const writeQuorum = record === undefined ? cluster.quorum.w : countWriteCopies(record, cluster.quorum);
   const seedOnly = { writeQuorum, nodeId: cluster.id, isSingleNode, nodes: [seed], canSpare: () => false };
   if (record === undefined) return seedOnly;
   const seedMember = record.members.find(({ id }) => id === cluster.id);

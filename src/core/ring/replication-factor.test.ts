@@ -11,7 +11,7 @@ import {
   type ClusterMember,
   type ClusterRecord,
 } from './cluster-record.ts';
-import { checkMemberQuorums, isRaisingN, refuseHighN } from './replication-factor.ts';
+import { checkMemberQuorums, countWriteCopies, isRaisingN, refuseHighN } from './replication-factor.ts';
 
 const id = (number: number): NodeId => `n${number}` as NodeId;
 const member = (number: number): ClusterMember => ({
@@ -48,12 +48,21 @@ test('n does not rise while a member runs an earlier release, whether or not the
     assert.throws(() => growWithEarlierRelease(record), /but n5 runs a release before 0\.10\.0\./);
 });
 
-test('a cluster that has shrunk grows back even with an earlier release', () => {
+test('a cluster that has shrunk to two copies grows back even with an earlier release', () => {
   const afterRemoval = startPlan(stageChanges(found(3), new Map([[id(3), { go: 'remove' }]]), defaultQuorum));
-  for (const record of [afterRemoval, removeLostMembers(found(3), [id(2), id(3)], 3)]) {
+  for (const record of [afterRemoval, removeLostMembers(found(3), [id(3)], 3)]) {
     assert.equal(isRaisingN(record, defaultQuorum), false);
     assert.doesNotThrow(() => growWithEarlierRelease(record));
   }
+});
+
+test('a single copy is guarded even if the cluster may have shrunk to it', () => {
+  const afterRecovery = removeLostMembers(found(3), [id(2), id(3)], 3);
+  for (const record of [afterRecovery, { ...found(1), founding: 7, version: 2_000 }]) {
+    assert.throws(() => growWithEarlierRelease(record), /but n5 runs a release before 0\.10\.0\./);
+    assert.equal(countWriteCopies(record, defaultQuorum), 1);
+  }
+  assert.equal(countWriteCopies(found(3), defaultQuorum), 2);
 });
 
 test('n rises only to three, and only without regions', () => {

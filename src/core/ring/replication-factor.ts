@@ -63,6 +63,11 @@ export function isRaisingN(record: ClusterRecord, { n, w }: Pick<QuorumSettings,
   return countReplicas({ owners: record.owners }) < n && !mayHaveShrunk(record, w);
 }
 
+/** How many members are sure to hold an acknowledged write. Until a raise of `n` is complete, that is the former W, which is unknown. */
+export function countWriteCopies(record: ClusterRecord, quorum: Pick<QuorumSettings, 'n' | 'w'>): number {
+  return isRaisingN(record, quorum) ? 1 : Math.min(quorum.w, countReplicas({ owners: record.owners }));
+}
+
 /** Whether the members of this cluster can be running with different values of `n`. */
 export function mayDifferInN(record: ClusterRecord, { n }: QuorumSettings): boolean {
   return countReplicas(record) < Math.max(n, defaultQuorum.n);
@@ -83,11 +88,13 @@ export function checkMemberQuorums(
   const isRaise = addsCopies && !isSharedN && isRaisingN(record, quorum);
   if (isRaise && record.regions !== undefined)
     throw new StoreError('BAD_REQUEST', 'n cannot rise while there is more than one region');
+  // A cluster that has shrunk to one copy may have run with an n of 1 since, and a member that still does would decide alone.
+  const needsReports = isRaise || (addsCopies && countReplicas(record) === 1);
   const problems = next.members.flatMap(({ id, node = id, wish }) => {
     if (id === ownId || wish?.go === 'remove') return [];
     const report = reports.get(id);
-    if (report === undefined) return isRaise ? [`${node} does not answer`] : [];
-    if (report.quorum === undefined) return isRaise ? [`${node} runs a release before 0.10.0`] : [];
+    if (report === undefined) return needsReports ? [`${node} does not answer`] : [];
+    if (report.quorum === undefined) return needsReports ? [`${node} runs a release before 0.10.0`] : [];
     const reported = formatQuorum(report.quorum);
     const differs = isRaise ? reported !== formatQuorum(quorum) : report.quorum.n !== quorum.n;
     return differs ? [`${node} has ${reported}`] : [];
