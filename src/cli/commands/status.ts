@@ -29,6 +29,7 @@ import type { Finding, TrafficPage } from '../../frontends/http/console/traffic-
 import { formatHotKeys } from '../output/hot-keys-text.ts';
 import { judgeLiveness, statusAdvice, type Liveness } from '../output/status-advice.ts';
 import { listProblems, type MemberReport } from '../output/status-problems.ts';
+import { withoutRejectedPeers } from '../output/status-settings.ts';
 import { inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import { formatAdvisedCommand, formatAdvisedDevCommand } from '../status/advised-command.ts';
 import { LookupProcess } from '../status/lookup-process.ts';
@@ -89,7 +90,7 @@ async function status(given: InspectOptions & JsonOptions, command: Command): Pr
   const survey = await surveyCluster(options, { resolve: lookups.resolve }).finally(() => lookups.close());
   const { traffic, isAdmin } = survey;
   const rows = toRows(survey, options);
-  const findings = traffic?.findings ?? [];
+  const findings = withoutRejectedPeers(traffic?.findings ?? [], rows);
   // This command has probed each node itself, so its own advice on an unresponsive node is more exact.
   const causes = findings.filter(({ kind }) => kind !== 'unresponsive-node');
   const problems = listProblems(rows, causes, Date.now());

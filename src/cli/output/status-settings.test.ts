@@ -7,6 +7,7 @@ import { createInitialRecord } from '../../core/ring/cluster-record.ts';
 import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import { statusAdvice } from './status-advice.ts';
 import { listProblems, type MemberReport } from './status-problems.ts';
+import { withoutRejectedPeers } from './status-settings.ts';
 
 const warn = (...members: MemberReport[]): readonly string[] => listProblems(members, [], 0).warnings;
 const advise = (...members: MemberReport[]): string =>
@@ -50,6 +51,18 @@ test('the network is not blamed if nodes reject each other for their n', () => {
     /network/,
     'while n is being raised, nodes connect',
   );
+});
+
+test('a node that is rejected for its settings is not called unresponsive, unlike one that is down or cut off', () => {
+  const findings = ['n2', 'n3'].map((node) => ({ kind: 'unresponsive-node', node, summary: '', remedy: '' }));
+  const listUnresponsive = (founding: number): readonly unknown[] =>
+    withoutRejectedPeers(findings, [
+      member('n1', { ring: { founding: 1, quorum: defaultQuorum } }),
+      member('n2', { ring: { founding, quorum: { ...defaultQuorum, n: 2 } } }),
+      member('n3', { isUp: false }),
+    ]).map(({ node }) => node);
+  assert.deepEqual(listUnresponsive(2), ['n3']);
+  assert.deepEqual(listUnresponsive(1), ['n2', 'n3']);
 });
 
 test('a zone is named if its loss would cost keys their quorum', () => {

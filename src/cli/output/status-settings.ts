@@ -3,10 +3,12 @@
 import type { QuorumSettings } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { parseClusterRecord } from '../../core/ring/cluster-record-json.ts';
+import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
 import type { RouteReply } from '../../program/api-client/routes.ts';
 import { atomicQuorum } from '../../replica/operator/atomic-availability.ts';
 
 interface SettingsReport {
+  readonly id: string;
   readonly node: string;
   readonly ring?: Partial<RouteReply<'GET /debug/ring'>> | undefined;
   readonly peers?: Pick<RouteReply<'GET /debug/peers'>, 'settings'> | undefined;
@@ -33,6 +35,19 @@ export function listRejectedSettings(members: readonly SettingsReport[]): readon
   return [
     ...new Set(members.flatMap((left) => members.flatMap((right) => findRejectedSetting(left, right) ?? []))),
   ];
+}
+
+/** A node reports a peer as unresponsive even if they only reject each other's settings. Drops those findings. */
+export function withoutRejectedPeers(
+  findings: readonly Finding[],
+  members: readonly SettingsReport[],
+): readonly Finding[] {
+  const rejected = members.filter((left) =>
+    members.some((right) => findRejectedSetting(left, right) !== undefined),
+  );
+  return findings.filter(
+    ({ kind, node }) => kind !== 'unresponsive-node' || !rejected.some(({ id }) => id === node),
+  );
 }
 
 /** Warns of each zone whose loss would cost keys their quorum. */
