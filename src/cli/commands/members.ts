@@ -15,6 +15,7 @@ import {
   isEmptyPlan,
   listRelievedNodes,
   formatClusterId,
+  formatCompactAdvice,
   formatLevel,
   formatMembersTable,
   formatPlanSummary,
@@ -122,12 +123,7 @@ async function apply(version: number, options: ApplyOptions): Promise<void> {
     );
   }
   const relievedNodes = listRelievedNodes(plan);
-  if (relievedNodes.length > 0) {
-    printText(
-      options,
-      `Moved data takes up disk space until it is compacted. Once KEYS in "status" has fallen, run: ${formatClusterCommand(options, 'compact', ...relievedNodes)}`,
-    );
-  }
+  if (relievedNodes.length > 0) printText(options, formatCompactAdvice(relievedNodes, options));
   printText(options, `Done after ${Math.round((performance.now() - startedMs) / 1000)} s.`);
 }
 

@@ -6,6 +6,7 @@ import {
   describeFewCopies,
   isEmptyPlan,
   listRelievedNodes,
+  formatCompactAdvice,
   formatLevel,
   formatMembersTable,
   formatPlanSummary,
@@ -198,4 +199,13 @@ test('the nodes to compact are those that give up partitions and stay', () => {
   );
   assert.deepEqual(listRelievedNodes(planMoves(6, ['n1', 6, 0], ['n2', 6, 12])), []);
   assert.deepEqual(listRelievedNodes(planMoves(2, ['n1', 6, 6], ['n2', 6, 6])), ['n1', 'n2']);
+});
+
+test('the advice to compact reaches every node, also after --addr', () => {
+  const [nodes, config] = [['n1', 'n2'], 'shop.json'];
+  assert.match(formatCompactAdvice(nodes, { config }), / compact n1 n2 --config shop\.json$/);
+  assert.match(
+    formatCompactAdvice(nodes, { config, addr: { host: 'localhost', port: 9001 } }),
+    /the --addr of each of these nodes: n1, n2$/,
+  );
 });

@@ -7,6 +7,8 @@ import { formatDuration } from '../../core/text/format-duration.ts';
 import { formatCopies, raiseRunbook } from '../../core/ring/replication-factor.ts';
 import { formatBytes, formatTable } from '../../program/terminal.ts';
 import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
+import { formatClusterCommand } from '../options/client-command.ts';
+import type { InspectOptions } from '../options/inspect-command.ts';
 
 type Member = ClusterPage['members'][number];
 
@@ -204,6 +206,15 @@ export function listRelievedNodes({ members, moving: movingCount }: PlanPage): r
     (member) => isStaying(member) && member.owns > (hasTrades ? 0 : member.will_own),
   );
   return [...new Set(relieved.toSorted(byId).map(({ node }) => node))];
+}
+
+/** Says how to free the space on `nodes`. With `--addr`, `compact` ignores node ids, and reaches only that address. */
+export function formatCompactAdvice(nodes: readonly string[], options: InspectOptions): string {
+  const action =
+    options.addr === undefined
+      ? `run: ${formatClusterCommand(options, 'compact', ...nodes)}`
+      : `run "compact" with the --addr of each of these nodes: ${nodes.join(', ')}`;
+  return `Moved data takes up disk space until it is compacted. Once KEYS in "status" has fallen, ${action}`;
 }
 
 function isStaying({ wish: stagedChange }: PlanPage['members'][number]): boolean {
