@@ -97,7 +97,10 @@ resolvers mini-dynamo
 `;
 
 function formatServer(machine: Machine): string {
-  const resolver = hasHostName(machine) ? ' resolvers mini-dynamo resolve-prefer ipv4' : '';
+  // Without `allow-dup-ip`, only one of the nodes that share a host name would get its address.
+  const resolver = hasHostName(machine)
+    ? ' resolvers mini-dynamo resolve-prefer ipv4 resolve-opts allow-dup-ip'
+    : '';
   return `  server ${machine.name} ${formatTarget(machine)}${resolver}\n`;
 }
 
