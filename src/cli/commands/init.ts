@@ -151,6 +151,11 @@ async function init(folder: string, args: readonly string[], options: InitOption
     if (release === undefined) await updateProxy(folder);
   } else if (options.newCa === true) {
     await createNewCa(folder, args);
+    printLine(
+      release === undefined
+        ? 'Give this file to all machines, clients and proxies before you renew the certificates: docs/operations/runbooks.md#replace-the-ca'
+        : 'Apply the Secrets and restart the applications before you renew the certificates: docs/operations/kubernetes.md#secrets',
+    );
   } else if (options.renew === true) {
     const renewed = await renew(folder, { args, hosts });
     if (release === undefined) {
@@ -180,9 +185,6 @@ async function createNewCa(folder: string, args: readonly string[]): Promise<voi
   await replaceCa(folder);
   printLine(
     `${join(folder, 'ca.crt')} now has a new CA, followed by the former one unless that has expired.`,
-  );
-  printLine(
-    'Give this file to all machines, clients and proxies before you renew the certificates: docs/operations/runbooks.md#replace-the-ca',
   );
 }
 

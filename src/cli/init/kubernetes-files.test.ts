@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
@@ -20,7 +20,7 @@ async function createFolder(context: TestContext, options: string) {
     const result = spawnSync(process.execPath, [mainPath(), ...line.split(' ')], { cwd, encoding: 'utf8' });
     assert.equal(result.status, 0, result.stderr);
     assert.match(result.stdout + result.stderr, /kubectl apply --filename \S*secrets\.yaml/);
-    assert.doesNotMatch(result.stdout + result.stderr, /\bssh |\.sh\b|other machines/);
+    assert.doesNotMatch(result.stdout + result.stderr, /\bssh |\.sh\b|(?:other|all) machines|runbooks/);
     return result;
   };
   const read = (file: string): string => readFileSync(join(cwd, file), 'utf8');
@@ -101,3 +101,16 @@ test('every command that changes the folder keeps the manifest current', { skip 
   assert.equal(readSecrets()['web/mini-dynamo-app/REDIS_URL'], `redis://app2:${token}@127.0.0.1:6380`);
   assert.equal(readSecrets()['store/mini-dynamo-users/users.json'], read('users.json'));
 });
+
+test(
+  'a pod whose folder is removed leaves the manifest, and can be added again',
+  { skip },
+  async (context) => {
+    const { cwd, run, readSecrets } = await createFolder(context, 'db-0');
+    run('init . --add db-1');
+    rmSync(join(cwd, 'db-1'), { recursive: true });
+    run('init . --proxy');
+    assert.doesNotMatch(JSON.stringify(readSecrets()), /db-1\./);
+    assert.match(run('init . --add db-1').stdout, /replicas=2/);
+  },
+);
