@@ -5,7 +5,8 @@
  * The size of a page stays the same: a script that bounds its work by counting pages would otherwise exceed the limit on keys.
  */
 
-import { listKeys } from '../keys/key-pages.ts';
+import { listedKeyHeapBytes, listKeys } from '../keys/key-pages.ts';
+import type { HeldMemory } from '../memory/held-memory.ts';
 import { errorReply, type ErrorReply } from '../protocol/reply.ts';
 import { scriptScanPagesMax } from '../redis-limits.ts';
 import type { Session } from '../session.ts';
@@ -27,11 +28,12 @@ export const tooManyListingsReply = errorReply(
   `ERR a script may list at most ${scriptScanPagesMax} pages of keys; nothing was changed. Return the cursor from the script, and continue in another call`,
 );
 
-/** Returns `known` with the missing page, and with the pages that its scan will probably ask for next. */
+/** Returns `known` with the missing page, and with the pages that its scan will probably ask for next. Charges `held` for them. */
 export async function fetchListings(
   session: Session,
   missing: KeyQuery,
   known: Listings | undefined,
+  held: HeldMemory,
 ): Promise<Listings | ErrorReply> {
   const listings = new Map(known);
   const missingKey = toQueryKey(missing);
@@ -39,7 +41,7 @@ export async function fetchListings(
   for (let query = missing, pageNumber = pagesRead + 1; ; pageNumber++) {
     const page =
       listings.size < scriptScanPagesMax
-        ? await listKeys(session, query).catch(errorToReply)
+        ? await fetchPage(session, query, held).catch(errorToReply)
         : tooManyListingsReply;
     // The script may never ask for a later page, so only the missing one can fail it.
     if ('kind' in page) return query === missing ? page : listings;
@@ -50,4 +52,16 @@ export async function fetchListings(
       return listings;
     query = next;
   }
+}
+
+async function fetchPage(session: Session, query: KeyQuery, held: HeldMemory): Promise<KeyListing> {
+  const page = await listKeys(session, query);
+  const bytes = page.keys.reduce((sum, key) => sum + key.length + listedKeyHeapBytes, 0);
+  try {
+    held.charge(bytes);
+  } catch (error) {
+    held.charge(-bytes);
+    throw error;
+  }
+  return page;
 }

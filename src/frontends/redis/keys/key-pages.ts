@@ -26,7 +26,7 @@ const firstToken: Token = { high: 0, low: 0 };
 /** Only this many leading bytes of a pattern are used to derive the key prefix of a listing. */
 const patternBytesMax = 1_024;
 /** A script's listing stays on the heap, where each key takes about this much in addition to its name. */
-const listedKeyHeapBytes = 128;
+export const listedKeyHeapBytes = 128;
 
 /** Lists one page of keys for a Lua script. The listing covers the client's whole database. Throws `CommandError`. */
 export async function listKeys(session: Session, { cursor, pattern, count }: KeyQuery): Promise<KeyListing> {

@@ -236,3 +236,19 @@ test('the limit is half of a small heap, and nearly three quarters of a large on
   const limits = [128, 256, 4_096].map((heap) => computeHeldBytesMax(heap * mebibyte) / mebibyte);
   assert.deepEqual(limits, [64, 128, 3_008]);
 });
+
+test('the pages of keys that a script has listed count, and are released [slow]', (context) =>
+  withClients(async (client) => {
+    for (let index = 0; index < 300; index++) await client.call(`SET ${'k'.repeat(900)}${index} x`);
+    lowerLimit(context);
+    for (const listing of [
+      "'KEYS', string.rep('*', i)",
+      "'SCAN', 0, 'COUNT', 1000, 'MATCH', string.rep('*', i)",
+    ]) {
+      const list = (count: number): string =>
+        `EVAL "redis.call('SET', KEYS[1], ${count}) for i = 1, ${count} do redis.pcall(${listing}) end return 'done'" 1 mark`;
+      assert.equal(await client.call(list(2)), 'done');
+      assert.match(await callAsText(client, list(6)), refusal);
+      assert.equal(await client.call('GET mark'), '2');
+    }
+  }));
