@@ -65,8 +65,9 @@ fi
 
 id "$service" > /dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin "$service"
 mkdir -p "$config"
-action=start
-cmp -s "$staged/proxy.cfg" "$config/proxy.cfg.installed" && cmp -s "$staged/ca.crt" "$config/ca.crt" && [ -e "$config/proxy.cfg" ] || action=restart
+# A file remembers that a restart is due, in case this run is interrupted.
+pending=$config/restart-pending
+cmp -s "$staged/proxy.cfg" "$config/proxy.cfg.installed" && cmp -s "$staged/ca.crt" "$config/ca.crt" && [ -e "$config/proxy.cfg" ] || touch "$pending"
 install -m 644 "$staged/proxy.cfg" "$staged/ca.crt" "$config"
 install -m 644 "$staged/proxy.cfg" "$config/proxy.cfg.installed"
 [ -e "/etc/systemd/system/$service.service" ] || install -m 644 "$service.service" /etc/systemd/system
@@ -74,7 +75,9 @@ install -m 644 "$staged/proxy.cfg" "$config/proxy.cfg.installed"
 systemctl daemon-reload
 systemctl enable "$service"
 log="The reason is in: journalctl --unit $service"
+if [ -e "$pending" ]; then action=restart; else action=start; fi
 systemctl "$action" "$service" || fail "The proxy does not start, perhaps because its port is taken. $log"
+rm -f "$pending"
 
 address=$(sed -n 's/^[[:space:]]*bind[[:space:]]*\([0-9][0-9.]*:[0-9]*\).*/\1/p' "$config/proxy.cfg" | head -n 1)
 if [ -z "$address" ]; then
