@@ -252,7 +252,7 @@ spec:
               memory: 2Gi
             requests:
               cpu: 500m
-              memory: 512Mi
+              memory: 1Gi
           volumeMounts:
             - { name: data, mountPath: /data }
             # The root is read-only, and `import` and `follow` spool snapshots to a temporary file.

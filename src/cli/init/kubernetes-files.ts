@@ -68,7 +68,7 @@ export async function writeSecrets(
   const { users } = await readUsers(join(folder, 'nodes.json'));
   const findOwner = (token: string): string | undefined =>
     [...users].find(([, user]) => user.token === hashToken(token))?.[0];
-  const admin = (await readLine('admin.env')).replace(`${credentialsVariable}=`, '');
+  const admin = (await readText(folder, 'admin.env')).trim().replace(`${credentialsVariable}=`, '');
   const tokens = {
     'admin.env': admin.slice(admin.indexOf(':') + 1),
     'app.token': await readLine('app.token'),

@@ -51,7 +51,9 @@ export async function createRelease(
     `Applications find their credentials in the Secret ${release.name}-app: docs/operations/kubernetes.md#connect`,
   );
   if (options.machines.length < 3)
-    printDiagnostic('With fewer than three pods, requests fail whenever a pod is down.');
+    printDiagnostic(
+      'With fewer than three pods, requests fail whenever a pod is down. The chart cannot add copies later.',
+    );
 }
 
 /** Issues certificates for the pods that `args` names. */
