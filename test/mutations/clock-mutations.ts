@@ -210,6 +210,14 @@ export const clockMutations: readonly Mutation[] = [
     tests: ofSleeps,
   },
   {
+    name: 'wake-keeps-upper-bounds',
+    guarantee: 'a lock has one holder after a step back that looks like a freeze (B6)',
+    file: 'src/replica/peers/clock/majority-clock.ts',
+    find: 'this.#upperBoundsAtFreeze = [...this.#recentUpperBounds];',
+    replace: '',
+    tests: ofLeases,
+  },
+  {
     name: 'wake-ignores-stale-pongs',
     guarantee: 'a pong that waited through a freeze is no clock reading (B6)',
     file: 'src/replica/peers/clock/node-clock.ts',

@@ -171,6 +171,25 @@ test('after a clock steps back, a TTL counts from the earlier time while other n
   assert.equal(latestOffsetMs(2 * heartbeatMs + peerDownAfterMs, 5_000), 5_000);
 });
 
+for (const numbers of [
+  [1, 2],
+  [1, 2, 3],
+]) {
+  test(`a lease outlasts a step back of ${numbers.length} clocks, which its node takes for a freeze`, () =>
+    withCluster([0, 0, 0], {}, async ({ world, cluster, machine }, ask) => {
+      await ask(1, 'SET key value');
+      // n3 keeps its readings from before the step.
+      for (const number of [1, 2]) cluster.network.block(id(3), id(number));
+      for (const number of numbers) machine(number).hardware.jump(-60_000);
+      await world.sleep(0.6 * second);
+      await ask(1, 'SET key value');
+      await world.sleep(20_000);
+      assert.equal(await ask(1, 'SET lock first NX PX 10000'), 'OK');
+      cluster.network.heal();
+      assert.equal(await ask(3, 'SET lock second NX PX 10000'), null);
+    }));
+}
+
 test('old readings of a clock that has since been set back do not expire a lease', () =>
   withCluster([400, 400, 0], {}, async (harness, ask) => {
     harness.cluster.network.partition([id(1)], [id(2)]);

@@ -36,6 +36,11 @@ export interface ClockVoters {
   readonly hasSelf: boolean;
 }
 
+interface UpperBound {
+  readonly offsetMs: number;
+  readonly untilMs: number;
+}
+
 type ClockTiming = Pick<Timing, 'clockSkewMsMax' | 'peerDownAfterMs' | 'heartbeatMs'>;
 
 export class MajorityClock {
@@ -49,7 +54,9 @@ export class MajorityClock {
   /**
    * A sliding-window maximum of recent upper bounds, stored as offsets from the monotonic time. The first entry is the oldest and highest.
    */
-  readonly #recentUpperBounds: { readonly offsetMs: number; readonly untilMs: number }[] = [];
+  #recentUpperBounds: UpperBound[] = [];
+  /** These outlast the forgotten readings, because clocks that are set back look like a freeze too. */
+  #upperBoundsAtFreeze: readonly UpperBound[] = [];
   /** The bounds for the current millisecond. */
   #cachedBounds: { readonly local: LocalClocks; readonly bounds: TimeBounds } | undefined;
 
@@ -75,7 +82,7 @@ export class MajorityClock {
   /** Records the latest reading of a peer's clock. */
   recordReading(peer: NodeId, offset: ClockOffset): void {
     // Discard the earlier upper bounds. They were computed without this peer's clock, so they may be far too high.
-    if (!this.#offsets.has(peer)) this.#recentUpperBounds.length = 0;
+    if (!this.#offsets.has(peer)) this.#recentUpperBounds = [...this.#upperBoundsAtFreeze];
     this.#offsets.set(peer, offset);
     this.#hasHadReading = true;
     this.#cachedBounds = undefined;
@@ -84,6 +91,7 @@ export class MajorityClock {
   /** Called after a freeze (B6), since the readings would then start a TTL in the past. */
   forgetReadings(): void {
     this.#offsets.clear();
+    this.#upperBoundsAtFreeze = [...this.#recentUpperBounds];
     this.#cachedBounds = undefined;
   }
 
