@@ -121,8 +121,8 @@ export class RequestHandler {
       }
       const nowMs = clock.monotonicNow();
       if (request.kind === 'ping') {
+        if (requestAge.onPing(from.id, header, nowMs)) nodeClock.freezeDetector.forgetPings(from.id);
         nodeClock.freezeDetector.onPing(from.id, header, nowMs);
-        requestAge.onPing(from.id, header, nowMs);
       }
       // Measure the transit time of heartbeats too, so that a baseline is known even when there is little other traffic.
       const ageMs = requestAge.measure(from.id, header, nowMs);

@@ -250,6 +250,14 @@ export const clockMutations: readonly Mutation[] = [
     tests: ofFreezes,
   },
   {
+    name: 'wake-throttling-is-no-freeze',
+    guarantee: 'a throttled node keeps granting leases (B6)',
+    file: 'src/replica/peers/clock/freeze-detector.ts',
+    find: 'const sampleAgeMsMax = 30_000;',
+    replace: 'const sampleAgeMsMax = 0;',
+    tests: ofFreezes,
+  },
+  {
     name: 'wake-counts-suspends',
     guarantee: 'locks and sessions last after all nodes were suspended (B7)',
     file: 'src/platform/system-clock.ts',
@@ -261,8 +269,8 @@ export const clockMutations: readonly Mutation[] = [
     name: 'wake-ping-resets-baseline',
     guarantee: 'requests succeed within seconds of a pause (B8)',
     file: 'src/replica/request-handler.ts',
-    find: 'requestAge.onPing(from.id, header, nowMs);',
-    replace: '',
+    find: 'requestAge.onPing(from.id, header, nowMs)',
+    replace: 'false',
     tests: ofSleeps,
   },
   {

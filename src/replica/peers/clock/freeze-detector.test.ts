@@ -75,6 +75,14 @@ const harmless: Record<string, (pair: Pair) => void> = {
   'a backlog of late pings': (pair) => {
     for (let delayMs = 5_000; delayMs > 0; delayMs -= 500) pair.ping(delayMs);
   },
+  'a throttled node, whose pings wait although its probes return at once,': (pair) => {
+    for (let index = 0; index < 40; index++) {
+      pair.nowMs += 500;
+      pair.peerMs += 500;
+      pair.detector.onPong(peer, { aheadMs: 0, roundTripMs: 1 });
+      pair.ping(400);
+    }
+  },
   "a peer's own freeze of ten minutes": (pair) => void (pair.nowMs += 600_000),
   'the drift of an hour without contact': (pair) => {
     pair.nowMs += 3_600_000;
@@ -115,6 +123,20 @@ test('after a timestamp has revealed a freeze, a pong that waited through it sta
     cluster.network.unblock(n3.id, n1.id);
     await world.sleep(0.1 * second);
     assert.equal(node(1).timeBounds().latestMs, Infinity);
+  }));
+
+test("a peer's recent freeze does not hide a node's own", () =>
+  withSimCluster({ nodes: 2, quorum: { n: 2, r: 2, w: 2 } }, async ({ world, nodes, node: api }) => {
+    for (const [index, node] of nodes.entries()) {
+      await world.sleep(3 * second);
+      await sleepMachines(world, [node], { kind: 'freeze', durationMicros: (1.4 - 0.4 * index) * second });
+      let isDetected = false;
+      for (let step = 0; step < 100 && !isDetected; step++) {
+        await world.sleep(10);
+        isDetected = api(index + 1).timeBounds().latestMs === Infinity;
+      }
+      assert.ok(isDetected, node.id);
+    }
   }));
 
 test('a wall clock that stays wrong does not look like pause after pause [slow]', async () => {

@@ -8,7 +8,7 @@
  * - A timestamp is beyond the allowed skew, although the peer's clock used to agree with the cluster time.
  * - A ping arrives earlier than the peer's previous pings allow. This covers an idle cluster, whose timestamps do not advance.
  *
- * A timestamp counts again only once the clocks have agreed again, and a ping is compared only with the latest ones. So a clock that is
+ * A timestamp counts again only once the clocks have agreed again, and a ping is compared only with recent ones. So a clock that is
  * merely wrong, fast or slow does not look like one freeze after another.
  */
 
@@ -21,8 +21,10 @@ import { driftMax } from './member-clocks.ts';
 const earlyMsMin = 250;
 /** Tick counts wrap around, so a ping that seems even earlier is more likely from a peer that was frozen for minutes. */
 const earlyMsMax = 60_000;
-/** A ping is compared with the fastest of this many, since any one of them may have been delayed. */
+/** A ping is compared with the fastest of at least this many, since any one of them may have been delayed. */
 const samplesMin = 3;
+/** Further samples are kept this long. On a throttled or busy node, many pings in a row wait, although its own probes return quickly. */
+const sampleAgeMsMax = 30_000;
 
 interface PingSample {
   /** The time of arrival minus the peer's time of sending. */
@@ -95,15 +97,27 @@ export class FreezeDetector {
     if (state === undefined) return;
     const { samples, roundTripMs } = state;
     const offsetTicks = toTick(nowMs) - sentTick;
-    const isEarlierThan = (sample: PingSample): boolean => {
+    const isEarlierThan = (sample: PingSample, index: number): boolean => {
       const earlyMs = subtractTicks(sample.offsetTicks, offsetTicks) * tickMs;
+      // One slow round trip must not hide freezes for as long as its sample is kept.
+      if (index < samples.length - samplesMin) return earlyMs >= earlyMsMin;
       const errorMs = sample.roundTripMs + driftMax * (nowMs - sample.receivedAtMs);
       return earlyMs - errorMs >= earlyMsMin && earlyMs <= earlyMsMax;
     };
-    if (samples.length === samplesMin && samples.every(isEarlierThan)) return this.#onFreeze(nowMs);
+    if (samples.length >= samplesMin && samples.every(isEarlierThan)) return this.#onFreeze(nowMs);
     if (roundTripMs === undefined) return;
-    state.samples = [...samples.slice(1 - samplesMin), { offsetTicks, receivedAtMs: nowMs, roundTripMs }];
+    const kept = samples.filter(
+      ({ receivedAtMs }, index) =>
+        nowMs - receivedAtMs < sampleAgeMsMax || index > samples.length - samplesMin,
+    );
+    state.samples = [...kept, { offsetTicks, receivedAtMs: nowMs, roundTripMs }];
     state.roundTripMs = undefined;
+  }
+
+  /** Called if the peer's monotonic clock has fallen behind, since its earlier pings would then hide a freeze of this machine. */
+  forgetPings(peer: NodeId): void {
+    const state = this.#peers.get(peer);
+    if (state !== undefined) state.samples = [];
   }
 
   #onFreeze(nowMs: number): void {

@@ -55,11 +55,13 @@ export class RequestAge {
 
   /**
    * Call it before `measure`. A ping that follows a pong is younger than the pong's probe. If it measures older, the baseline is wrong.
-   * Other requests prove nothing: large ones are overtaken, and those of the next epoch are deferred.
+   * Other requests prove nothing: large ones are overtaken, and those of the next epoch are deferred. Returns whether it was wrong.
    */
-  onPing(sender: string, ping: SentMessage, nowMs: number): void {
+  onPing(sender: string, ping: SentMessage, nowMs: number): boolean {
     const sinceProbeMs = nowMs - (this.#answeredProbesMs.get(sender) ?? -Infinity);
-    if (this.measure(sender, ping, nowMs) > sinceProbeMs + ageErrorMs) this.#baselines.delete(sender);
+    const isWrong = this.measure(sender, ping, nowMs) > sinceProbeMs + ageErrorMs;
+    if (isWrong) this.#baselines.delete(sender);
+    return isWrong;
   }
 
   /** The queueing delay of a message in milliseconds; 0 for the first message of an incarnation. */
