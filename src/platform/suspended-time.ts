@@ -6,7 +6,7 @@
 import { uptime } from 'node:os';
 import { performance } from 'node:perf_hooks';
 
-/** A node reads the wall clock ten times a second. Reading the uptime costs a system call, so it is done only after a gap this long. */
+/** Reading the uptime costs a system call, so it is done only after the wall clock has gained this much on the monotonic clock. */
 export const suspendMsMin = 200;
 
 export class SuspendedTime {
@@ -20,13 +20,13 @@ export class SuspendedTime {
     this.#uptimeLeadMs = readUptimeLeadMs();
   }
 
-  /** Counts the part of a gap between two readings of the wall clock that the uptime confirms as a suspend. */
-  onWallGap(gapMs: number): void {
+  /** Counts the part of a jump of the wall clock that the uptime confirms as a suspend. */
+  onWallJump(jumpMs: number): void {
     const missedMs = this.#readUptimeLeadMs() - this.#uptimeLeadMs;
     if (missedMs < suspendMsMin) return;
     this.#uptimeLeadMs += missedMs;
-    // The uptime alone can jump, as when a container is restored on another host.
-    this.totalMs += Math.min(missedMs, gapMs);
+    // The uptime alone can jump, as when a container is restored on another host. Without /proc/uptime, it counts whole seconds.
+    this.totalMs += Math.min(missedMs, jumpMs);
   }
 }
 

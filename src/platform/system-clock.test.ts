@@ -62,3 +62,18 @@ test('the monotonic time counts a suspend, but no jump of the wall clock or of t
   wallClock.mock.restore();
   assert.deepEqual(readings, [15_000, 15_000, 15_300]);
 });
+
+test('a stall is no suspend, even if the uptime counts whole seconds or jumps', (context) => {
+  for (const readUptimeMs of [
+    (ms: number) => ms - (ms % 1_000),
+    (ms: number) => (ms > 2_000 ? ms + 1e9 : ms),
+  ]) {
+    let nowMs = 950;
+    const wallClock = context.mock.method(Date, 'now', () => 1e12 + nowMs);
+    const suspended = new SuspendedTime(() => readUptimeMs(nowMs) - nowMs);
+    const clock = new SystemClock({ ...nodeTimeSource, now: () => nowMs }, suspended);
+    for (; nowMs < 10_000; nowMs += 1_100) clock.wallNow();
+    wallClock.mock.restore();
+    assert.equal(clock.monotonicNow(), nowMs);
+  }
+});

@@ -24,16 +24,22 @@ export class SystemClock implements Clock {
   readonly #time: TimeSource;
   readonly #suspended: SuspendedTime;
   #lastWallMs: number;
+  /** How far the wall clock was then ahead of Node's monotonic clock. */
+  #wallLeadMs: number;
 
   constructor(time = nodeTimeSource, suspended = new SuspendedTime()) {
     this.#suspended = suspended;
     this.#time = time;
     this.#lastWallMs = Date.now();
+    this.#wallLeadMs = this.#lastWallMs - time.now();
   }
 
   wallNow(): number {
     const wallMs = Date.now();
-    if (wallMs - this.#lastWallMs > suspendMsMin) this.#suspended.onWallGap(wallMs - this.#lastWallMs);
+    if (wallMs === this.#lastWallMs) return wallMs;
+    const leadMs = wallMs - this.#time.now();
+    if (leadMs - this.#wallLeadMs > suspendMsMin) this.#suspended.onWallJump(leadMs - this.#wallLeadMs);
+    this.#wallLeadMs = leadMs;
     this.#lastWallMs = wallMs;
     return wallMs;
   }
