@@ -15,7 +15,7 @@ const otherBytes = 384 * mebibyte;
 /** What the full budgets need, including the garbage of finished writes. */
 const fullBudgetsBytes = 512 * mebibyte;
 /** Room for keys, headers and small requests beside the largest one. */
-const slackBytes = 2 * mebibyte;
+export const slackBytes = 2 * mebibyte;
 
 /** Whether a process has too little memory for the full budgets. */
 export function isMemoryScarce({ totalBytes }: ProcessMemory = readProcessMemory()): boolean {

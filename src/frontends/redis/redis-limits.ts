@@ -2,7 +2,7 @@
 
 import { clientLimits } from '../client-limits.ts';
 import { readProcessMemory, type ProcessMemory } from '../memory/process-memory.ts';
-import { computeRequestBudgetBytes, isMemoryScarce } from '../memory/write-budgets.ts';
+import { computeRequestBudgetBytes, isMemoryScarce, slackBytes } from '../memory/write-budgets.ts';
 
 export interface RequestLimits {
   /** Maximum length of a line: an inline command, or the header of an array or bulk string. */
@@ -24,6 +24,8 @@ export interface RedisLimits extends RequestLimits {
   readonly queuedBytesWeight: number;
   /** How many times a running request counts. An atomic update also holds old values and proposals, and even `SET` can become one. */
   readonly runningBytesWeight: number;
+  /** The most that one connection counts, so that the weights never make a small container refuse a lone client. */
+  readonly countedBytesMax: number;
   /** How long a client may leave its replies unread before it is disconnected. */
   readonly unreadReplyTimeoutMs: number;
   /** How long a client may pause in the middle of a request before it is disconnected. */
@@ -79,10 +81,18 @@ export function computeRedisLimits(
     // The room for queued commands depends on the heap, so it does not shrink with the budget.
     queuedBytesWeight: Math.max(1, (fullBudgetWeight * requestBytesTotalMax) / bodyBytesInFlightMax),
     runningBytesWeight: isMemoryScarce(memory) ? 3 : 1,
+    countedBytesMax: isMemoryScarce(memory) ? requestBytesTotalMax - slackBytes : Infinity,
     unreadReplyTimeoutMs: clientLimits.clientReadStallMs,
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,
     drainMs: clientLimits.redisDrainMs,
     handOverReadMs: clientLimits.redisHandOverReadMs,
   };
+}
+
+/** What the requests of one connection count toward `requestBytesTotalMax`. */
+export function weighRequests(limits: RedisLimits, runningBytes: number, unstartedBytes: number): number {
+  // The weight counts only up to the connection's own limit, so that one pipeline leaves room for others.
+  const weightedBytes = Math.min(limits.runningBytesWeight * runningBytes, limits.requestBytesMax);
+  return Math.min(unstartedBytes + Math.max(runningBytes, weightedBytes), limits.countedBytesMax);
 }

@@ -11,6 +11,7 @@ import {
 } from '../../../../test/support/frontends/suspended-operations.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { computeRedisLimits } from '../redis-limits.ts';
 import { PendingQueue } from './pending-queue.ts';
 
 test('a request lets go of its reply once that is sent, although the rest of its batch is unfinished', async (context) => {
@@ -87,3 +88,52 @@ for (const [name, requests] of [
     assert.equal(await other.reply(), '$-1\r\n');
   });
 }
+
+const mebibyte = 2 ** 20;
+const smallContainer = { totalBytes: 512 * mebibyte, heapBytes: 304 * mebibyte };
+
+for (const [writeCount, queuedCount] of [
+  [17, 17],
+  [4, 30],
+  [30, 33],
+] as const) {
+  test(`in a small container, a lone client may send a transaction of ${queuedCount} MB behind ${writeCount} MB of writes`, async (context) => {
+    const harness = await startRedisHarness(context, {
+      limits: computeRedisLimits(mebibyte, smallContainer),
+    });
+    const writes = suspendWrites(harness.node);
+    const client = await harness.connect();
+    const large = multibulk('SETNX', 'a', Buffer.alloc(1e6));
+    const requests = [
+      multibulk('SET', 'a', ''),
+      ...Array<Buffer>(writeCount).fill(large),
+      multibulk('MULTI'),
+      ...Array<Buffer>(queuedCount).fill(large),
+      multibulk('EXEC'),
+    ];
+    const input = Buffer.concat(requests);
+    client.send(input);
+    await until(() => writes.length === 1 && harness.frontend.stats.inputBytes === input.length);
+    writes[0]?.complete();
+    const replies = await client.replies(requests.length);
+    client.socket.destroy();
+    assert.equal(replies.at(-1), `*${queuedCount}\r\n${':0\r\n'.repeat(queuedCount)}`);
+  });
+}
+
+test('a request that overdraws the budget only by starting keeps its connection, but the next upload is refused', async (context) => {
+  const harness = await startRedisHarness(context, {
+    limits: { runningBytesWeight: 3, requestBytesTotalMax: 500_000 },
+  });
+  const writes = suspendWrites(harness.node);
+  const [client, refused] = [await harness.connect(), await harness.connect()];
+  const request = multibulk('SET', 'a', 'x'.repeat(200_000));
+  client.send(request);
+  await until(() => writes.length === 1);
+  refused.send(request);
+  assert.match(await refused.ended(), /^-BUSY /);
+  writes[0]?.complete();
+  assert.equal(await client.reply(), '+OK\r\n');
+  client.send(multibulk('PING'));
+  assert.equal(await client.reply(), '+PONG\r\n');
+});
