@@ -20,6 +20,10 @@ export class ReadMeter implements ReadMemoryBudget {
     this.#reservation = reservation;
   }
 
+  get isRevoked(): boolean {
+    return this.#reservation.account.isClosed;
+  }
+
   admit(_subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
     this.#readBytes = Math.max(this.#readBytes, bytes);
     try {

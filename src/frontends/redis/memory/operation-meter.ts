@@ -220,6 +220,10 @@ export class OperationMeter implements ReadMemoryBudget {
     return order === otherOrder ? this.#sequence < other.#sequence : order < otherOrder;
   }
 
+  get isRevoked(): boolean {
+    return this.#request?.reservation.account.isClosed === true;
+  }
+
   admit(subject: Token | 'pages', bytes: number): ReturnType<ReadMemoryBudget['admit']> {
     const sizeKey = subject === 'pages' ? subject : subject.low;
     const loadedSizes = (this.#loadedSizes ??= new Map());

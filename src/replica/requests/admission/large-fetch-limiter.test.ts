@@ -16,3 +16,15 @@ test('fetches start in order while they fit the limit, and an oversized fetch ru
   fetches.release(4 * half);
   assert.deepEqual(started, [0, 1, 2, 3]);
 });
+
+test('a long queue of fetches that end as soon as they start does not overflow the stack', () => {
+  const limiter = new LargeFetchLimiter();
+  const bytes = 2 ** 30;
+  let startCount = 0;
+  const start = (): void => {
+    if (++startCount > 1) limiter.release(bytes);
+  };
+  for (let count = 0; count < 10_000; count++) limiter.acquire(bytes, start);
+  limiter.release(bytes);
+  assert.equal(startCount, 10_000);
+});

@@ -8,6 +8,7 @@ import { replicaLimits } from '../../replica-limits.ts';
 export class LargeFetchLimiter {
   readonly #queue: { readonly bytes: number; readonly start: () => void }[] = [];
   #bytesInFlight = 0;
+  #isStarting = false;
 
   /** Queues a fetch. `start` may be called before this call returns. Once it has been called, the caller must call `release` once. */
   acquire(bytes: number, start: () => void): void {
@@ -19,7 +20,18 @@ export class LargeFetchLimiter {
     this.#startNext();
   }
 
+  /** Thousands of fetches in a row may end as soon as they start, so this must not recurse. */
   #startNext(): void {
+    if (this.#isStarting) return;
+    this.#isStarting = true;
+    try {
+      this.#startWithinLimit();
+    } finally {
+      this.#isStarting = false;
+    }
+  }
+
+  #startWithinLimit(): void {
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
       if (this.#bytesInFlight > 0 && this.#bytesInFlight + next.bytes > replicaLimits.largeFetchBytesMax)
         return;

@@ -19,6 +19,8 @@ import type { WaitingClient } from '../admission/departed-clients.ts';
 
 /** Decides whether a client's read may bring something large into memory. */
 export interface ReadMemoryBudget {
+  /** Whether the client's connection has closed, which returns all that it had reserved. A half-closed connection keeps its memory. */
+  readonly isRevoked?: boolean;
   /**
    * Reserves `bytes` for a record, or for the B+tree pages that the request has loaded. A second call for the same `subject` replaces the
    * first. Returns the reason if there is no memory; the read then ends as `unavailable`. Must not throw.

@@ -168,7 +168,9 @@ class CoordinatedReads {
         if (--pendingCount === 0) largeFetchLimiter.release(bytes);
       };
       const batch = { ...this.#batch, reads, isRefetch: true, timeoutMs, onOutcome } as const;
-      if (timeoutMs > 0) return coordinateReads(this.#nodeContext, this.#readRepair, batch);
+      // Without their reservations, the fetches of closed connections would pile up ahead of those that have a reader.
+      const hasReader = reads.some(({ memory }) => memory?.isRevoked !== true);
+      if (timeoutMs > 0 && hasReader) return coordinateReads(this.#nodeContext, this.#readRepair, batch);
       for (const read of reads)
         onOutcome(read, { kind: 'unavailable', ...queueTimeoutRefusal, answered: 0, required: r });
     });

@@ -127,3 +127,23 @@ test('a reply reports the sizes of the records that do not fit, even if the repl
       assert.ok(forEarlierRelease.nonAuthoritativeIndexes.has(1));
     }
   }));
+
+test('a large value is fetched only if one of its readers still has its memory', () =>
+  withSimCluster({}, async ({ node }) => {
+    const key = keyOf(0);
+    await node(1).put({ key, value: new Uint8Array(70_000), w: 3 });
+    const read = (revocations: readonly boolean[]): Promise<readonly string[]> => {
+      const reads: ReadRequest[] = [];
+      const kinds = revocations.map(
+        (isRevoked) =>
+          new Promise<string>((resolve) => {
+            const memory = { isRevoked, admit: () => undefined };
+            reads.push(createRead(murmur3, { key, memory }, ({ kind }) => resolve(kind)));
+          }),
+      );
+      node(1).requests.get(reads);
+      return Promise.all(kinds);
+    };
+    assert.deepEqual(await read([true, true]), ['unavailable', 'unavailable']);
+    assert.equal((await read([true, false]))[1], 'found');
+  }));
