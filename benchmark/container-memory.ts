@@ -2,7 +2,7 @@
  * Checks that bursts of large requests kill no node in a container. Each of three nodes gets a real memory cgroup, and Node's default heap.
  * The bursts follow each other without a restart, so each one meets the garbage of the previous one.
  *
- * Exits with 1 if a node dies, does not recover, or misreports its limit. Needs Linux, root and `npm run build`.
+ * Exits with 1 if a node dies, does not recover, leaks from a budget, or misreports its limit. Needs Linux, root and `npm run build`.
  *
  *   npx node benchmark/container-memory.ts
  *   npx node benchmark/container-memory.ts --parent /sys/fs/cgroup --limit 2048 --only GET --seconds 45
@@ -15,6 +15,7 @@ import { parseArgs } from 'node:util';
 import { waitUntil } from '../src/program/wait-until.ts';
 import { waitForReadiness } from '../src/testing/cluster-readiness.ts';
 import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
+import { areBudgetsEmpty } from './limits/empty-budgets.ts';
 import { bursts, largeValue, sendBurst } from './limits/bursts.ts';
 import { findOwnCgroup, LimitedNode } from './limits/limited-node.ts';
 
@@ -59,8 +60,8 @@ try {
     )?.ok === true;
   assert.ok(await storeLargeValue(), 'a large write before the bursts');
 
-  console.log('| burst | connections | pipelines served | peak RSS of each node, MiB |');
-  console.log('|---|--:|--:|---|');
+  console.log('| burst | connections | pipelines served | drained in, s | peak RSS of each node, MiB |');
+  console.log('|---|--:|--:|--:|---|');
   for (const burst of bursts.filter(({ name }) => new RegExp(options.only).test(name))) {
     const end = new AbortController();
     setTimeout(() => end.abort(), Number(options.seconds) * 1_000).unref();
@@ -70,12 +71,18 @@ try {
     const successCount = await sendBurst(port, burst, signal);
     nodes.at(-1)?.signal('SIGCONT');
     interruption.signal.throwIfAborted();
-    const hasRecovered = await waitUntil(storeLargeValue, { timeoutMs: 60_000 });
+    const endedAtMs = performance.now();
+    const isDrained = await waitUntil(() => areBudgetsEmpty(port), { timeoutMs: 300_000 });
+    const drainSeconds = Math.round((performance.now() - endedAtMs) / 1_000);
+    const hasRecovered = isDrained && (await waitUntil(storeLargeValue, { timeoutMs: 60_000 }));
     const peaks = nodes.map((node) => node.takePeakBytes());
     const cells = peaks.map((bytes) => (bytes === undefined ? 'died' : Math.round(bytes / mebibyte)));
-    console.log(`| ${burst.name} | ${burst.connections} | ${successCount} | ${cells.join(', ')} |`);
+    console.log(
+      `| ${burst.name} | ${burst.connections} | ${successCount} | ${drainSeconds} | ${cells.join(', ')} |`,
+    );
     const deadNode = nodes[peaks.indexOf(undefined)];
     assert.ok(deadNode === undefined, `a node has died. Its log ends with:\n${deadNode?.log.slice(-1_000)}`);
+    assert.ok(isDrained, 'empty budgets after the burst');
     assert.ok(hasRecovered, 'a large write after the burst');
   }
 } finally {
