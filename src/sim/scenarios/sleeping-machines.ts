@@ -8,6 +8,7 @@
 
 import type { Timing } from '../../core/config.ts';
 import { checkMutualExclusion } from '../checkers/mutual-exclusion.ts';
+import type { LockAcquisition } from '../clients/mixed-history.ts';
 import { contendForLocks } from '../clients/mixed-workload.ts';
 import { latencyMicrosMax } from '../clients/sim-client.ts';
 import { SimRedis } from '../clients/sim-redis.ts';
@@ -129,6 +130,7 @@ export async function runSleep(
     for (const from of running) for (const to of sleepers) cluster.network.block(from.id, to.id);
   await sleepMachines(world, sleepers, sleep);
   cluster.network.heal();
+  const correctedAtMicros = world.scheduler.nowMicros + (sleep.wallLateMicros ?? Infinity);
 
   const { locksMicros, plainMicros } = findSafeTimes(sleep, plan.timing);
   if (sleep.isBusy)
@@ -158,7 +160,9 @@ export async function runSleep(
     ...probes.violations,
     ...(await mixedLoad.check()),
     ...checkMutualExclusion({
-      acquisitions: mixedLoad.client.lockAcquisitions,
+      acquisitions: mixedLoad.client.lockAcquisitions.map((lock) =>
+        allowForCorrection(lock, correctedAtMicros, plan.timing),
+      ),
       driftPerMillion: plan.clockDriftPerMillionMax,
     }),
   ];
@@ -171,6 +175,17 @@ export async function runSleep(
     acknowledged: probes.acknowledgedCount,
     faults: 1,
   };
+}
+
+/** Correcting one clock can move the median of the clocks forwards by the others' skew. The peers learn of it at their next heartbeat. */
+function allowForCorrection(
+  lock: LockAcquisition,
+  correctedAtMicros: number,
+  timing: Timing,
+): LockAcquisition {
+  const startMs = (lock.startMicros - correctedAtMicros) / 1_000;
+  const isAffected = startMs + lock.ttlMs > 0 && startMs < timing.heartbeatMs;
+  return isAffected ? { ...lock, ttlMs: lock.ttlMs - timing.clockSkewMsMax } : lock;
 }
 
 /** From when after waking the TTLs of locks, and those of plain reads and writes, must be right. */
