@@ -274,6 +274,14 @@ export const clockMutations: readonly Mutation[] = [
     tests: ofSleeps,
   },
   {
+    name: 'wake-retry-reads-time-again',
+    guarantee: 'a retry after a freeze does not reuse the expiry time of its first round (B6)',
+    file: 'src/replica/consensus/decide.ts',
+    find: 'nodeContext.nodeClock.freezeDetector.freezeCount',
+    replace: '0',
+    tests: ['src/replica/peers/clock/majority-clock.test.ts'],
+  },
+  {
     name: 'wake-late-ping-keeps-baseline',
     guarantee: 'a late Paxos request gets no vote behind a late ping (B8)',
     file: 'src/replica/peers/rpc/request-age.ts',
