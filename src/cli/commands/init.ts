@@ -86,7 +86,10 @@ export const initCommand = withExamples(
     .option(
       '--app-namespace <namespace>',
       "with --kubernetes, where the application's Secret goes; can be repeated",
-      (text: string, previous: readonly string[] = []) => [...previous, ...text.trim().split(/[\s,]+/)],
+      (text: string, previous: readonly string[] | undefined) => [
+        ...(previous ?? []),
+        ...text.trim().split(/[\s,]+/),
+      ],
     )
     .option(
       '--san <host>',

@@ -150,7 +150,10 @@ async function rotateSecrets(terminal: Terminal): Promise<void> {
   try {
     await type('openssl x509 -in shop/mini-dynamo-0/mini-dynamo-0.crt -noout -pubkey > renewed.pub');
     const curl = `curl --silent --show-error --fail --cacert shop/ca.crt --pinnedpubkey renewed.pub https://localhost:${port}`;
-    assert.match(await eventually(() => type(`${curl}/ui --user "$(cut -d= -f2- shop/admin.env)"`)), /<title>mini-dynamo/);
+    assert.match(
+      await eventually(() => type(`${curl}/ui --user "$(cut -d= -f2- shop/admin.env)"`)),
+      /<title>mini-dynamo/,
+    );
     await assert.rejects(type(`${curl}/cluster --user ${oldAdmin}`), /error: 401/);
   } finally {
     forward.kill();
