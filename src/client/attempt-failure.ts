@@ -8,6 +8,8 @@ export interface Failure {
   readonly error: StoreError;
   /** Whether a retry, on another node or later, may succeed. */
   readonly isRetryable: boolean;
+  /** Whether the request was not sent because too many calls were waiting in this client. */
+  readonly isQueueFull?: true;
   /** The node's `X-Retry-Of` header: the ids of the attempts that may have been applied. */
   readonly retryOf?: string | undefined;
   /** The causal context to send with the retry, so that it replaces any sibling that this attempt has written. */

@@ -79,13 +79,12 @@ function onBatchFailure(
   { node, requests, isWrite }: Batch,
   result: Failure,
 ): readonly PartResult[] {
-  const { error, isRetryable } = result;
+  const { error, isQueueFull } = result;
   // Single requests would only make a full queue longer.
-  const isQueueFull = error.code === 'TIMEOUT' && !isRetryable && error.outcome !== 'unknown';
   if (!isQueueFull) recordSupport(session, node, 'none');
   if (error.outcome === 'unknown') return requests.map(() => ({ error, isRetryable: false }));
   // compat(0.8.0): these nodes refuse the route, as may a proxy.
-  if (error.code !== 'TIMEOUT' && error.code !== 'UNREACHABLE') return [];
+  if (!isQueueFull && error.code !== 'TIMEOUT' && error.code !== 'UNREACHABLE') return [];
   const failure = isWrite ? { ...result, error: withOutcome(error, 'not-applied') } : result;
   return requests.map(() => failure);
 }

@@ -44,7 +44,7 @@ test('of 10,000 puts to a node that serves 1,000 a second, none is unknown, and 
     assert.equal(errors.length === 0, timeoutMs === 60_000);
     assert.equal(store.values.size, 10_000 - errors.length);
     for (const { code, outcome, message } of errors)
-      assert.match(`${code} ${outcome} ${message}`, /^TIMEOUT not-applied .*putMany/);
+      assert.match(`${code} ${outcome} ${message}`, /^TIMEOUT not-applied .*putMany.*queuedCallsMax/);
   }
 });
 
@@ -112,4 +112,64 @@ test('locks, blocking commands, messages and streams overtake the queue', async 
   assert.deepEqual([method, url?.pathname, store.nowMs], ['GET', '/messages', 0]);
   controller.abort();
   await store.run(Promise.allSettled([subscribing, errors]));
+});
+
+test('`queuedCallsMax` refuses the excess at once, and sends the other calls in order', async () => {
+  const store = new VirtualStore();
+  const db = store.client(['http://a', 'http://b'], { queuedCallsMax: 10 });
+  const errors = burst(74, (key) => db.put(key, 1));
+  const refusal = { code: 'OVERLOADED', message: /increase queuedCallsMax/ };
+  await assert.rejects(db.put('excess', 1), { ...refusal, outcome: 'not-applied' });
+  await assert.rejects(db.command('EVAL', 'return 1', 0), { ...refusal, outcome: 'not-applied' });
+  await assert.rejects(db.get('excess'), refusal);
+  assert.deepEqual(await store.run(errors), []);
+  assert.deepEqual([...store.values.keys()].map(Number), [...Array.from({ length: 74 }).keys()]);
+  await store.run(db.put('later', 1));
+  assert.equal(new Set(store.requests.map(({ url }) => url.host)).size, 1);
+});
+
+test('a batch that the queue refuses does not make later batches fall back to single requests', async () => {
+  const store = new VirtualStore();
+  const db = store.client(['http://a'], { queuedCallsMax: 1 });
+  const keys = Array.from({ length: 100 }, (_, index) => `key${index}`);
+  const errors = burst(65, (key) => db.put(key, 1));
+  for (const { error } of await db.getMany(keys)) assert.equal(error?.code, 'OVERLOADED');
+  for (const { error } of await db.putMany(keys.map((key) => [key, 1])))
+    assert.equal(error?.outcome, 'not-applied');
+  assert.deepEqual(await store.run(errors), []);
+  await store.run(db.getMany(keys));
+  assert.equal(store.requests[65]?.url.pathname, '/keys/batch');
+});
+
+test('`queuedCallsMax` must leave room for a call', () => {
+  for (const queuedCallsMax of [0, -1, Number.NaN])
+    assert.throws(() => new VirtualStore().client(['http://a'], { queuedCallsMax }), /at least 1/);
+});
+
+test('with `queuedCallsMax`, a node at four times its capacity answers each accepted call within a second [slow]', async () => {
+  const store = new VirtualStore();
+  const db = store.client(['http://a'], { queuedCallsMax: 100 });
+  let [freeAtMs, slowestMs] = [0, 0];
+  // The node serves 250 calls a second.
+  store.travel = () => store.sleep((freeAtMs = Math.max(freeAtMs, store.nowMs) + 4) - store.nowMs);
+  const errors = burst(6_000, async (key) => {
+    const atMs = 20 * Math.floor(Number(key) / 20);
+    await store.sleep(atMs);
+    await db.put(key, 1);
+    slowestMs = Math.max(slowestMs, store.nowMs - atMs);
+  });
+  assert.ok((await store.run(errors)).every(({ outcome }) => outcome === 'not-applied'));
+  assert.ok(store.values.size >= 1_500, String(store.values.size));
+  assert.ok(slowestMs < 1_000, String(slowestMs));
+});
+
+test('without `queuedCallsMax`, the limit follows a round trip that grows from 100 to 400 ms [slow]', async () => {
+  const store = new VirtualStore();
+  const db = store.client();
+  store.travel = () => store.sleep(store.nowMs < 1_000 ? 100 : 400);
+  const errors = burst(2_500, async (key) => {
+    await store.sleep(20 * Math.floor(Number(key) / 10));
+    await db.put(key, 1, { timeoutMs: 3_000 });
+  });
+  assert.deepEqual(await store.run(errors), []);
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 
-import { connect, type Client } from '../../../src/client/client.ts';
+import { connect, type Client, type ConnectOptions } from '../../../src/client/client.ts';
 import { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import { createResponse } from './simulated-fetch.ts';
 
@@ -25,8 +25,9 @@ export class VirtualStore {
     this.#random = new SimRandom(seed);
   }
 
-  client(urls = ['http://a']): Client {
+  client(urls = ['http://a'], options: ConnectOptions = {}): Client {
     return connect(urls, {
+      ...options,
       environment: {
         fetch: (url, init) => this.#fetch(new URL(url), init),
         now: () => this.nowMs,
