@@ -322,6 +322,7 @@ const statuses = fc
                 isBusy: index === 0,
                 hasResponsiveQuorum: index === 1,
                 isLimping: index === 2,
+                ...(index === 1 && { isThrottled: true }),
               },
             },
           },

@@ -25,7 +25,8 @@
  *   master view   u8 flags: 1 `seesMaster`, 2 `isHealthy`, 4 `isQueried`, 8 `isForced`, 16 `reachesHome`,
  *                 32 a port follows, 64 and 128 `disk` · u48 term · u8 length · node id, or none · optional u16 Sentinel port
  *                 (nodes that don't know the flags from 8 on ignore them, and the port)
- *   vote          u8 flags: 1 `isBusy`, 2 `hasResponsiveQuorum`, 4 `isLimping` · u8 length · id of the lagging node, or none
+ *   vote          u8 flags: 1 `isBusy`, 2 `hasResponsiveQuorum`, 4 `isLimping`, 8 `isThrottled` (releases before 0.10.0
+ *                 ignore it) · u8 length · id of the lagging node, or none
  *   refused (134) u8 code length · code · message (UTF-8)
  *
  * `Ping`, `NodeStatus` and `MasterView` in messages.ts explain the fields and flags. The other message kinds
@@ -235,8 +236,17 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
     if (sentinelPort !== undefined) writer.uint16(sentinelPort);
     // Earlier releases stop reading here.
     if (masterView.lag !== undefined) {
-      const { isBusy, hasResponsiveQuorum, isLimping, laggingNode = '' } = masterView.lag;
-      shortText.write(writer.uint8(packFlags(isBusy, hasResponsiveQuorum, isLimping)), laggingNode);
+      const {
+        isBusy,
+        hasResponsiveQuorum,
+        isLimping,
+        isThrottled = false,
+        laggingNode = '',
+      } = masterView.lag;
+      shortText.write(
+        writer.uint8(packFlags(isBusy, hasResponsiveQuorum, isLimping, isThrottled)),
+        laggingNode,
+      );
     }
   }
   return writer.output;
@@ -329,6 +339,7 @@ function decodeLagReport(reader: FieldReader): LagReport {
     isBusy: (flags & 1) !== 0,
     hasResponsiveQuorum: (flags & 2) !== 0,
     isLimping: (flags & 4) !== 0,
+    ...((flags & 8) === 0 ? {} : { isThrottled: true }),
   };
 }
 

@@ -22,6 +22,14 @@ export const limpingMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'limping-probes-a-throttled-peer',
+    guarantee: 'pauses that are in step with the heartbeats cause a failover',
+    file: 'src/replica/peers/liveness/peer-lag.ts',
+    find: ' || state.isThrottled',
+    replace: '',
+    tests,
+  },
+  {
     name: 'limping-probation-doubles',
     guarantee: 'each relapse doubles the probation',
     file: 'src/replica/master/limp-watchdog.ts',

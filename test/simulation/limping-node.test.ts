@@ -160,18 +160,31 @@ test('links that all answer just within `peerDownAfterMs` make no node step down
 });
 
 test('a node whose pauses are in step with the heartbeats steps down, and stays so, whenever they begin [slow]', async () => {
-  for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {
+  for (let phaseMs = 0; phaseMs < 500; phaseMs += 50) {
     await withMasterN1({}, async (harness) => {
       const { nodes, world } = harness;
       await world.sleep(phaseMs * 1_000);
-      // One longer pause gives the peers a first late heartbeat, as reads would.
-      nodes[0].scope?.pause();
-      await world.sleep(0.5 * second);
       const sickness = afflict(harness, nodes[0], sicknesses['limping-cpu'], 14);
-      await world.sleep(3 * second);
-      for (let seconds = 3; seconds < 14; seconds++, await world.sleep(second))
+      await world.sleep(5 * second);
+      for (let seconds = 5; seconds < 14; seconds++, await world.sleep(second))
         assert.ok(harness.node(2).master.hasSteppedDown('n1'), `phase ${phaseMs} ms, after ${seconds} s`);
       await sickness;
+    });
+  }
+});
+
+test('nodes that are all throttled keep a master, whatever the phases of their pauses [slow]', async () => {
+  for (let phaseMs = 0; phaseMs < 500; phaseMs += 70) {
+    await withMasterN1({}, async (harness) => {
+      const { nodes, world } = harness;
+      const troubles = nodes.map(async (node, index) => {
+        await world.sleep((index * phaseMs * 1_000) % (second / 2));
+        await afflict(harness, node, sicknesses['limping-cpu'], 12);
+      });
+      await world.sleep(10 * second);
+      const [master, ...others] = listMasters(nodes);
+      assert.ok(master !== undefined && others.length === 0, `phase ${phaseMs} ms`);
+      await Promise.all(troubles);
     });
   }
 });

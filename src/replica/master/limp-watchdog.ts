@@ -26,6 +26,8 @@ const relapseWindowMs = 600_000;
 const busyShare = { active: 0.9, cpu: 0.2 };
 /** A busy interval is reported for this many heartbeats, so that the probes of every peer see it. */
 const busyHeartbeats = 2;
+/** A process is throttled if it is blocked, but not busy, in this many heartbeat intervals in a row. */
+const throttledHeartbeats = 2;
 
 const reasons = {
   votedOut: 'this node is limping: most of its peers get late replies from it, but not from each other',
@@ -45,6 +47,7 @@ export class LimpWatchdog {
   readonly #observer: Pick<Observer, 'log' | 'count'>;
   #lastCpu: (CpuReading & { readonly atMs: number }) | undefined;
   #heartbeatsSinceBusy = Infinity;
+  #blockedHeartbeats = 0;
   #report: LagReport = { isBusy: false, hasResponsiveQuorum: true, isLimping: false };
   /** The peers that are presumed dead: they were down while a quorum still responded, so this member's own link is not the cause. */
   #deadPeers: readonly NodeId[] = [];
@@ -87,12 +90,13 @@ export class LimpWatchdog {
   measureCpu(nowMs: number): void {
     const [last, now] = [this.#lastCpu, this.#cpuMeter.read()];
     this.#lastCpu = { ...now, atMs: nowMs };
+    const wasBlocked = last !== undefined && now.blockedMs > last.blockedMs;
     const isBusy =
       last !== undefined &&
-      (now.blockedMs > last.blockedMs ||
-        now.activeMs - last.activeMs > busyShare.active * (nowMs - last.atMs)) &&
+      (wasBlocked || now.activeMs - last.activeMs > busyShare.active * (nowMs - last.atMs)) &&
       now.cpuMs - last.cpuMs > busyShare.cpu * (nowMs - last.atMs);
     this.#heartbeatsSinceBusy = isBusy ? 0 : this.#heartbeatsSinceBusy + 1;
+    this.#blockedHeartbeats = wasBlocked && !isBusy ? this.#blockedHeartbeats + 1 : 0;
   }
 
   /** Called at each heartbeat, and whenever a peer has replied or gone down. */
@@ -145,7 +149,8 @@ export class LimpWatchdog {
       else if (nowMs - this.#probationStartMs >= this.#probationMs)
         this.#return('it responds promptly', nowMs);
     }
-    this.#report = { ...report, isLimping: this.#reason !== undefined };
+    const isThrottled = this.#blockedHeartbeats >= throttledHeartbeats;
+    this.#report = { ...report, isLimping: this.#reason !== undefined, ...(isThrottled && { isThrottled }) };
   }
 
   #stepDown(reason: string, nowMs: number): void {

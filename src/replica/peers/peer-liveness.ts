@@ -222,8 +222,7 @@ export class PeerLiveness {
     const { clock, epochState, membership, master } = this.#dependencies;
     const { nodeClock, keyWatch, serving, requestAge } = this.#dependencies.services();
     requestAge.onPong(peer, sentAtMs);
-    const isBusy = status?.masterView?.lag?.isBusy === true;
-    this.lag.onPong(peer, { sentAtMs, nowMs: clock.monotonicNow() }, { isBusy });
+    this.lag.onPong(peer, { sentAtMs, nowMs: clock.monotonicNow() }, status?.masterView?.lag ?? {});
     if (status !== undefined) {
       // Ignore the clocks of removed members.
       if (!epochState().removed.includes(peer))

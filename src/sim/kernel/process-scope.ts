@@ -9,12 +9,17 @@
 import type { CpuMeter, CpuReading } from '../../ports/cpu-meter.ts';
 import type { Scheduler } from './scheduler.ts';
 
+/** See `CpuReading.blockedMs`. */
+const blockedMsMin = 200;
+
 export class ProcessScope implements CpuMeter {
   readonly name: string;
   readonly #scheduler: Scheduler;
   #isAlive = true;
   #isPaused = false;
+  #pausedAtMicros = 0;
   #cpuMs = 0;
+  #blockedMs = 0;
   #queue: (() => void)[] = [];
   readonly #killListeners = new Set<() => void>();
 
@@ -44,11 +49,14 @@ export class ProcessScope implements CpuMeter {
   }
 
   pause(): void {
+    if (!this.#isPaused) this.#pausedAtMicros = this.#scheduler.nowMicros;
     this.#isPaused = true;
   }
 
   /** Ends the pause and runs the queued callbacks in order, each in its own event. New callbacks are queued behind them. */
   resume(): void {
+    const pausedMs = (this.#scheduler.nowMicros - this.#pausedAtMicros) / 1_000;
+    if (this.#isPaused && pausedMs >= blockedMsMin) this.#blockedMs += pausedMs;
     this.#isPaused = false;
     this.#scheduler.after(1, () => this.#runNextQueued());
   }
@@ -63,7 +71,7 @@ export class ProcessScope implements CpuMeter {
   }
 
   read(): CpuReading {
-    return { cpuMs: this.#cpuMs, activeMs: this.#cpuMs, blockedMs: this.#cpuMs };
+    return { cpuMs: this.#cpuMs, activeMs: this.#cpuMs, blockedMs: this.#blockedMs };
   }
 
   #runNextQueued(): void {

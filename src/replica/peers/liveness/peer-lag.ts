@@ -9,6 +9,7 @@
 
 import type { NodeId, Timing } from '../../../core/config.ts';
 import type { PeerIdentity } from '../../../ports/transport.ts';
+import type { LagReport } from '../../../protocol/messages.ts';
 import type { RequestTimes } from './peer-suspicion.ts';
 
 /** A round trip is late beyond both limits. 200 ms is the shortest retransmission timeout of TCP on Linux. */
@@ -36,6 +37,8 @@ interface PeerState {
   busyAtMs: number;
   /** The strikes since then whose late replies reported a CPU that was not busy. */
   idleStrikes: number[];
+  /** Whether the peer has last reported that it is throttled. If its pauses are in step with the heartbeats, none of them is slow. */
+  isThrottled: boolean;
 }
 
 export class PeerLag {
@@ -68,7 +71,7 @@ export class PeerLag {
   onDisconnected({ id, incarnation }: PeerIdentity): void {
     const state = this.#peers.get(id);
     if (state?.incarnation !== incarnation) return;
-    state.isConnected = false;
+    state.isConnected = state.isThrottled = false;
     stopWaiting(state);
   }
 
@@ -93,7 +96,11 @@ export class PeerLag {
   }
 
   /** Records the reply to a heartbeat that has not timed out. */
-  onPong(peer: NodeId, times: RequestTimes, { isBusy }: { readonly isBusy: boolean }): void {
+  onPong(
+    peer: NodeId,
+    times: RequestTimes,
+    { isBusy = false, isThrottled = false }: Partial<LagReport>,
+  ): void {
     const state = this.#peers.get(peer);
     if (state === undefined) return;
     const latencyMs = times.nowMs - times.sentAtMs;
@@ -102,6 +109,7 @@ export class PeerLag {
     state.pendingProbesMs = state.pendingProbesMs.filter((sentAtMs) => sentAtMs > times.sentAtMs);
     state.unansweredSinceMs = state.pendingProbesMs[0];
     state.backUpAtMs = state.ignoredSinceMs = undefined;
+    state.isThrottled = isThrottled;
     if (isBusy) [state.busyAtMs, state.idleStrikes] = [times.nowMs, []];
     else if (latencyMs > lateAfterMs(state) && this.wasBusy(peer, times.nowMs))
       this.#addStrike(state.idleStrikes, times.sentAtMs);
@@ -121,7 +129,7 @@ export class PeerLag {
       this.#addStrike(state.lateStrikes, sentAtMs);
   }
 
-  /** Called every `heartbeatMs`, before the heartbeats are sent. Returns the peers to probe now, because they have been slow. */
+  /** Called every `heartbeatMs`, before the heartbeats are sent. Returns the peers to probe now, because they have been slow or throttled. */
   tick(nowMs: number): readonly NodeId[] {
     const slowPeers: NodeId[] = [];
     for (const [peer, state] of this.#peers) {
@@ -131,7 +139,7 @@ export class PeerLag {
       if (sinceMs !== undefined)
         this.#judgeHeartbeat(state, Math.max(sinceMs, nowMs - this.#timing.heartbeatMs), nowMs - sinceMs);
       this.#expireStrikes(state, nowMs);
-      if (lateStrikes.length + slowStrikes.length > 0) slowPeers.push(peer);
+      if (lateStrikes.length + slowStrikes.length > 0 || state.isThrottled) slowPeers.push(peer);
     }
     return slowPeers;
   }
@@ -214,5 +222,6 @@ function createState(incarnation: number): PeerState {
     ignoredSinceMs: undefined,
     busyAtMs: -Infinity,
     idleStrikes: [],
+    isThrottled: false,
   };
 }
