@@ -12,7 +12,7 @@ COMPOSE := docker compose --profile more
 CONTAINERS = $(shell $(COMPOSE) ps --quiet $(if $(wildcard data/*/node.pid),,--all) 2>/dev/null)
 
 .DEFAULT_GOAL := help
-.PHONY: help install setup test test-system test-all test-quick fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench \
+.PHONY: help install setup test test-system test-all test-quick nightly fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench \
 	compare build docker-up docker-down clean
 
 help: ## this list
@@ -41,6 +41,9 @@ test-all: install ## both, with one summary
 
 test-quick: install ## format, types and the store's fast unit tests
 	@$(NPM_RUN) test-quick
+
+nightly: install ## the checks that take hours; JOBS="soak clients" selects some
+	@$(NPM_RUN) nightly -- $(JOBS)
 
 fmt: install ## format all files
 	@$(NPM_RUN) fmt

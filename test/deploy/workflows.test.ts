@@ -34,7 +34,7 @@ test('no job runs on a "latest" runner image', () => {
 
 test('a job in a bare Debian container first installs the library that Node needs', () => {
   const [, ...jobs] = readFileSync(path.join(repository, '.github/workflows/nightly.yml'), 'utf8').split(
-    'image: debian',
+    "'debian:",
   );
   assert.ok(jobs.length > 0);
   for (const job of jobs) assert.match(job.split('- uses:')[0] ?? '', /apt-get install .*\blibatomic1\b/);

@@ -1,0 +1,52 @@
+/**
+ * Runs the README's first commands in a fresh clone of the last commit, with the machine's own Node and an empty home folder. Root runs
+ * them as `nobody`, since its privileges would hide a missing permission. They need the npm registry, and the ports of `nodes.json`.
+ */
+
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+
+const nobody = 65_534;
+const isRoot = process.getuid?.() === 0;
+const home = mkdtempSync(join(tmpdir(), 'quick-start-'));
+const clone = join(home, 'mini-dynamo');
+const inherited = Object.entries(process.env).filter(([name]) => !/^(?:npm_|XDG_|MAKE|CI$)/.test(name));
+const folders = (process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.includes('node_modules'));
+const env = {
+  ...Object.fromEntries(inherited),
+  HOME: home,
+  TMPDIR: join(home, 'tmp'),
+  PATH: folders.join(delimiter),
+};
+
+// With hard links, `chown` would also change the objects of this repository.
+execFileSync('git', ['clone', '--quiet', '--no-hardlinks', join(import.meta.dirname, '../..'), clone]);
+mkdirSync(env.TMPDIR);
+if (isRoot) execFileSync('chown', ['-R', `${nobody}:${nobody}`, home]);
+try {
+  const [, block = ''] = /```sh\n(.*?)\n```/s.exec(readFileSync(join(clone, 'README.md'), 'utf8')) ?? [];
+  const outputs = block.split('\n').map((line) => {
+    const { status, stdout, stderr } = runAsUser(line);
+    console.log(`$ ${line}\n${stdout}${stderr}`);
+    assert.equal(status, 0, line);
+    return stdout.trim();
+  });
+  assert.equal(outputs.filter((text) => text === 'hello').length, 2, 'both reads return the value');
+} finally {
+  runAsUser('make down');
+  rmSync(home, { recursive: true });
+}
+
+function runAsUser(line: string): SpawnSyncReturns<string> {
+  const user = isRoot && { uid: nobody, gid: nobody };
+  return spawnSync('/bin/sh', ['-c', line], {
+    cwd: clone,
+    env,
+    encoding: 'utf8',
+    maxBuffer: 2 ** 28,
+    ...user,
+  });
+}
