@@ -234,6 +234,22 @@ export const clockMutations: readonly Mutation[] = [
     tests: ofSleeps,
   },
   {
+    name: 'wake-distrusts-quick-departures',
+    guarantee: 'a write that was read just before a freeze was found is dropped if its client has left (B6)',
+    file: 'src/replica/requests/admission/stall-detector.ts',
+    find: 'if (wasFrozen) this.#stallCountAtFreeze',
+    replace: 'if (false) this.#stallCountAtFreeze',
+    tests: ofSleeps,
+  },
+  {
+    name: 'wake-checks-before-deciding',
+    guarantee: 'an abandoned update is dropped if its own round reveals the freeze (B6)',
+    file: 'src/replica/requests/admission/stall-detector.ts',
+    find: 'this.#seenFreezeCount) this.#checkForStall();',
+    replace: 'Infinity) this.#checkForStall();',
+    tests: ofSleeps,
+  },
+  {
     name: 'wake-freeze-is-a-stall',
     guarantee: 'a write that was abandoned during a freeze replaces no newer one (B6)',
     file: 'src/replica/requests/admission/stall-detector.ts',

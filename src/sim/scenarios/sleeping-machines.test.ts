@@ -23,6 +23,7 @@ const ofAll = { who: 'all', wallLateMicros: undefined } as const;
 
 const cases: Record<string, Partial<SleepCase> & { readonly nodes?: number }> = {
   'a freeze of 1.8 s': {},
+  'a freeze of 1.8 s without messages [slow]': { losesMessages: true },
   'a freeze of a second in an idle cluster [slow]': { durationMicros: second },
   'a freeze while another node is down [slow]': { hasMachineDown: true },
   'a freeze of 4 s under load [slow]': { durationMicros: 4 * second, isBusy: true },

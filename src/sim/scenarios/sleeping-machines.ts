@@ -113,9 +113,8 @@ export async function runSleep(
   for (const node of running) work.push(probes.call(node, 'GET in-flight'));
   await world.sleep(random.between(1, latencyMicrosMax));
 
-  // A thawed node drops only those writes that it reads after the evidence of its freeze.
-  const evidenceAtMicros = sleep.losesMessages ? Infinity : evidenceMicros;
-  const abandonAtMicros = sleep.kind === 'freeze' ? evidenceAtMicros : 0;
+  // Without the peers' heartbeats, only the newer write's timestamp may reveal a freeze, and only if it exceeds the allowed skew.
+  const abandonAtMicros = sleep.kind === 'freeze' && sleep.losesMessages ? evidenceMicros : 0;
   if (sleep.who === 'one' && sleep.durationMicros > abandonAtMicros + second / 2) {
     for (const command of ['SET', 'GETSET'] as const) {
       after(abandonAtMicros, async () => {

@@ -8,6 +8,7 @@
  *   is connected                                                                       runs
  *   has left                      is a large write, queued behind other clients' ones  dropped: large-writes
  *   has left                      needs a new timestamp after a stall                  dropped: pause or disk (timestamp-queue.ts)
+ *   has left                      may have been sent before a recent freeze was found  dropped: pause
  *   has left at once                                                                   runs
  *   has left                      is queued for admission, or behind its large writes  dropped: overload
  *   has left                      may have been sent before a recent stall ended       dropped: pause or disk
@@ -19,6 +20,7 @@
  *
  * "At once" means within 50 ms of the connection's oldest unanswered request, and a stall lasts at least 250 ms. A client has not left at
  * once if the node disconnected it, or could not time its close: behind a long pipeline, or after 100 ms in a pause or the listen backlog.
+ * A freeze is found only afterwards, and every client that gave up during it seems to have left at once.
  * A client looks connected until its EOF is read, so a write still runs after a pause too short to be a stall, or at the end of such a
  * pipeline.
  */
@@ -61,6 +63,8 @@ export interface Stall {
   readonly cause: 'pause' | 'disk';
   /** The number of stalls so far, including this one. */
   readonly count: number;
+  /** The `count` of the latest stall that was a freeze; 0 if none was. */
+  readonly countAtFreeze: number;
 }
 
 /** The queue in which a request has waited, or a recent stall that may have delayed it. */
@@ -77,6 +81,8 @@ export function findDropCause(
   // This wait may last many seconds, and the write gets its timestamp only afterwards.
   if (delay === 'large-writes') return delay;
   const { presence } = client;
+  if (typeof delay === 'object' && delay.countAtFreeze > (presence?.stallCountAtSend ?? Infinity))
+    return 'pause';
   if (presence?.hasLeftAtOnce === true) return undefined;
   if (delay === 'overload') return delay;
   if (delay !== undefined && mayHaveSentBefore(client, delay)) return delay.cause;

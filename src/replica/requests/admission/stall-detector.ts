@@ -55,6 +55,7 @@ export class StallDetector {
   #latestStall: Stall | undefined;
   /** The value of `#stallCount` after the latest pause of the process. */
   #stallCountAtPause = 0;
+  #stallCountAtFreeze = 0;
   readonly #listeners: ((stallCount: number) => void)[] = [];
   #cancelCheck: CancelTimer = () => undefined;
   #isWatchingSave = false;
@@ -156,6 +157,8 @@ export class StallDetector {
   }
 
   get #recentStall(): Stall | undefined {
+    // The reply that lets an update go on may be the one that reveals a freeze.
+    if (this.#freezeDetector.freezeCount > this.#seenFreezeCount) this.#checkForStall();
     return this.#hasRecentStall ? this.#latestStall : undefined;
   }
 
@@ -177,12 +180,13 @@ export class StallDetector {
     if (gapMs < stallMsMin) return;
     this.#observer.count('standstills');
     this.#stallCountAtPause = this.#stallCount + 1;
+    if (wasFrozen) this.#stallCountAtFreeze = this.#stallCountAtPause;
     this.#recordStall('pause');
   }
 
   #recordStall(cause: Stall['cause']): void {
     this.#stallEndedAtMs = this.#lastSeenMs;
-    this.#latestStall = { cause, count: ++this.#stallCount };
+    this.#latestStall = { cause, count: ++this.#stallCount, countAtFreeze: this.#stallCountAtFreeze };
     for (const listener of this.#listeners) listener(this.#stallCount);
   }
 
