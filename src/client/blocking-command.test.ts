@@ -6,9 +6,9 @@ import {
   connectLosing,
   connectObserved,
   startClientHarness,
-  until,
 } from '../../test/support/frontends/client-harness.ts';
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
+import { until } from '../../test/support/wait.ts';
 import { commands } from '../frontends/redis/command/command-table.ts';
 import { connect, type Client, type ClientEnvironment, type CommandOptions } from './client.ts';
 import { findFirstKey } from './command-keys.ts';

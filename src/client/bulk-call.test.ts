@@ -7,10 +7,10 @@ import {
   connectObserved,
   connectThrough,
   startClientHarness,
-  until,
 } from '../../test/support/frontends/client-harness.ts';
 import { createBudget, exhaust } from '../../test/support/frontends/reply-budgets.ts';
 import { VirtualStore } from '../../test/support/sim/virtual-store.ts';
+import { until } from '../../test/support/wait.ts';
 import { settle } from './bulk.ts';
 import { connect, type Found, type KeyOutcome, type StoreError } from './client.ts';
 

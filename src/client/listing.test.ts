@@ -2,15 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { createAccess } from '../../test/support/access/known-users.ts';
-import {
-  collect,
-  connectObserved,
-  startClientHarness,
-  until,
-} from '../../test/support/frontends/client-harness.ts';
+import { collect, connectObserved, startClientHarness } from '../../test/support/frontends/client-harness.ts';
 import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
 import { createBudget, exhaust } from '../../test/support/frontends/reply-budgets.ts';
 import { waitTimeoutMs } from '../../test/e2e/wait-timeout.ts';
+import { until } from '../../test/support/wait.ts';
 import { connect, type Client, type Key, type ListOptions } from './client.ts';
 
 async function listPages(db: Client, options: ListOptions): Promise<Key[][]> {

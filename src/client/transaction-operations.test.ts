@@ -9,10 +9,10 @@ import {
   connectObserved,
   startClientHarness,
   collect,
-  until,
 } from '../../test/support/frontends/client-harness.ts';
 import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
 import { RemoteHome } from '../../test/support/frontends/remote-home.ts';
+import { until } from '../../test/support/wait.ts';
 import { connect, type Client, type Transaction } from './client.ts';
 
 function checkOut(tx: Transaction): void {

@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTick } from 'node:timers/promises';
 
-import { connectThrough, startClientHarness, until } from '../../test/support/frontends/client-harness.ts';
+import { connectThrough, startClientHarness } from '../../test/support/frontends/client-harness.ts';
+import { until } from '../../test/support/wait.ts';
 import type { Client } from './client.ts';
 
 /** Starts a watch with a slow loop, and returns the list of what the application sees. */

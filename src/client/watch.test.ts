@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test, type TestContext } from 'node:test';
 
+import { until } from '../../test/support/wait.ts';
 import { startCluster, type TestCluster } from '../testing/test-cluster.ts';
-import { waitUntil } from '../program/wait-until.ts';
 import { waitTimeoutMs } from '../../test/e2e/wait-timeout.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { lostConnection } from '../../test/support/sim/simulated-fetch.ts';
@@ -34,8 +34,6 @@ function createHarness(t: TestContext, url: string, wallNow = (): number => Date
     },
     random: () => 0,
   };
-  const until = async (isMet: () => boolean): Promise<void> =>
-    assert.ok(await waitUntil(async () => isMet(), { timeoutMs: waitTimeoutMs }));
   const watch = (watched: Parameters<Client['watchMany']>[0], timeoutMs = waitTimeoutMs) => {
     const ending = new AbortController();
     t.after(() => ending.abort());

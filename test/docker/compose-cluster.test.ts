@@ -10,11 +10,10 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
+import { until } from '../support/wait.ts';
 import { findEngine, startEngine } from './container-engine.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
@@ -57,10 +56,7 @@ test(
         .then((reply) => reply.text())
         .catch(() => 'no reply');
     const expectReply = async (url: string, pattern: RegExp): Promise<void> =>
-      assert.ok(
-        await waitUntil(async () => pattern.test(await get(url)), { timeoutMs: waitTimeoutMs }),
-        `${url}: ${pattern}`,
-      );
+      await until(async () => pattern.test(await get(url)), `${url}: ${pattern}`);
     try {
       await make('docker-up');
       await expectReply(`${n1}/ready`, /"write": ?true/);

@@ -1,14 +1,13 @@
 /** Finds Docker or Podman, and lets `docker compose` use it. */
 
-import assert from 'node:assert/strict';
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
+import { until } from '../support/wait.ts';
 
 export type EngineName = 'docker' | 'podman';
 
@@ -36,10 +35,7 @@ export async function startEngine(
   const socket = path.join(folder, 'podman.sock');
   const service = spawn('podman', ['system', 'service', '--time=0', `unix://${socket}`], { stdio: 'ignore' });
   const exited = once(service, 'exit');
-  assert.ok(
-    await waitUntil(() => Promise.resolve(existsSync(socket)), { timeoutMs: waitTimeoutMs }),
-    'Podman serves its API',
-  );
+  await until(() => existsSync(socket), 'Podman serves its API');
   // Podman leaves the scheduling of health checks to systemd, which a test machine may lack.
   const timer = setInterval(() => void runHealthChecks(project), 5_000);
   return {

@@ -3,7 +3,6 @@
  * alert, in virtual time, and `peer-tls.test.ts` finds a value for each metric that they ask for.
  */
 
-import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
@@ -14,9 +13,8 @@ import * as z from 'zod';
 import { withoutProgram } from '../support/skips.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { alertRules } from '../docs/deploy-files.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { until } from '../support/wait.ts';
 
 const skip = withoutProgram('prometheus');
 const answerSchema = z.object({
@@ -66,5 +64,5 @@ test('Prometheus alerts on a member that is down', { skip }, async (context) => 
       .map(({ labels }) => `${labels['alertname']} ${labels['instance']}`);
     return ['n1', 'n3'].every((id) => firing.includes(`MiniDynamoMemberDown ${id}`));
   };
-  assert.ok(await waitUntil(tell, { timeoutMs: waitTimeoutMs }), `only these fire: ${firing.join(', ')}`);
+  await until(tell, () => `only these fire: ${firing.join(', ')}`);
 });

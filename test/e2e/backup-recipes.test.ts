@@ -15,9 +15,10 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutPosix, withoutProgram } from '../support/skips.ts';
+import { eventually } from '../support/wait.ts';
 import { eachInParallel, numberedKeys } from './load.ts';
 import { mainPath, runCommand, type CommandResult } from './run-command.ts';
-import { eventually, readCodeBlocks } from './runbooks/manual.ts';
+import { readCodeBlocks } from './runbooks/manual.ts';
 import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
 let cluster: TemporaryCluster;

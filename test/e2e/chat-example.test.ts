@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { StoreError, type Subscription } from '../../src/client/client.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 interface Message {
@@ -19,10 +19,6 @@ interface Chat {
   onNotice(listener: (text: string) => void): Promise<Subscription>;
   send(room: string, message: Record<'id' | 'user' | 'text', string>): Promise<number>;
   receive(room: string, signal: AbortSignal): AsyncIterable<Message>;
-}
-
-async function until(isMet: () => boolean | Promise<boolean>): Promise<void> {
-  assert.ok(await waitUntil(async () => await isMet(), { timeoutMs: waitTimeoutMs }), String(isMet));
 }
 
 async function retry<Result>(call: () => Promise<Result>): Promise<Result> {

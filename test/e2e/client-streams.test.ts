@@ -5,17 +5,13 @@ import { after, before, test } from 'node:test';
 
 import { connect } from '../../src/client/client.ts';
 import type { ClientEnvironment } from '../../src/client/failover.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 let cluster: TestCluster;
 before(async () => (cluster = await startCluster()));
 after(() => cluster.close());
-
-async function until(isMet: () => boolean | Promise<boolean>): Promise<void> {
-  assert.ok(await waitUntil(async () => await isMet(), { timeoutMs: waitTimeoutMs }));
-}
 
 /** Makes a client start at its first address. */
 const environment: ClientEnvironment = {

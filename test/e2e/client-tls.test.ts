@@ -18,6 +18,7 @@ import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, hashToken } from '../../src/frontends/access/password-hash.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
 
@@ -72,7 +73,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     assert.match(await page.text(), /speaks TLS only: connect with https:\/\//);
     const isLogged = async (): Promise<boolean> =>
       (await readFile(logPathOf(cluster.dataDirectory('n1')), 'utf8')).includes('tls.required');
-    assert.ok(await waitUntil(isLogged, { timeoutMs: waitTimeoutMs }));
+    await until(isLogged);
   });
 
   test('each next step works that a command names when --addr lacks TLS', async () => {

@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { connect } from '../../src/client/client.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { assertAppliedOnce, assertSizeLimit, startRedirector } from '../support/frontends/resent-writes.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { supportedReleases } from '../support/releases/release-list.ts';
+import { until } from '../support/wait.ts';
 import { Program } from './failover/client-port-clients.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
@@ -39,7 +39,7 @@ for (const release of supportedReleases) {
           () => false,
         );
       };
-      assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), node.output);
+      await until(isReady, () => node.output);
       await assertAppliedOnce(addr);
       await assertAppliedOnce(await startRedirector(t, `http://${addr}`, 301));
       await assertSizeLimit(addr, valueBytesMax);

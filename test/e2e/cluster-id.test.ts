@@ -11,13 +11,12 @@ import { hasStatus } from '../../src/program/api-client/key-client.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { joinCluster } from '../../src/server/join-cluster.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { featureLevels } from '../../src/core/ring/cluster-level.ts';
 import { nodeId } from '../support/platform/transport-contract-raw-peer.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases } from '../support/releases/release-list.ts';
+import { until } from '../support/wait.ts';
 import { waitForClusterId } from './wait-for-cluster-id.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, startCommand } from './run-command.ts';
 import { runCli, linkRegions, startRegion } from './small-region.ts';
 
@@ -29,12 +28,7 @@ async function restore(cluster: TemporaryCluster, ...words: readonly string[]): 
 }
 
 async function untilValue(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
-  assert.ok(
-    await waitUntil(async () => hasStatus(await cluster.client(id).get(key), 200), {
-      timeoutMs: waitTimeoutMs,
-    }),
-    key,
-  );
+  await until(async () => hasStatus(await cluster.client(id).get(key), 200), key);
 }
 
 test('a restored cluster gets a new id, and a single restored node adopts that of its cluster', async (t) => {
@@ -86,11 +80,11 @@ test('a restored region is refused by the other one until it is added again', as
     (await readFile(join(us.dataDirectory('u1'), 'node.log'), 'utf8')).includes(
       `knows region eu as cluster ${id}, but e1 has ${restoredId}`,
     );
-  assert.ok(await waitUntil(isRefused, { timeoutMs: waitTimeoutMs }));
+  await until(isRefused);
 
   await linkRegions(eu, us);
   const isStored = async (): Promise<boolean> => hasStatus(await eu.client('e1').put('later', '1'), 204);
-  assert.ok(await waitUntil(isStored, { timeoutMs: waitTimeoutMs }));
+  await until(isStored);
   await untilValue(us, 'u1', 'later');
 });
 
@@ -133,7 +127,7 @@ for (const release of releases.filter(({ level }) => level === featureLevels.clu
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => (log += String(chunk)));
     const isTold = (): Promise<boolean> =>
       Promise.resolve(['n1', 'n3'].every((peer) => log.includes(`VERSION_UNSUPPORTED: ${peer} `)));
-    assert.ok(await waitUntil(isTold, { timeoutMs: waitTimeoutMs }), log);
+    await until(isTold, () => log);
     child.kill('SIGTERM');
     assert.equal((await result).code, 0);
     assert.ok(!(await readdir(data)).includes('known-peers.json'));

@@ -1,15 +1,13 @@
 /** Real nodes at their connection limit, which the test lowers to 0. */
 
-import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { until } from '../support/wait.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 const limitsUrl = new URL('../../src/platform/network-limits.ts', import.meta.url).href;
 /** With no room at all, and nothing old enough to evict, every connection enters the reserve. */
@@ -41,6 +39,5 @@ test('at the connection limit, peers connect and probes get through TLS, but cli
         .on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === expected));
     });
   const outcomes = { '/ready': 200, '/kv/a': 'ECONNRESET', '/openapi.json': 200 };
-  for (const [path, expected] of Object.entries(outcomes))
-    assert.ok(await waitUntil(() => answers(path, expected), { timeoutMs: waitTimeoutMs }), path);
+  for (const [path, expected] of Object.entries(outcomes)) await until(() => answers(path, expected), path);
 });

@@ -10,10 +10,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue } from 'bullmq';
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
+import { until } from '../support/wait.ts';
 import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './browser.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 describe('the console', { skip: withoutBrowser() }, () => {
   let cluster: TestCluster;
@@ -74,7 +73,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
   /** Waits until a field has this value. */
   async function shows(field: string, value: string, where = page): Promise<void> {
     const isShown = async (): Promise<boolean> => (await where.locator(field).first().inputValue()) === value;
-    assert.ok(await waitUntil(isShown, { timeoutMs: waitTimeoutMs }), `${field} shows ${value}`);
+    await until(isShown, `${field} shows ${value}`);
   }
 
   const item = (name: string): Locator => page.getByRole('treeitem', { name }).first();
@@ -589,7 +588,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await cluster.kill('n1');
     await page.locator('.alarm h2', { hasText: 'n1 is not responding' }).waitFor();
     const isInTitle = async (): Promise<boolean> => (await page.title()).startsWith('n1 is not responding');
-    assert.ok(await waitUntil(isInTitle, { timeoutMs: waitTimeoutMs }));
+    await until(isInTitle);
     await says('.nodes', 'n1 not respondingn2 unknownn3 down');
     assert.equal(await page.locator('.mark.up').count(), 0);
     await says('.alarm .command', 'mini-dynamo start n1');

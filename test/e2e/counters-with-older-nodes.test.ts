@@ -8,10 +8,10 @@ import { pathToFileURL } from 'node:url';
 
 import { connect, StoreError, type Client } from '../../src/client/client.ts';
 import { formatAddress } from '../../src/program/address.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
+import { until } from '../support/wait.ts';
 import { Program } from './failover/client-port-clients.ts';
 import { linkRegions, startRegion } from './small-region.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
@@ -19,10 +19,6 @@ import { waitTimeoutMs } from './wait-timeout.ts';
 const release = { commit: '3243355c', level: 6 };
 const presentMain = join(import.meta.dirname, '../../src/cli/main.ts');
 const options = { routeToReplicas: false, timeoutMs: waitTimeoutMs };
-
-async function until(isMet: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitUntil(isMet, { timeoutMs: waitTimeoutMs }), String(isMet));
-}
 
 /** Runs each node with its command, and returns their URLs once they are ready. */
 async function serve(

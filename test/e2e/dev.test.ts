@@ -12,10 +12,10 @@ import { test, type TestContext } from 'node:test';
 import type { StatusReport } from '../../src/cli/commands/status.ts';
 import { listRunningDevs, locateDevNode, type RunningDev } from '../../src/cli/dev/dev-registry.ts';
 import { connect } from '../../src/client/client.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { findRunningProcess, isStillRunning, type RunningProcess } from '../../src/server/pid-file.ts';
 import { withoutPosix } from '../support/skips.ts';
+import { until } from '../support/wait.ts';
 import { runCommand, startCommand, type CommandResult, type RunningCommand } from './run-command.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
@@ -59,19 +59,15 @@ async function createProject(t: TestContext): Promise<Project> {
     let said = '';
     command.child.stdout?.on('data', (text) => (said += String(text)));
     let dev: RunningDev | undefined;
-    await eventually(async () => {
+    await until(async () => {
       dev = (await listRunningDevs()).find((running) => running.process.pid === command.child.pid);
       return dev !== undefined || command.child.exitCode !== null;
     });
     for (const blocker of blockers) blocker.close();
     if (dev === undefined) assert.fail((await command.result).stderr);
-    return { ...command, ...dev, ready: () => eventually(() => Promise.resolve(said.includes('Ctrl+C'))) };
+    return { ...command, ...dev, ready: () => until(() => Promise.resolve(said.includes('Ctrl+C'))) };
   };
   return { folder, run, launchDev };
-}
-
-async function eventually(condition: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitUntil(condition, { timeoutMs: waitTimeoutMs }), String(condition));
 }
 
 async function findNodeProcess(dev: RunningDev, id: string): Promise<RunningProcess> {
@@ -124,7 +120,7 @@ test('a killed dev redirects nothing, and a restarted node exits by itself [slow
   // Without its pid file, the node is hidden from the cleanup, like one that is still starting.
   await rm(join(locateDevNode(dev).dataDir, 'n1', 'node.pid'));
   dev.child.kill('SIGKILL');
-  await eventually(async () => !(await isStillRunning(node)));
+  await until(async () => !(await isStillRunning(node)));
   const listed = await run('ps', '--json');
   assert.deepEqual([readStates(listed), listed.stderr], ['not-running', '']);
 });

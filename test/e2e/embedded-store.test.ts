@@ -11,9 +11,8 @@ import { withoutPosix } from '../support/skips.ts';
 import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { findRunningProcess } from '../../src/server/pid-file.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { startNode } from '../../src/server/start-node.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { until } from '../support/wait.ts';
 import { repositoryRoot } from './run-command.ts';
 
 /** One instance of `examples/store-inside.mjs`, on its own ports. */
@@ -41,7 +40,7 @@ class Instance {
 
   async untilReady(): Promise<void> {
     const isReady = async (): Promise<boolean> => (await this.ask('GET', 'ready')) !== undefined;
-    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), `${this.data} is not ready`);
+    await until(isReady, `${this.data} is not ready`);
   }
 
   /** Stops the application; resolves to its exit code once it and its node have exited. */
@@ -51,10 +50,7 @@ class Instance {
     child.kill(signal);
     await once(child, 'exit');
     const isGone = async (): Promise<boolean> => (await findRunningProcess(this.data)) === undefined;
-    assert.ok(
-      await waitUntil(isGone, { timeoutMs: waitTimeoutMs }),
-      `the node of ${this.data} outlives its application`,
-    );
+    await until(isGone, `the node of ${this.data} outlives its application`);
     return child.exitCode;
   }
 
@@ -106,7 +102,7 @@ test(
         }
         return acknowledged.length > before;
       };
-      assert.ok(await waitUntil(writeOnce, { timeoutMs: waitTimeoutMs }), 'no instance takes a write');
+      await until(writeOnce, 'no instance takes a write');
     }
 
     await write(instances);

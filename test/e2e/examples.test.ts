@@ -15,8 +15,8 @@ import { pathToFileURL } from 'node:url';
 import { build, stop } from 'esbuild';
 
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import type { Client } from '../../src/client/client.ts';
+import { until } from '../support/wait.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
@@ -138,11 +138,7 @@ test('the shop signs up, sells, lists and mails each order while a node dies, an
     assert.deepEqual(await ask('GET', `/orders?cursor=${String(cursor)}`, ada), {
       orders: history.slice(20),
     });
-    assert.ok(
-      await waitUntil(async () => (await db.command('XLEN', 'order-mails')) === 0, {
-        timeoutMs: waitTimeoutMs,
-      }),
-    );
+    await until(async () => (await db.command('XLEN', 'order-mails')) === 0);
     assert.deepEqual(mailed, new Set(ids.map((id) => `ada@example.org ${id}`)));
   } finally {
     close(server);
@@ -245,7 +241,7 @@ test('the sum of all accounts is unchanged when a node dies', async () => {
   // Groups begin soon after the first start.
   const hasGroups = (): Promise<boolean> =>
     transfer('ada', 'bob', 1).then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(hasGroups, { timeoutMs: waitTimeoutMs }));
+  await until(hasGroups);
   const transfers = Array.from({ length: 20 }, (_, index) => {
     const moved = index % 2 === 0 ? transfer('ada', 'bob', 5) : transfer('bob', 'cy', 5);
     return moved.catch(() => 0);
@@ -294,7 +290,7 @@ test('every mail of the queue is sent, also when a worker and a node die', async
   const { open, addMail, work, redis } = await load<Example>('mail-queue.mjs');
   // The nodes agree on the compatibility level soon after their start.
   const isOpen = (): Promise<boolean> => open().then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(isOpen, { timeoutMs: waitTimeoutMs }));
+  await until(isOpen);
   const [sent, end, death] = [new Set<number>(), new AbortController(), new AbortController()];
   const dying = work('dying', () => new Promise(() => death.abort()), death.signal);
   const working = [1, 2].map((name) => work(`worker ${name}`, ({ to }) => sent.add(to), end.signal));
@@ -302,12 +298,12 @@ test('every mail of the queue is sent, also when a worker and a node die', async
     for (let to = 0; to < 40; to++) {
       // When a node dies, it may be unknown whether the mail was enqueued. A duplicate does no harm here.
       const isAdded = (): Promise<boolean> => addMail({ to }).then(...([() => true, () => false] as const));
-      assert.ok(await waitUntil(isAdded, { timeoutMs: waitTimeoutMs }), `mail ${to} can't be added`);
+      await until(isAdded, `mail ${to} can't be added`);
       if (to === 20) await cluster.kill('n1');
     }
     const isEmpty = async (): Promise<boolean> =>
       sent.size === 40 && (await redis.xlen('mails').catch(() => -1)) === 0;
-    assert.ok(await waitUntil(isEmpty, { timeoutMs: waitTimeoutMs }), `${sent.size} are sent`);
+    await until(isEmpty, () => `${sent.size} are sent`);
   } finally {
     death.abort();
     end.abort();

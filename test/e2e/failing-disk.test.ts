@@ -22,6 +22,7 @@ import { hasStatus, formatStatus, type KeyClient } from '../../src/program/api-c
 import { checkHealth } from '../../src/program/api-client/health-check.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
@@ -51,10 +52,7 @@ test('a full disk refuses writes, serves reads, says so, and recovers when there
     const health = await checkHealth(cluster.node('n1').address);
     return health.kind === 'failed' && health.message.includes('DISK_FULL');
   };
-  assert.ok(
-    await waitUntil(saysFull, { timeoutMs: waitTimeoutMs }),
-    'the node calls itself healthy with a full disk',
-  );
+  await until(saysFull, 'the node calls itself healthy with a full disk');
 
   await rm(ballast);
   const recovered = await waitUntil(async () => hasStatus(await client.put('after', 'space'), 204), {
@@ -184,12 +182,12 @@ test(
       (await redis.set('during', 'kept').catch(String)) === 'OK' && redis.stream.remotePort !== address.port;
     const isReady = async (): Promise<boolean> =>
       (await fetch(`http://${address.host}:${address.port}/ready?keys=most`)).ok;
-    assert.ok(await waitUntil(hasMoved, { timeoutMs: waitTimeoutMs }), 'the client stays with the hung node');
+    await until(hasMoved, 'the client stays with the hung node');
     assert.equal(await isReady(), false);
     assert.ok((await redis.cluster('SLOTS')).every(([, , owner]) => owner?.[1] !== address.port));
 
     strace.kill('SIGKILL');
-    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), 'the node does not become ready again');
+    await until(isReady, 'the node does not become ready again');
     for (const key of ['before', 'during']) await expectRead(cluster.client(id), key, 'kept');
   },
 );

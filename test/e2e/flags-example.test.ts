@@ -8,13 +8,9 @@ import { pathToFileURL } from 'node:url';
 
 import type * as Flags from '../../examples/flags.mts';
 import { StoreError } from '../../src/client/client.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
-
-async function until(isMet: () => boolean | Promise<boolean>): Promise<void> {
-  assert.ok(await waitUntil(async () => await isMet(), { timeoutMs: waitTimeoutMs }), String(isMet));
-}
 
 async function retry<Result>(call: () => Promise<Result>): Promise<Result> {
   for (const deadline = performance.now() + waitTimeoutMs; ;) {

@@ -17,6 +17,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
 import { missing, withoutLinux, withoutProgram } from '../support/skips.ts';
+import { until } from '../support/wait.ts';
 import {
   python,
   startBullMq,
@@ -104,7 +105,7 @@ class Site {
       let members: unknown;
       const isRead = async (): Promise<boolean> =>
         Array.isArray((members = await this.#call(this.#ports.get(at) ?? 0, 'SMEMBERS', name)));
-      assert.ok(await waitUntil(isRead, { timeoutMs: waitTimeoutMs }), String(members));
+      await until(isRead, () => String(members));
       const stored = new Set((members as string[]).map(Number));
       assert.deepEqual(
         acknowledged.filter((time) => !stored.has(time)),

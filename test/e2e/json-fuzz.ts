@@ -9,10 +9,9 @@ import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { findMismatch, type ApiDocument } from '../support/frontends/openapi-conformance.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { until } from '../support/wait.ts';
 import { startCommand } from './run-command.ts';
 
 /** The subset of JSON Schema that is used to generate request bodies. */
@@ -141,9 +140,9 @@ export async function withSmallHeap(work: (url: string) => Promise<void>): Promi
       () => false,
     );
   try {
-    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }));
+    await until(isReady);
     await work(url);
-    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }));
+    await until(isReady);
   } catch (cause) {
     child.kill('SIGKILL');
     const { stdout, stderr } = await result;

@@ -8,10 +8,10 @@ import { after, before, describe, test } from 'node:test';
 import type { StatusReport } from '../../src/cli/commands/status.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { until } from '../support/wait.ts';
 import { runCommand } from './run-command.ts';
-import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming } from './wait-timeout.ts';
 
 describe('--json', () => {
   let cluster: TemporaryCluster;
@@ -124,7 +124,7 @@ describe('--json', () => {
       advice = (await report<StatusReport>('status')).advice.join('\n');
       return /^Start n3 with .* remove n3 --config/m.test(advice);
     };
-    assert.ok(await waitUntil(isAdvised, { timeoutMs: waitTimeoutMs }), advice);
+    await until(isAdvised, () => advice);
     assert.partialDeepStrictEqual(await report('remove n3'), { members: [{ id: 'n3', will_own: 0 }] });
   });
 });

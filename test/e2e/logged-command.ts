@@ -1,10 +1,7 @@
 /** A long-running command, such as `serve`, whose log a test waits on. It is stopped at the end of its scope. */
 
-import assert from 'node:assert/strict';
-
-import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import { startCommand, type RunningCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 export class LoggedCommand implements AsyncDisposable {
   /** The standard error so far. */
@@ -18,7 +15,7 @@ export class LoggedCommand implements AsyncDisposable {
 
   /** Fails with the log if the condition does not come true. */
   async waitUntil(condition: () => Promise<boolean>): Promise<void> {
-    assert.ok(await waitUntil(condition, { timeoutMs: waitTimeoutMs }), this.log);
+    await until(condition, () => this.log);
   }
 
   async waitForLog(pattern: RegExp): Promise<void> {

@@ -17,6 +17,7 @@ import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client
 import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import { clusterPage, findMisplacedKeys } from './placement-check.ts';
 import { eachInParallel, numberedKeys } from './load.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
@@ -213,11 +214,7 @@ test(
     const { code, stderr } = await interrupted.result;
     assert.equal(code, 1);
     assert.match(stderr, /^If the change has started, it continues in the background.*: .* members /m);
-    assert.ok(
-      await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, {
-        timeoutMs: waitTimeoutMs,
-      }),
-    );
+    await until(async () => !(await clusterPage(clientOf('n2'))).changing);
     await cluster.reloadMembers();
     assert.deepEqual(cluster.ids, ['n2', 'n4', 'n5']);
 
@@ -264,7 +261,7 @@ test('up restarts the nodes that have joined, but none that has left', { skip: w
     await succeeds('start', id);
     const isReady = async (): Promise<boolean> =>
       new RegExp(`^${id} .* ready$`, 'm').test(await succeeds('ps'));
-    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), `${id} finds the others`);
+    await until(isReady, `${id} finds the others`);
   }
   const again = await runCommand(['start', 'n1', ...location()]);
   assert.equal(again.code, 2);

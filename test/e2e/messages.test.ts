@@ -12,6 +12,7 @@ import { Cluster, Redis } from 'ioredis';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect } from '../../src/client/client.ts';
+import { until } from '../support/wait.ts';
 import { openChat } from './chat-server.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
@@ -135,7 +136,7 @@ describe('two nodes, of which one dies', () => {
     const subscription = await db.subscribe('both', ({ text }) => heard.push(`http ${text}`));
     assert.equal(await db.publish('both', 'a'), 3);
     assert.equal(await other.publish('both', 'b'), 3);
-    assert.ok(await waitUntil(() => Promise.resolve(heard.length === 6), { timeoutMs: waitTimeoutMs }));
+    await until(() => heard.length === 6);
     for (const [listener, first] of [
       ['http', 'http a'],
       ['ioredis', 'ioredis both a'],
@@ -170,19 +171,13 @@ describe('two nodes, of which one dies', () => {
         timeoutMs: 1_000,
       });
     };
-    assert.ok(await waitUntil(areJoined, { timeoutMs: waitTimeoutMs }), 'the servers do not find each other');
+    await until(areJoined, 'the servers do not find each other');
     assert.ok(await isHeard('to all'));
     await cluster.kill('n2');
     try {
       let attempt = 0;
-      assert.ok(
-        await waitUntil(() => isHeard(`again ${++attempt}`), { timeoutMs: waitTimeoutMs }),
-        'nobody hears the other',
-      );
-      assert.ok(
-        await waitUntil(areJoined, { timeoutMs: waitTimeoutMs }),
-        'the servers do not find each other again',
-      );
+      await until(() => isHeard(`again ${++attempt}`), 'nobody hears the other');
+      await until(areJoined, 'the servers do not find each other again');
     } finally {
       await cluster.start('n2');
       await cluster.waitForPeers();

@@ -1,20 +1,18 @@
 /** A founder moves to another address, which only its own nodes file has. */
 
-import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
+import { until } from '../support/wait.ts';
 import { startCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 async function untilRingHas(node: string, address: string): Promise<void> {
   const readRing = async (): Promise<string> => await (await fetch(`http://${node}/ring`)).text();
   const hasAddress = async (): Promise<boolean> => (await readRing().catch(String)).includes(`"${address}"`);
-  assert.ok(await waitUntil(hasAddress, { timeoutMs: waitTimeoutMs }), `${node} hands out ${address}`);
+  await until(hasAddress, `${node} hands out ${address}`);
 }
 
 test("a joined node hands out a founder's new address", async (t) => {

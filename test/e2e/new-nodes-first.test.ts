@@ -9,7 +9,8 @@ import { formatAddress } from '../../src/program/address.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { withoutProgram } from '../support/skips.ts';
-import { keepN1, request, until, withoutLineages } from './node-list-edits.ts';
+import { until } from '../support/wait.ts';
+import { keepN1, request, withoutLineages } from './node-list-edits.ts';
 import { mainPath, runCommand } from './run-command.ts';
 import { runCli } from './small-region.ts';
 

@@ -8,11 +8,11 @@ import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 
 import { connect } from '../../src/client/client.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { startClientHarness, until } from '../support/frontends/client-harness.ts';
+import { startClientHarness } from '../support/frontends/client-harness.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { missing, systemOnly, withoutLinux } from '../support/skips.ts';
+import { until } from '../support/wait.ts';
 import type { Program } from './failover/client-port-clients.ts';
 import { serverPath, startNginx } from './failover/documented-proxies.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
@@ -39,7 +39,7 @@ async function startProxy(
       ({ ok }) => ok,
       () => false,
     );
-  assert.ok(await waitUntil(isUp, { timeoutMs: waitTimeoutMs }), nginx.output);
+  await until(isUp, () => nginx.output);
   return { url, nginx };
 }
 

@@ -1,23 +1,17 @@
 /** What the tests of an edited node list share: requests that outlast restarts, and the manual's runbook. */
 
-import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 import { formatAddress } from '../../src/program/address.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { until } from '../support/wait.ts';
 import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 export const withoutLineages = { commit: '9ba9293b', level: 6 };
-
-export async function until(condition: () => Promise<boolean>, what: string): Promise<void> {
-  assert.ok(await waitUntil(condition, { timeoutMs: waitTimeoutMs }), what);
-}
 
 /** Repeats a request until the node gives a definite answer, and returns its body. */
 export async function request(

@@ -9,6 +9,7 @@ import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { startCommand } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
@@ -119,7 +120,7 @@ test("a copy made during the node's last run is detected by its shorter log", as
   await put('n3', 'after the copy');
   const written = await logEntriesOf('n3');
   const isHeard = async (): Promise<boolean> => (await heardEntries('n1', 'n3')) >= written;
-  assert.ok(await waitUntil(isHeard, { timeoutMs: waitTimeoutMs }));
+  await until(isHeard);
   await cluster.kill('n3');
   await rm(folder, { recursive: true });
   await cp(copy, folder, { recursive: true });

@@ -15,8 +15,7 @@ import { connect as connectTls } from 'node:tls';
 import { withoutPosix } from '../support/skips.ts';
 import { findProcesses } from '../../src/server/local-cluster/local-cluster.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { until } from '../support/wait.ts';
 import { repositoryRoot } from './run-command.ts';
 
 const host = '127.0.0.1';
@@ -104,7 +103,7 @@ for (const isEncrypted of [false, true]) {
           const reply = await other.put(key, 'new');
           return reply.kind === 'answered' && reply.status === 204;
         };
-        assert.ok(await waitUntil(isWritten, { timeoutMs: waitTimeoutMs }), key);
+        await until(isWritten, key);
       }
       goOn();
       await cluster.waitForPeers();

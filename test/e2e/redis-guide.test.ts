@@ -7,9 +7,9 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import type { Redis } from 'ioredis';
 
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
-import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
+import { until } from '../support/wait.ts';
+import { patientTiming } from './wait-timeout.ts';
 
 test("the guide's Sentinel client reads its write after the master is killed", async () => {
   await using cluster = await startCluster({ settings: { timing: patientTiming } });
@@ -31,7 +31,7 @@ test("the guide's Sentinel client reads its write after the master is killed", a
       cluster.nodes.find((node) => portOf(node) === redis.stream.remotePort) ?? assert.fail(),
     );
     const isRead = async (): Promise<boolean> => (await redis.get('greeting').catch(String)) === 'hello';
-    assert.ok(await waitUntil(isRead, { timeoutMs: waitTimeoutMs }));
+    await until(isRead);
   } finally {
     redis.disconnect();
   }

@@ -14,6 +14,7 @@ import { withoutProgram } from '../support/skips.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import { numberedKeys } from './load.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { clusterClients, incrementAcrossCrash } from './redis-cluster.ts';
@@ -230,7 +231,7 @@ describe('three nodes, asked by Redis clients', () => {
     assert.equal(await redis.expire('both/typed', 100), 1);
     assert.equal((await fetch(url)).headers.get('content-type'), 'application/json');
     assert.equal(await redis.pexpire('both/typed', 10), 1);
-    assert.ok(await waitUntil(async () => (await fetch(url)).status === 404, { timeoutMs: waitTimeoutMs }));
+    await until(async () => (await fetch(url)).status === 404);
     assert.equal(await redis.get('both/typed'), null);
     assert.equal(await redis.del('both/1'), 1);
     assert.ok(hasStatus(await http.get('both/1'), 404));

@@ -10,8 +10,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { responseTable } from '../../src/frontends/http/openapi/response-table.ts';
+import { eventually } from '../support/wait.ts';
 import { FaultNetwork } from './faults/fault-network.ts';
-import { eventually, FaultRegion } from './faults/fault-regions.ts';
+import { FaultRegion } from './faults/fault-regions.ts';
 import { exitWithParent, isInNetworkNamespace, runInNetworkNamespace } from './faults/network-namespace.ts';
 import { runCommand } from './run-command.ts';
 

@@ -13,12 +13,11 @@ import { Redis } from 'ioredis';
 
 import { formatAddress } from '../../src/program/address.ts';
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { regionLimits } from '../../src/replica/regions/region-limits.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { until } from '../support/wait.ts';
 import { runCommand } from './run-command.ts';
 import { linkRegions, runCli, startRegion } from './small-region.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 let eu: TemporaryCluster;
 let us: TemporaryCluster;
@@ -35,15 +34,12 @@ const addressOf = (region: TemporaryCluster): string => formatAddress(region.nod
 const addUs = (...flags: readonly string[]): Promise<string> =>
   runCli(eu, 'regions', 'add', 'us', addressOf(us), '--here', 'eu', ...flags);
 
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  assert.ok(
-    await waitUntil(() => condition().catch(() => false), { timeoutMs: waitTimeoutMs }),
-    String(condition),
-  );
+function untilDespiteErrors(condition: () => Promise<boolean>): Promise<void> {
+  return until(() => condition().catch(() => false), String(condition));
 }
 
 function put(region: TemporaryCluster, body: string): Promise<void> {
-  return until(
+  return untilDespiteErrors(
     async () => (await fetch(`http://${addressOf(region)}/kv/balance`, { method: 'PUT', body })).ok,
   );
 }
@@ -51,7 +47,7 @@ function put(region: TemporaryCluster, body: string): Promise<void> {
 /** Waits until both regions are in sync, and return the value. */
 async function untilBothHave(value: string): Promise<void> {
   for (const region of [eu, us]) {
-    await until(async () => {
+    await untilDespiteErrors(async () => {
       const page = await callRouteOrUndefined(region.node(idOf(region)).address, 'GET /cluster/regions');
       return (
         page?.others.some(
@@ -60,7 +56,9 @@ async function untilBothHave(value: string): Promise<void> {
         ) === true
       );
     });
-    await until(async () => (await (await fetch(`http://${addressOf(region)}/kv/balance`)).text()) === value);
+    await untilDespiteErrors(
+      async () => (await (await fetch(`http://${addressOf(region)}/kv/balance`)).text()) === value,
+    );
   }
 }
 
@@ -190,7 +188,7 @@ test('a home on empty disks shows in the status of both regions, and is filled f
     [us, /region eu: .* down or cut off/],
     [eu, /unknown nodes keep connecting \(u1\)/],
   ] as const) {
-    await until(async () => {
+    await untilDespiteErrors(async () => {
       const { stdout, stderr } = await runCommand(['status', '--config', region.local.configPath]);
       return line.test(stdout + stderr);
     });
@@ -210,8 +208,10 @@ test('a home on empty disks that was written to is refused, and the advice fails
 });
 
 test('after all keys have moved, the new home is reported, and the lost follower can be added again', async () => {
-  await until(async () => !(await runCli(us, 'settings', '--home', '=eu')).startsWith('exit code'));
-  await until(
+  await untilDespiteErrors(
+    async () => !(await runCli(us, 'settings', '--home', '=eu')).startsWith('exit code'),
+  );
+  await untilDespiteErrors(
     async () =>
       (await callRouteOrUndefined(eu.node('e1').address, 'GET /cluster'))?.homes[0]?.is_open === true,
   );
@@ -238,7 +238,7 @@ test('a smoke-tested region is added, unless one of its tombstones would delete 
       await Promise.all(pagesOfKeys.map((name) => redis.set(name, 'value')));
       await redis.del(pagesOfKeys);
       await redis.set('{expired}member', 'value', 'PX', 100);
-      await until(async () => (await redis.exists('{expired}member')) === 0);
+      await untilDespiteErrors(async () => (await redis.exists('{expired}member')) === 0);
     } finally {
       redis.disconnect();
     }

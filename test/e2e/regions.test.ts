@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { connect, type Client } from '../../src/client/client.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCli, linkRegions, startRegion } from './small-region.ts';
 
@@ -22,7 +22,7 @@ after(() => Promise.all([eu.remove(), us.remove()]));
 async function put(key: string, value: string): Promise<void> {
   assert.match(await runCli(eu, 'put', key, value), /^stored/);
   const hasCome = async (): Promise<boolean> => (await runCli(us, 'get', key)) === value;
-  assert.ok(await waitUntil(hasCome, { timeoutMs: waitTimeoutMs }), `${key} does not arrive`);
+  await until(hasCome, `${key} does not arrive`);
 }
 
 async function assertBatchReachesHome(): Promise<void> {

@@ -10,9 +10,9 @@ import { Redis } from 'ioredis';
 
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
-import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
+import { until } from '../support/wait.ts';
+import { patientTiming } from './wait-timeout.ts';
 
 const script = "return redis.call('GET',KEYS[1])";
 
@@ -57,7 +57,7 @@ async function withFormerData(
       );
       return pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
     };
-    assert.ok(await waitUntil(hasRisen, { timeoutMs: waitTimeoutMs }));
+    await until(hasRisen);
     try {
       await look(redis, cluster);
     } finally {
@@ -136,11 +136,7 @@ test('three nodes open the data of commit 4a021705, deliver its hints, and get a
       };
       assert.deepEqual(await redis.mget(Object.keys(values)), Object.values(values));
       for (const key of ['later', 'session']) assert.equal(await redis.pexpiretime(key), 4_102_444_800_000);
-      assert.ok(
-        await waitUntil(async () => (await cluster.client('n1').fetchHintCount()) === 0, {
-          timeoutMs: waitTimeoutMs,
-        }),
-      );
+      await until(async () => (await cluster.client('n1').fetchHintCount()) === 0);
       const held = await cluster
         .client('n3')
         .request('POST', '/internal/get', Buffer.from('{"key":"hinted"}'));
@@ -189,11 +185,7 @@ test('three nodes open the data of commit c19ced35, with its field expiries, hin
     const stored = await readFile(join(import.meta.dirname, '../fixtures/level-5/n1/cluster.json'), 'utf8');
     const page = await callRouteOrUndefined(cluster.node('n3').address, 'GET /cluster');
     assert.ok(stored.includes(`"id":"${page?.cluster_id}"`));
-    assert.ok(
-      await waitUntil(async () => (await cluster.client('n1').fetchHintCount()) === 0, {
-        timeoutMs: waitTimeoutMs,
-      }),
-    );
+    await until(async () => (await cluster.client('n1').fetchHintCount()) === 0);
     const changed = await redis
       .multi()
       .incr('from')
@@ -227,11 +219,7 @@ test('three nodes open the data of commit 1eae66eb, with its stubs, long histori
         ['apples', 4_102_444_800_000],
       );
       assert.deepEqual([await redis.hlen('long'), await redis.hget('long', 'f1499')], [1_500, 'v1499']);
-      assert.ok(
-        await waitUntil(async () => (await cluster.client('n1').fetchHintCount()) === 0, {
-          timeoutMs: waitTimeoutMs,
-        }),
-      );
+      await until(async () => (await cluster.client('n1').fetchHintCount()) === 0);
       // n3 has an older value of this key, which the stub must supersede.
       await cluster.kill('n2');
       assert.equal(await redis.get('stub'), null);

@@ -23,6 +23,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { addMachines, createCluster } from '../../src/cli/init/cluster-folder.ts';
 import { parseMachines } from '../../src/cli/init/machines.ts';
 import { withoutLinux, withoutProgram } from '../support/skips.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath, runCommand } from './run-command.ts';
 
@@ -147,7 +148,7 @@ test(
         output = stdout + stderr;
         return /^a +ok\nb +ok$/m.test(output);
       };
-      assert.ok(await waitUntil(seesBoth, { timeoutMs: waitTimeoutMs }), output);
+      await until(seesBoth, () => output);
     }
   },
 );

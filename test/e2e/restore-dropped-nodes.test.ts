@@ -8,8 +8,8 @@ import { test } from 'node:test';
 import { connect } from '../../src/client/client.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import { formatStatus, hasStatus } from '../../src/program/api-client/key-client.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { until } from '../support/wait.ts';
 import { runCommand } from './run-command.ts';
 import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
@@ -37,8 +37,6 @@ test('dropped nodes check their disks before they join a restored node', async (
     );
   const hasLogged = async (id: string, event: string): Promise<boolean> =>
     (await readFile(join(cluster.dataDirectory(id), 'node.log'), 'utf8')).includes(event);
-  const until = async (isDone: () => Promise<boolean>): Promise<void> =>
-    assert.ok(await waitUntil(isDone, { timeoutMs: waitTimeoutMs }), 'timed out');
 
   await cluster.start();
   for (const id of cluster.ids) await until(() => hasLogged(id, 'evidence.restored'));

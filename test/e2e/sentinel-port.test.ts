@@ -10,21 +10,13 @@ import { test } from 'node:test';
 import { Redis } from 'ioredis';
 
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutLinux } from '../support/skips.ts';
+import { until } from '../support/wait.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
-
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  assert.ok(
-    await waitUntil(() => Promise.resolve(condition()), { timeoutMs: waitTimeoutMs }),
-    String(condition),
-  );
-}
 
 test(
   'the Sentinel port serves clients without a login, carries no data, and moves clients at FAILOVER',

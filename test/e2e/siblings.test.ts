@@ -11,6 +11,7 @@ import { keyPath, requestNode, type NodeReply } from '../../src/program/api-clie
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
@@ -113,7 +114,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
     const { code, stdout } = await run('get', 'notes/1', '--node', 'n3');
     return code === 1 && stdout.includes('a') && stdout.includes('b');
   };
-  assert.ok(await waitUntil(isIn, { timeoutMs: waitTimeoutMs }), 'n3 shows both values');
+  await until(isIn, 'n3 shows both values');
   assert.match((await run('members')).stdout, /^Keys under cart\/, notes\/ keep siblings/m);
   assert.equal((await run('settings', '--siblings', '')).stdout.trim(), `No keys keep siblings, ${agreed}`);
   const size = /^Keys under page: are limited to 500 MB in total/m;

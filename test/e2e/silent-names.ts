@@ -5,7 +5,6 @@
  * The program runs in private namespaces, with the system resolver and a name server of its own.
  */
 
-import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -14,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { checkReadiness } from '../../src/program/api-client/health-check.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import {
   checkNamespaceSupport,
   exitWithParent,
@@ -23,7 +22,6 @@ import {
   skippedExitCode,
 } from './faults/network-namespace.ts';
 import { startCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 const port = 9001;
 /** The address of each name. A query for any other name gets no answer. */
@@ -63,27 +61,24 @@ async function play(folder: string): Promise<void> {
     processes.get(id)?.child.kill('SIGKILL');
     await processes.get(id)?.result;
   };
-  const until = async (condition: () => Promise<boolean> | boolean): Promise<void> => {
-    const holds = await waitUntil(async () => await condition(), {
-      timeoutMs: waitTimeoutMs,
-      intervalMs: 200,
-    });
-    assert.ok(holds, [...logs.values()].join('\n'));
-  };
+  const allLogs = (): string => [...logs.values()].join('\n');
   const isReady = async (id: string): Promise<boolean> =>
     (await checkReadiness({ host: addresses.get(`${id}.test`) ?? '', port })).kind === 'ok';
 
   for (const [index, id] of ids.entries()) serve(id, `127.0.1.${index + 1}`);
   // A node is ready as soon as a quorum of its peers is in sync. Each survivor must be in sync itself.
-  for (const id of ids) await until(() => logs.get(id)?.includes('evidence.restored') === true);
+  for (const id of ids) await until(() => logs.get(id)?.includes('evidence.restored') === true, allLogs);
   for (const id of ['n4', 'n5']) {
     addresses.delete(`${id}.test`);
     await kill(id);
   }
-  await until(() => /peer\.lookup-failed .*n5\.test failed \(EAI_AGAIN\)/.test(logs.get('n1') ?? ''));
+  await until(
+    () => /peer\.lookup-failed .*n5\.test failed \(EAI_AGAIN\)/.test(logs.get('n1') ?? ''),
+    allLogs,
+  );
   await kill('n2');
   serve('n2', '127.0.2.2');
-  for (const id of ['n2', 'n1', 'n3']) await until(() => isReady(id));
+  for (const id of ['n2', 'n1', 'n3']) await until(() => isReady(id), allLogs);
 }
 
 /** Answers queries for A records from `addresses` (RFC 1035, §4.1), and makes itself the name server of this mount namespace. */

@@ -8,12 +8,11 @@ import { after, before, test } from 'node:test';
 import { Cluster, Redis } from 'ioredis';
 
 import { slotOf } from '../../src/core/ring/partitioner.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { until } from '../support/wait.ts';
 import { numberedKeys } from './load.ts';
 import { fetchOwners } from './placement-check.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 const keys = [...numberedKeys('counter', 40), ...numberedKeys('{shop}:item', 5)];
 const largeHash = Object.fromEntries(numberedKeys('field', 2_000).map((field) => [field, field]));
@@ -49,7 +48,7 @@ function assertData(cluster: TemporaryCluster): Promise<void> {
   return withRedis(cluster, async (redis) => {
     // Restored nodes answer once they have compared their data.
     const readAll = (): Promise<unknown> => Promise.all([redis.mget(keys), redis.hgetall('large')]);
-    assert.ok(await waitUntil(() => readAll().then(Boolean, () => false), { timeoutMs: waitTimeoutMs }));
+    await until(() => readAll().then(Boolean, () => false));
     assert.deepEqual(await readAll(), [keys.map(() => '1'), largeHash]);
   });
 }

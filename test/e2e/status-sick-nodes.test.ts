@@ -9,10 +9,9 @@ import { after, before, describe, test, type TestContext } from 'node:test';
 
 import type { StatusReport } from '../../src/cli/commands/status.ts';
 import { formatAddress } from '../../src/program/address.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { until } from '../support/wait.ts';
 import { runCommand, startCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 describe('status', () => {
   let cluster: TemporaryCluster;
@@ -35,7 +34,7 @@ describe('status', () => {
       ]));
       return (JSON.parse(stdout) as StatusReport).advice.some((line) => pattern.test(line));
     };
-    assert.ok(await waitUntil(isAdvised, { timeoutMs: waitTimeoutMs }), stdout);
+    await until(isAdvised, () => stdout);
     return JSON.parse(stdout) as StatusReport;
   }
 
@@ -60,7 +59,7 @@ describe('status', () => {
       const marks = (JSON.parse(stdout) as StatusReport).nodes.map((node) => String(node.sentinel_master));
       return marks.toSorted().join() === 'false,false,true';
     };
-    assert.ok(await waitUntil(hasMaster, { timeoutMs: waitTimeoutMs }));
+    await until(hasMaster);
   });
 
   test('the legend is printed only to a terminal', async () => {
@@ -91,7 +90,7 @@ describe('status', () => {
       const reply = await fetch(`http://${formatAddress(cluster.node('n2').address)}/metrics`);
       return (await reply.text()).includes('mini_dynamo_finding{kind="crash-loop",member="n1",peer=""} 1');
     };
-    assert.ok(await waitUntil(isExported, { timeoutMs: waitTimeoutMs }));
+    await until(isExported);
     const { findings } = await waitForAdvice(/cause of its restarts.* logs n1 /);
     assert.ok(findings.some(({ kind, node }) => kind === 'crash-loop' && node === 'n1'));
   });

@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import { withoutPosix } from '../support/skips.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError, unionOfSets } from '../../src/client/client.ts';
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
+import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot } from './run-command.ts';
 
@@ -195,5 +195,5 @@ test('nothing is left of a cluster whose test run was killed [slow]', async () =
     const answers = await Promise.allSettled(urls.map((url) => fetch(`${url}/health`)));
     return answers.every(({ status }) => status === 'rejected') && !existsSync(folder);
   };
-  assert.ok(await waitUntil(isGone, { timeoutMs: waitTimeoutMs }), `${folder} or its nodes are still there`);
+  await until(isGone, `${folder} or its nodes are still there`);
 });

@@ -10,6 +10,7 @@ import { formatAddress } from '../../src/program/address.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
+import { until } from '../support/wait.ts';
 import { isAtLatestLevel } from './placement-check.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
@@ -61,7 +62,7 @@ before(async () => {
   process.env['OTEL_BSP_SCHEDULE_DELAY'] = '100';
   cluster = await TemporaryCluster.create({ nodes: 3 });
   await cluster.start();
-  assert.ok(await waitUntil(() => isAtLatestLevel(cluster.client('n1')), { timeoutMs: waitTimeoutMs }));
+  await until(() => isAtLatestLevel(cluster.client('n1')));
   redis = new RawRedisClient(cluster.node('n1').address.port);
 });
 
@@ -201,7 +202,7 @@ test('Redis commands that come together have a trace each', async () => {
     const words = [name, 'requests'];
     await spanOfRedis(words, words);
     const roots = (): CollectedSpan[] => spans.filter((span) => span.name === name);
-    assert.ok(await waitUntil(() => Promise.resolve(roots().length === 2), { timeoutMs: waitTimeoutMs }));
+    await until(() => roots().length === 2);
     // At least one round to two peers. The messages of batched updates appear in the trace of one of them.
     const asking = name === 'GET' ? roots() : roots().slice(0, 1);
     for (const root of asking) assert.ok((await traceOf(root, 3)).length >= 3);

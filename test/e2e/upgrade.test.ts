@@ -11,14 +11,13 @@ import { test, type TestContext } from 'node:test';
 import { formatAddress } from '../../src/program/address.ts';
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstLevel, featureLevels, latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases, type Release } from '../support/releases/release-list.ts';
+import { until } from '../support/wait.ts';
 import { BusyClients, siblingPrefix } from './busy-clients.ts';
 import { clusterPage, isAtLatestLevel } from './placement-check.ts';
 import { listFolderContent } from './folder-content.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath, runCommand } from './run-command.ts';
 
 for (const release of releases) {
@@ -51,8 +50,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   const node = cluster.client('n2');
   const isAt = (level: number) => async (): Promise<boolean> => (await clusterPage(node)).level === level;
   // A release of compatibility level 1 does not report its level.
-  if (release.level > firstLevel)
-    assert.ok(await waitUntil(isAt(release.level), { timeoutMs: waitTimeoutMs }));
+  if (release.level > firstLevel) await until(isAt(release.level));
   const ports = cluster.nodes.map(({ address }) => address.port);
   const clients = await BusyClients.start(ports, { hasTransactions });
   t.after(() => clients.close());
@@ -68,7 +66,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
     const { changing, members } = await clusterPage(node);
     return !changing && members.every(({ owns }) => owns > 0);
   };
-  assert.ok(await waitUntil(hasJoined, { timeoutMs: waitTimeoutMs }), 'n4 owns nothing');
+  await until(hasJoined, 'n4 owns nothing');
   await cluster.reloadMembers();
 
   await run(mainPath, 'restart', 'n2', '--rolling');
@@ -84,10 +82,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
     assert.match(early.stderr, /settings can be changed once all members run this version/);
   }
   await run(mainPath, 'restart', 'n1', 'n3', '--rolling');
-  assert.ok(
-    await waitUntil(() => isAtLatestLevel(node), { timeoutMs: waitTimeoutMs }),
-    'all nodes are upgraded, and the level does not rise',
-  );
+  await until(() => isAtLatestLevel(node), 'all nodes are upgraded, and the level does not rise');
   await run(mainPath, ...change);
   await clients.goOn();
   if (release.level === latestLevel) {

@@ -16,6 +16,7 @@ import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError } from '../../src/client/client.ts';
+import { until } from '../support/wait.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
@@ -51,7 +52,7 @@ describe('a cluster that gets users while it runs', () => {
 
   async function allKnow(isKnown: (id: string) => Promise<boolean>): Promise<void> {
     const know = async (): Promise<boolean> => (await Promise.all(cluster.ids.map(isKnown))).every(Boolean);
-    assert.ok(await waitUntil(know, { timeoutMs: waitTimeoutMs }));
+    await until(know);
   }
 
   const isOpen = async (id: string): Promise<boolean> =>

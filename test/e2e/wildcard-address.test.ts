@@ -7,10 +7,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { checkReadiness } from '../../src/program/api-client/health-check.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { until } from '../support/wait.ts';
 import { runCommand, startCommand } from './run-command.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
 
 test('members, status and backup work on a standalone node with a wildcard address [slow]', async (t) => {
   const cwd = await mkdtemp(join(tmpdir(), 'mini-dynamo-wildcard-'));
@@ -23,7 +22,7 @@ test('members, status and backup work on a standalone node with a wildcard addre
   });
   const isReady = async (): Promise<boolean> =>
     (await checkReadiness({ host: '127.0.0.1', port })).kind === 'ok';
-  assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }));
+  await until(isReady);
   const addr = `127.0.0.1:${port}`;
   await writeFile(join(cwd, 'nodes.json'), JSON.stringify({ nodes: [{ id: 'n1', addr }], n: 1, r: 1, w: 1 }));
   for (const words of [['members', '--addr', addr], ['status'], ['backup', 'saved']]) {

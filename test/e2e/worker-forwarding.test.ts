@@ -7,10 +7,10 @@ import { Redis } from 'ioredis';
 
 import { connect as connectClient } from '../../src/client/client.ts';
 import { hashToken } from '../../src/frontends/access/password-hash.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { multibulk } from '../support/redis/test-harness.ts';
+import { until } from '../support/wait.ts';
 import { runCommand } from './run-command.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
@@ -85,7 +85,7 @@ async function checkForwarded(check: (names: readonly string[]) => Promise<unkno
     await check(Array.from({ length: 24 }, (_, at) => `shop:${round}:${at}`));
     return (await countForwarded()) > earlier;
   };
-  assert.ok(await waitUntil(wasForwarded, { timeoutMs: waitTimeoutMs }), 'no update was forwarded');
+  await until(wasForwarded, 'no update was forwarded');
 }
 
 test('a pipeline of commands, scripts and pushes keeps its order, and runs each once', async () => {

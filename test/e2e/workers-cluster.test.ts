@@ -12,6 +12,7 @@ import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster
 import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
+import { until } from '../support/wait.ts';
 import { numberedKeys } from './load.ts';
 import { fetchOwners } from './placement-check.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
@@ -64,7 +65,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
     const seed = { name: 'n2', address: { host: '127.0.0.1', port: peer2 ?? 0 } };
     const isUpgraded = async (): Promise<boolean> =>
       (await callRoute(seed, 'GET /cluster')).level === latestLevel;
-    assert.ok(await waitUntil(isUpgraded, { timeoutMs: waitTimeoutMs }), 'the level did not rise');
+    await until(isUpgraded, 'the level did not rise');
 
     for (const job of ['compact', 'scrub']) {
       const { code, stderr } = await runCommand([job, '--addr', `127.0.0.1:${addr2}`]);

@@ -14,6 +14,7 @@ import { hasStatus, KeyClient, formatStatus } from '../../src/program/api-client
 import { findRunningProcess, isStillRunning, type RunningProcess } from '../../src/server/pid-file.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { workerDirectory } from '../../src/server/worker-folders.ts';
+import { until } from '../support/wait.ts';
 import { numberedKeys } from './load.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { startCommand, type RunningCommand } from './run-command.ts';
@@ -113,7 +114,7 @@ test(
 
     const victim = await workerProcess(2);
     process.kill(victim.pid, 'SIGKILL');
-    assert.ok(await waitUntil(async () => !(await isStillRunning(victim)), { timeoutMs: waitTimeoutMs }));
+    await until(async () => !(await isStillRunning(victim)));
     let written = 0;
     const again = numberedKeys('after-the-crash', 20);
     for (const key of again) if (hasStatus(await client().put(key, key), 204)) written++;

@@ -38,9 +38,9 @@ import redisDriver from 'unstorage/drivers/redis';
 
 import manifest from '../../tooling/package.json' with { type: 'json' };
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { computeRedisLimits } from '../../src/frontends/redis/redis-limits.ts';
 import { RequestParser } from '../../src/frontends/redis/protocol/request-parser.ts';
+import { until } from '../support/wait.ts';
 import { openChat } from './chat-server.ts';
 import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
@@ -293,13 +293,9 @@ const jobs: readonly Job[] = [
       const [first, second] = chats;
       // The adapter subscribes without waiting.
       const areJoined = async (): Promise<boolean> => (await second?.server.fetchSockets())?.length === 2;
-      assert.ok(await waitUntil(areJoined, { timeoutMs: waitTimeoutMs }));
+      await until(areJoined);
       first?.server.emit('news', 'to all');
-      assert.ok(
-        await waitUntil(() => Promise.resolve(chats.every(({ heard }) => heard.length === 1)), {
-          timeoutMs: waitTimeoutMs,
-        }),
-      );
+      await until(() => chats.every(({ heard }) => heard.length === 1));
     },
   },
   {
@@ -315,7 +311,7 @@ const jobs: readonly Job[] = [
       const heard: unknown[] = [];
       await there.subscribe('news', (news) => heard.push(news));
       await here.publish('news', { text: 'to all' });
-      assert.ok(await waitUntil(() => Promise.resolve(heard.length > 0), { timeoutMs: waitTimeoutMs }));
+      await until(() => heard.length > 0);
       assert.deepEqual(heard, [{ text: 'to all' }]);
     },
   },
@@ -408,7 +404,7 @@ async function untilGrouped(port: number): Promise<void> {
   const client = new Redis({ host, port });
   const isTogether = (): Promise<boolean> =>
     client.rpoplpush('{a}1', '{a}2').then(...([() => true, () => false] as const));
-  assert.ok(await waitUntil(isTogether, { timeoutMs: waitTimeoutMs }));
+  await until(isTogether);
   client.disconnect();
 }
 
@@ -424,11 +420,7 @@ class Done {
   async each(add: (mail: number) => unknown): Promise<void> {
     const mails = Array.from({ length: 10 }, (_, index) => index + 1);
     for (const mail of mails) await add(mail);
-    assert.ok(
-      await waitUntil(() => Promise.resolve(this.#mails.length >= mails.length), {
-        timeoutMs: waitTimeoutMs,
-      }),
-    );
+    await until(() => this.#mails.length >= mails.length);
     assert.deepEqual(
       this.#mails.toSorted((one, other) => one - other),
       mails,

@@ -20,11 +20,11 @@ import * as z from 'zod';
 import { oldestPackageNode } from '../../bin/runtime.mjs';
 import manifest from '../../package.json' with { type: 'json' };
 import { requestNode } from '../../src/program/api-client/node-client.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { patientTiming, waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import { installCached, npm } from '../support/releases/install-cache.ts';
 import { downloadNode } from '../support/releases/node-versions.ts';
+import { until } from '../support/wait.ts';
 import { run } from './run-program.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
@@ -221,7 +221,7 @@ test('nodes that speak TLS take a restarted peer back without refusing its certi
   serve('n0');
   for (let attempt = 1; attempt <= 4; attempt++) {
     const peer = serve('n1');
-    assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), log);
+    await until(isReady, () => log);
     peer.kill('SIGKILL');
     await once(peer, 'close');
   }

@@ -7,10 +7,11 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 
 import { runCommand, startCommand } from '../../../test/e2e/run-command.ts';
-import { startClientHarness, until } from '../../../test/support/frontends/client-harness.ts';
+import { startClientHarness } from '../../../test/support/frontends/client-harness.ts';
 import { withoutPosix } from '../../../test/support/skips.ts';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
+import { until } from '../../../test/support/wait.ts';
 import { childEnvironment } from '../../program/compile-cache.ts';
 import { forEachConcurrently, RetryingClient } from '../../tools/retrying-client.ts';
 

@@ -5,20 +5,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { until } from '../../../test/support/wait.ts';
 import type { ReadOutcome } from '../../replica/requests/api/request-outcomes.ts';
 import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { buildRequest, startHarness } from '../../../test/support/frontends/test-harness.ts';
 
 const missing: ReadOutcome = { kind: 'missing', fingerprint: undefined, answered: 2, required: 2 };
-
-async function until(condition: () => boolean): Promise<void> {
-  for (let look = 0; !condition(); look++) {
-    assert.ok(look < 20_000, 'what was waited for did not happen');
-    // Detecting a disconnect can take seconds, so sleep and leave the CPU to other tests.
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
 
 /** Reads that wait until the test answers them, in their order. */
 function blockedReads(node: MemoryNode): { readonly answerNext: () => void; readonly waiting: () => number } {

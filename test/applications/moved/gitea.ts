@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 
-import { eventually } from '../../e2e/runbooks/manual.ts';
+import { eventually } from '../../support/wait.ts';
 import { MovedApplication } from './moved-application.ts';
 
 const login = { user_name: 'ada', password: 'long-secret' };

@@ -6,8 +6,8 @@ import { mkdtempSync } from 'node:fs';
 
 import type { CommandLine } from '../../clients/install.ts';
 import { Program } from '../../clients/site.ts';
-import { eventually } from '../../e2e/runbooks/manual.ts';
 import { applicationHost, enterApplicationMachine } from '../../e2e/runbooks/migration-guide.ts';
+import { eventually } from '../../support/wait.ts';
 
 interface Page {
   readonly text: string;

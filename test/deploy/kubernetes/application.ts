@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { buildSync } from 'esbuild';
 import { parse } from 'yaml';
 
-import { eventually } from '../../e2e/runbooks/manual.ts';
+import { eventually } from '../../support/wait.ts';
 import { readBlocks, type Terminal } from './terminal.ts';
 
 export interface WriterReport {

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 
 import { findFreePorts } from '../../../src/server/local-cluster/free-ports.ts';
-import { eventually, planAndApply } from '../../e2e/runbooks/manual.ts';
+import { planAndApply } from '../../e2e/runbooks/manual.ts';
+import { eventually } from '../../support/wait.ts';
 import { Application } from './application.ts';
 import { readBlocks, type Terminal } from './terminal.ts';
 

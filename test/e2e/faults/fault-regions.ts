@@ -7,24 +7,13 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } f
 import { join } from 'node:path';
 
 import { childEnvironment } from '../../../src/program/compile-cache.ts';
-import { waitUntil } from '../../../src/program/wait-until.ts';
+import { eventually, until } from '../../support/wait.ts';
 import { mainPath, runCommand } from '../run-command.ts';
-import { waitTimeoutMs } from '../wait-timeout.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
 import type { FaultNetwork } from './fault-network.ts';
 
 /** The tombstone floor follows within seconds, so that failures meet purged tombstones. */
 const timing = { floorMs: 2_000, floorLagMs: 15_000 };
-
-/** Retries `check` until it no longer throws. After the timeout, its error is thrown. */
-export async function eventually(check: () => Promise<unknown>): Promise<void> {
-  const passes = (): Promise<boolean> =>
-    check().then(
-      () => true,
-      () => false,
-    );
-  if (!(await waitUntil(passes, { timeoutMs: waitTimeoutMs, intervalMs: 500 }))) await check();
-}
 
 export class FaultRegion {
   /** Inside the tmpfs that `FaultNetwork` mounts on `/run`. */
@@ -94,12 +83,7 @@ export class FaultRegion {
   }
 
   async waitForExit(ids = this.ids): Promise<void> {
-    assert.ok(
-      await waitUntil(() => Promise.resolve(!ids.some((id) => this.#processes.has(id))), {
-        timeoutMs: waitTimeoutMs,
-      }),
-      `${ids.join(', ')} exit`,
-    );
+    await until(() => !ids.some((id) => this.#processes.has(id)), `${ids.join(', ')} exit`);
   }
 
   async kill(ids = this.ids): Promise<void> {

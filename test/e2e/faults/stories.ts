@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { waitUntil } from '../../../src/program/wait-until.ts';
+import { until } from '../../support/wait.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 import { timing, type FaultCluster, type FaultClusterOptions } from './fault-cluster.ts';
 import type { RecordedLoad } from './recorded-load.ts';
@@ -169,7 +170,7 @@ async function expectRecovery(cluster: FaultCluster, load: RecordedLoad): Promis
 
 async function expectHits(cluster: FaultCluster): Promise<void> {
   const isHit = async (): Promise<boolean> => (await cluster.network.hitPackets()) > 0;
-  assert.ok(await waitUntil(isHit, { timeoutMs: waitTimeoutMs }), 'no packet met the fault');
+  await until(isHit, 'no packet met the fault');
 }
 
 function describe(outcomes: ReadonlyMap<string, number>): string {

@@ -8,9 +8,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { createKeepAliveAgent, requestNode } from '../../../src/program/api-client/node-client.ts';
 import { clusterSchema, type ClusterPage } from '../../../src/frontends/http/openapi/response-schemas.ts';
+import { eventually } from '../../support/wait.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 import { admin, type Machines } from './machines.ts';
-import { eventually } from './manual.ts';
 
 const pauseMs = 300;
 

@@ -7,8 +7,8 @@ import { Gitea } from '../../applications/moved/gitea.ts';
 import type { MovedApplication } from '../../applications/moved/moved-application.ts';
 import { Oauth2Proxy } from '../../applications/moved/oauth2-proxy.ts';
 import { Symfony } from '../../applications/moved/symfony.ts';
+import { eventually } from '../../support/wait.ts';
 import type { Machines } from './machines.ts';
-import { eventually } from './manual.ts';
 import { MigrationGuide } from './migration-guide.ts';
 
 const visitsPerPhase = 15;

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+import { eventually } from '../../support/wait.ts';
 import { repositoryRoot } from '../run-command.ts';
 import { admin, type Machines } from './machines.ts';
-import { eventually } from './manual.ts';
 import { addGroupCommand, MigrationGuide } from './migration-guide.ts';
 import { checkProxyInstallation } from './proxy-installation.ts';
 import { Shop } from './shop.ts';

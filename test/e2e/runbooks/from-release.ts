@@ -5,9 +5,10 @@ import { copyFileSync } from 'node:fs';
 
 import manifest from '../../../package.json' with { type: 'json' };
 import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
+import { eventually } from '../../support/wait.ts';
 import { Application } from './application.ts';
 import { admin, Machines } from './machines.ts';
-import { readCodeBlocks, eventually } from './manual.ts';
+import { readCodeBlocks } from './manual.ts';
 
 const ids = ['store-1', 'store-2', 'store-3'];
 

@@ -3,9 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 
-import { errorMessageOf } from '../../../src/core/errors.ts';
-import { waitUntil } from '../../../src/program/wait-until.ts';
-import { waitTimeoutMs } from '../wait-timeout.ts';
+import { eventually } from '../../support/wait.ts';
 
 /**
  * Returns the code blocks under a heading. Asserts that there are exactly `count`, so that a newly added block cannot go untested.
@@ -22,24 +20,6 @@ export function readCodeBlocks(
   const blocks = Array.from(section?.matchAll(pattern) ?? [], ([, block = '']) => block);
   assert.equal(blocks.length, count, `blocks below "${heading}" in ${page}`);
   return blocks;
-}
-
-/** Repeats an attempt until it succeeds, as an operator repeats a command that timed out on a slow machine. */
-export async function eventually<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  const results: Result[] = [];
-  let failure: unknown;
-  const succeeds = async (): Promise<boolean> => {
-    try {
-      return results.push(await attempt()) > 0;
-    } catch (error) {
-      failure = error;
-      return false;
-    }
-  };
-  await waitUntil(succeeds, { timeoutMs: waitTimeoutMs, intervalMs: 300 });
-  if (results.length === 0)
-    throw new Error(`never succeeded: ${errorMessageOf(failure)}`, { cause: failure });
-  return results[0] as Result;
 }
 
 /** Runs the `plan` block, then the `apply` block with the plan number that was printed. Retries until `isDone` returns true. */
@@ -59,3 +39,5 @@ export async function planAndApply(
     assert.ok(await isDone());
   });
 }
+
+export { eventually } from '../../support/wait.ts';

@@ -6,10 +6,11 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { pinnedRedisFolder } from '../../../scripts/test/environment.mjs';
+import { eventually } from '../../support/wait.ts';
 import { serverPath } from '../failover/documented-proxies.ts';
 import { patientTiming } from '../wait-timeout.ts';
 import { admin, Machines } from './machines.ts';
-import { eventually, readCodeBlocks } from './manual.ts';
+import { readCodeBlocks } from './manual.ts';
 
 const page = 'guides/migrating-from-redis.md';
 const ids = ['store-1', 'store-2', 'store-3'];

@@ -9,9 +9,10 @@ import { once } from 'node:events';
 import { copyFileSync, readdirSync, statSync } from 'node:fs';
 import { connect } from 'node:tls';
 
+import { eventually } from '../../support/wait.ts';
 import { Application } from './application.ts';
 import { admin, Machines } from './machines.ts';
-import { readCodeBlocks, eventually, planAndApply } from './manual.ts';
+import { readCodeBlocks, planAndApply } from './manual.ts';
 
 const ids = ['store-1', 'store-2', 'store-3', 'store-4', 'store-5'];
 

@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 
-import { eventually, readCodeBlocks } from './manual.ts';
+import { eventually } from '../../support/wait.ts';
+import { readCodeBlocks } from './manual.ts';
 import { applicationMachine, type MigrationGuide } from './migration-guide.ts';
 
 const installed = '/etc/mini-dynamo-proxy';

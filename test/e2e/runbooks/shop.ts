@@ -7,8 +7,8 @@ import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import { eventually } from '../../support/wait.ts';
 import { repositoryRoot } from '../run-command.ts';
-import { eventually } from './manual.ts';
 import { applicationHost, enterApplicationMachine } from './migration-guide.ts';
 
 const customerCount = 3;

@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict';
 import { copyFileSync, writeFileSync } from 'node:fs';
 
+import { eventually } from '../../support/wait.ts';
 import { Application } from './application.ts';
 import { admin, Machines } from './machines.ts';
-import { eventually, planAndApply, readCodeBlocks } from './manual.ts';
+import { planAndApply, readCodeBlocks } from './manual.ts';
 
 const ids = ['store-1', 'store-2', 'store-3'];
 

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 
 import { checkReadiness } from '../../../src/program/api-client/health-check.ts';
-import { waitUntil } from '../../../src/program/wait-until.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../../support/skips.ts';
+import { until } from '../../support/wait.ts';
 import {
   checkNamespaceSupport,
   exitWithParent,
@@ -17,7 +17,7 @@ import {
   runInNetworkNamespace,
 } from '../faults/network-namespace.ts';
 import { startCommand } from '../run-command.ts';
-import { patientTiming, waitTimeoutMs } from '../wait-timeout.ts';
+import { patientTiming } from '../wait-timeout.ts';
 
 export const lanAddress = '10.9.0.1';
 /** The port of the node that listens only on loopback, and so checks `Host`. */
@@ -73,5 +73,5 @@ async function serve(folder: string, host: string, port: number): Promise<void> 
   startCommand(['serve', '--id', 'n1', '--config', config, ...place], { cwd: folder });
   const isReady = async (): Promise<boolean> =>
     (await checkReadiness({ host: '127.0.0.1', port })).kind === 'ok';
-  assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }), `the node on port ${port} did not start`);
+  await until(isReady, `the node on port ${port} did not start`);
 }

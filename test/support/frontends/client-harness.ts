@@ -1,6 +1,5 @@
 /** The client library on both frontends of one `MemoryNode`, with key groups and streams. A test can observe and lose its requests. */
 
-import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 
 import {
@@ -9,8 +8,6 @@ import {
   type ClientEnvironment,
   type ConnectOptions,
 } from '../../../src/client/client.ts';
-import { waitUntil } from '../../../src/program/wait-until.ts';
-import { waitTimeoutMs } from '../../e2e/wait-timeout.ts';
 import { startCommandHarness, type CommandHarness } from './command-harness.ts';
 import { MemoryNode } from './memory-node.ts';
 
@@ -77,13 +74,6 @@ export function connectLosing(url: string, lostRequest: string): Client {
     isLost = true;
     throw new TypeError('fetch failed');
   });
-}
-
-export async function until(condition: () => boolean): Promise<void> {
-  assert.ok(
-    await waitUntil(() => Promise.resolve(condition()), { timeoutMs: waitTimeoutMs }),
-    String(condition),
-  );
 }
 
 export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {

@@ -28,9 +28,13 @@ export async function join(harness: SimHarness, number: number, through = 1): Pr
   await harness.world.sleep(second);
 }
 
-export async function until(harness: SimHarness, condition: () => boolean, seconds = 60): Promise<void> {
+export async function until(
+  { cluster }: Pick<SimHarness, 'cluster'>,
+  condition: () => boolean,
+  seconds = 60,
+): Promise<void> {
   assert.ok(
-    await harness.cluster.waitUntil(condition, seconds * second),
+    await cluster.waitUntil(condition, seconds * second),
     `timed out after ${seconds} s waiting for ${String(condition)}`,
   );
 }

@@ -10,6 +10,7 @@ import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
 import { createDefaultCluster } from '../../../src/sim/default-cluster.ts';
 import { addWanLatency, linkRegions } from '../../../src/sim/region-clusters.ts';
 import type { SimCluster } from '../../../src/sim/sim-cluster.ts';
+import { until } from '../replica/membership-helpers.ts';
 import { apiOf, keyOf, someValue } from '../replica/sim-harness.ts';
 
 export const second = 1_000_000;
@@ -63,16 +64,10 @@ export function withTwoRegions(
     const both = [eu, us];
     const ids = both.map((cluster) => cluster.nodes.map(({ id }) => id));
     const [euIds = [], usIds = []] = ids;
-    const until = async (condition: () => boolean, seconds = 60): Promise<void> => {
-      assert.ok(
-        await eu.waitUntil(condition, seconds * second),
-        `timed out after ${seconds} s waiting for ${String(condition)}`,
-      );
-    };
     const waitForInitialSync = async (follower: SimCluster): Promise<void> => {
       // Wait until each of the follower's nodes has learned that its peers are empty too.
       await world.sleep(2 * second);
-      await until(() => follower.nodes.every(({ api }) => api?.readiness().read === true));
+      await until({ cluster: eu }, () => follower.nodes.every(({ api }) => api?.readiness().read === true));
     };
     addWanLatency(eu.network, euIds, usIds, { minMs: 20, maxMs: 75 });
     for (const cluster of both) assert.ok(await cluster.startAll(10 * second));
@@ -81,7 +76,7 @@ export function withTwoRegions(
       world,
       eu,
       us,
-      until,
+      until: (condition, seconds) => until({ cluster: eu }, condition, seconds),
       join: async () => {
         await linkRegions(eu, us);
         await waitForInitialSync(us);
